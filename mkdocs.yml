@@ -77,6 +77,8 @@ nav:
   - Operating:
       - queue.md
       - site-admin.md
+      - study-plans.md
+      - disclosure.md
       - site-page.md
       - security.md
       - certificates.md

@@ -107,7 +107,9 @@ Ledger::Options LedgerOptionsOf(const PrivacySetup& setup) {
   options.budget.set_max_epsilon(site.max_epsilon());
   options.budget.set_delta(site.has_delta() ? site.delta()
                                             : kDeltaWithoutLimit);
-  options.budget.set_unit_column(ForLedger(site.unit_column()));
+  if (site.has_max_epsilon()) {
+    options.budget.set_unit_column(ForLedger(site.unit_column()));
+  }
   return options;
 }
 

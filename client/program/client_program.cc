@@ -35,9 +35,9 @@
 #include "client/session/client_runs.h"
 #include "client/session/config_trainer.h"
 #include "client/session/datasets.h"
+#include "client/session/gate/gate.h"
 #include "client/session/offer_review.h"
 #include "client/session/requested_files.h"
-#include "client/session/row_guard.h"
 #include "client/session/run_recorder.h"
 #include "client/session/session_board.h"
 #include "client/session/survey_job.h"
@@ -266,10 +266,10 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
                            const v1::RunConfig& config,
                            std::optional<int32_t> data_part)
       -> absl::StatusOr<std::unique_ptr<Trainer>> {
-    RowGuard guard(RowHistoryOf(settings));
+    Gate gate(RowHistoryOf(settings));
     PARLEY_RETURN_IF_ERROR(
-        guard.Admit(*data, config, RowReader::kTrainer, "").status());
-    return make(config, data_part);
+        gate.Admit(*data, config, RowReader::kTrainer, "").status());
+    return gate.Guard(make(config, data_part));
   };
   SessionDriverOptions peer = settings.session;
   peer.name = part->membership.peers[part->index].name;

@@ -104,10 +104,12 @@ class Steps final : public LocalMethod<T> {
                               ? nullptr
                               : task.gradient_correction->As<T>().data();
     if constexpr (std::is_same_v<T, double>) {
-      if (in_span_ && correction == nullptr)
+      if (in_span_ && correction == nullptr &&
+          (options_.solver.full_batch || task.min_batch_rows == 1))
         return in_span_->Take(step_size, rng, w, keep_going);
     }
     LocalSolverOptions solver = options_.solver;
+    solver.min_batch_rows = task.min_batch_rows;
     SolverContext<T> context;
     if (task.pull_towards != nullptr) {
       solver.proximal = task.pull;

@@ -48,6 +48,9 @@ struct TrainTask {
   // for this task's and for those of `keep_state_rounds`.
   int64_t state_round = 0;
   std::vector<int64_t> keep_state_rounds = {};
+  // The site's rules forbid smaller batches, so skip an epoch's last batch if
+  // it has fewer rows.
+  int64_t min_batch_rows = 1;
 };
 
 struct TrainResult {

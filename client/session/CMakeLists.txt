@@ -5,6 +5,12 @@ add_library(parley_client_session STATIC
   datasets.cc
   discretion.cc
   final_model.cc
+  gate/column_checks.cc
+  gate/disclosure_rules.cc
+  gate/gate.cc
+  gate/rare_values.cc
+  gate/row_census.cc
+  gate/similar_runs.cc
   load_datasets.cc
   load_site.cc
   machine/check_in.cc
@@ -25,11 +31,11 @@ add_library(parley_client_session STATIC
   model_file.cc
   offer_review.cc
   personal_setup.cc
+  plan_review.cc
+  plan_text.cc
   session_driver.cc
   request_text.cc
   requested_files.cc
-  row_census.cc
-  row_guard.cc
   run_recorder.cc
   session_setup.cc
   site.cc

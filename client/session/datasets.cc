@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/gate/disclosure_rules.h"
 #include "client/session/load_datasets.h"
 #include "client/session/session_driver.h"
 #include "client/tasks/failure_marks.h"
@@ -32,7 +33,14 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
   if (own.min_rows_per_term() > site.min_rows_per_term()) {
     site.set_min_rows_per_term(own.min_rows_per_term());
   }
-  site.set_similar_rows(std::max(own.similar_rows(), site.similar_rows()));
+  lower(&S::has_max_leverage, &S::max_leverage, &S::set_max_leverage);
+  if (own.has_similar_rows()) {
+    site.set_similar_rows(std::max(own.similar_rows(), site.similar_rows()));
+  }
+  if (own.has_disclosure() &&
+      (!site.has_disclosure() || site.disclosure().pool_with_pinned_sites())) {
+    *site.mutable_disclosure() = own.disclosure();
+  }
   if (!own.models().empty()) *site.mutable_models() = own.models();
   if (own.has_approval() && !site.has_approval()) {
     *site.mutable_approval() = own.approval();
@@ -44,6 +52,13 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
     sum.set_min_other_sites(own_sum.min_other_sites());
   }
   if (!own_sum.sites().empty()) *sum.mutable_sites() = own_sum.sites();
+}
+
+// Nobody reads the runs of an approved plan, so all rules apply to them.
+void CompleteRules(const v1::RunConfig& config, v1::Site& site) {
+  if (config.has_study() && site.has_approval()) site.mutable_disclosure();
+  if (site.has_disclosure() && !site.has_min_rows())
+    site.set_min_rows(kDefaultMinRows);
 }
 
 }  // namespace
@@ -77,7 +92,10 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
   RunData data = {own_data, site};
   data.site.clear_dataset();
   const std::string& name = config.data().dataset();
-  if (name.empty()) return data;
+  if (name.empty()) {
+    CompleteRules(config, data.site);
+    return data;
+  }
   const auto found =
       std::ranges::find(site.dataset(), name, &v1::SiteDataset::name);
   if (found == site.dataset().end()) {
@@ -88,6 +106,7 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
   }
   data.spec = SpecOf(*found);
   AddLimits(found->limits(), data.site);
+  CompleteRules(config, data.site);
   *data.site.add_dataset() = *found;
   return data;
 }

@@ -103,9 +103,6 @@ void CheckSiteBudget(const v1::Site& site, Complaints& complaints) {
   constexpr char kNoEffect[] =
       "has no effect without max_epsilon; set max_epsilon, or remove it";
   if (site.has_delta()) complaints.Conflict("delta", kNoEffect);
-  if (!site.unit_column().empty()) {
-    complaints.Conflict("unit_column", kNoEffect);
-  }
   if (site.approve_exact_analyses()) {
     complaints.Conflict("approve_exact_analyses", kNoEffect);
   }
@@ -118,7 +115,7 @@ absl::Status ResolveBudget(const std::string& path, v1::Site* site) {
   }
   if (!site->has_max_epsilon() && site->ledger().empty()) {
     // The default ledger stays in use if the limit is lifted, unless it is kept
-    // for persons: that requires unit_column, and so max_epsilon.
+    // for persons: a ledger counts them only with max_epsilon.
     const absl::StatusOr<LedgerAccounts> kept =
         Ledger::Read(path + kLedgerSuffix);
     if (!kept.ok() || !kept->budget().unit_column().empty()) {
@@ -162,6 +159,12 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
   at_least_1("max_update_bytes", site.has_max_update_bytes(),
              site.max_update_bytes());
   at_least_1("min_rows", site.has_min_rows(), site.min_rows());
+  if (site.has_max_leverage() &&
+      !(site.max_leverage() > 0 && site.max_leverage() <= 1)) {
+    complaints.Value("max_leverage",
+                     absl::StrCat("is ", FormatNumber(site.max_leverage()),
+                                  ": must be > 0 and <= 1"));
+  }
   const double minutes = site.max_task_minutes();
   if (site.has_max_task_minutes() && !(minutes > 0 && std::isfinite(minutes))) {
     complaints.Value("max_task_minutes",

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cmath>
 #include <filesystem>
 #include <optional>
 #include <set>
@@ -11,15 +12,20 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "client/privacy/dp_request.h"
 #include "client/session/datasets.h"
+#include "client/session/gate/gate.h"
+#include "client/session/plan_review.h"
 #include "client/session/requested_files.h"
-#include "client/session/row_guard.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/config/survey_needs.h"
 #include "common/features/client_features.h"
+#include "common/features/rules/validate.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -29,7 +35,9 @@ namespace {
 // coordinator resumes the run.
 v1::RunConfig ConfigToApprove(v1::RunConfig config) {
   config.clear_limits();
+  const bool withholds = config.checkpoints().withhold_final_model();
   config.clear_checkpoints();
+  if (withholds) config.mutable_checkpoints()->set_withhold_final_model(true);
   config.clear_tags();
   if (config.model().has_exported()) {  // Its hash identifies the file.
     config.mutable_model()->mutable_exported()->clear_path();
@@ -103,6 +111,7 @@ absl::Status AllowsOffer(const v1::Site& site, int64_t max_model_bytes,
   const v1::RunConfig& config = offer.config();
   PARLEY_RETURN_IF_ERROR(AllowsSubmitter(site, offer.submitted_by()));
   PARLEY_RETURN_IF_ERROR(CheckKnownFields(config));
+  if (config.has_study()) PARLEY_RETURN_IF_ERROR(CheckRun(config));
   PARLEY_RETURN_IF_ERROR(AllowsSettings(site, config));
   if (offer.has_spec()) {
     PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec,
@@ -127,6 +136,10 @@ bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
     if (std::ranges::count(decided.holds(), hold) == 0) return false;
   }
   *offered.mutable_holds() = decided.holds();
+  *offered.mutable_budget_shares() = decided.budget_shares();
+  // A run may have fewer recipients than the request has shown.
+  if (!decided.config().has_checkpoints())
+    offered.mutable_config()->clear_checkpoints();
   *offered.mutable_files() = decided.files();
   offered.set_working_folder(decided.working_folder());
   if (decided.survey()) {
@@ -160,14 +173,44 @@ v1::RunRequest RequestFor(const SessionDriverOptions& options,
       data.ok()) {
     request.set_data(data->spec);
     request.set_site_min_rows(data->site.min_rows());
+    request.set_pools(RulesFor(data->site, run.config()).pools);
     request.set_outside_budget(IsOutsideBudget(data->site, run.config()));
   }
   return request;
 }
 
+void DescribeBudget(const SessionDriverOptions& options,
+                    v1::RunRequest& request) {
+  request.clear_budget_shares();
+  const v1::RunConfig& config = request.config();
+  if (!config.privacy().has_dp()) return;
+  const auto data = DataForRun(options.site, options.own_data, config);
+  if (!data.ok()) return;
+  const PrivacySetup site = {options.name, data->site, options.state_folder};
+  for (const auto& [whose, setup] :
+       {std::pair("site", std::optional(site)),
+        std::pair("data set", DatasetSetupOf(site))}) {
+    if (!setup || !setup->site.has_max_epsilon()) continue;
+    const Ledger::Options ledger = LedgerOptionsOf(*setup);
+    const auto accounts = Ledger::ReadWithEarlier(ledger);
+    const auto needs =
+        RequestOf(*setup, config,
+                  request.survey() ? Stage::kComposedSurvey : Stage::kRounds);
+    const double share = accounts.ok() && needs.ok()
+                             ? accounts->ShareOf(ledger.budget, *needs)
+                             : NAN;
+    request.add_budget_shares(absl::StrCat(
+        std::isnan(share) ? "An unknown part"
+        : share > 1       ? "More than all"
+                    : absl::StrFormat("About %.0f %%", std::ceil(100 * share)),
+        " of the ", whose, "'s max_epsilon of ", ledger.budget.max_epsilon(),
+        "."));
+  }
+}
+
 OfferReview::OfferReview(const SessionDriverOptions& options,
                          const v1::Registered& offer)
-    : on_request_(options.on_request), request_(RequestFor(options, offer)) {
+    : options_(options), request_(RequestFor(options, offer)) {
   const absl::StatusOr<RunData> data =
       DataForRun(options.site, options.own_data, offer.config());
   if (!data.ok()) {
@@ -180,12 +223,15 @@ OfferReview::OfferReview(const SessionDriverOptions& options,
       holds_all_ ? site.approval().folder()
                  : absl::StrCat(options.state_folder, "/", kApprovalsFolder));
   allowed_ = AllowsOffer(site, options.max_model_bytes, offer, request_);
-  awaits_holds_ = allowed_.ok() && site.similar_rows() == v1::Site::HOLD &&
-                  ChecksRows(*data, offer.config());
+  awaits_holds_ =
+      allowed_.ok() &&
+      RulesFor(site, offer.config()).similar_rows == v1::Site::HOLD &&
+      ChecksRows(*data, offer.config());
 }
 
 void OfferReview::SetHolds(const std::vector<std::string>& holds) {
   awaits_holds_ = false;
+  row_holds_ = holds;
   request_.mutable_holds()->Assign(holds.begin(), holds.end());
 }
 
@@ -225,25 +271,53 @@ bool OfferReview::IsCoveredBy(v1::RunRequest filed,
 
 absl::StatusOr<std::string> OfferReview::Check() {
   approved_.reset();
+  rejection_.reset();
   if (!allowed_.ok()) return Marked(allowed_, kPublicMark);
   if (!needs_approval()) return std::string();
   FollowFiles();
-  const absl::StatusOr<Decision> decision = FindDecision();
+  std::string reason = "waiting for approval";
+  const absl::StatusOr<Decision> decision =
+      holds_all_ && request_.config().has_study() ? DecideInStudy(reason)
+                                                  : FindDecision(/*asks=*/true);
   if (!decision.ok()) {
     return absl::StrCat(
         "waiting for approval, but the site cannot store or read the request: ",
         decision.status().message());
   }
   if (*decision == Decision::kRejected) {
-    return Marked(absl::FailedPreconditionError(
-                      "the site's administrator has rejected the run"),
+    return Marked(absl::FailedPreconditionError(absl::StrCat(
+                      "the site's administrator has rejected the ",
+                      rejection_->of_plan() ? "study's plan" : "run")),
                   kPublicMark);
   }
-  return std::string(*decision == Decision::kPending ? "waiting for approval"
-                                                     : "");
+  return *decision == Decision::kPending ? reason : "";
 }
 
-absl::StatusOr<Decision> OfferReview::FindDecision() {
+absl::StatusOr<Decision> OfferReview::DecideInStudy(std::string& reason) {
+  PARLEY_ASSIGN_OR_RETURN(const PlanVerdict plan,
+                          ReviewPlan(options_, folder_, request_));
+  rejection_ = plan.rejection;
+  if (rejection_) return Decision::kRejected;
+  auto& holds = *request_.mutable_holds();
+  holds.Assign(plan.differences.begin(), plan.differences.end());
+  holds.Add(row_holds_.begin(), row_holds_.end());
+  const bool asks = !holds.empty();
+  if (!asks) Cancel();
+  // So a withdrawal also stops the runs that were approved one by one.
+  if (plan.pending)
+    request_.add_holds("This site has not approved the study's plan.");
+  reason += !plan.differences.empty() ? " of a run outside the plan: " +
+                                            absl::StrJoin(plan.differences, " ")
+            : plan.pending ? " of the study's plan"
+                           : ", because the run's rows or groups are nearly "
+                             "those of an earlier one";
+  PARLEY_ASSIGN_OR_RETURN(const Decision own, FindDecision(asks));
+  if (asks || own != Decision::kPending || !plan.approval) return own;
+  *approved_.emplace().mutable_approval() = *plan.approval;
+  return Decision::kApproved;
+}
+
+absl::StatusOr<Decision> OfferReview::FindDecision(bool asks) {
   PARLEY_ASSIGN_OR_RETURN(const auto entries, folder_.List(request_.run_id()));
   std::optional<Decision> found;
   std::vector<ApprovalFolder::Entry> outdated;
@@ -253,7 +327,10 @@ absl::StatusOr<Decision> OfferReview::FindDecision() {
     if (absl::IsNotFound(filed.status())) return Decision::kPending;
     if (absl::IsDataLoss(filed.status())) continue;
     PARLEY_RETURN_IF_ERROR(filed.status());
+    if (filed->plan()) continue;
     if (IsCoveredBy(*filed, entry)) {
+      if (entry.decision == Decision::kRejected)
+        rejection_ = folder_.ApprovalOf(entry);
       // A rejection outweighs an approval, and both outweigh a request.
       found = std::max(found.value_or(entry.decision), entry.decision);
       if (entry.decision != Decision::kApproved) continue;
@@ -265,9 +342,13 @@ absl::StatusOr<Decision> OfferReview::FindDecision() {
     }
   }
   // In this order, `parley approve` always finds a request for the run.
-  if (!found) PARLEY_RETURN_IF_ERROR(folder_.Add(request_));
+  const bool files = asks && !found;
+  if (files) {
+    DescribeBudget(options_, request_);
+    PARLEY_RETURN_IF_ERROR(folder_.Add(request_));
+  }
   for (const ApprovalFolder::Entry& entry : outdated) folder_.Remove(entry);
-  if (!found && on_request_) on_request_(request_);
+  if (files && options_.on_request) options_.on_request(request_);
   return found.value_or(Decision::kPending);
 }
 

@@ -3,7 +3,6 @@
 #ifndef PARLEY_CLIENT_SESSION_OFFER_REVIEW_H_
 #define PARLEY_CLIENT_SESSION_OFFER_REVIEW_H_
 
-#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -28,10 +27,15 @@ bool Covers(const v1::RunRequest& decided, v1::RunRequest offered);
 v1::RunRequest RequestFor(const SessionDriverOptions& options,
                           const v1::Registered& run);
 
+// Sets request.budget_shares from the site's ledgers.
+void DescribeBudget(const SessionDriverOptions& options,
+                    v1::RunRequest& request);
+
 // The review of one offer. Of the site's data it reads only the column names.
 // Not thread-safe.
 class OfferReview {
  public:
+  // Borrows `options`.
   OfferReview(const SessionDriverOptions& options, const v1::Registered& offer);
 
   // Returns "" if the client may take part now, or else what it is waiting for.
@@ -44,7 +48,7 @@ class OfferReview {
   // Whether the site holds runs with similar rows, and SetHolds has yet to be
   // called. Do not call Check until then.
   bool awaits_holds() const { return awaits_holds_; }
-  // Sets the result of RowGuard, which the request for approval then shows.
+  // Sets the result of Gate, which the request for approval then shows.
   void SetHolds(const std::vector<std::string>& holds);
   bool needs_approval() const {
     return holds_all_ || request_.outside_budget() || !request_.holds().empty();
@@ -55,17 +59,25 @@ class OfferReview {
   // one.
   const std::optional<v1::RecordedRun>& approved() const { return approved_; }
 
+  // Who has rejected the run or its plan, if the last Check found that.
+  const std::optional<v1::Approval>& rejection() const { return rejection_; }
+
  private:
-  absl::StatusOr<Decision> FindDecision();
+  // Sets `reason` to what the coordinator may know about a pending decision.
+  absl::StatusOr<Decision> DecideInStudy(std::string& reason);
+  // Files a request if there is none and `asks` is true.
+  absl::StatusOr<Decision> FindDecision(bool asks);
   // Reads the column names again if the data has changed.
   void FollowFiles();
   bool IsCoveredBy(v1::RunRequest filed,
                    const ApprovalFolder::Entry& entry) const;
 
+  const SessionDriverOptions& options_;
   bool holds_all_ = false;  // The site sets `approval`.
   bool awaits_holds_ = false;
   ApprovalFolder folder_{""};
-  std::function<void(const v1::RunRequest&)> on_request_;
+  std::vector<std::string> row_holds_;
+  std::optional<v1::Approval> rejection_;
   v1::RunRequest request_;
   std::optional<v1::RecordedRun> approved_;
   // When the data had last changed, as of request_.files.

@@ -10,23 +10,23 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
-#include "client/session/requested_files.h"
+#include "client/session/plan_text.h"
 #include "client/session/workloads/site_workload.h"
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
 #include "common/config/complaints.h"
 #include "common/config/privacy_text.h"
+#include "common/config/question_text.h"
 #include "common/config/run_queries.h"
-#include "common/config/text_format.h"
+#include "common/config/survey_needs.h"
 #include "common/expressions/syntax.h"
 #include "common/features/descriptors/feature.h"
+#include "common/features/plan/field_classes.h"
+#include "common/features/plan/run_needs.h"
 #include "common/setup/own_data_form.h"
 
 namespace parley {
 namespace {
-
-// What a Flower app's run changes in the app's pyproject.toml.
-constexpr char kAppSettingsParam[] = "flower.run_config";
 
 using RequestLines = google::protobuf::RepeatedPtrField<v1::RequestText::Line>;
 
@@ -35,6 +35,7 @@ class RequestPage {
  public:
   explicit RequestPage(RequestLines* lines) : lines_(lines) {}
   void Add(const char* label, absl::string_view text) {
+    if (text.empty()) return;
     v1::RequestText::Line& line = *lines_->Add();
     line.set_label(label);
     line.set_text(VisibleText(text));
@@ -123,89 +124,77 @@ std::string WorkOfRequest(const v1::RunRequest& request) {
                                             : "federated training");
 }
 
-// Adds what the analyst has written, and the file's columns that it reads.
-void AddQuestion(const v1::RunConfig& config, RequestPage& page) {
-  const v1::Data& data = config.data();
-  std::set<std::string> known;
+// Returns the columns of the site's file that the run reads.
+std::string ColumnsOfRequest(const v1::RunRequest& request) {
+  const v1::Data& data = request.config().data();
+  std::set<std::string> known = {""};
   std::vector<std::string> read;
-  const auto reads = [&](const std::string& column) {
-    if (known.insert(column).second) read.push_back(column);
-  };
-  const auto reads_all = [&](const std::string& expression) {
-    const absl::StatusOr<Syntax> syntax = ParseSyntax(expression);
-    if (syntax.ok()) std::ranges::for_each(ColumnsOf(*syntax), reads);
-  };
-  const auto add = [&](const char* label, const std::string& text, auto scan) {
-    if (text.empty()) return;
-    page.Add(label, text);
-    scan(text);
+  const auto add = [&](const auto& columns) {
+    for (const std::string& name : columns) {
+      if (known.insert(name).second) read.push_back(name);
+    }
   };
   for (const v1::DerivedColumn& column : data.derive()) {
-    page.Add("Derived",
-             absl::StrCat(column.name(), " = ", column.expression()));
-    reads_all(column.expression());
+    add(ColumnsOf(ParseOrName(column.expression())));
     known.insert(column.name());
   }
-  add("Filter", data.where(), reads_all);
-  add("Formula", data.formula(), reads_all);
-  add("Outcome", data.outcome(), reads);
-  add("Weights", config.local().newton().weights(), reads);
-  add("Grouped by", config.describe().by(), reads);
-  if (!read.empty()) page.Add("Columns used", absl::StrJoin(read, ", "));
+  const bool all = ListedColumns(data).empty();
+  if (all && !request.files().empty()) add(request.files(0).columns());
+  for (const ColumnUse& use : NeedsOf(request.config()).uses)
+    add(ColumnsOf(use.value));
+  add(ColumnsOf(ParseOrName(data.where())));
+  return absl::StrCat(!all           ? ""
+                      : read.empty() ? "all"
+                                     : "all: ",
+                      absl::StrJoin(read, ", "));
 }
 
 void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   const v1::RunConfig& config = request.config();
   const v1::Data& data = config.data();
-  if (!data.dataset().empty()) page.Add("Data set", data.dataset());
-  page.Add("Data", !request.data().empty() ? request.data()
-                   : data.has_train()      ? absl::StrCat("a partition of ",
-                                                          OneLineText(data.train()))
-                                           : "whatever your own code reads");
-  if (config.has_gossip() && data.has_test()) {
-    page.Add("Test data", OneLineText(data.test()));
-  }
-  const auto& direction = config.diagnostics().average_direction();
-  if (direction.has_probe()) {
-    page.Add("Probe data", OneLineText(direction.probe()));
-  }
-  if (config.has_gossip() && !config.start().file().empty()) {
-    page.Add("Start", absl::StrCat(config.start().file(),
-                                   ", read on this machine unless the "
-                                   "coordinator sends it"));
-  }
+  page.Add("Data set", data.dataset());
+  // A data set's spec ends with all the columns that it offers.
+  const std::string spec = request.data().substr(
+      0, data.dataset().empty() ? std::string::npos
+                                : request.data().find(",use="));
+  page.Add("Data", !spec.empty()      ? spec
+                   : data.has_train() ? "a partition of data.train"
+                                      : "whatever your own code reads");
   for (const v1::RequestedFile& file : request.files()) {
-    page.Add("File", file.path());
+    if (spec.find(file.path()) == spec.npos) page.Add("File", file.path());
   }
+  if (config.has_gossip() &&
+      (data.has_test() || config.start().has_file() ||
+       config.diagnostics().average_direction().has_probe())) {
+    page.Add("File",
+             "A gossip peer may also read the paths in the settings on this "
+             "machine.");
+  }
+  page.Add("Columns", ColumnsOfRequest(request));
   const auto form = ReadOwnDataForm(request.data());
   const auto* csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  std::vector<std::string> columns = ListedColumns(data);
-  const bool all = columns.empty();
-  if (all && !request.files().empty()) {
-    const auto& header = request.files(0).columns();
-    columns.assign(header.begin(), header.end());
-  }
-  page.Add("Columns", absl::StrCat(!all              ? ""
-                                   : columns.empty() ? "all"
-                                                     : "all: ",
-                                   absl::StrJoin(columns, ", ")));
-  if (csv != nullptr && !csv->target.empty() && data.outcome().empty()) {
+  // A description of all columns includes the site's own target.
+  if (csv != nullptr &&
+      (data.outcome().empty() ||
+       (ListedColumns(data).empty() && ClientsDescribe(config) &&
+        csv->target != data.outcome()))) {
     page.Add("Target", csv->target);
   }
-  std::vector<std::string> others = {config.model().cox().time(),
-                                     config.model().poisson().exposure(),
-                                     config.describe().by(),
-                                     config.describe().survival().time(),
-                                     config.describe().survival().by(),
-                                     data.held_out_by_column(),
-                                     config.privacy().dp().unit_column()};
-  // A description of all columns includes the site's own target.
-  if (csv != nullptr && all && ClientsDescribe(config) &&
-      !data.outcome().empty() && csv->target != data.outcome()) {
-    others.push_back(csv->target);
-  }
-  std::erase(others, "");
-  if (!others.empty()) page.Add("Also reads", absl::StrJoin(others, ", "));
+}
+
+std::string RecipientsOfRequest(const v1::RunRequest& request) {
+  const v1::RunConfig& config = request.config();
+  const std::string analysts =
+      request.plan() ? "The analysts"
+      : config.has_study()
+          ? absl::StrCat("The submitter, the study's analysts (",
+                         absl::StrJoin(config.study().analysts(), ", "), ")")
+          : "All of the coordinator's analysts and viewers";
+  return absl::StrCat(analysts,
+                      " and the coordinator's operators get the results. ",
+                      config.checkpoints().withhold_final_model()
+                          ? "The sites get only the model of each round."
+                          : "So do the sites that take part.");
 }
 
 const char* LabelOfTopic(features::Topic topic) {
@@ -233,46 +222,102 @@ const char* LabelOfTopic(features::Topic topic) {
   return "";
 }
 
+std::vector<features::Paragraph> WhatLeaves(const v1::RunRequest& request,
+                                            const v1::RunConfig& run) {
+  return features::WhatLeavesASite(
+      {.run = run,
+       .surveys = request.survey() || request.plan(),
+       .trains = !run.evaluation().only() && !request.evaluate_only(),
+       .noised = run.privacy().has_dp(),
+       .min_rows = request.site_min_rows(),
+       .pools = request.pools()});
+}
+
+void AddParties(const v1::RunRequest& request, RequestPage& page) {
+  page.Add("Submitter", request.submitted_by().empty()
+                            ? "unknown"
+                            : Printable(request.submitted_by()));
+  page.Add("Recipients", RecipientsOfRequest(request));
+  page.Add("Client", request.client());
+  for (const std::string& share : request.budget_shares())
+    page.Add("Budget", share);
+  if (request.outside_budget()) {
+    page.Add("Budget",
+             "OUTSIDE THE PRIVACY BUDGET. The results are exact, so "
+             "max_epsilon neither limits nor counts what they reveal.");
+  }
+}
+
+v1::RequestText DescribePlan(const v1::RunRequest& request) {
+  const v1::StudyPlan& plan = request.config().study();
+  v1::RequestText text;
+  RequestPage page(text.mutable_facts());
+  page.Add("Study",
+           plan.name() +
+               ". An approval covers any number of runs within this plan.");
+  for (const std::string& change : request.holds())
+    page.Add("Amendment", change);
+  for (const auto& [label, items] : TermsOfPlan(plan))
+    page.Add(label, absl::StrJoin(items, "; "));
+  page.Add("Data", request.data());
+  AddParties(request, page);
+  RequestPage leaves(text.mutable_leaves());
+  std::set<std::string> said;
+  for (v1::RunConfig run : ExampleRunsOf(plan)) {
+    if (Describes(run))
+      run.mutable_describe()->set_min_rows(request.site_min_rows());
+    run.mutable_cohort()->set_min(plan.sites_size());
+    if (request.pools()) run.mutable_privacy()->mutable_secure_sum();
+    for (const auto& [topic, words] : WhatLeaves(request, run)) {
+      if (!said.insert(words).second) continue;
+      leaves.Add(topic == features::Topic::kEachRound ? run.name().c_str()
+                                                      : LabelOfTopic(topic),
+                 words);
+    }
+  }
+  return text;
+}
+
 }  // namespace
 
 std::string RequestedModel(const v1::RunRequest& request) {
   const v1::Model& model = request.config().model();
+  if (request.plan()) return "(study plan)";
   return model.kind_case() == v1::Model::KIND_NOT_SET ? "none" : KindOf(model);
 }
 
 v1::RequestText DescribeRequest(const v1::RunRequest& request) {
+  if (request.plan()) return DescribePlan(request);
   const v1::RunConfig& config = request.config();
   v1::RequestText text;
   RequestPage page(text.mutable_facts());
-  page.Add("Run", config.name());
-  page.Add("Submitter", request.submitted_by().empty()
-                            ? "unknown"
-                            : Printable(request.submitted_by()));
-  page.Add("Client", request.client());
-  page.Add("Model", ModelOfRequest(request));
-  page.Add("Work", WorkOfRequest(request));
-  if (const auto& params = config.model().custom().params();
-      params.contains(kAppSettingsParam)) {
-    page.Add("App settings", params.at(kAppSettingsParam));
+  page.Add("Question", QuestionOf(config));
+  page.Add("Purpose", config.purpose().empty() && !config.has_study()
+                          ? "not stated"
+                          : config.purpose());
+  if (config.has_study())
+    page.Add("Study", absl::StrCat(config.study().name(), ": ",
+                                   config.study().purpose()));
+  page.Add("Filter", config.data().where());
+  for (const v1::DerivedColumn& column : config.data().derive()) {
+    page.Add("Derived",
+             absl::StrCat(column.name(), " = ", column.expression()));
   }
-  AddRequestedData(request, page);
-  AddQuestion(config, page);
+  page.Add("Weights", config.local().newton().weights());
   for (const std::string& hold : request.holds()) page.Add("Held", hold);
-  if (request.outside_budget()) {
-    page.Add(
-        "Budget",
-        "OUTSIDE THE PRIVACY BUDGET. The results are exact, so max_epsilon "
-        "neither limits nor counts what they reveal.");
-  }
+  page.Add("Run", config.name());
+  AddParties(request, page);
+  page.Add("Sites", absl::StrJoin(config.cohort().clients(), ", "));
+  // The question names the kind of model.
+  if (const std::string model = ModelOfRequest(request);
+      model != RequestedModel(request))
+    page.Add("Model", model);
+  page.Add("Work", WorkOfRequest(request));
+  AddRequestedData(request, page);
+  page.Add("Settings", ListedSettings(config));
   RequestPage leaves(text.mutable_leaves());
-  for (const features::Paragraph& paragraph :
-       features::WhatLeavesASite({.run = config,
-       .surveys = request.survey(),
-       .trains = !config.evaluation().only() && !request.evaluate_only(),
-       .noised = config.privacy().has_dp(),
-       .min_rows = request.site_min_rows()})) {
-    leaves.Add(LabelOfTopic(paragraph.topic), paragraph.text);
-  }
+  for (const auto& [topic, words] : WhatLeaves(request, config))
+    leaves.Add(LabelOfTopic(topic), words);
   const std::vector<std::string> privacy = PrivacySentences(config);
   leaves.Add("Privacy",
              privacy.empty() || config.has_gossip()
@@ -296,6 +341,8 @@ Json RecordRow(const RecordEntry& entry) {
   const bool answered = entry.counts.answers > 0;
   if (!answered) leaves.Clear();
   const std::string privacy = TakeCell(leaves, {"Privacy"});
+  const std::string model = TakeCell(facts, {"Model"});
+  const v1::Approval& rejection = entry.run.rejection();
   Json row = Json::Object();
   row.Set("first_sent", RecordTime(entry.counts.first_seconds))
       .Set("last_sent", RecordTime(entry.counts.last_seconds))
@@ -304,7 +351,7 @@ Json RecordRow(const RecordEntry& entry) {
            absl::StrCat(absl::Hex(request.run_id(), absl::kZeroPad16)))
       .Set("submitter", TakeCell(facts, {"Submitter"}))
       .Set("client", TakeCell(facts, {"Client"}))
-      .Set("model", TakeCell(facts, {"Model"}))
+      .Set("model", model.empty() ? RequestedModel(request) : model)
       .Set("work", TakeCell(facts, {"Work"}))
       .Set("dataset", TakeCell(facts, {"Data set"}))
       .Set("data", TakeCell(facts, {"Data", "File", "Test data", "Probe data"}))
@@ -322,7 +369,14 @@ Json RecordRow(const RecordEntry& entry) {
                               : approval.by())
       .Set("approved_at", RecordTime(approval.unix_seconds()))
       .Set("request_id", approval.request_id())
-      .Set("errors", absl::StrJoin(entry.run.errors(), " | "));
+      .Set("errors", absl::StrJoin(entry.run.errors(), " | "))
+      .Set("question", VisibleText(QuestionOf(request.config())))
+      .Set("study", VisibleText(request.config().study().name()))
+      .Set("within_plan", approval.of_plan())
+      .Set("rejected_by", entry.run.has_rejection() && rejection.by().empty()
+                              ? "unknown"
+                              : rejection.by())
+      .Set("rejected_at", RecordTime(rejection.unix_seconds()));
   return row;
 }
 

@@ -16,7 +16,7 @@ namespace parley {
 // Returns the kind of the run's model, such as "logistic", or "none".
 std::string RequestedModel(const v1::RunRequest& request);
 
-// States the submitter, the model, the columns and what would leave the site.
+// States the question or plan, the parties, and what would leave the site.
 // The request need not be valid, and its text is escaped.
 v1::RequestText DescribeRequest(const v1::RunRequest& request);
 

@@ -16,16 +16,6 @@
 
 namespace parley {
 
-std::vector<std::string> ListedColumns(const v1::Data& data) {
-  std::vector<std::string> columns = ColumnsToRead(data);
-  std::set<std::string> known(columns.begin(), columns.end());
-  // A client reads the prepared columns, whatever data.columns says.
-  for (const v1::PreparedColumn& column : data.prepare().prepared()) {
-    if (known.insert(column.name()).second) columns.push_back(column.name());
-  }
-  return columns;
-}
-
 void DescribeFiles(v1::RunRequest& request) {
   request.clear_files();
   const v1::RunConfig& config = request.config();

@@ -9,9 +9,6 @@
 
 namespace parley {
 
-// Returns the feature columns that the run names. An empty list means all.
-std::vector<std::string> ListedColumns(const v1::Data& data);
-
 // Sets request.files to what they are now. It reads the header of a CSV file,
 // unless that is a pipe. The request need not be valid.
 void DescribeFiles(v1::RunRequest& request);

@@ -27,7 +27,8 @@ bool ContinuesEntry(const v1::RecordedRun& run, const v1::RecordedRun& next) {
   if (run.request().survey() && !request.survey()) {
     request.set_run_id(run.request().run_id());
   }
-  return run.approval().SerializeAsString() ==
+  return run.has_rejection() == next.has_rejection() &&
+         run.approval().SerializeAsString() ==
              next.approval().SerializeAsString() &&
          Covers(run.request(), std::move(request));
 }
@@ -85,7 +86,11 @@ bool RunRecorder::Record(v1::ClientMessage& message) {
 
 void RunRecorder::Select(const v1::RunRequest& request) {
   v1::RecordedRun run = approved_.value_or(v1::RecordedRun());
-  if (!approved_) *run.mutable_request() = request;
+  if (rejection_) {
+    run.Clear();
+    *run.mutable_rejection() = *rejection_;
+  }
+  if (!run.has_request()) *run.mutable_request() = request;
   if (entry_ && ContinuesEntry(entry_->run(), run)) return;
   *run.mutable_text() = DescribeRequest(run.request());
   entry_.emplace(RecordFolder(options_.state_folder), std::move(run));
@@ -107,7 +112,7 @@ absl::Status RunRecorder::Count(const v1::RunRequest& request, uint64_t answers,
 // A site must be able to refuse a run even if its disk is full.
 void RunRecorder::CountError(const std::string& error, uint64_t bytes) {
   if (!expected_) return;
-  if (!entry_ ||
+  if (!entry_ || rejection_ ||
       entry_->run().request().config().name() != expected_->config().name()) {
     selected_ = nullptr;
     Select(*expected_);

@@ -28,6 +28,9 @@ class RunRecorder {
   void Serve(v1::RunRequest request);
   // Takes OfferReview::approved() whenever the review admits the run.
   void SetApproved(const std::optional<v1::RecordedRun>& approved);
+  void SetRejection(const std::optional<v1::Approval>& rejection) {
+    rejection_ = rejection;
+  }
 
   // Records a message. If that fails, it replaces an answer with a report of
   // the failure, and returns false.
@@ -50,6 +53,7 @@ class RunRecorder {
   v1::RunRequest survey_;
   v1::RunRequest rounds_;
   std::optional<v1::RecordedRun> approved_;
+  std::optional<v1::Approval> rejection_;
   std::optional<RecordWriter> entry_;
   // The one of survey_ and rounds_ that entry_ and the ledgers have, or null.
   const v1::RunRequest* selected_ = nullptr;

@@ -11,11 +11,11 @@
 #include "client/session/counted_chunks.h"
 #include "client/session/datasets.h"
 #include "client/session/final_model.h"
+#include "client/session/gate/gate.h"
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/offer_review.h"
 #include "client/session/requested_files.h"
-#include "client/session/row_guard.h"
 #include "client/session/run_recorder.h"
 #include "client/session/session_board.h"
 #include "client/session/session_setup.h"
@@ -58,7 +58,7 @@ class SessionDriver::Impl {
       : options_(std::move(options)),
         seams_(seams),
         factory_(std::move(factory)),
-        guard_(options_.row_history),
+        gate_(options_.row_history),
         machine_(MachineOptions(options_, seams.peer != nullptr),
                  Rng(options_.incarnation, options_.name, 0, "jitter")),
         timer_(seams.clock, &sequence_, [this] { Wake(); }),
@@ -248,6 +248,7 @@ class SessionDriver::Impl {
   }
   session_event::Reviewed CheckOffer(uint64_t offer) {
     absl::StatusOr<std::string> awaits = review_->Check();
+    recorder_.SetRejection(review_->rejection());
     if (awaits.ok() && awaits->empty())
       recorder_.SetApproved(review_->approved());
     return {offer, std::move(awaits), options_.wall_clock()};
@@ -262,7 +263,7 @@ class SessionDriver::Impl {
               const auto data =
                   DataForRun(options_.site, options_.own_data, config);
               Holds holds =
-                  data.ok() ? guard_.Preview(*data, config, reader) : Holds();
+                  data.ok() ? gate_.Preview(*data, config, reader) : Holds();
               return [this, offer, holds = std::move(holds)] {
                 if (offer != reviewed_offer_ || exit_) return FinishIfQuiet();
                 review_->SetHolds(holds);
@@ -290,7 +291,9 @@ class SessionDriver::Impl {
   }
   // On `work`.
   v1::RunRequest DescribeFilesRead(v1::RunRequest request) const {
-    if (options_.keeps_record) DescribeFiles(request);
+    if (!options_.keeps_record) return request;
+    DescribeFiles(request);
+    DescribeBudget(options_, request);
     return request;
   }
 
@@ -322,11 +325,15 @@ class SessionDriver::Impl {
             [this, trainer, spec = spec_, options = *std::move(options),
              offer = reviewed_offer_, request = std::move(request),
              registered = std::move(e.registered)]() -> Closure {
-              const absl::StatusOr<Holds> holds = guard_.Admit(
+              const absl::StatusOr<Holds> holds = gate_.Admit(
                   {options.own_data, options.site}, registered.config(),
                   RowReader::kTrainer, registered.submitted_by());
+              const auto factory = [this](const v1::RunConfig& config,
+                                          std::optional<int32_t> part) {
+                return gate_.Guard(factory_(config, part));
+              };
               auto bench = holds.ok()
-                               ? MakeBench(registered, spec, options, factory_,
+                               ? MakeBench(registered, spec, options, factory,
                                            *seams_.transport, privacy_,
                                            [this] { return !ends_; })
                                : holds.status();
@@ -389,9 +396,9 @@ class SessionDriver::Impl {
     PARLEY_ASSIGN_OR_RETURN(const SessionDriverOptions options,
                             OptionsForRun(options_, config));
     PARLEY_ASSIGN_OR_RETURN(
-        holds, guard_.Admit({options.own_data, options.site}, config,
-                            RowReader::kSurvey, survey.submitted_by()));
-    return AnswerSurvey(survey, options, privacy_);
+        holds, gate_.Admit({options.own_data, options.site}, config,
+                           RowReader::kSurvey, survey.submitted_by()));
+    return AnswerSurvey(survey, options, gate_.threshold(), privacy_);
   }
 
   void Perform(session_effect::OpenJob& e) {
@@ -691,7 +698,7 @@ class SessionDriver::Impl {
   const TrainerFactory factory_;
 
   RunPrivacy privacy_;  // Of the work.
-  RowGuard guard_;      // Of the work.
+  Gate gate_;           // Of the work.
 
   // Of the sequence.
   SessionMachine machine_;

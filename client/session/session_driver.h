@@ -36,6 +36,7 @@ namespace parley {
 
 class RowHistory;
 class SessionBoard;
+struct SiteThreshold;
 
 struct SessionDriverOptions {
   std::vector<std::string> servers;  // addresses; the first to respond wins
@@ -105,7 +106,8 @@ struct SessionDriverOptions {
   // Answers a question of a run's `describe`, as DescribeOwn does. If null, the
   // client leaves a run that asks one. Called on `work`.
   std::function<absl::StatusOr<v1::UpdateReady>(
-      const v1::RunConfig&, const v1::DescribeQuestion&, uint64_t* rows_hash)>
+      const v1::RunConfig&, const SiteThreshold&, const v1::DescribeQuestion&,
+      uint64_t* rows_hash)>
       describe;
 
   // The session fails if no coordinator is reachable for this long.

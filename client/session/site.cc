@@ -8,6 +8,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/sdk/forwarding_trainer.h"
 #include "client/sdk/sum_trainer.h"
 #include "client/session/workloads/site_workload.h"
 #include "client/tasks/failure_marks.h"
@@ -107,43 +108,31 @@ class TimeLimit {
   TimerId timer_ = 0;
 };
 
-class LimitedTrainer final : public Trainer {
+class LimitedTrainer final : public ForwardingTrainer {
  public:
   LimitedTrainer(v1::Site site, Clock* clock, std::unique_ptr<Trainer> trainer)
-      : site_(std::move(site)), clock_(clock), trainer_(std::move(trainer)) {}
+      : ForwardingTrainer(std::move(trainer)),
+        site_(std::move(site)),
+        clock_(clock) {}
 
-  absl::Status Accepts(const ParameterSpec& spec) const override {
-    return trainer_->Accepts(spec);
-  }
-  absl::Status Begin(const TrainerStart& start) override {
-    return trainer_->Begin(start);
-  }
-  int64_t PlannedSteps() const override { return trainer_->PlannedSteps(); }
-  LoopTrainer* AsLoop() override { return trainer_->AsLoop(); }
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
     std::atomic<bool> late = false;
     TrainTask own = task;
     own.cancelled = &late;
     const TimeLimit time(site_, clock_, [&late] { late = true; });
-    absl::StatusOr<TrainResult> result = trainer_->Train(own, parameters);
+    absl::StatusOr<TrainResult> result =
+        ForwardingTrainer::Train(own, parameters);
     PARLEY_RETURN_IF_ERROR(time.Check());
     if (result.ok()) {
       PARLEY_RETURN_IF_ERROR(AllowsSteps(site_, result->local_steps));
     }
     return result;
   }
-  absl::StatusOr<TrainResult> Evaluate(
-      const TrainTask& task, const ParameterVector& parameters) override {
-    return trainer_->Evaluate(task, parameters);
-  }
-  PrivateTrainer* AsPrivate() override { return trainer_->AsPrivate(); }
-  SumTrainer* AsSums() override { return trainer_->AsSums(); }
 
  private:
   const v1::Site site_;
   Clock* const clock_;
-  const std::unique_ptr<Trainer> trainer_;
 };
 
 bool IsExactAnalysis(const v1::RunConfig& config) {
@@ -211,13 +200,10 @@ absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
       "models", absl::StrCat("the list [", absl::StrJoin(models, ", "), "]"));
 }
 
-absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
-  for (const v1::SiteDataset& dataset : site.dataset()) {
-    PARLEY_RETURN_IF_ERROR(AllowsPrivacy(dataset.limits(), config));
-  }
-  if (const auto allows = SiteWorkloadOf(WorkloadOf(config)).allows_settings) {
-    PARLEY_RETURN_IF_ERROR(allows(site, config));
-  }
+namespace {
+
+// `site` may also be the limits of a data set.
+absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Privacy& privacy = config.privacy();
   // Gossip peers apply neither protection, whatever the run's `privacy` says.
   const bool gossip = config.has_gossip();
@@ -238,7 +224,8 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
     return RefusedBySite(lacks("differential privacy", "privacy.dp"),
                          "max_epsilon");
   }
-  if (!site.unit_column().empty() && privacy.dp().unit() != v1::Dp::CLIENT &&
+  if (site.has_max_epsilon() && !site.unit_column().empty() &&
+      privacy.dp().unit() != v1::Dp::CLIENT &&
       privacy.dp().unit_column() != site.unit_column()) {
     return RefusedBySite(
         absl::StrCat("this site protects all rows of a person together, so the "
@@ -257,6 +244,18 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
         "max_local_steps");
   }
   return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
+  if (const auto allows = SiteWorkloadOf(WorkloadOf(config)).allows_settings) {
+    PARLEY_RETURN_IF_ERROR(allows(site, config));
+  }
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    PARLEY_RETURN_IF_ERROR(HasProtections(dataset.limits(), config));
+  }
+  return HasProtections(site, config);
 }
 
 absl::Status AllowsSubmitter(const v1::Site& site,
@@ -319,12 +318,12 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
       site, spec.bytes() * std::max(traits.sent_models, traits.copied_models));
 }
 
-v1::RunConfig AsAsked(const v1::Site& site, v1::RunConfig config) {
-  if (config.data().has_prepare()) {
-    v1::Prepare* const prepare = config.mutable_data()->mutable_prepare();
-    prepare->set_min_rows(std::max(prepare->min_rows(), site.min_rows()));
-  }
-  return config;
+absl::Status RefusedSplit(const DisclosureRules& rules) {
+  return RefusedBySite(
+      absl::StrCat("data.held_out leaves ", rules.TooFew(),
+                   " at this site for training or for evaluation; choose a "
+                   "share nearer to 0.5, or none"),
+      "min_rows");
 }
 
 absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
@@ -345,8 +344,15 @@ absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
     return absl::OkStatus();
   }
   PARLEY_RETURN_IF_ERROR(sums->CheckLimits(site));
-  if (!config.privacy().has_dp() &&
-      sums->rows() < static_cast<double>(site.min_rows())) {
+  const DisclosureRules rules = RulesFor(site, config);
+  // The gate has counted them exactly if the data is CSV, which has named
+  // columns.
+  if (const double share = config.data().held_out();
+      rules.complete && share > 0 && config.data().columns().empty() &&
+      sums->rows() * share / (1 - share) <
+          static_cast<double>(rules.min_persons))
+    return RefusedSplit(rules);
+  if (!rules.lifted && sums->rows() < static_cast<double>(site.min_rows())) {
     return RefusedBySite(absl::StrCat("the run leaves this site fewer than ",
                                       site.min_rows(), " training rows"),
                          "min_rows");

@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
+#include "client/session/gate/disclosure_rules.h"
 #include "client/session/task_job.h"
 #include "client/stages/overlap.h"
 #include "common/base/clock.h"
@@ -52,14 +53,11 @@ absl::Status AllowsSettings(const v1::Site& site, const v1::RunConfig& config);
 // Checks all that is known before a trainer exists. `spec` is the model's.
 absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
                        const ParameterSpec& spec);
-// Returns `config` with the site's limits on surveys applied.
-v1::RunConfig AsAsked(const v1::Site& site, v1::RunConfig config);
+
 // `local_steps` is per round, or 0 if unknown.
 absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps);
-// Returns the fewest rows that a run may select, or give its weight to.
-inline int64_t MinRowsOf(const v1::Site& site) {
-  return site.has_min_rows() ? site.min_rows() : 10;
-}
+// Returns the refusal of a run whose training or held-out rows are too few.
+absl::Status RefusedSplit(const DisclosureRules& rules);
 // Checks the rows and the answers of a trainer that computes sums.
 absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
                         Trainer& trainer);

@@ -1,5 +1,6 @@
 #include "client/session/survey_job.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/session/datasets.h"
@@ -18,8 +19,13 @@
 namespace parley {
 namespace {
 
-absl::StatusOr<v1::DataSummary> SummaryOf(const v1::RunConfig& config,
-                                          const SessionDriverOptions& options) {
+absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
+                                          const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold) {
+  if (config.data().has_prepare()) {
+    v1::Prepare& prepare = *config.mutable_data()->mutable_prepare();
+    prepare.set_min_rows(std::max(prepare.min_rows(), threshold.min_rows));
+  }
   if (options.survey) return options.survey(config);
   // This client can only count. If it refuses the run, it does so now, before
   // any site has spent its budget.
@@ -34,6 +40,7 @@ absl::StatusOr<v1::DataSummary> SummaryOf(const v1::RunConfig& config,
 
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
+                                    const SiteThreshold& threshold,
                                     DpClient* dp, const NoiseSharing& sharing) {
   const v1::RunConfig& config = survey.config();
   const std::string& asked = survey.task().question();
@@ -44,7 +51,7 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
   if (dp == nullptr) {
     if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
     PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
-                            SummaryOf(config, options));
+                            SummaryOf(config, options, threshold));
     return TallySummary(question, summary);
   }
   if (options.count == nullptr) {
@@ -62,10 +69,12 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
 
 absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold,
                                           DpClient* dp,
                                           const NoiseSharing& sharing) {
-  PARLEY_ASSIGN_OR_RETURN(const Tally tally,
-                          TallyQuestion(survey, options, dp, sharing));
+  PARLEY_ASSIGN_OR_RETURN(
+      const Tally tally,
+      TallyQuestion(survey, options, threshold, dp, sharing));
   TaskOutput output;
   output.answer.set_weight(1);
   *output.answer.mutable_tally() = tally.ToProto();
@@ -74,7 +83,8 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
 
 absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
                                           const v1::DescribeQuestion& question,
-                                          const SessionDriverOptions& options) {
+                                          const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold) {
   if (options.describe == nullptr) {
     return absl::FailedPreconditionError(
         "the run uses describe, which needs a client that reads a CSV file");
@@ -89,7 +99,7 @@ absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
   }
   PARLEY_ASSIGN_OR_RETURN(
       output.answer,
-      options.describe(config, question,
+      options.describe(config, threshold, question,
                        output.series.empty() ? nullptr : &output.rows_hash));
   return output;
 }
@@ -111,7 +121,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
                     kPublicMark);
     }
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return SummarizeOwn(data.spec, AsAsked(data.site, config));
+    return SummarizeOwn(data.spec, config);
   };
   options.count =
       [data_of](
@@ -121,17 +131,17 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
     return CountOwn(data.spec, config, question);
   };
   options.describe =
-      [data_of](const v1::RunConfig& config,
+      [data_of](const v1::RunConfig& config, const SiteThreshold& threshold,
                 const v1::DescribeQuestion& question,
                 uint64_t* rows_hash) -> absl::StatusOr<v1::UpdateReady> {
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return DescribeOwn(data.spec, config, data.site.min_rows(), question,
-                       rows_hash);
+    return DescribeOwn(data.spec, config, threshold, question, rows_hash);
   };
 }
 
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold,
                                           RunPrivacy& privacy) {
   const v1::RunConfig& config = survey.config();
   PARLEY_RETURN_IF_ERROR(Marked(CheckKnownFields(config), kPublicMark));
@@ -158,7 +168,7 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   v1::Surveyed surveyed;
   if (!survey.has_task()) {
     v1::DataSummary& summary = *surveyed.mutable_summary();
-    PARLEY_ASSIGN_OR_RETURN(summary, SummaryOf(config, options));
+    PARLEY_ASSIGN_OR_RETURN(summary, SummaryOf(config, options, threshold));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
     if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;
@@ -167,8 +177,9 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   absl::Status own_error;
   const auto compute = [&](const NoiseSharing& sharing) {
     auto output =
-        describes ? AnswerDescribe(config, asked.describe(), options)
-                  : AnswerQuestion(survey, options, stages.dp.get(), sharing);
+        describes ? AnswerDescribe(config, asked.describe(), options, threshold)
+                  : AnswerQuestion(survey, options, threshold, stages.dp.get(),
+                                   sharing);
     own_error = output.status();
     return output;
   };

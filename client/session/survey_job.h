@@ -7,19 +7,20 @@
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
+#include "common/statistics/description_counts.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
 
 // Sets `options.survey` and `options.count` so that they read the data that
-// `spec` names (own_data_form.h), or the run's data set, within the limits of
-// `options.site`.
+// `spec` names (own_data_form.h), or the run's data set in `options.site`.
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 
 // Returns a summary, an answer, or a failure that the coordinator may retry.
 // After an error, the client leaves the run.
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold,
                                           RunPrivacy& privacy);
 
 }  // namespace parley

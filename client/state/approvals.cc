@@ -172,7 +172,7 @@ absl::Status ApprovalFolder::Decide(const Entry& entry, Decision decision,
                                     absl::string_view by) const {
   const std::string from = PathOf(entry);
   const std::string to = PathOf(entry, DecisionName(decision));
-  if (decision == Decision::kApproved && from != to &&
+  if (decision != Decision::kPending && from != to &&
       access(from.c_str(), F_OK) == 0) {
     PARLEY_RETURN_IF_ERROR(
         WriteApprover(PathOf(entry, kApproverExtension), by));
@@ -196,6 +196,20 @@ v1::Approval ApprovalFolder::ApprovalOf(const Entry& entry) const {
   approval.set_unix_seconds(known ? seconds
                                   : absl::ToUnixSeconds(entry.changed));
   return approval;
+}
+
+std::optional<ApprovalFolder::Entry> ApprovalFolder::LastApproved(
+    const std::vector<Entry>& entries) const {
+  const auto time = [this](const Entry& entry) {
+    return std::pair(ApprovalOf(entry).unix_seconds(), entry.changed);
+  };
+  std::optional<Entry> last;
+  for (const Entry& entry : entries) {
+    if (entry.decision == Decision::kApproved &&
+        (!last || time(entry) >= time(*last)))
+      last = entry;
+  }
+  return last;
 }
 
 void ApprovalFolder::Remove(const Entry& entry) const {

@@ -61,11 +61,15 @@ class ApprovalFolder {
   // Adds a pending request, and removes the oldest beyond kMaxPending.
   absl::Status Add(const v1::RunRequest& request) const;
   // Returns NotFound if the entry has been removed or decided since List. `by`
-  // names the person who approves.
+  // names the person who decides.
   absl::Status Decide(const Entry& entry, Decision decision,
                       absl::string_view by = "") const;
-  // Returns who has approved an entry, and when.
+  // Returns who has approved or rejected an entry, and when.
   v1::Approval ApprovalOf(const Entry& entry) const;
+  // Returns the one of `entries` that was approved last, if any. Among the
+  // plans of a study, that is the one in force.
+  std::optional<Entry> LastApproved(const std::vector<Entry>& entries) const;
+
   void Remove(const Entry& entry) const;
 
  private:

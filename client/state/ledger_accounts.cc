@@ -387,6 +387,19 @@ absl::StatusOr<v1::LedgerEntry> LedgerAccounts::Charge(
   return entry;
 }
 
+double LedgerAccounts::ShareOf(const v1::LedgerBudget& budget,
+                               const LedgerRequest& request) const {
+  const double limit = budget.max_epsilon();
+  const auto admission = Admit(budget, request);
+  if (admission.ok() && admission->order() == 0)
+    return request.plan.epsilon() / limit;
+  const int order = order_ != 0 ? order_ : ChooseOrder(budget, request);
+  const double capacity = Capacity(limit, budget.delta(), order);
+  return capacity > 0 ? Need(budget, request, order) / capacity *
+                            (1 - reserved_epsilon_ / limit)
+                      : kUnbounded;
+}
+
 LedgerAccounts::Cost LedgerAccounts::CostOf(const v1::LedgerBudget& budget,
                                             const Account& account) const {
   const v1::LedgerPlan& plan = account.admission.plan();

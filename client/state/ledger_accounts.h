@@ -82,6 +82,10 @@ class LedgerAccounts {
     return EpsilonWith(budget, order_, 0);
   }
   Cost CostOf(const v1::LedgerBudget& budget, const Account& account) const;
+  // Estimates the Cost::share of a request that has not begun. `budget` has a
+  // limit.
+  double ShareOf(const v1::LedgerBudget& budget,
+                 const LedgerRequest& request) const;
 
   const v1::LedgerBudget& budget() const { return budget_; }  // The last.
   int order() const { return order_; }  // 0 until it is fixed.

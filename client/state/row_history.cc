@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -24,6 +25,7 @@ constexpr int kRowTables = 3;
 constexpr int kRowBuckets = 512;  // In each table.
 constexpr size_t kRowHistoryHeaderBytes = 16;
 constexpr uint64_t kMaxRowHistoryBytes = 64 << 20;
+constexpr size_t kMaxSketchBytes = 32 << 20;
 
 std::string RowHistoryHeader(absl::string_view body) {
   const uint64_t checksum = Checksum(body);
@@ -41,6 +43,12 @@ void TrimRowHistory(v1::RowHistory& history) {
     });
     sets.erase(repeat == sets.end() ? sets.begin() : repeat);
   }
+  int first = history.sketches_size();
+  for (size_t bytes = 0; first > 0; --first) {
+    bytes += history.sketches(first - 1).ByteSizeLong();
+    if (bytes > kMaxSketchBytes) break;
+  }
+  history.mutable_sketches()->DeleteSubrange(0, first);
   history.mutable_similar()->DeleteSubrange(
       0, std::max(0, history.similar_size() - RowHistory::kMaxEntries));
 }
@@ -69,6 +77,14 @@ int64_t RowsApart(const v1::RowSet& a, const v1::RowSet& b) {
   return std::ranges::max(apart);
 }
 
+int64_t PersonsApart(const v1::RowSet& a, const v1::RowSet& b) {
+  int64_t apart[kRowTables] = {};
+  for (int i = 0; i < kRowTables * kRowBuckets; ++i) {
+    apart[i / kRowBuckets] += a.counts(i) != b.counts(i);
+  }
+  return std::ranges::max(apart);
+}
+
 std::string RowHistoryPath(const std::string& state, const std::string& site) {
   if (!state.empty()) return state + "/row-history";
   return site.empty() ? "" : site + ".row-history";
@@ -89,6 +105,10 @@ absl::StatusOr<v1::RowHistory> RowHistory::Read() const {
   const std::string header = body.substr(0, kRowHistoryHeaderBytes);
   body.erase(0, kRowHistoryHeaderBytes);
   if (header == RowHistoryHeader(body) && history.ParseFromString(body) &&
+      std::ranges::all_of(history.sketches(),
+                          [](const auto& sketch) {
+                            return sketch.basis_size() % kSketchBuckets == 0;
+                          }) &&
       std::ranges::all_of(history.sets(), [](const v1::RowSet& set) {
         return set.counts_size() == kRowTables * kRowBuckets;
       })) {
@@ -121,7 +141,11 @@ absl::Status RowHistory::Update(
   change(history);
   TrimRowHistory(history);
   const std::string body = history.SerializeAsString();
-  return ReplaceFile(path_, RowHistoryHeader(body) + body);
+  PARLEY_RETURN_IF_ERROR(ReplaceFile(path_, RowHistoryHeader(body) + body));
+  // The sketches of a small site are nearly its rows.
+  return history.sketches().empty() || chmod(path_.c_str(), 0600) == 0
+             ? absl::OkStatus()
+             : FileError("protect", path_);
 }
 
 }  // namespace parley

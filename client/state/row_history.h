@@ -25,6 +25,10 @@ void AddToRowSet(uint64_t hash, v1::RowSet& set);
 // It is exact if one set contains the other, and almost always if it is small.
 int64_t RowsApart(const v1::RowSet& a, const v1::RowSet& b);
 
+// The same for sets whose rows have their persons' hashes: a lower bound of the
+// number of persons whose rows differ.
+int64_t PersonsApart(const v1::RowSet& a, const v1::RowSet& b);
+
 // Returns the file for a client's --state and --site, or "" if it has neither.
 std::string RowHistoryPath(const std::string& state, const std::string& site);
 
@@ -32,7 +36,8 @@ std::string RowHistoryPath(const std::string& state, const std::string& site);
 // a damaged file, or those of the file system.
 class RowHistory {
  public:
-  static constexpr int kMaxEntries = 1000;  // In each of its lists.
+  static constexpr int kMaxEntries = 1000;  // Of `sets`, and of `similar`.
+  static constexpr int kSketchBuckets = 512;
 
   // If `path` is empty, the history is kept in memory.
   explicit RowHistory(std::string path = "") : path_(std::move(path)) {}

@@ -100,11 +100,13 @@ absl::StatusOr<SiteRecord> ReadSiteRecord(const std::string& folder,
 
 RecordWriter::RecordWriter(std::string folder, v1::RecordedRun run)
     : folder_(std::move(folder)), entry_{.run = std::move(run)} {
-  const std::string digest = Transcript("parley record")
-                                 .Add(SerializeRequest(entry_.run.request()))
-                                 .Add(entry_.run.text().SerializeAsString())
-                                 .Add(entry_.run.approval().SerializeAsString())
-                                 .Digest();
+  const std::string digest =
+      Transcript("parley record")
+          .Add(SerializeRequest(entry_.run.request()))
+          .Add(entry_.run.text().SerializeAsString())
+          .Add(entry_.run.approval().SerializeAsString() +
+               entry_.run.rejection().SerializeAsString())
+          .Digest();
   path_ =
       absl::StrCat(folder_, "/", absl::BytesToHexString(digest.substr(0, 16)),
                    kEntryExtension);

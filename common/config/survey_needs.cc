@@ -1,6 +1,7 @@
 #include "common/config/survey_needs.h"
 
 #include <algorithm>
+#include <set>
 
 #include "absl/algorithm/container.h"
 #include "common/config/dp_target.h"
@@ -58,6 +59,16 @@ std::vector<std::string> ColumnsToRead(const v1::Data& data) {
     }
   }
   return listed;
+}
+
+std::vector<std::string> ListedColumns(const v1::Data& data) {
+  std::vector<std::string> columns = ColumnsToRead(data);
+  std::set<std::string> known(columns.begin(), columns.end());
+  // A client reads the prepared columns, whatever data.columns says.
+  for (const v1::PreparedColumn& column : data.prepare().prepared()) {
+    if (known.insert(column.name()).second) columns.push_back(column.name());
+  }
+  return columns;
 }
 
 bool DeclaresRange(const v1::PrepareNumber& number) {

@@ -19,6 +19,9 @@ bool NeedsRowCount(const v1::RunConfig& config);
 // Returns the CSV columns that the run reads. An empty list means all of them.
 std::vector<std::string> ColumnsToRead(const v1::Data& data);
 
+// Returns the feature columns that the run names. An empty list means all.
+std::vector<std::string> ListedColumns(const v1::Data& data);
+
 // Returns whether the run file gives both bounds of a numeric column.
 bool DeclaresRange(const v1::PrepareNumber& number);
 

@@ -15,6 +15,11 @@ add_library(parley_features STATIC
   tree_options.cc
   tree_summary.cc
   ${descriptors}
+  plan/apply_plan.cc
+  plan/check_plan.cc
+  plan/draft_plan.cc
+  plan/field_classes.cc
+  plan/run_needs.cc
   rules/data_rules.cc
   rules/describe_rules.cc
   rules/diagnostics_rules.cc
@@ -28,6 +33,7 @@ add_library(parley_features STATIC
   rules/newton_rules.cc
   rules/offered_datasets.cc
   rules/personal_rules.cc
+  rules/plan_rules.cc
   rules/privacy_rules.cc
   rules/program_rules.cc
   rules/question_rules.cc

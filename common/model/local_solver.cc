@@ -193,7 +193,7 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
                                options.class_weights.end());
   const uint64_t draws = Rng(rng).Next();  // whatever batches take
   RowDealer dealer(options.full_batch ? 0 : rows, options.batch_size,
-                   model.fewest_rows(), rng);
+                   std::max(model.fewest_rows(), options.min_batch_rows), rng);
 
   LocalResult result;
   double losses = 0;

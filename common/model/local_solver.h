@@ -62,6 +62,8 @@ struct LocalSolverOptions {
   // What a row of each class counts for in the loss (Batch::class_weight);
   // none: 1.
   std::vector<double> class_weights = {};
+  // SGD skips an epoch's last batch if it has fewer rows.
+  int64_t min_batch_rows = 1;
 
   bool operator==(const LocalSolverOptions&) const = default;
 };

@@ -188,8 +188,12 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
   if (numbers_ >= min_rows_ && others_ == 0) {
     *summary.mutable_sum() = sum_.ToProto();
     *summary.mutable_square_sum() = square_sum_.ToProto();
-    summary.set_low(low_.top());
-    summary.set_high(high_.top());
+    // With fewer values, the two bounds would pass each other and approach the
+    // extremes.
+    if (numbers_ - min_rows_ >= min_rows_ - 1) {
+      summary.set_low(low_.top());
+      summary.set_high(high_.top());
+    }
     if (quantiles_wanted_) {
       *summary.mutable_quantiles() = quantiles_.ToProto(min_rows_);
     }

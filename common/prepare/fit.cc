@@ -73,8 +73,13 @@ struct Numbers {
     PARLEY_ASSIGN_OR_RETURN(const ExactSum squares,
                             ExactSum::FromProto(column.square_sum()));
     square_sum.Merge(squares);
-    low = std::min(low, column.low());
-    high = std::max(high, column.high());
+    // A site with few values withholds its range.
+    const double mean = one.ToDouble() / static_cast<double>(column.numbers());
+    const double deviation = std::sqrt(std::max(
+        0.0, squares.ToDouble() / static_cast<double>(column.numbers()) -
+                 mean * mean));
+    low = std::min(low, column.has_low() ? column.low() : mean - deviation);
+    high = std::max(high, column.has_high() ? column.high() : mean + deviation);
     return quantiles.Add(column.quantiles());
   }
 

@@ -86,6 +86,7 @@ std::optional<SiteNumbers> SiteNumbersOf(const ClientColumn& site, bool log) {
     numbers.low = std::round(std::expm1(told.low()) * 1e6) / 1e6;
     numbers.high = std::round(std::expm1(told.high()) * 1e6) / 1e6;
   }
+  if (!told.has_low()) numbers.low = numbers.high = NAN;
   for (const v1::TextCount& value : told.text()) {
     double x = 0;
     if (ParseNumber(value.text(), x) != nullptr) continue;

@@ -229,8 +229,9 @@ absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
 }
 
 absl::StatusOr<v1::UpdateReady> DescribeOwn(
-    const std::string& spec, const v1::RunConfig& config, int64_t min_rows,
-    const v1::DescribeQuestion& question, uint64_t* rows_hash) {
+    const std::string& spec, const v1::RunConfig& config,
+    const SiteThreshold& threshold, const v1::DescribeQuestion& question,
+    uint64_t* rows_hash) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   if (!ClientsDescribe(config)) {
     return absl::InvalidArgumentError(
@@ -238,7 +239,10 @@ absl::StatusOr<v1::UpdateReady> DescribeOwn(
         "asks for a description, but the run file does not");
   }
   DescriptionOptions options = DescriptionOptionsOf(config);
-  options.site_min_rows = min_rows;
+  if (!threshold.pools || !IsPooled(options, question))
+    options.site_min_rows = threshold.min_rows;
+  options.bin_means = threshold.bin_means;
+  options.dominated = threshold.dominated;
   PARLEY_ASSIGN_OR_RETURN(const SiteTable table, ReadOwnTable(spec, config));
   if (rows_hash != nullptr) *rows_hash = HashOfRows(table);
   v1::UpdateReady answer;

@@ -21,12 +21,12 @@ DescriptionOptions DescriptionOptionsOf(const v1::RunConfig& config);
 absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
                                        const v1::RunConfig& config);
 
-// Returns a client's answer to a question of the run's description. `min_rows`
-// is the site's own limit, or 0.
+// Returns a client's answer to a question of the run's description.
 // If `rows_hash` is not null, it is set to a hash of the rows that were read.
 absl::StatusOr<v1::UpdateReady> DescribeOwn(
-    const std::string& spec, const v1::RunConfig& config, int64_t min_rows,
-    const v1::DescribeQuestion& question, uint64_t* rows_hash = nullptr);
+    const std::string& spec, const v1::RunConfig& config,
+    const SiteThreshold& threshold, const v1::DescribeQuestion& question,
+    uint64_t* rows_hash = nullptr);
 
 // Returns the description of data.train, with its partitions as the sites.
 absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config);

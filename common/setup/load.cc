@@ -27,6 +27,7 @@
 #include "common/data/whole_number.h"
 #include "common/features/combinations.h"
 #include "common/features/personal.h"
+#include "common/features/plan/study_plan.h"
 #include "common/features/rules/image_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/files/file_io.h"
@@ -386,6 +387,7 @@ absl::StatusOr<WrittenRun> ReadWrittenRun(
 
 std::vector<Problem> CompleteRun(v1::RunConfig* config) {
   std::vector<Problem> problems;
+  ApplyPlan(*config);
   // TakeParts must know whether the columns are prepared by default.
   if (WorkloadOf(*config).prepares_columns && !config->data().has_prepare()) {
     v1::RunConfig filled = *config;

@@ -13,6 +13,7 @@ add_library(parley_statistics STATIC
   fit_summary.cc
   group_tests.cc
   interval.cc
+  leverage.cc
   likelihood.cc
   message_json.cc
   meta_analysis.cc

@@ -32,6 +32,16 @@ inline constexpr int kMaxDescribedCells = 400'000;  // They take 3.2 MB.
 // The latest DescribeAnswer.revision.
 inline constexpr uint32_t kDescriptionRevision = 1;
 
+// What a site withholds, whatever the run says.
+struct SiteThreshold {
+  int64_t min_rows = 0;
+  // In a pooled description, the site leaves `min_rows` to the coordinator.
+  bool pools = false;
+  // It sends the means of its outer bins, which two descriptions can subtract.
+  bool bin_means = true;
+  std::set<std::string> dominated = {};  // Columns whose sums reveal a person.
+};
+
 // The settings of v1::Describe, and what else of the run matters.
 struct DescriptionOptions {
   int64_t min_rows = 1;
@@ -52,6 +62,8 @@ struct DescriptionOptions {
   std::map<std::string, std::vector<std::string>> level_order = {};
   // What the run file says, and the rows that were left out before any site's.
   v1::Provenance provenance = {};
+  bool bin_means = true;  // These two are as in SiteThreshold.
+  std::set<std::string> dominated = {};
 };
 
 // Returns whether the coordinator applies the run's min_rows to the sum of all

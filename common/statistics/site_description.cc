@@ -346,7 +346,10 @@ class SiteDescriber {
     allowed[classes_] = false;
     const auto released = ReleasedRows(sizes, allowed, min_rows_);
     const int64_t held_out = std::llround(options_.held_out * table_.rows);
-    const bool sums_leak = held_out > 0 && held_out < min_rows_;
+    const bool sums_leak =
+        (held_out > 0 && held_out < min_rows_) ||
+        options_.dominated.contains(index < target_ ? question_.columns(index)
+                                                    : table_.target_name);
     const bool shares = question_.revision() > 0 && classes_ > 0;
     std::vector<double> shared;
     for (int i = 0; i <= classes_; ++i) {
@@ -375,7 +378,7 @@ class SiteDescriber {
         std::max(min_rows_, (std::ssize(values) - 1) / bins + 1);
     for (ValueBin& bin : options_.secure ? BinsOnGrid(values, size)
                                          : BinsByRank(values, size)) {
-      if (!means) bin.mean.reset();
+      if (!means || !options_.bin_means) bin.mean.reset();
       out_.AddBin(index, stratum, bin);
     }
   }

@@ -31,7 +31,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
         derive: Mapping[str, str] | None = None, weights: str | None = None,
         robust: bool = False, by_site: bool = False, term_tests: bool = False,
         hazards_test: str | None = None, secure_sum: bool = False, level: float = 0.95,
-        only: Iterable[str] = (), clients: int | None = None,
+        only: Iterable[str] = (), clients: int | None = None, study: Path | None = None,
         sets: Mapping[str, object] | None = None, folder: Path | None = None,
         tls: Tls | None = None, kit: Path | None = None, insecure: bool = False) -> Summary:
     """Fit a linear, logistic, Poisson or Cox regression to the rows of several sites.
@@ -45,6 +45,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
             dict of pandas.DataFrames, whose types, missing values and categories are kept.
             Default: the address in `kit`, or else that of `parley join`.
         family: "gaussian" (the default), "binomial" or "poisson".
+        study: The file with the plan of the study that the fit belongs to.
         dataset: The data set of a queue's sites. Default: their --data.
         where: An expression that selects the rows.
         derive: Expressions for new columns, by name.
@@ -78,6 +79,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
         formula, where = _mark_strings(formula), where and _mark_strings(where)
     flags = [("family", family), ("dataset", dataset), ("where", where), ("weights", weights),
              ("hazards-test", hazards_test), ("level", level), ("clients", clients),
+             ("study", study),
              ("dir", folder), ("kit", kit), *(("set", text) for text in as_sets(sets)),
              *(("derive", f"{name}={text}") for name, text in derived),
              *(("site", name) for name in ([only] if isinstance(only, str) else only))]

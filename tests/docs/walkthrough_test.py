@@ -101,6 +101,9 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
         for file in ("python.txt", "r.txt"):
             self.assertAlmostEqual(float((folder / file).read_text().split()[-1]),
                                    terms[-1]["coefficient"], places=5)
+        for site in ("north", "south", "east", "west"):
+            self.assertEqual(sorted(path.suffix for path in (folder / site).glob("approvals/*")),
+                             [".approved", ".by"])
         for run in ("describe-1", "fit-3"):
             self.assertTrue((folder / "runs" / run / "report.html").exists())
 

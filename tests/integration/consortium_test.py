@@ -92,6 +92,12 @@ class ConsortiumTest(unittest.TestCase):
     def invite(self, words: str) -> str:
         return self.call(f"parley invite --dir hub {words}").splitlines()[0]
 
+    def approve(self, name: str) -> str:
+        for site in SITES:
+            wait_until(lambda: name in self.call(f"parley approve --state {site}"), "the request")
+            shown = self.call(f"parley approve --state {site} {name} --yes")
+        return shown
+
     def audit(self, event: str) -> list[dict[str, str]]:
         lines = (self.folder / "hub/audit.jsonl").read_text().splitlines()
         return [entry for entry in map(json.loads, lines) if entry["event"] == event]
@@ -164,18 +170,24 @@ class ConsortiumTest(unittest.TestCase):
         self.call(f"parley join {self.invite('alice --role analyst')}")
 
         study, machines = Page("docs/hospital-study.md"), Page("docs/machines.md")
-        for block in (study.block("# hazards"), machines.block("# ours")):
-            (self.folder / str(block.file_name())).write_text(block.text)
-        printed = [self.call(command.replace("localhost:7070", self.address))
-                   for block in study.blocks if block.language == "sh"
-                   for command in block.commands()
-                   if command.startswith("parley ") and "localhost:7070" in command]
-        self.assertIn(study.block("Cox regression").text.split("...\n")[1], printed[1])
+        for block in (study.block("# hazards"), study.block("# plan"), machines.block("# ours")):
+            (self.folder / str(block.file_name())).write_text(block.text.replace('""', '"alice"'))
+        first, *rest = (command.replace("localhost:7070", self.address)
+                        for block in study.blocks if block.language == "sh"
+                        for command in block.commands()
+                        if command.startswith("parley ") and "localhost:7070" in command)
+        described = self.start(first, "approval of the study's plan")
+        self.approve("treatment")
+        self.assertEqual(described.wait(300), 0)
+        printed = [self.call(command) for command in rest]
+        self.assertIn(study.block("Cox regression").text.split("...\n")[1], printed[0])
         self.assertRegex(printed[-1], r"(?m)^without west +0\.\d+")
         self.call("parley report --run describe-1")
         submit = ("parley submit ours.textproto --watch --set data.outcome=infection "
-                  "--set stop.rounds=2")
-        self.call(submit)
+                  "--set stop.rounds=2 --study plan.textproto --set study.analyses[0]=TRAINING")
+        amended = self.start(submit, "approval of the study's plan")
+        self.assertIn("Analyses, added: gradient training", self.approve("treatment"))
+        self.assertEqual(amended.wait(300), 0)
         self.call("parley model export --run ours-1 ours.npz")
 
         # A run may start from the queue's models, but can read nothing else outside hub/data.

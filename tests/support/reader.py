@@ -72,6 +72,8 @@ class Reader(contextlib.ExitStack):
                     self.serve(command)
                 elif command.startswith("parley-client"):
                     self._clients.append(self._start(f"exec {command}"))
+                elif command.startswith("parley approve"):  # A later command sends the request.
+                    self._start(f"until {command}; do sleep 0.2; done")
                 elif re.match(r"parley (run|simulate|study) ", command):
                     self.run(f"{command} {block.marks.get('with', '')}")
                 else:

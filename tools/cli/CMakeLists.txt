@@ -82,6 +82,7 @@ add_library(parley_cli STATIC
   study/study_decentralization.cc
   study/study_implicit_bias.cc
   study/study_pipeline.cc
+  study/study_plan.cc
   study/study_session.cc
   queue/submit_command.cc
   planning/topology_command.cc
@@ -94,6 +95,7 @@ add_library(parley_cli STATIC
   data/starter_run.cc
   data/trial_fit.cc
   analysis/question_flags.cc
+  analysis/study_flag.cc
   queue/queued_sites.cc
   study/study_cross_site.cc
   analysis/summary_command.cc

@@ -55,10 +55,11 @@ class FitSumTrainer final : public SumTrainer {
         shape_.features +
         (shape_.intercept == FitShape::Intercept::kNone ? 0 : 1);
     // The coordinator hears this, so it does not state the number of rows.
-    if (shape_.weights && rows() < static_cast<double>(MinRowsOf(site))) {
+    const int64_t fewest = RulesFor(site, {}).min_persons;
+    if (shape_.weights && rows() < static_cast<double>(fewest)) {
       return RefusedBySite(
-          absl::StrCat("the fit's weights leave this site fewer than ",
-                       MinRowsOf(site), " effective rows"),
+          absl::StrCat("the fit's weights leave this site fewer than ", fewest,
+                       " effective rows"),
           "min_rows");
     }
     if (rows() < site.min_rows_per_term() * static_cast<double>(coefficients)) {

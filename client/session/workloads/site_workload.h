@@ -29,6 +29,8 @@ struct SiteWorkload {
                                   const v1::RunConfig&) = nullptr;
   SumSettings (*sum_settings)(const v1::RunConfig&) = nullptr;
   const char* work = nullptr;  // It replaces "up to N rounds of ...".
+  // It sums rows by bins, instead of summing products of their columns.
+  bool sums_by_bin = false;
 };
 
 SiteWorkload SiteWorkloadOf(const Workload& workload);

@@ -1,4 +1,5 @@
 // model.trees at a site.
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -20,8 +21,44 @@
 namespace parley {
 namespace {
 
+// A site cannot keep small cells out of its histograms, so it needs the other
+// sites' rows to cover them. A leaf then has enough rows if fewer could not
+// reach its least sum of Hessians.
+absl::Status AllowsLeaves(const DisclosureRules& rules,
+                          const v1::RunConfig& config) {
+  if (!rules.pools || config.privacy().has_dp()) {
+    return RefusedBySite(
+        "a sum of a tree may cover a single row, so this site grows trees only "
+        "with privacy.dp within a budget of its own, or without noise in a "
+        "secure sum that it pools with pinned sites",
+        "disclosure");
+  }
+  if (config.local().class_weight() == v1::LocalAlgorithm::BALANCED) {
+    return RefusedBySite(
+        "with balanced classes, this site cannot bound the rows of a leaf; "
+        "list local.class_weights instead",
+        "disclosure");
+  }
+  const v1::Trees& trees = config.model().trees();
+  double of_row = trees.loss() == v1::Mlp::SQUARED ? 1
+                  : config.model().classes() > 2   ? 0.5
+                                                   : 0.25;
+  if (const auto& weights = config.local().class_weights(); !weights.empty())
+    of_row *= std::ranges::max(weights);
+  const double needed = of_row * static_cast<double>(rules.min_persons);
+  if (trees.min_child_weight() >= needed) return absl::OkStatus();
+  return RefusedBySite(
+      absl::StrCat("a leaf may hold ", rules.TooFew(),
+                   "; set model.trees.min_child_weight to at least ", needed),
+      "min_rows");
+}
+
 absl::Status AllowsTreeSettings(const v1::Site& site,
                                 const v1::RunConfig& config) {
+  if (const DisclosureRules rules = RulesFor(site, config);
+      GrowsTrees(config) && rules.complete && rules.min_persons > 1) {
+    PARLEY_RETURN_IF_ERROR(AllowsLeaves(rules, config));
+  }
   const int64_t rows = config.model().trees().min_rows();
   if (!GrowsTrees(config) || config.privacy().has_dp() ||
       rows >= site.min_rows()) {
@@ -113,7 +150,8 @@ SumSettings TreeSumSettings(const v1::RunConfig& config) {
 
 SiteWorkload TreesAtSite() {
   return {.allows_settings = AllowsTreeSettings,
-          .sum_settings = TreeSumSettings};
+          .sum_settings = TreeSumSettings,
+          .sums_by_bin = true};
 }
 
 }  // namespace parley

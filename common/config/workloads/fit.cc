@@ -32,7 +32,8 @@ Workload FitWorkload() {
           .accepts_start = false,
           // The limit applies to the fit and to each of its refits separately.
           .ends_itself = true,
-          .is_exact_analysis = true};
+          .is_exact_analysis = true,
+          .analysis = v1::StudyPlan::FIT};
 }
 
 bool FitsExactly(const v1::RunConfig& config) {

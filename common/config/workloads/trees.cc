@@ -99,7 +99,8 @@ Workload TreesWorkload() {
           .prepares_columns = true,
           .samples_rows = false,
           .accepts_start = false,
-          .averages = false};
+          .averages = false,
+          .analysis = v1::StudyPlan::TREES};
 }
 
 bool GrowsTrees(const v1::RunConfig& config) {

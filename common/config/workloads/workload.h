@@ -64,6 +64,8 @@ struct Workload {
   bool has_app = false;
   // A site can approve it as an exception to its privacy budget.
   bool is_exact_analysis = false;
+  // What a study's plan must allow, if the run trains a model.
+  v1::StudyPlan::Analysis analysis = v1::StudyPlan::TRAINING;
 };
 
 // Returns all workloads, in the order of their list. Thread-safe.

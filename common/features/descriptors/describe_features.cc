@@ -13,7 +13,7 @@ namespace {
 std::string DataDescription(const Request& request) {
   Run run = request.run;
   if (!request.surveys || !ClientsDescribe(run)) return "";
-  const int64_t own = request.min_rows;
+  const int64_t own = request.pools ? 0 : request.min_rows;
   std::string text =
       "The column names, and the numbers of rows that are used, left out or "
       "missing a value. ";

@@ -108,6 +108,7 @@ struct Request {
   bool trains;       // It would do more than evaluate.
   bool noised;       // What it sends is differentially private.
   int64_t min_rows;  // The site's own threshold for statistics.
+  bool pools = false;  // It leaves that threshold to a pooled description.
 };
 
 struct Disclosure {

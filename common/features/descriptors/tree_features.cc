@@ -1,4 +1,6 @@
 // Boosted trees.
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
 #include "common/config/workloads/kinds.h"
@@ -20,7 +22,8 @@ std::string TreeSums(const Request& request) {
       "column. Such a sum may cover a single row. Round 1 also counts the rows "
       "of each class, and those in ranges of each column; it divides only "
       "ranges in which all sites together have at least ",
-      request.run.model().trees().min_rows(), " rows.");
+      std::max(request.run.model().trees().min_rows(), request.min_rows),
+      " rows.");
 }
 
 }  // namespace

@@ -26,6 +26,7 @@
 #include "common/features/rules/newton_rules.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/personal_rules.h"
+#include "common/features/rules/plan_rules.h"
 #include "common/features/rules/privacy_rules.h"
 #include "common/features/rules/program_rules.h"
 #include "common/features/rules/question_rules.h"
@@ -86,6 +87,7 @@ class Rules : private Complaints {
     CheckWantedRules(config_, *this);
     CheckDatasetRules(config_, *this);
     CheckQuestionRules(config_, *this);
+    CheckPlanRules(config_, *this);
     CheckEvaluation();
     if (trains && !config_.has_messages()) CheckStop();
     CheckCheckpoints();

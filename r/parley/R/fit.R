@@ -4,7 +4,7 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
                        derive = list(), weights = NULL, robust = FALSE, by_site = FALSE,
                        term_tests = FALSE, hazards_test = NULL, secure_sum = FALSE,
                        only = NULL, clients = NULL, set = NULL, dir = NULL, kit = NULL,
-                       flags = NULL) {
+                       flags = NULL, study = NULL) {
   formula <- stats::as.formula(formula)
   if (length(derive) > 0 && (is.null(names(derive)) || any(names(derive) == ""))) {
     stop("derive must be a named list, such as list(bmi = ~ weight / height^2)")
@@ -32,6 +32,7 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
     family = family_name(family), dataset = dataset, where = where,
     derive = sprintf("%s=%s", names(derive), derive), weights = expression_text(weights),
     "hazards-test" = hazards_test, site = only, clients = clients, set = set,
+    study = path.expand(as.character(study)),
     dir = path.expand(as.character(dir)), kit = path.expand(as.character(kit)))
   words <- c(sprintf("--%s=%s", rep(names(values), lengths(values)), unlist(values)),
              sprintf("--%s", names(switches)[switches]), flags)

@@ -12,7 +12,7 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
            derive = list(), weights = NULL, robust = FALSE, by_site = FALSE,
            term_tests = FALSE, hazards_test = NULL, secure_sum = FALSE,
            only = NULL, clients = NULL, set = NULL, dir = NULL, kit = NULL,
-           flags = NULL)
+           flags = NULL, study = NULL)
 }
 \arguments{
   \item{formula}{The model. With \code{Surv()}, it is a Cox regression.}
@@ -21,6 +21,7 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
     \code{kit}.}
   \item{family}{\code{gaussian} (the default), \code{binomial} or
     \code{poisson}, with its default link, in any form that \code{glm} takes.}
+  \item{study}{The file with the plan of the study that the fit belongs to.}
   \item{dataset}{The name of the data set that a queue's sites offer.}
   \item{where}{The rows to use, as a one-sided formula such as
     \code{~ age >= 18}, or as a string.}

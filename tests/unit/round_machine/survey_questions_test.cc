@@ -124,7 +124,7 @@ class PrivateSurveyTest : public SurveyedSites {
         ++site.questions == site.leaves_at) {
       return events_.push_back(event::SessionClosed{session, absl::OkStatus()});
     }
-    const auto answer = AnswerSurvey(survey, site.options, site.privacy);
+    const auto answer = AnswerSurvey(survey, site.options, {}, site.privacy);
     ASSERT_OK(answer);
     if (answer->has_summary()) {
       // These two only announce what the client supports.
@@ -248,7 +248,7 @@ TEST_F(PrivateSurveyTest, WithNoiseErrorsStayAtTheSite) {
   question.set_share(1);
   survey.mutable_task()->set_kind(v1::SURVEY);
   survey.mutable_task()->set_question(question.SerializeAsString());
-  const auto answer = AnswerSurvey(survey, site.options, site.privacy);
+  const auto answer = AnswerSurvey(survey, site.options, {}, site.privacy);
   EXPECT_THAT(std::string(ReasonToReport(config_, answer.status())),
               testing::AllOf(HasSubstr("its own log"),
                              testing::Not(HasSubstr(".csv"))));

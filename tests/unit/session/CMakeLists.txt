@@ -8,6 +8,12 @@ parley_test(session_test TSAN MACHINES
   LIBS parley_files parley_model parley_client_session parley_client_state parley_test_support)
 parley_test(offer_test MACHINES
   SOURCES datasets_test.cc fit_requests_test.cc offer_review_test.cc record_test.cc
-          row_guard_test.cc session_driver_fixture.cc session_machine_fixture.cc
+          gate_test.cc session_driver_fixture.cc session_machine_fixture.cc
           session_machine_offer_test.cc site_privacy_test.cc
   LIBS parley_client_session parley_client_state parley_test_support)
+
+parley_test(disclosure_test
+  SOURCES column_checks_test.cc planted_patient_test.cc study_plan_test.cc
+  LIBS parley_client_session parley_client_state parley_test_support)
+target_compile_definitions(disclosure_test PRIVATE
+  PARLEY_FIELD_CLASSES="${CMAKE_CURRENT_SOURCE_DIR}/field_classes.txt")

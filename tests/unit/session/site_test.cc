@@ -147,17 +147,6 @@ TEST_F(SiteSessionTest, EndsAPeersRoundThatTakesTooLong) {
               StatusIs(kRefused, "limit is 2 minutes"));
 }
 
-TEST(SiteTest, MayTellLessThanARunAsks) {
-  v1::Site site;
-  site.set_min_rows(20);
-  v1::RunConfig config;
-  EXPECT_FALSE(AsAsked(site, config).data().has_prepare());
-  config.mutable_data()->mutable_prepare()->set_min_rows(1);
-  EXPECT_EQ(AsAsked(site, config).data().prepare().min_rows(), 20);
-  config.mutable_data()->mutable_prepare()->set_min_rows(30);
-  EXPECT_EQ(AsAsked(site, config).data().prepare().min_rows(), 30);
-}
-
 TEST(DataRootOfRunFilesTest, AllThatLiesOutsideIsToldByLine) {
   const std::string folder = TestFolder();
   ASSERT_OK(SetDataRoot(folder));

@@ -17,6 +17,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workloads/workload.h"
+#include "common/features/plan/study_plan.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
@@ -245,6 +246,8 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
   for (const std::string& set : sets) ApplyOverride(set, &config).IgnoreError();
   const v1::Cohort& cohort = *config.mutable_cohort();
   const bool had_min = cohort.has_min();
+  ApplyPlan(config);
+  if (!had_min) config.mutable_cohort()->clear_min();
   const auto known = coordinator.Call(&AdminClient::ListSites);
   int64_t spare = 0;
   if (absl::IsUnimplemented(known.status()) || !cohort.label().empty() ||

@@ -203,6 +203,10 @@ int DescribeCommand(int argc, const char* const* argv) {
   flags.Section("TLS");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (const absl::Status s = what.question.study.Apply(flags, what.sets);
+      !s.ok()) {
+    return Complain(s, kExitUsage);
+  }
   const auto misuse = [&flags](absl::string_view text) {
     return flags.UsageError(absl::InvalidArgumentError(text));
   };
@@ -240,9 +244,11 @@ int DescribeCommand(int argc, const char* const* argv) {
     written->mutable_data()->set_outcome(what.target);
   }
   if (files) {
-    if (!run.empty() || what.clients || !what.question.dataset.empty()) {
+    if (!run.empty() || what.clients || !what.question.dataset.empty() ||
+        !what.question.study.path.empty()) {
       return misuse(
-          "--run, --clients and --dataset need a coordinator, not CSV files");
+          "--study, --run, --clients and --dataset need a coordinator, not CSV "
+          "files");
     }
     if (!what.folder.empty()) {
       const absl::Status ran = RunOnFiles(

@@ -196,6 +196,10 @@ int FitCommand(int argc, const char* const* argv) {
   flags.Section("TLS");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (const absl::Status s = what.question.study.Apply(flags, what.sets);
+      !s.ok()) {
+    return Complain(s, kExitUsage);
+  }
   const auto misuse = [&flags](absl::string_view text) {
     return flags.UsageError(absl::InvalidArgumentError(text));
   };
@@ -219,8 +223,10 @@ int FitCommand(int argc, const char* const* argv) {
   const std::vector<std::string> places(flags.arguments().begin() + 1,
                                         flags.arguments().end());
   if (places.size() > 1 || (places.size() == 1 && !NamesQueue(places[0]))) {
-    if (!what.question.dataset.empty() || !what.sites.empty() || what.clients) {
-      return misuse("--dataset, --site and --clients need a queue, not files");
+    if (!what.question.dataset.empty() || !what.sites.empty() || what.clients ||
+        !what.question.study.path.empty()) {
+      return misuse(
+          "--study, --dataset, --site and --clients need a queue, not files");
     }
     return print(FitFiles(places, *config, what));
   }

@@ -8,11 +8,13 @@
 #include "absl/status/status.h"
 #include "common/base/flags.h"
 #include "parley/v1/run.pb.h"
+#include "tools/cli/analysis/study_flag.h"
 
 namespace parley {
 
 struct QuestionFlags {
-  // Adds --dataset, --where and --derive. This object must outlive `flags`.
+  // Adds --study, --dataset, --where and --derive. This object must outlive
+  // `flags`.
   void AddTo(Flags& flags);
 
   // Sets data.dataset, data.where and data.derive, once `flags` is parsed.
@@ -24,6 +26,7 @@ struct QuestionFlags {
     return !dataset.empty() || !where.empty() || !derive.empty();
   }
 
+  StudyFlag study;
   std::string dataset;
   std::string where;
   std::vector<std::string> derive;  // NAME=EXPRESSION

@@ -34,11 +34,20 @@ constexpr char kInvitationVariable[] = "PARLEY_INVITATION";
 constexpr char kFirstSiteFile[] =
     R"(# This site's limits; see "Controlling a site" in Parley's manual.
 # Restart the site after a change.
-min_rows: 10
 max_parameters: 100000000
 max_task_minutes: 240
 
-# Hold each run until this site's administrator has approved it:
+# Check every run for results that describe fewer rows or reveal a single one.
+min_rows: 10
+disclosure {
+  # After `parley pin`, small counts enter the secure sums of Table 1 and trees.
+  # This trusts the coordinator to withhold the totals that are still small.
+  pool_with_pinned_sites: true
+}
+# If a person can have several rows, name the column that identifies them:
+# unit_column: "patient_id"
+
+# Hold each study or other run until this site's administrator has approved it:
 # approval {}
 )";
 

@@ -12,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/data/encoding.h"
 #include "common/files/file_io.h"
+#include "tools/cli/analysis/study_flag.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
@@ -81,6 +82,8 @@ int SubmitCommand(int argc, const char* const* argv) {
   flags.Add("to", &to, "HOST:PORT",
             "Coordinator's address, or its queue folder. Required,\n"
             "except with --kit or after `parley join`.");
+  StudyFlag study;
+  study.AddTo(flags);
   flags.Add("set", &sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
   flags.Add("name", &name, "NAME",
@@ -95,6 +98,9 @@ int SubmitCommand(int argc, const char* const* argv) {
             "With --watch, also print one line per status change.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (const absl::Status s = study.Apply(flags, sets); !s.ok()) {
+    return Complain(s, kExitUsage);
+  }
   const auto target = TargetOrKit(to, security);
   if (!target.ok()) return flags.UsageError(target.status());
   if (target->name.empty()) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <functional>
 #include <iostream>
 #include <optional>
 #include <string>
@@ -38,6 +39,10 @@ struct FiledRequest {
   ApprovalFolder::Entry entry;
   v1::RunRequest request;
 };
+
+const char* KindOfRequest(const v1::RunRequest& request) {
+  return request.plan() ? "study" : "run";
+}
 
 struct ApproveFlags {
   std::string state;
@@ -124,7 +129,9 @@ void ListRequests(const std::vector<FiledRequest>& requests, bool json) {
               .Set("client", request.client())
               .Set("received", absl::ToUnixSeconds(entry.received))
               .Set("outside_budget", request.outside_budget())
-              .Set("id", entry.id);
+              .Set("id", entry.id)
+              .Set("study", request.config().study().name())
+              .Set("plan", request.plan());
       absl::PrintF("%s\n", line.ToString());
     }
     rows.push_back({Printable(request.config().name()), status,
@@ -188,16 +195,16 @@ absl::Status DecideRequest(const ApprovalFolder& folder,
   PARLEY_RETURN_IF_ERROR(decided);
   const bool has_left = filed.entry.decision == Decision::kRejected &&
                         decision != Decision::kRejected;
-  absl::PrintF("run %s is %s%s\n", run,
+  absl::PrintF("%s %s is %s%s\n", KindOfRequest(filed.request), run,
                decision == Decision::kPending ? "waiting for approval again"
                                               : DecisionName(decision),
                has_left ? "; restart the client if it has left the run" : "");
   return absl::OkStatus();
 }
 
-bool AdministratorAgrees(bool outside_budget) {
-  absl::PrintF("Approve this run%s? [y/N] ",
-               outside_budget ? " outside the privacy budget" : "");
+bool AdministratorAgrees(const v1::RunRequest& request) {
+  absl::PrintF("Approve this %s%s? [y/N] ", KindOfRequest(request),
+               request.outside_budget() ? " outside the privacy budget" : "");
   std::fflush(stdout);
   std::string answer;
   std::getline(std::cin, answer);
@@ -209,11 +216,20 @@ bool AdministratorAgrees(bool outside_budget) {
 absl::Status ReviewRequest(const ApprovalFolder& folder,
                            std::vector<FiledRequest> matches,
                            const ApproveFlags& flags) {
+  std::vector<ApprovalFolder::Entry> entries;
+  entries.reserve(matches.size());
+  for (const FiledRequest& filed : matches) entries.push_back(filed.entry);
   const auto is_decided = [](const FiledRequest& filed) {
     return filed.entry.decision != Decision::kPending;
   };
   if (!std::all_of(matches.begin(), matches.end(), is_decided)) {
     std::erase_if(matches, is_decided);
+  }
+  if (const auto in_force = folder.LastApproved(entries);
+      in_force && matches[0].request.plan() && is_decided(matches[0])) {
+    std::erase_if(matches, [&](const FiledRequest& filed) {
+      return filed.entry.id != in_force->id;
+    });
   }
   if (matches.size() > 1) {
     ListRequests(matches, /*json=*/false);
@@ -235,7 +251,7 @@ absl::Status ReviewRequest(const ApprovalFolder& folder,
         "approve it, add --outside-budget");
   }
   if (flags.yes || (decision == Decision::kPending && isatty(STDIN_FILENO) &&
-                    AdministratorAgrees(shown.outside_budget()))) {
+                    AdministratorAgrees(shown))) {
     return DecideRequest(folder, filed, Decision::kApproved);
   }
   absl::PrintF("Request %s is %s.%s\n", filed.entry.id, DecisionName(decision),
@@ -291,6 +307,15 @@ absl::Status RunApprove(const ApprovalFolder& folder, const std::string& name,
   if (!flags.reject && !flags.withdraw) {
     return ReviewRequest(folder, std::move(requests), flags);
   }
+  // Rejecting an amendment leaves the approved plan in force, and withdrawing
+  // from a study leaves its rejected plans alone.
+  const auto is_meant = [&flags](const FiledRequest& filed) {
+    return filed.request.plan() &&
+           filed.entry.decision ==
+               (flags.reject ? Decision::kPending : Decision::kApproved);
+  };
+  if (std::ranges::any_of(requests, is_meant))
+    std::erase_if(requests, std::not_fn(is_meant));
   for (const FiledRequest& filed : requests) {
     PARLEY_RETURN_IF_ERROR(
         DecideRequest(folder, filed,
@@ -304,15 +329,14 @@ absl::Status RunApprove(const ApprovalFolder& folder, const std::string& name,
 int ApproveCommand(int argc, const char* const* argv) {
   ApproveFlags options;
   Flags flags(
-      {"parley approve", "[RUN|ID]",
-       "Lists the runs that a client on this machine holds because its --site\n"
-       "file sets `approval`, `approve_exact_analyses` or `similar_rows: "
-       "HOLD`.\n"
-       "Given a run's name or a request's ID, shows the submitter, the model,\n"
-       "the rows, the columns and what would leave the site, and asks for "
-       "your\n"
-       "approval if the input is a terminal. The client acts on a decision\n"
-       "within a second, and records the name of your account.\n",
+      {"parley approve", "[RUN|STUDY|ID]",
+       "Lists the runs and study plans that a client on this machine holds\n"
+       "because its --site file sets `approval`, `approve_exact_analyses` or\n"
+       "`similar_rows: HOLD`. Given a name or a request's ID, shows the\n"
+       "question, who asks it, and what would leave the site, and asks for\n"
+       "your approval if the input is a terminal. An approved plan covers all\n"
+       "runs within it. The client acts on a decision within a second, and\n"
+       "records the name of your account.\n",
        "Examples:\n"
        "  $ parley approve --state /var/lib/parley\n"
        "  $ parley approve --state /var/lib/parley clinics-1\n"
@@ -332,15 +356,15 @@ int ApproveCommand(int argc, const char* const* argv) {
   flags.Add("json", &options.json, "", "List one JSON object per line.");
   flags.Add("settings", &options.settings, "",
             "Also show all of the run's settings.");
-  flags.Add("yes", &options.yes, "", "Approve the run without asking.");
+  flags.Add("yes", &options.yes, "", "Approve the run or plan without asking.");
   flags.Add("outside-budget", &options.outside_budget, "",
             "Let --yes approve an exact analysis that the site's\n"
             "privacy budget does not cover.");
   flags.Add("reject", &options.reject, "",
-            "Reject the run. The client leaves it.");
+            "Reject the run or plan. The client leaves it.");
   flags.Add("withdraw", &options.withdraw, "",
             "Undo the decision. The client stops its work on the\n"
-            "run and holds it again.");
+            "run or study, and holds it again.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const std::string name =
       flags.arguments().empty() ? "" : flags.arguments().front();

@@ -6,6 +6,8 @@ namespace parley {
 namespace {
 
 constexpr Command kStudyCommands[] = {
+    {"plan", "Draft the plan that sites approve once for many runs.",
+     PlanCommand},
     {"compare", "Tune and compare methods, and write the best run file.",
      CompareCommand},
     {"implicit-bias", "Measure which solution Local-GD converges to.",
@@ -23,7 +25,7 @@ int StudyCommand(int argc, const char* const* argv) {
       "parley study", kStudyCommands,
       "Answers a question with a sweep of runs: which method suits your data,\n"
       "whether a paper's claims hold, or whether sites gain from training\n"
-      "together.\n",
+      "together. It also drafts the plan of a study across sites.\n",
       "Examples:\n"
       "  $ parley study compare examples/compare_quick.textproto\n"
       "  $ parley study implicit-bias "

@@ -4,6 +4,7 @@
 
 namespace parley {
 
+int PlanCommand(int argc, const char* const* argv);
 int CompareCommand(int argc, const char* const* argv);
 int ImplicitBiasCommand(int argc, const char* const* argv);
 int DecentralizationCommand(int argc, const char* const* argv);

@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/setup/load.h"
+#include "tools/cli/analysis/study_flag.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/data/csv_argument.h"
@@ -116,6 +117,8 @@ int CrossSiteCommand(int argc, const char* const* argv) {
   flags.Add("target", &target, "COLUMN",
             "The outcome in the CSV files. A file may also be given\n"
             "as for parley-client: csv:FILE,target=y,ignore=id.");
+  StudyFlag study;
+  study.AddTo(flags);
   flags.Add("set", &sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
   flags.Add("dir", &options.folder, "FOLDER",
@@ -128,6 +131,9 @@ int CrossSiteCommand(int argc, const char* const* argv) {
   flags.Add("json", &json, "", "Print one JSON object.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (const absl::Status s = study.Apply(flags, sets); !s.ok()) {
+    return Complain(s, kExitUsage);
+  }
   const auto files = absl::MakeConstSpan(flags.arguments()).subspan(1);
   if (json && csv) {
     return flags.UsageError(

@@ -158,6 +158,8 @@ class CrossSiteStudy {
     *config.mutable_limits() = training.written.limits();
     *config.mutable_tags() = training.written.tags();
     *config.mutable_cohort()->mutable_label() = run_.written.cohort().label();
+    if (run_.config.has_study()) *config.mutable_study() = run_.config.study();
+    config.set_purpose(run_.config.purpose());
     config.set_seed(run_.config.seed());
     config.set_precision(run_.config.precision());
     config.mutable_evaluation()->set_only(true);

@@ -1,4 +1,4 @@
-#include "client/session/row_guard.h"
+#include "client/session/gate/gate.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -62,14 +62,14 @@ auto RefusedFor(const char* reason) {
   return StatusIs(absl::StatusCode::kFailedPrecondition, reason);
 }
 
-class RowGuardTest : public ::testing::Test {
+class GateTest : public ::testing::Test {
  protected:
-  RowGuardTest() { WriteAll(file_, Patients(1, 100)); }
+  GateTest() { WriteAll(file_, Patients(1, 100)); }
 
   // As a client that has just been started.
   absl::StatusOr<Holds> Admit(const v1::RunConfig& config,
                               RowReader reader = kSurvey) {
-    return RowGuard(std::make_shared<RowHistory>(history_))
+    return Gate(std::make_shared<RowHistory>(history_))
         .Admit(data_, config, reader, "alice");
   }
   absl::StatusOr<Holds> Filter(const std::string& where,
@@ -84,7 +84,7 @@ class RowGuardTest : public ::testing::Test {
   RunData data_ = {"csv:" + file_ + ",target=y", {}};
 };
 
-TEST_F(RowGuardTest, RefusesFewRowsWithoutTellingHowFew) {
+TEST_F(GateTest, RefusesFewRowsWithoutTellingHowFew) {
   const absl::Status none = Filter("id < 0").status();
   EXPECT_THAT(none, RefusedFor("fewer than 10 rows"));
   EXPECT_EQ(Filter("id == 1").status(), none);
@@ -97,7 +97,7 @@ TEST_F(RowGuardTest, RefusesFewRowsWithoutTellingHowFew) {
   EXPECT_OK(Filter("id <= 10"));
 }
 
-TEST_F(RowGuardTest, ARunCanOnlyRaiseTheThreshold) {
+TEST_F(GateTest, ARunCanOnlyRaiseTheThreshold) {
   v1::RunConfig run = FilteredRun("id <= 15", "run");
   run.mutable_data()->mutable_prepare()->set_min_rows(16);
   EXPECT_THAT(Admit(run), RefusedFor("fewer than 16"));
@@ -109,14 +109,14 @@ TEST_F(RowGuardTest, ARunCanOnlyRaiseTheThreshold) {
   EXPECT_OK(Admit(run));
 }
 
-TEST_F(RowGuardTest, LeavesRunsWithoutAQuestionAlone) {
+TEST_F(GateTest, LeavesRunsWithoutAQuestionAlone) {
   WriteAll(file_, Patients(4, 6));
   EXPECT_OK(Admit(QuestionRun("", "old")));
   EXPECT_FALSE(std::filesystem::exists(history_));
   EXPECT_THAT(Admit(QuestionRun("outcome: 'y'", "new")), RefusedFor("fewer"));
 }
 
-TEST_F(RowGuardTest, RowsOfWeightZeroAreNotUsed) {
+TEST_F(GateTest, RowsOfWeightZeroAreNotUsed) {
   const auto weighted = [&](const std::string& weight, const char* name) {
     return Admit(
         QuestionRun("formula: 'y ~ age' derive { name: 'w' expression: '" +
@@ -133,7 +133,7 @@ TEST_F(RowGuardTest, RowsOfWeightZeroAreNotUsed) {
               ElementsAre(HasSubstr("whole data set by 1 row.")));
 }
 
-TEST_F(RowGuardTest, ASurveyUsesRowsOfWeightZero) {
+TEST_F(GateTest, ASurveyUsesRowsOfWeightZero) {
   data_.site.set_similar_rows(v1::Site::REFUSE);
   ASSERT_OK(Filter("id <= 50", "half"));
   EXPECT_THAT(Admit(QuestionRun("formula: 'y ~ age' where: 'id <= 51' derive { "
@@ -142,7 +142,7 @@ TEST_F(RowGuardTest, ASurveyUsesRowsOfWeightZero) {
               RefusedFor("similar_rows"));
 }
 
-TEST_F(RowGuardTest, RefusesDerivedColumnsThatSetFewRowsApart) {
+TEST_F(GateTest, RefusesDerivedColumnsThatSetFewRowsApart) {
   for (const char* data :
        {"formula: 'y ~ I(id == 5)'", "formula: 'I(id == 5) ~ age'",
         "formula: 'y ~ I(id > 9)'", "formula: 'y ~ I((id < 9) * age)'",
@@ -165,7 +165,7 @@ TEST_F(RowGuardTest, RefusesDerivedColumnsThatSetFewRowsApart) {
 }
 
 // A survey sends every distinct label.
-TEST_F(RowGuardTest, RefusesAnOutcomeThatWouldListRareValues) {
+TEST_F(GateTest, RefusesAnOutcomeThatWouldListRareValues) {
   for (const char* data :
        {"outcome: 'id'", "formula: 'I(id * 1000 + age) ~ y'",
         "derive { name: 'y' expression: 'ifelse(id == 5, age, y)' }"}) {
@@ -181,7 +181,7 @@ TEST_F(RowGuardTest, RefusesAnOutcomeThatWouldListRareValues) {
   EXPECT_OK(Admit(QuestionRun("outcome: 'id'", "own")));
 }
 
-TEST_F(RowGuardTest, RecordsSimilarRowsByDefault) {
+TEST_F(GateTest, RecordsSimilarRowsByDefault) {
   EXPECT_THAT(*Filter("id <= 50", "half"), IsEmpty());
   EXPECT_THAT(*Filter("id < 51", "equal"), IsEmpty());
   EXPECT_THAT(*Filter("id <= 60", "distant"), IsEmpty());
@@ -197,7 +197,7 @@ TEST_F(RowGuardTest, RecordsSimilarRowsByDefault) {
               ElementsAre(HasSubstr("run distant by 2 rows")));
 }
 
-TEST_F(RowGuardTest, RefusesSimilarRowsWithoutTellingHowSimilar) {
+TEST_F(GateTest, RefusesSimilarRowsWithoutTellingHowSimilar) {
   data_.site.set_similar_rows(v1::Site::REFUSE);
   ASSERT_OK(Filter("id <= 50", "half"));
   const absl::Status refusal = Filter("id <= 51").status();
@@ -209,9 +209,9 @@ TEST_F(RowGuardTest, RefusesSimilarRowsWithoutTellingHowSimilar) {
   EXPECT_OK(Filter("id <= 60"));  // Refused runs have used no rows.
 }
 
-TEST_F(RowGuardTest, RecognizesRowsAfterTheFileHasChanged) {
+TEST_F(GateTest, RecognizesRowsAfterTheFileHasChanged) {
   data_.site.set_similar_rows(v1::Site::HOLD);
-  RowGuard guard(nullptr);
+  Gate guard(nullptr);
   const v1::RunConfig older = FilteredRun("id > 50", "older");
   ASSERT_THAT(*guard.Admit(data_, older, kSurvey, ""), IsEmpty());
   WriteAll(file_, Patients(103, -40));
@@ -225,19 +225,19 @@ TEST_F(RowGuardTest, RecognizesRowsAfterTheFileHasChanged) {
               ElementsAre(HasSubstr("by 4 rows"), HasSubstr("by 1 row.")));
 }
 
-TEST_F(RowGuardTest, ReadsTheFileOnceForTheSurveyAndTheTraining) {
+TEST_F(GateTest, ReadsTheFileOnceForTheSurveyAndTheTraining) {
   RowCensus census;
   v1::RunConfig run = FilteredRun("id <= 50", "run");
-  EXPECT_TRUE(*UpdateCensus(data_.spec, run, kSurvey, 10, census));
+  EXPECT_TRUE(*UpdateCensus(data_.spec, run, kSurvey, {}, census));
   run.mutable_model()->set_features(1);
   run.mutable_checkpoints()->set_every(7);
-  EXPECT_FALSE(*UpdateCensus(data_.spec, run, RowReader::kTrainer, 10, census));
+  EXPECT_FALSE(*UpdateCensus(data_.spec, run, RowReader::kTrainer, {}, census));
   run.mutable_data()->set_where("id <= 40");
-  EXPECT_TRUE(*UpdateCensus(data_.spec, run, RowReader::kTrainer, 10, census));
-  EXPECT_EQ(census.used, 40);
+  EXPECT_TRUE(*UpdateCensus(data_.spec, run, RowReader::kTrainer, {}, census));
+  EXPECT_EQ(census.PersonsIn(census.used), 40);
 }
 
-TEST_F(RowGuardTest, ALaterRunDoesNotHoldAnEarlierOne) {
+TEST_F(GateTest, ALaterRunDoesNotHoldAnEarlierOne) {
   data_.site.set_similar_rows(v1::Site::HOLD);
   ASSERT_THAT(*Filter("id <= 50", "first"), IsEmpty());
   ASSERT_THAT(*Filter("id <= 51", "second"), SizeIs(1));
@@ -245,23 +245,22 @@ TEST_F(RowGuardTest, ALaterRunDoesNotHoldAnEarlierOne) {
   EXPECT_THAT(*Filter("id <= 51", "second"), SizeIs(1));
 }
 
-TEST_F(RowGuardTest, OnlyRealNoiseReplacesTheChecks) {
+TEST_F(GateTest, OnlyTheSitesBudgetReplacesTheChecks) {
   v1::RunConfig run = FilteredRun("id == 5", "run");
   v1::Dp& dp = *run.mutable_privacy()->mutable_dp();
-  dp.set_epsilon(10);
-  EXPECT_OK(Admit(run));
-  EXPECT_FALSE(std::filesystem::exists(history_));
-  dp.set_epsilon(1000);
+  dp.set_epsilon(0.1);
   EXPECT_TRUE(ChecksRows(data_, run));
   data_.site.set_max_epsilon(2000);
   EXPECT_FALSE(ChecksRows(data_, run));
+  EXPECT_OK(Admit(run));
+  EXPECT_FALSE(std::filesystem::exists(history_));
   run.mutable_gossip();
   EXPECT_TRUE(ChecksRows(data_, run));
   // A site that requires noise gives no exact refusal to a run without it.
   EXPECT_THAT(Filter("id == 5"), RefusedFor("max_epsilon"));
 }
 
-TEST_F(RowGuardTest, ADamagedHistoryIsKeptAndStopsOnlyStrictSites) {
+TEST_F(GateTest, ADamagedHistoryIsKeptAndStopsOnlyStrictSites) {
   ASSERT_OK(Filter("id <= 50"));
   const std::string whole = ReadAll(history_);
   // The last has a valid checksum, and a set without counts.
@@ -281,7 +280,7 @@ TEST_F(RowGuardTest, ADamagedHistoryIsKeptAndStopsOnlyStrictSites) {
   }
 }
 
-TEST_F(RowGuardTest, WritesTheDocumentedHashes) {
+TEST_F(GateTest, WritesTheDocumentedHashes) {
   WriteAll(file_, Patients(4, 12) + "\"13\",21,1,1,0\r\n");
   ASSERT_OK(Filter("id > 0"));
   WriteAll(file_, Patients(4, 12) + "14,21,1,1,0\n");
@@ -368,8 +367,8 @@ class GuardedSessionTest : public SessionDriverTest {
     Work();
   }
   void RunOther(const std::string& where) {
-    ASSERT_OK(RowGuard(history_).Admit(other_, FilteredRun(where, "other"),
-                                       kSurvey, ""));
+    ASSERT_OK(
+        Gate(history_).Admit(other_, FilteredRun(where, "other"), kSurvey, ""));
   }
   // Approves the one request, and returns it.
   v1::RunRequest Approve() {

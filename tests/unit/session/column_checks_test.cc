@@ -1,0 +1,207 @@
+// The gate's rules on leverage, persons, batches, held-out rows and leaves.
+#include <gmock/gmock.h>
+
+#include <cmath>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "client/session/config_trainer.h"
+#include "client/session/gate/gate.h"
+#include "client/session/site.h"
+#include "common/base/status_macros.h"
+#include "common/config/text_format.h"
+#include "common/setup/load.h"
+#include "common/statistics/leverage.h"
+#include "common/survey/survey.h"
+#include "common/survey/survey_result.h"
+#include "tests/support/status_matchers.h"
+#include "tests/unit/store/folder.h"
+
+namespace parley::column_checks_test {
+namespace {
+
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+// In R: X <- cbind(1, c(1, 2, 3, 5, 8, 13), c(0, 1, 0, 1, 1, 0)), and
+// H <- X %*% solve(crossprod(X), t(X)); diag(H); eigen(H[5:6, 5:6])$values.
+TEST(ColumnSpaceTest, AgreesWithR) {
+  ColumnSpace space(6);
+  space.Add({1, 1, 1, 1, 1, 1});
+  space.Add({1e200, 2e200, 3e200, 5e200, 8e200, 13e200});
+  space.Add({0, 1, 0, 1, 1, 0});
+  space.Add({1, 0, 1, 0, 0, 1});  // The others determine it.
+  EXPECT_THAT(
+      space.leverages(),
+      ::testing::Pointwise(::testing::DoubleNear(1e-6),
+                           std::vector{0.5496689, 0.4227373, 0.4039735,
+                                       0.3333333, 0.4227373, 0.8675497}));
+  const std::vector<int64_t> persons = {0, 0, 1, 2, 3, 3};
+  EXPECT_TRUE(space.Isolates(persons, 0.9569536 - 1e-6));
+  EXPECT_FALSE(space.Isolates(persons, 0.9569536 + 1e-6));
+}
+
+constexpr char kPooling[] =
+    "disclosure { pool_with_pinned_sites: true } secure_sum { sites {} }";
+
+class ColumnChecksTest : public ::testing::Test {
+ protected:
+  // The last patient has `visits` rows, and is alone in several ways.
+  void WriteRows(int visits) {
+    std::string text = "id,age,sex,smoker,ward,cost,died,sbp\n";
+    for (int i = 0; i < 200; ++i) {
+      absl::StrAppend(&text, i, ",", 30 + i % 56, i % 2 == 0 ? ",F," : ",M,",
+                      i % 4 == 1 ? "yes," : "no,", i % 3 == 0 ? "a," : "b,",
+                      20 + i % 17, ",0,", 110 + i * 37 % 41, "\n");
+    }
+    for (int i = 0; i < visits; ++i) text += "200,97,F,yes,icu,9000,1,150.3\n";
+    WriteAll(file_, text);
+  }
+  void SetUp() override { WriteRows(1); }
+
+  absl::Status Admit(const v1::Site& site) {
+    const RunData data = *DataForRun(site, spec_, run_);
+    PARLEY_RETURN_IF_ERROR(
+        gate_.Admit(data, run_, RowReader::kSurvey, "").status());
+    if (!run_.has_model() || run_.has_privacy()) return absl::OkStatus();
+    PARLEY_ASSIGN_OR_RETURN(const auto summary, SummarizeOwn(spec_, run_));
+    PARLEY_RETURN_IF_ERROR(ApplySurvey({{"north", summary}}, &run_).status());
+    return gate_.Admit(data, run_, RowReader::kTrainer, "").status();
+  }
+  std::string Refusal(const std::string& run,
+                      const std::string& limits = "disclosure {}") {
+    v1::Site site;
+    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(limits, &site));
+    const auto loaded = LoadRunText(run + " cohort { min: 3 }", "run");
+    if (!loaded.ok()) return loaded.status().ToString();
+    run_ = *loaded;
+    return std::string(Admit(site).message());
+  }
+  static std::string Fit(const std::string& formula,
+                         const char* model = "linear_regression") {
+    return absl::StrCat("model { ", model,
+                        " {} } local { newton {} } data { formula: '", formula,
+                        "' }");
+  }
+  static std::string Sgd(int batch, const char* data = "") {
+    return absl::StrCat(
+        "model { linear_regression {} } data { formula: 'sbp ~ age' ", data,
+        " } stop { rounds: 1 } local { step_size { initial: 1 } sgd { "
+        "batch_size: ",
+        batch, " } }");
+  }
+
+  const std::string file_ = TestFolder() + "/rows.csv";
+  const std::string spec_ = "csv:" + file_;
+  Gate gate_{nullptr};
+  v1::RunConfig run_;
+};
+
+TEST_F(ColumnChecksTest, RefusesIsolatingFitsAndNamesTheTerm) {
+  for (const int visits : {1, 12}) {
+    WriteRows(visits);
+    const std::string site =
+        visits == 1 ? "min_rows: 10" : "min_rows: 10 unit_column: 'id'";
+    for (const auto& [run, term] :
+         std::vector<std::pair<std::string, std::string>>{
+             {Fit("sbp ~ ward - 1"), "term ward"},
+             {Fit("sbp ~ age + sex * smoker"), "term sex:smoker"},
+             {Fit("sbp ~ age + pmin(age, 96)"), "term pmin"},
+             {Fit("sbp ~ I(age > 65) + I(age > 65 & age < 96)"), "age < 96"},
+             {Fit("sbp ~ cut(age, c(0, 65, 84, Inf))"), "derived column cut"},
+             {Fit("sbp ~ exp(age)"), "exp(age)"},
+             {Fit("cost ~ age"), "variance of cost"},
+             {Fit("died ~ age", "logistic"), "the outcome"},
+             {Fit("Surv(sbp, died) ~ age", "cox"), "the outcome"},
+             {Fit("sbp ~ sex + offset(age)", "poisson"), "offsets"}}) {
+      const std::string refusal = Refusal(run, site);
+      EXPECT_THAT(refusal, HasSubstr(term)) << run;
+      EXPECT_THAT(refusal, Not(HasSubstr("icu")));
+    }
+    EXPECT_EQ(Refusal(Fit("sbp ~ age * sex + smoker"), site), "");
+  }
+  // Without unit_column, the twelve rows pass for twelve patients.
+  EXPECT_EQ(Refusal(Fit("sbp ~ ward - 1")), "");
+}
+
+TEST_F(ColumnChecksTest, ReleasedSiteFilesKeepTheirMeaning) {
+  EXPECT_EQ(Refusal(Fit("sbp ~ ward"), ""), "");
+  EXPECT_EQ(Refusal(Fit("sbp ~ ward"), "min_rows: 10 max_leverage: 1"), "");
+  EXPECT_EQ(Refusal(Sgd(1, "held_out: 0.01"), "min_rows: 10"), "");
+}
+
+TEST_F(ColumnChecksTest, BatchesAndHeldOutRowsNeedEnoughPersons) {
+  EXPECT_THAT(Refusal(Sgd(9)), HasSubstr("batch_size"));
+  EXPECT_THAT(Refusal(Sgd(10, "held_out: 0.01")), HasSubstr("held_out"));
+  EXPECT_THAT(Refusal(Sgd(10, "held_out: 0.99")), HasSubstr("held_out"));
+  EXPECT_EQ(Refusal(Sgd(10, "held_out: 0.2")), "");
+  WriteRows(12);
+  EXPECT_THAT(Refusal(Sgd(20), "disclosure {} unit_column: 'id'"),
+              HasSubstr("10 persons"));
+  EXPECT_EQ(Refusal(Sgd(21), "disclosure {} unit_column: 'id'"), "");
+}
+
+// A last step of size 1 on one row would move the bias to about its pressure.
+TEST_F(ColumnChecksTest, SkipsASmallLastBatch) {
+  std::vector<float> biases;
+  for (const char* site : {"", "disclosure {}"}) {
+    ASSERT_EQ(Refusal(Sgd(200), site), "");
+    ASSERT_OK_AND_ASSIGN(const auto trainer,
+                         gate_.Guard(MakeConfigTrainer(run_, {}, spec_)));
+    ParameterVector model(DType::kFloat32, 2);
+    ASSERT_OK(trainer->Train({.round = 1, .client = "a", .values = {}}, model));
+    biases.push_back(model.As<float>()[1]);
+  }
+  EXPECT_GT(std::abs(biases[0] - 130), 1);
+  EXPECT_NEAR(biases[1], 130, 1);
+}
+
+TEST_F(ColumnChecksTest, TreesNeedPartnersAndLargeLeaves) {
+  const auto trees = [](int weight) {
+    return absl::StrCat(
+        "model { trees { loss: SQUARED min_child_weight: ", weight,
+        " } } data { outcome: 'sbp' columns: 'age' } stop { rounds: 1 } "
+        "privacy { secure_sum {} }");
+  };
+  EXPECT_THAT(Refusal(trees(10)), HasSubstr("pinned"));
+  EXPECT_THAT(Refusal(trees(9), kPooling), HasSubstr("at least 10"));
+  EXPECT_EQ(Refusal(trees(10), kPooling), "");
+  WriteRows(2);
+  EXPECT_THAT(Refusal(trees(10), absl::StrCat(kPooling, " unit_column: 'id'")),
+              HasSubstr("several rows"));
+}
+
+TEST_F(ColumnChecksTest, ADescriptionPoolsOnlyAtTheSitesThreshold) {
+  ASSERT_EQ(Refusal("describe {} privacy { secure_sum {} }", kPooling), "");
+  EXPECT_TRUE(gate_.threshold().pools);
+  EXPECT_THAT(gate_.threshold().dominated, ::testing::ElementsAre("cost"));
+  ASSERT_EQ(
+      Refusal("describe { min_rows: 9 } privacy { secure_sum {} }", kPooling),
+      "");
+  EXPECT_FALSE(gate_.threshold().pools);
+  ASSERT_EQ(Refusal("describe {} privacy { secure_sum {} }",
+                    "disclosure { pool_with_pinned_sites: true }"),
+            "");
+  EXPECT_FALSE(gate_.threshold().pools);
+}
+
+TEST_F(ColumnChecksTest, ComparesTheTermsOfTwoRuns) {
+  const char* const site = "disclosure {} similar_rows: REFUSE";
+  EXPECT_EQ(Refusal(Fit("sbp ~ age"), site), "");
+  EXPECT_EQ(Refusal(Fit("sbp ~ age + sex"), site), "");
+  EXPECT_THAT(Refusal(Fit("sbp ~ pmin(age, 96)"), site),
+              HasSubstr("similar_rows"));
+  EXPECT_EQ(Refusal(Fit("sbp ~ age + smoker"), site), "");
+}
+
+TEST_F(ColumnChecksTest, ASurveyOfFewRowsHasNoRange) {
+  for (const int rows : {18, 19}) {
+    ASSERT_EQ(
+        Refusal(Sgd(10, absl::StrCat("where: 'id < ", rows, "'").c_str())), "");
+    EXPECT_EQ(SummarizeOwn(spec_, run_)->response(0).has_high(), rows == 19);
+  }
+}
+
+}  // namespace
+}  // namespace parley::column_checks_test
