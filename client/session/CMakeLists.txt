@@ -5,6 +5,7 @@ add_library(parley_client_session STATIC
   datasets.cc
   discretion.cc
   final_model.cc
+  record_csv.cc
   load_datasets.cc
   load_site.cc
   machine/check_in.cc
@@ -34,10 +35,11 @@ add_library(parley_client_session STATIC
   session_setup.cc
   site.cc
   site_hours.cc
+  site_results.cc
   survey_job.cc
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC
-  absl::cleanup parley_client_sdk parley_client_stages parley_costs parley_wire parley_model parley_base parley_proto)
+  absl::cleanup parley_client_sdk parley_client_stages parley_costs parley_report parley_wire parley_model parley_base parley_proto)
 target_precompile_headers(parley_client_session REUSE_FROM parley_precompiled_messages)
 parley_add_workloads(parley_client_session)

@@ -23,7 +23,9 @@ target_precompile_headers(parley_metrics REUSE_FROM parley_precompiled_common)
 add_library(parley_report STATIC
   average_direction_words.cc
   chosen_round.cc
+  csv_writer.cc
   description_file.cc
+  description_text.cc
   direction_facts.cc
   disagreement_view.cc
   divergence_watch.cc
@@ -40,7 +42,9 @@ add_library(parley_report STATIC
   run_status.cc
   run_warnings.cc
   same_sites.cc
+  site_report.cc
   site_status.cc
+  text_table.cc
   ${page_source}
 )
 target_link_libraries(parley_report PUBLIC

@@ -3,10 +3,13 @@
 #include <filesystem>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/report/html_report.h"
 #include "common/report/provenance_file.h"
+#include "common/report/text_table.h"
 #include "common/statistics/fit_file.h"
 
 namespace parley {
@@ -32,15 +35,7 @@ absl::StatusOr<AnsweredFit> ReadFitFile(const std::string& path) {
 }
 
 absl::StatusOr<AnsweredFit> FitInReport(absl::string_view page) {
-  constexpr absl::string_view kStart = "id=\"data\">";
-  const size_t start = page.find(kStart);
-  if (start == page.npos) {
-    return absl::InvalidArgumentError("this is not a report of Parley");
-  }
-  page.remove_prefix(start + kStart.size());
-  // ReportJson escapes this character.
-  PARLEY_ASSIGN_OR_RETURN(const Json data,
-                          Json::Parse(page.substr(0, page.find('<'))));
+  PARLEY_ASSIGN_OR_RETURN(const Json data, DataOfReport(page));
   const Json* const runs = data.Find("runs");
   if (runs == nullptr || runs->items().size() != 1) {
     return absl::InvalidArgumentError("the report is not of a single run");
@@ -50,6 +45,17 @@ absl::StatusOr<AnsweredFit> FitInReport(absl::string_view page) {
     return absl::NotFoundError("the report has no exact fit");
   }
   return FitOfSummary(*fit);
+}
+
+std::string FitSummaryText(const FitSummary& summary) {
+  std::string text = absl::StrCat(
+      VisibleLines(summary.heading), VisibleLines(summary.provenance), "\n",
+      AlignColumns(summary.table), "\n", VisibleLines(summary.notes));
+  for (const SummarySection& section : summary.sections) {
+    absl::StrAppend(&text, "\n", VisibleLines({section.title}),
+                    AlignColumns(section.table), VisibleLines({section.note}));
+  }
+  return text;
 }
 
 }  // namespace parley

@@ -16,6 +16,9 @@ namespace parley {
 absl::StatusOr<AnsweredFit> ReadFitFile(const std::string& path);
 absl::StatusOr<AnsweredFit> FitInReport(absl::string_view page);
 
+// Returns what `parley summary` prints.
+std::string FitSummaryText(const FitSummary& summary);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_REPORT_FIT_REPORT_H_

@@ -47,6 +47,13 @@ std::string ResultMembers(const ReportRun& run) {
   return members;
 }
 
+std::string EscapedForHtml(absl::string_view json) {
+  // No character may mean anything to HTML. These stand within strings only,
+  // where an escape means the same.
+  return absl::StrReplaceAll(
+      json, {{"<", "\\u003c"}, {">", "\\u003e"}, {"&", "\\u0026"}});
+}
+
 }  // namespace
 
 std::string ReportJson(absl::Span<const ReportRun> runs) {
@@ -73,25 +80,36 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
     separator = ",";
   }
   json += "]}";
-  // No character may mean anything to HTML. These stand within strings only,
-  // where an escape means the same.
-  return absl::StrReplaceAll(
-      json, {{"<", "\\u003c"}, {">", "\\u003e"}, {"&", "\\u0026"}});
+  return EscapedForHtml(json);
+}
+
+std::string ReportPage(absl::string_view json) {
+  const std::string data =
+      absl::StrCat("<script type=\"application/json\" id=\"data\">",
+                   EscapedForHtml(json), "</script>");
+  return absl::StrReplaceAll(kReportHtml, {{"/* css */", kPageCss},
+                                           {"<!-- body -->", kBodyHtml},
+                                           {"<!-- data -->", data},
+                                           {"/* chart */", kChartJs},
+                                           {"/* page */", kPageJs},
+                                           {"/* report */", kReportJs}});
+}
+
+absl::StatusOr<Json> DataOfReport(absl::string_view page) {
+  constexpr absl::string_view kStart = "id=\"data\">";
+  const size_t start = page.find(kStart);
+  if (start == page.npos) {
+    return absl::InvalidArgumentError("this is not a report of Parley");
+  }
+  page.remove_prefix(start + kStart.size());
+  // ReportJson escapes this character.
+  return Json::Parse(page.substr(0, page.find('<')));
 }
 
 absl::Status WriteHtmlReport(absl::Span<const ReportRun> runs,
                              const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReplacer::Create(path));
-  const std::string data =
-      absl::StrCat("<script type=\"application/json\" id=\"data\">",
-                   ReportJson(runs), "</script>");
-  PARLEY_RETURN_IF_ERROR(file->Write(
-      absl::StrReplaceAll(kReportHtml, {{"/* css */", kPageCss},
-                                        {"<!-- body -->", kBodyHtml},
-                                        {"<!-- data -->", data},
-                                        {"/* chart */", kChartJs},
-                                        {"/* page */", kPageJs},
-                                        {"/* report */", kReportJs}})));
+  PARLEY_RETURN_IF_ERROR(file->Write(ReportPage(ReportJson(runs))));
   return file->Commit();
 }
 

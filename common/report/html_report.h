@@ -21,6 +21,11 @@ inline constexpr char kReportFile[] = "report.html";
 // HTML. page/data.js says what its members are.
 std::string ReportJson(absl::Span<const ReportRun> runs);
 
+// Returns the page that shows `json`, which is valid JSON from any source.
+std::string ReportPage(absl::string_view json);
+// The reverse. Returns InvalidArgument if `page` is not a report.
+absl::StatusOr<Json> DataOfReport(absl::string_view page);
+
 // Writes the page with these runs laid over each other. Replaces the file when
 // whole; any code of the file system.
 absl::Status WriteHtmlReport(absl::Span<const ReportRun> runs,

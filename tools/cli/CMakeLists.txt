@@ -45,12 +45,10 @@ add_library(parley_cli STATIC
   consortium/certs_sign.cc
   command.cc
   data/csv_argument.cc
-  models/csv_writer.cc
   data/data_command.cc
   data/data_profile.cc
   local/demo_command.cc
   analysis/describe_command.cc
-  analysis/description_text.cc
   models/ensemble_source.cc
   models/evaluate_command.cc
   planning/explain_command.cc
@@ -97,7 +95,6 @@ add_library(parley_cli STATIC
   queue/queued_sites.cc
   study/study_cross_site.cc
   analysis/summary_command.cc
-  text_table.cc
   site/record_command.cc
 )
 target_sources(parley_cli PRIVATE

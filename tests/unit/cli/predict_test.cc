@@ -3,11 +3,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "common/report/csv_writer.h"
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
-#include "tools/cli/models/csv_writer.h"
 #include "tools/cli/models/predictor.h"
 
 namespace parley::predict_test {

@@ -1,29 +1,7 @@
-// Prints a description (description.json) for people and for spreadsheets.
+// The commands print a description as a site's client saves it.
 #ifndef PARLEY_TOOLS_CLI_ANALYSIS_DESCRIPTION_TEXT_H_
 #define PARLEY_TOOLS_CLI_ANALYSIS_DESCRIPTION_TEXT_H_
 
-#include <string>
-
-#include "absl/status/statusor.h"
-#include "common/base/json.h"
-
-namespace parley {
-
-// All of these return InvalidArgument if the description is damaged.
-
-// Returns the provenance, Table 1 by group and by site, any survival tables,
-// and their notes.
-absl::StatusOr<std::string> DescriptionText(const Json& description);
-
-// Returns Table 1 with all of its columns or, with `curves`, the survival
-// table.
-absl::StatusOr<std::string> DescriptionCsv(const Json& description,
-                                           bool curves);
-
-// Returns the provenance and the notes that belong to that CSV text, one on
-// each line.
-std::string DescriptionNotes(const Json& description, bool curves);
-
-}  // namespace parley
+#include "common/report/description_text.h"
 
 #endif  // PARLEY_TOOLS_CLI_ANALYSIS_DESCRIPTION_TEXT_H_

@@ -6,13 +6,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/status_macros.h"
+#include "common/report/csv_writer.h"
 #include "common/report/fit_report.h"
+#include "common/report/text_table.h"
 #include "common/statistics/fit_file.h"
 #include "server/store/run_store.h"
 #include "tools/cli/local/run_folder.h"
-#include "tools/cli/models/csv_writer.h"
 #include "tools/cli/queue/run_files.h"
-#include "tools/cli/text_table.h"
 
 namespace parley {
 namespace {
@@ -84,11 +84,7 @@ void PrintFit(const AnsweredFit& fit, const FitOutput& output) {
     std::fflush(stdout);
     absl::FPrintF(stderr, "%s%s", heading, notes);
   } else {
-    absl::PrintF("%s\n%s\n%s", heading, AlignColumns(summary.table), notes);
-    for (const SummarySection& section : summary.sections) {
-      absl::PrintF("\n%s%s%s", VisibleLines({section.title}),
-                   AlignColumns(section.table), VisibleLines({section.note}));
-    }
+    absl::PrintF("%s", FitSummaryText(summary));
   }
 }
 

@@ -19,6 +19,7 @@
 #include "common/expressions/formula.h"
 #include "common/measures/pooled_predictions.h"
 #include "common/measures/uncertainty_measures.h"
+#include "common/report/csv_writer.h"
 #include "common/setup/build.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/own_data.h"
@@ -27,7 +28,6 @@
 #include "common/survey/data_warnings.h"
 #include "tools/cli/data/csv_argument.h"
 #include "tools/cli/models/batch_prediction.h"
-#include "tools/cli/models/csv_writer.h"
 
 namespace parley {
 namespace {

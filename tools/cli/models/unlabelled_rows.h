@@ -11,8 +11,8 @@
 #include "absl/status/status.h"
 #include "common/data/images/image_folder.h"
 #include "common/model/batch.h"
+#include "common/report/csv_writer.h"
 #include "parley/v1/run.pb.h"
-#include "tools/cli/models/csv_writer.h"
 
 namespace parley {
 

@@ -4,6 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/time.h"
+#include "client/session/record_csv.h"
 #include "client/session/request_text.h"
 #include "client/state/site_record.h"
 #include "common/base/flags.h"
@@ -11,7 +13,6 @@
 #include "common/base/printable.h"
 #include "tools/cli/command.h"
 #include "tools/cli/local/progress.h"
-#include "tools/cli/models/csv_writer.h"
 
 namespace parley {
 namespace {
@@ -55,6 +56,15 @@ std::string RecordInFull(const RecordEntry& entry) {
     add("Approved", "by ", RecordCell(row, "approved_by", 300), " at ",
         RecordCell(row, "approved_at"));
   }
+  if (entry.run.has_rejection()) {
+    const v1::Approval& rejection = entry.run.rejection();
+    add("Rejected", "by ",
+        rejection.by().empty() ? "unknown" : Printable(rejection.by(), 300),
+        " at ",
+        absl::FormatTime("%Y-%m-%dT%H:%M:%SZ",
+                         absl::FromUnixSeconds(rejection.unix_seconds()),
+                         absl::UTCTimeZone()));
+  }
   add("Sent", entry.counts.answers, " answers and ", entry.counts.bytes,
       " bytes, from ", RecordCell(row, "first_sent"), " to ",
       RecordCell(row, "last_sent"));
@@ -64,14 +74,6 @@ std::string RecordInFull(const RecordEntry& entry) {
   }
   text.clear_leaves();
   return FormatRequest(text, "No values have left this site.");
-}
-
-std::string RecordCsv(const std::vector<RecordEntry>& entries) {
-  Json rows = Json::Array();
-  for (const RecordEntry& entry : entries) rows.Add(RecordRow(entry));
-  if (!entries.empty()) return CsvOfRecords(rows);
-  const std::string blank = CsvOfRecords(rows.Add(RecordRow({})));
-  return blank.substr(0, blank.find('\n') + 1);  // Only the header.
 }
 
 }  // namespace

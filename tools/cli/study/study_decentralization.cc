@@ -3,7 +3,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "tools/cli/models/csv_writer.h"
+#include "common/report/csv_writer.h"
 #include "tools/cli/study/study_command.h"
 #include "tools/cli/study/study_pipeline.h"
 #include "tools/study/decentralization/load.h"

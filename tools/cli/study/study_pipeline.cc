@@ -8,8 +8,8 @@
 #include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
+#include "common/report/text_table.h"
 #include "tools/cli/command.h"
-#include "tools/cli/text_table.h"
 
 namespace parley {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/cli/analysis/description_text.h"
+#include "common/report/description_text.h"
 
 #include <algorithm>
 #include <vector>
@@ -8,8 +8,8 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
-#include "tools/cli/models/csv_writer.h"
-#include "tools/cli/text_table.h"
+#include "common/report/csv_writer.h"
+#include "common/report/text_table.h"
 
 namespace parley {
 namespace {

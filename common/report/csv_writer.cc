@@ -1,4 +1,4 @@
-#include "tools/cli/models/csv_writer.h"
+#include "common/report/csv_writer.h"
 
 #include <algorithm>
 #include <vector>

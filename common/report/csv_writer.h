@@ -1,6 +1,6 @@
 // Builds CSV lines that are safe to open in a spreadsheet.
-#ifndef PARLEY_TOOLS_CLI_MODELS_CSV_WRITER_H_
-#define PARLEY_TOOLS_CLI_MODELS_CSV_WRITER_H_
+#ifndef PARLEY_COMMON_REPORT_CSV_WRITER_H_
+#define PARLEY_COMMON_REPORT_CSV_WRITER_H_
 
 #include <string>
 
@@ -27,4 +27,4 @@ std::string CsvOfRecords(const Json& records);
 
 }  // namespace parley
 
-#endif  // PARLEY_TOOLS_CLI_MODELS_CSV_WRITER_H_
+#endif  // PARLEY_COMMON_REPORT_CSV_WRITER_H_

@@ -1,0 +1,90 @@
+#include "client/session/site_results.h"
+
+#include <filesystem>
+#include <map>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "common/base/json.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/config/question_text.h"
+#include "common/files/file_io.h"
+#include "common/report/csv_writer.h"
+#include "common/report/description_file.h"
+#include "common/report/description_text.h"
+#include "common/report/fit_report.h"
+#include "common/report/html_report.h"
+#include "common/report/site_report.h"
+
+namespace parley {
+namespace {
+
+// Returns the files' contents by their endings.
+absl::StatusOr<std::map<std::string, std::string>> ResultFiles(
+    absl::string_view json) {
+  PARLEY_ASSIGN_OR_RETURN(const Json data, Json::Parse(json));
+  std::map<std::string, std::string> files;
+  const std::string& page = files[".report.html"] =
+      ReportPage(ReportForSites(data).ToString());
+  if (const auto fit = FitInReport(page); fit.ok()) {
+    const FitSummary summary = SummarizeFit(*fit, kUsualLevel);
+    files[".fit.txt"] = FitSummaryText(summary);
+    files[".fit.csv"] = CsvOfRecords(summary.records);
+  } else if (!absl::IsNotFound(fit.status())) {
+    return fit.status();
+  }
+  const absl::StatusOr<Json> table = DescriptionInReport(page);
+  if (absl::IsNotFound(table.status())) return files;
+  PARLEY_RETURN_IF_ERROR(table.status());
+  PARLEY_ASSIGN_OR_RETURN(files[".table1.txt"], DescriptionText(*table));
+  PARLEY_ASSIGN_OR_RETURN(files[".table1.csv"],
+                          DescriptionCsv(*table, /*curves=*/false));
+  if (table->Find("survival") != nullptr) {
+    PARLEY_ASSIGN_OR_RETURN(files[".survival.csv"],
+                            DescriptionCsv(*table, /*curves=*/true));
+  }
+  return files;
+}
+
+}  // namespace
+
+std::string ResultsFolder(const std::string& state_folder) {
+  return state_folder + "/results";
+}
+
+std::string ResultsStem(const std::string& state_folder, std::string run) {
+  for (char& c : run) {
+    if (!absl::ascii_isalnum(c) && c != '-' && c != '.') c = '_';
+  }
+  return ResultsFolder(state_folder) + "/" + run;
+}
+
+absl::Status SaveResults(const std::string& state_folder,
+                         const v1::RunConfig& config, absl::string_view json) {
+  PARLEY_ASSIGN_OR_RETURN(const auto files, ResultFiles(json));
+  PARLEY_RETURN_IF_ERROR(MakeFolders(ResultsFolder(state_folder)));
+  const std::string stem = ResultsStem(state_folder, config.name());
+  Json names = Json::Array();
+  for (const char* const ending : kResultEndings) {
+    const std::filesystem::path path = stem + ending;
+    if (files.contains(ending)) {
+      PARLEY_RETURN_IF_ERROR(ReplaceFile(path, files.at(ending)));
+      names.Add(path.filename().string());
+      continue;
+    }
+    std::error_code error;  // An earlier run of this name may have left it.
+    std::filesystem::remove(path, error);
+    if (error) return FileError("delete", path);
+  }
+  Json index = Json::Object();
+  index.Set("run", Printable(config.name()))
+      .Set("study", Printable(config.study().name()))
+      .Set("question", Printable(QuestionOf(config), 2000))
+      .Set("filter", Printable(config.data().where(), 2000))
+      .Set("files", std::move(names));
+  return ReplaceFile(stem + kResultIndexEnding, index.ToString() + "\n");
+}
+
+}  // namespace parley

@@ -1,0 +1,33 @@
+// The tables and reports in a site's folder `results`.
+#ifndef PARLEY_CLIENT_SESSION_SITE_RESULTS_H_
+#define PARLEY_CLIENT_SESSION_SITE_RESULTS_H_
+
+#include <array>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// The files of a run are named by ResultsStem and these endings.
+inline constexpr std::array kResultEndings = {".report.html", ".fit.txt",
+                                              ".fit.csv",     ".table1.txt",
+                                              ".table1.csv",  ".survival.csv"};
+// This file is written last. It has the run's question and lists the others.
+inline constexpr char kResultIndexEnding[] = ".index.json";
+
+std::string ResultsFolder(const std::string& state_folder);
+// Returns a path in that folder, whatever characters `run` has.
+std::string ResultsStem(const std::string& state_folder, std::string run);
+
+// Writes a run's files from its RUN_FILE_SITE_RESULTS. The coordinator supplies
+// only data; the report's markup and scripts are this program's. Returns
+// InvalidArgument if the data is damaged, or an error of the file system.
+absl::Status SaveResults(const std::string& state_folder,
+                         const v1::RunConfig& config, absl::string_view json);
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_SESSION_SITE_RESULTS_H_

@@ -1,0 +1,48 @@
+#include "common/report/site_report.h"
+
+#include <string>
+
+#include "absl/strings/string_view.h"
+
+namespace parley {
+namespace {
+
+constexpr char kReasonNotShown[] = "(not shown to sites)";
+
+// `value` is the member `key`, or an item of it, within the member `parent`.
+// Results embed their provenance at several depths, so all levels are searched.
+Json ValueForSites(const Json& value, absl::string_view parent,
+                   absl::string_view key) {
+  if (parent == "runs" && key == "gossip") return {};  // Its graph is SVG.
+  if (value.is_array()) {
+    Json items = Json::Array();
+    for (const Json& item : value.items()) {
+      items.Add(ValueForSites(item, parent, key));
+    }
+    return items;
+  }
+  if (value.is_object()) {
+    Json members = Json::Object();
+    for (const auto& [name, member] : value.members()) {
+      members.Set(name, ValueForSites(member, key, name));
+    }
+    return members;
+  }
+  const std::string* const text = value.AsString();
+  if (text == nullptr) return value;
+  if (key == "reason" && (parent == "refusals" || parent == "omitted_sites")) {
+    return kReasonNotShown;
+  }
+  if (parent == "runs" && (key == "reason" || key == "run_file")) return "";
+  if (parent == "labels" && key == "why") return "";
+  if (text->starts_with("Left out: site ")) {  // From ProvenanceText.
+    return text->substr(0, text->find(','));
+  }
+  return value;
+}
+
+}  // namespace
+
+Json ReportForSites(const Json& data) { return ValueForSites(data, "", ""); }
+
+}  // namespace parley

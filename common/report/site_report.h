@@ -1,0 +1,15 @@
+// What a run's sites get of its report.
+#ifndef PARLEY_COMMON_REPORT_SITE_REPORT_H_
+#define PARLEY_COMMON_REPORT_SITE_REPORT_H_
+
+#include "common/base/json.h"
+
+namespace parley {
+
+// Returns a report's data (page/data.js) without the errors that sites have
+// reported, the coordinator's run file, and markup.
+Json ReportForSites(const Json& data);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_REPORT_SITE_REPORT_H_
