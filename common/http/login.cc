@@ -18,6 +18,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 
@@ -43,6 +44,19 @@ std::optional<std::string> TokenOf(absl::string_view authorization) {
   const size_t colon = plain.find(':');
   if (colon == std::string::npos) return std::nullopt;
   return plain.substr(colon + 1);
+}
+
+struct TokenLine {
+  std::string user;  // Empty for a shared token.
+  std::string token;
+};
+
+TokenLine ParseTokenLine(absl::string_view line) {
+  if (!absl::ConsumePrefix(&line, "user=")) return {"", std::string(line)};
+  const size_t blank = line.find_last_of(" \t");
+  if (blank == line.npos) return {std::string(line), ""};
+  return {std::string(absl::StripAsciiWhitespace(line.substr(0, blank))),
+          std::string(line.substr(blank + 1))};
 }
 
 // Takes as long wherever they differ, and however long they are.
@@ -84,7 +98,7 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
   for (absl::string_view line : absl::StrSplit(text, '\n')) {
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line[0] == '#') continue;
-    if (line.size() < kLeastToken) {
+    if (ParseTokenLine(line).token.size() < kLeastToken) {
       return complain("a token must have at least ", kLeastToken,
                       " characters; generate one with `openssl rand -hex 16`");
     }
@@ -107,7 +121,8 @@ absl::StatusOr<std::unique_ptr<Login>> Login::Make(std::string token_file,
       new Login(std::move(token_file), std::move(may_view)));
 }
 
-absl::Status Login::Check(const Visitor& visitor) {
+absl::Status Login::Check(const Visitor& visitor,
+                          std::optional<std::string>* user) {
   if (visitor.has_certificate && visitor.role_may_view &&
       (may_view_ == nullptr || may_view_(visitor.certificate_name))) {
     return absl::OkStatus();
@@ -136,9 +151,17 @@ absl::Status Login::Check(const Visitor& visitor) {
         "too many invalid tokens from ", visitor.address, "; try again in ",
         absl::ToInt64Seconds(wait) + 1, " seconds"));
   }
-  bool right = false;
-  for (const std::string& token : tokens) right |= IsSame(token, *given);
-  if (right) return absl::OkStatus();
+  for (const std::string& text : tokens) {
+    const TokenLine line = ParseTokenLine(text);
+    if (!IsSame(line.token, *given)) continue;
+    if (!line.user.empty() && line.user != kEveryUser && may_view_ != nullptr &&
+        !may_view_(line.user)) {
+      return absl::PermissionDeniedError(
+          line.user + " is not authorized to view the live page");
+    }
+    if (user != nullptr) *user = line.user;
+    return absl::OkStatus();
+  }
   limit_.AddWrong(visitor.address, now);
   return absl::UnauthenticatedError("invalid token");
 }

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,9 @@ namespace parley {
 // Returns InvalidArgument if the file is unreadable, is accessible to other
 // users, has no token, or has one that is too short.
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path);
+
+// The NAME of a personal token that shows the runs of all studies.
+inline constexpr char kEveryUser[] = "*";
 
 // Admits visitors who have a token that is currently in the file, or a verified
 // certificate whose name `may_view` accepts. Thread-safe.
@@ -40,8 +44,11 @@ class Login {
   };
   // Returns Unauthenticated for a missing or invalid token, PermissionDenied if
   // a required certificate is missing or not authorized, ResourceExhausted
-  // after too many invalid tokens, or an error of ReadTokens.
-  absl::Status Check(const Visitor& visitor);
+  // after too many invalid tokens, or an error of ReadTokens. If a token admits
+  // the visitor, sets *user to the NAME of its line "user=NAME TOKEN", or to ""
+  // if the token is shared.
+  absl::Status Check(const Visitor& visitor,
+                     std::optional<std::string>* user = nullptr);
 
  private:
   Login(std::string token_file, MayView may_view)

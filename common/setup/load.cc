@@ -303,7 +303,8 @@ void TakeParts(v1::RunConfig* config, std::vector<Problem>* problems) {
 absl::StatusOr<WrittenRun> ReadRun(absl::string_view text,
                                    const std::string& path,
                                    absl::Span<const std::string> overrides,
-                                   const std::string& folder, bool complete) {
+                                   const std::string& folder, bool complete,
+                                   const PathCheck& check = nullptr) {
   const std::string decoded = DecodeMarkedText(std::string(text));
   text = decoded;
   PARLEY_RETURN_IF_ERROR(CheckConfigText(text, path));
@@ -320,6 +321,18 @@ absl::StatusOr<WrittenRun> ReadRun(absl::string_view text,
   errors.Apply(overrides, &run.written);
   MakePathsAbsolute(here, &run.written);
   if (run.written.name().empty()) run.written.set_name(NameOfFile(path));
+  if (check) {
+    ReplacePaths(
+        &run.written, "",
+        [&](const std::string& field, const std::string& named) {
+          if (const absl::Status s = check(run.written, named); !s.ok()) {
+            errors.AddProblem({Problem::Kind::kValue, field,
+                               absl::StrCat("cannot be used: ", s.message())});
+            complete = false;  // Further errors could quote the file.
+          }
+          return named;
+        });
+  }
   if (complete) {
     for (const Problem& problem : FindOutside(&run.written)) {
       errors.AddProblem(problem);
@@ -374,8 +387,9 @@ absl::StatusOr<WrittenRun> LoadWrittenRun(
 
 absl::StatusOr<WrittenRun> LoadWrittenText(
     absl::string_view text, const std::string& path,
-    absl::Span<const std::string> overrides, const std::string& folder) {
-  return ReadRun(text, path, overrides, folder, /*complete=*/true);
+    absl::Span<const std::string> overrides, const std::string& folder,
+    const PathCheck& check) {
+  return ReadRun(text, path, overrides, folder, /*complete=*/true, check);
 }
 
 absl::StatusOr<WrittenRun> ReadWrittenRun(

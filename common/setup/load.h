@@ -4,6 +4,7 @@
 
 #include <google/protobuf/message.h>
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,10 @@
 #include "parley/v1/run.pb.h"
 
 namespace parley {
+
+// Decides whether a run may name an absolute path, before any file is opened.
+using PathCheck = std::function<absl::Status(const v1::RunConfig& written,
+                                             const std::string& path)>;
 
 // The configuration with every default filled in (defaults.h), checked
 // (validate.h), with relative paths made absolute: those of the file start at
@@ -45,7 +50,7 @@ absl::StatusOr<WrittenRun> LoadWrittenRun(
 absl::StatusOr<WrittenRun> LoadWrittenText(
     absl::string_view text, const std::string& path,
     absl::Span<const std::string> overrides = {},
-    const std::string& folder = "");
+    const std::string& folder = "", const PathCheck& check = nullptr);
 // Without `config`: of a file whose data need not be there, and whose rules may
 // be another release's. Errors are those of reading it.
 absl::StatusOr<WrittenRun> ReadWrittenRun(

@@ -20,6 +20,7 @@
 #include "server/access/audit_log.h"
 #include "server/access/policy.h"
 #include "server/access/refusal_count.h"
+#include "server/access/run_viewer.h"
 
 namespace parley {
 
@@ -83,6 +84,11 @@ class Access {
                      absl::string_view run = "");
   // Like Check, for stopping `run`, which the caller may have submitted.
   absl::Status CheckStop(const Caller& caller, const v1::RunStatus& run);
+
+  // Whoever may stop any run counts as an operator.
+  RunViewer ViewerOf(const Caller& caller) {
+    return {caller.name, Decide(caller, Action::kStopAny).ok()};
+  }
 
   // Returns whether the certificate name `name` may view the live page.
   bool MayView(absl::string_view name);

@@ -18,7 +18,8 @@
 namespace parley {
 
 absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
-    BasicDriverOptions options, SurveyDriver::OnSurveyed on_surveyed) {
+    BasicDriverOptions options, bool awaits_downloads,
+    SurveyDriver::OnSurveyed on_surveyed) {
   SurveyDriver::Parts parts;
   PARLEY_ASSIGN_OR_RETURN(parts.store,
                           RunStore::Open({.folder = options.folder,
@@ -27,6 +28,10 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
   RunStore& store = *parts.store;
   RoundMachineOptions& machine = parts.machine;
   if (!HasModel(options.config)) machine.finished = store.finished();
+  // Any positive time waits for downloads. Absent sites are not waited for.
+  if (awaits_downloads && !HasModel(options.config)) {
+    machine.linger = absl::Milliseconds(1);
+  }
   // An earlier attempt may have left a description.
   if (Describes(options.config) && machine.finished.empty()) {
     RemoveFile(store.Path(kDescriptionFile)).IgnoreError();

@@ -10,9 +10,11 @@
 namespace parley {
 
 // Locks the run's folder and opens its files. Returns the errors of
-// RunStore::Open and of the file system.
+// RunStore::Open and of the file system. With `awaits_downloads`, a description
+// ends only when its sites have fetched the results.
 absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
-    BasicDriverOptions options, SurveyDriver::OnSurveyed on_surveyed);
+    BasicDriverOptions options, bool awaits_downloads,
+    SurveyDriver::OnSurveyed on_surveyed);
 
 }  // namespace parley
 

@@ -3,20 +3,25 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/report/description_file.h"
 #include "server/run/run_files.h"
 #include "server/store/journal.h"
 #include "server/store/run_store.h"
 
 namespace parley {
 
+absl::Status FinalModelGate::NoFinalModel() {
+  return absl::NotFoundError(
+      "there is no final model, because there is no such run or it has not "
+      "finished");
+}
+
 absl::Status FinalModelGate::Check(const std::string& folder,
                                    const std::string* site) {
   const auto text = ReadWhole(absl::StrCat(folder, "/", kStatusFile));
   const auto status = text.ok() ? ReadStatusJson(*text) : text.status();
   if (!status.ok() || status->state() != v1::FINISHED) {
-    return absl::NotFoundError(
-        "there is no final model, because there is no such run or it has not "
-        "finished");
+    return NoFinalModel();
   }
   if (site == nullptr) return absl::OkStatus();
   if (key_ != folder + *text) {
@@ -52,7 +57,18 @@ absl::Status FinalModelGate::ReadRun(const std::string& folder) {
       sites_.insert(outcome.client());
     }
   };
-  return ScanJournal(absl::StrCat(folder, "/", kJournalFile), take).status();
+  PARLEY_RETURN_IF_ERROR(
+      ScanJournal(absl::StrCat(folder, "/", kJournalFile), take).status());
+  if (!sites_.empty()) return absl::OkStatus();
+  const absl::StatusOr<Json> description = ReadDescription(folder);
+  if (absl::IsNotFound(description.status())) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(description.status());
+  if (const Json* const sites = description->Find("sites")) {
+    for (const Json& site : sites->items()) {
+      if (site.AsString() != nullptr) sites_.insert(*site.AsString());
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// Decides which sites may read the final model of a run.
+// Decides which sites may read the final model and the results of a run.
 #ifndef PARLEY_SERVER_HOST_FINAL_MODEL_GATE_H_
 #define PARLEY_SERVER_HOST_FINAL_MODEL_GATE_H_
 
@@ -13,9 +13,12 @@ namespace parley {
 class FinalModelGate {
  public:
   // Returns OK if the run in `folder` has finished and does not withhold its
-  // model, and if one of its rounds asked `site`. If `site` is null, the caller
-  // may read any model, and the run only has to be finished.
+  // model, and if one of its rounds asked `site` or, without rounds, it
+  // describes that site. If `site` is null, the caller may read any model, and
+  // the run only has to be finished.
   absl::Status Check(const std::string& folder, const std::string* site);
+  // The error for a run that is missing or has not finished.
+  static absl::Status NoFinalModel();
 
  private:
   absl::Status ReadRun(const std::string& folder);

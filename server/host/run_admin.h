@@ -9,11 +9,21 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "parley/v1/admin.pb.h"
+#include "server/access/run_viewer.h"
 #include "server/host/run_removal.h"
 #include "server/run/status_board.h"
 
 namespace parley {
+
+// The error for a run that is missing, or hidden from the caller.
+inline absl::Status NoSuchRun(const std::string& run) {
+  return absl::NotFoundError(
+      run.empty() ? "this coordinator has no runs yet"
+                  : absl::StrCat("this coordinator has no run \"", run,
+                                 "\"; list its runs with parley ls HOST:PORT"));
+}
 
 // Thread-safe; no call blocks for long. An empty `run` names one as
 // StatusRequest says. NotFound: there is no such run.
@@ -39,6 +49,11 @@ class RunAdmin {
   using SubmitDone =
       absl::AnyInvocable<void(absl::StatusOr<v1::SubmitReply>) &&>;
   virtual void Submit(v1::SubmitRequest request, SubmitDone done) = 0;
+  // The same for a submitter from whom some runs' files may be hidden.
+  virtual void SubmitAs(const RunViewer& /*submitter*/,
+                        v1::SubmitRequest request, SubmitDone done) {
+    Submit(std::move(request), std::move(done));
+  }
 
   // Deletes a run that has ended, and calls `done` once, on another thread.
   // Fails as RemoveRun does, with FailedPrecondition if there is no queue, and

@@ -13,6 +13,7 @@
 #include "common/files/safetensors.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
+#include "common/report/site_report.h"
 #include "common/setup/load.h"
 #include "server/observers/best_model.h"
 #include "server/rendezvous/start_file.h"
@@ -44,6 +45,8 @@ absl::StatusOr<Form> FormOf(v1::RunFile file) {
       return Form{kLogFile, true};
     case v1::RUN_FILE_REPORT:
       return Form{kReportFile, false};
+    case v1::RUN_FILE_SITE_RESULTS:
+      return Form{kReportFile, false, true};
     case v1::RUN_FILE_EXPORTED:
       return Form{kExportedFile, false, true};
     case v1::RUN_FILE_START:
@@ -171,6 +174,14 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
           ? opened->OpenModel(folder)
           : opened->OpenPlain(absl::StrCat(folder, "/", form.name), form.grows,
                               offset);
+  if (status.ok() && file == v1::RUN_FILE_SITE_RESULTS) {
+    PARLEY_ASSIGN_OR_RETURN(const std::string page,
+                            opened->plain_->Read(0, opened->end_));
+    PARLEY_ASSIGN_OR_RETURN(const Json data, DataOfReport(page));
+    opened->head_ = ReportForSites(data).ToString();
+    opened->head_sent_ = offset;
+    opened->at_ = opened->end_ = 0;  // Nothing of the file itself is sent.
+  }
   if (status.ok()) return opened;
   if (!absl::IsNotFound(status)) return status;
   return absl::NotFoundError(absl::StrCat("there is no ", form.name, " in ",

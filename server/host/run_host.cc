@@ -160,15 +160,17 @@ void RunHost::OpenUpload(const v1::TransferHeader& header, UploadReady ready,
                      std::move(break_off));
 }
 
-void RunHost::Submit(v1::SubmitRequest request, SubmitDone done) {
+void RunHost::SubmitAs(const RunViewer& submitter, v1::SubmitRequest request,
+                       SubmitDone done) {
   sequences_.PostSetup(
-      [this, request = std::move(request), done = std::move(done)]() mutable {
+      [this, submitter, request = std::move(request),
+       done = std::move(done)]() mutable {
         if (!has_queue()) {
           return std::move(done)(absl::FailedPreconditionError(
               "this coordinator does not accept submitted runs; start it with "
               "parley-server --queue"));
         }
-        std::move(done)(queue_->Submit(request));
+        std::move(done)(queue_->Submit(submitter, request));
         scheduler_->StartDueRuns();
       });
 }

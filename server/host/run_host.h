@@ -61,7 +61,11 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   void OpenUpload(const v1::TransferHeader& header, UploadReady ready,
                   BreakOff break_off) override;
 
-  void Submit(v1::SubmitRequest request, SubmitDone done) override;
+  void Submit(v1::SubmitRequest request, SubmitDone done) override {
+    SubmitAs(RunViewer::Operator(), std::move(request), std::move(done));
+  }
+  void SubmitAs(const RunViewer& submitter, v1::SubmitRequest request,
+                SubmitDone done) override;
   void Remove(const std::string& run, RemoveDone done) override;
   absl::StatusOr<std::string> FolderOf(const std::string& run) override;
   absl::StatusOr<std::string> Stop(const std::string& run,

@@ -79,9 +79,11 @@ absl::Status CheckNotNeeded(const fs::path& parent, const std::string& name) {
       return absl::FailedPreconditionError(absl::StrCat(
           "run ", name, " has not ended; stop it first with parley stop"));
     }
-    if (StartsFrom(ParseRunFile(parent / other), parent / name)) {
+    const v1::RunConfig config = ParseRunFile(parent / other);
+    if (StartsFrom(config, parent / name)) {
       return absl::FailedPreconditionError(
-          absl::StrCat("run ", other, " starts from the model of run ", name,
+          absl::StrCat(config.has_study() ? "another run" : "run " + other,
+                       " starts from the model of run ", name,
                        "; stop it or wait until it ends"));
     }
   }
@@ -151,6 +153,16 @@ absl::StatusOr<std::vector<v1::RunStatus>> LatestOutcomes(
 }
 
 }  // namespace
+
+absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
+  if (std::error_code error; !fs::exists(fs::path(folder) / kRunFile, error)) {
+    return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
+  }
+  v1::RunStatus run = ReadOutcome(folder).value_or(v1::RunStatus());
+  run.set_submitted_by(ReadSubmitter(folder));
+  SetStudy(ParseRunFile(folder), &run);
+  return run;
+}
 
 bool StartsFrom(const v1::RunConfig& config, const std::string& folder) {
   return std::ranges::any_of(
@@ -222,7 +234,9 @@ absl::StatusOr<std::vector<v1::RunStatus>> EndedRuns(const std::string& parent,
   PARLEY_ASSIGN_OR_RETURN(auto runs, LatestOutcomes(parent, most));
   std::ranges::reverse(runs);
   for (v1::RunStatus& run : runs) {
-    *run.mutable_tags() = ParseRunFile(run.folder()).tags();
+    const v1::RunConfig config = ParseRunFile(run.folder());
+    *run.mutable_tags() = config.tags();
+    SetStudy(config, &run);
   }
   return runs;
 }

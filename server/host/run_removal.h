@@ -25,6 +25,9 @@ struct RemovedRun {
   std::string summary;
 };
 
+// Returns what RunViewer needs to know about the run in `folder`, or NotFound.
+absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder);
+
 // Returns whether the run reads its model from `folder`.
 bool StartsFrom(const v1::RunConfig& config, const std::string& folder);
 

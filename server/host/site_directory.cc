@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/strip.h"
 #include "common/config/run_queries.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/report/run_status.h"
@@ -349,7 +350,35 @@ v1::SiteStatus SiteDirectory::Describe(const Site& site, absl::Time now) {
   return status;
 }
 
-v1::ListSitesReply SiteDirectory::List() {
+SiteDirectory::Site SiteDirectory::Restricted(Site site,
+                                              const std::set<std::string>& seen,
+                                              bool in_hidden_study) {
+  site.notices.KeepRuns(seen);
+  v1::SiteStatus& status = site.status;
+  absl::string_view error = status.last_error();  // As SetError writes it.
+  const bool hides_error =
+      absl::ConsumePrefix(&error, "run ")
+          ? !seen.contains(std::string(error.substr(0, error.find(':'))))
+          : in_hidden_study;
+  if (hides_error || in_hidden_study) status.clear_detail();
+  if (hides_error) {
+    status.clear_last_error();
+    status.clear_last_error_time();
+  }
+  return site;
+}
+
+v1::ListSitesReply SiteDirectory::List(const RunViewer& viewer) {
+  const std::vector<v1::RunStatus> runs = options_.runs();
+  std::set<std::string> seen, in_hidden_studies;
+  for (const v1::RunStatus& run : runs) {
+    if (viewer.Sees(run)) {
+      seen.insert(run.run());
+    } else {
+      in_hidden_studies.insert(run.study().sites().begin(),
+                               run.study().sites().end());
+    }
+  }
   v1::ListSitesReply reply;
   const absl::Time now = options_.now();
   reply.set_now(absl::ToUnixSeconds(now));
@@ -359,14 +388,24 @@ v1::ListSitesReply SiteDirectory::List() {
     MutexLock lock(mu_);
     for (const auto& [name, site] : sites_) {
       if (site.is_device || site.status.state() == kSiteForgotten) continue;
-      v1::SiteStatus& status = *reply.add_site() = Describe(site, now);
+      v1::SiteStatus& status = *reply.add_site();
+      if (viewer.is_operator) {
+        status = Describe(site, now);
+      } else {
+        status = Describe(
+            Restricted(site, seen, in_hidden_studies.contains(name)), now);
+        for (const std::string& run :
+             std::exchange(*status.mutable_runs(), {})) {
+          if (seen.contains(run)) status.add_runs(run);
+        }
+      }
       for (v1::OfferedDataset& dataset : *status.mutable_datasets()) {
         column_bytes += dataset.ByteSizeLong();
         if (column_bytes > kMaxListedColumnBytes) dataset.clear_columns();
       }
     }
   }
-  AddSiteTasks(options_.runs(), &reply);
+  AddSiteTasks(runs, &reply);
   SortSites(&reply);
   return reply;
 }

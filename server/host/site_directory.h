@@ -20,6 +20,7 @@
 #include "common/base/mutex.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/coordinator.pb.h"
+#include "server/access/run_viewer.h"
 #include "server/host/site_notices.h"
 
 namespace parley {
@@ -70,7 +71,8 @@ class SiteDirectory {
   // `why` is as in SessionSink::Close, or Cancelled if the connection ended.
   void Close(Id id, const absl::Status& why);
 
-  v1::ListSitesReply List();
+  // Leaves out what may be about a run that `viewer` does not see.
+  v1::ListSitesReply List(const RunViewer& viewer = RunViewer::Operator());
 
   // Hides a site until it is admitted again; refused attempts do not bring it
   // back. Returns NotFound, or FailedPrecondition if it is connected.
@@ -137,6 +139,10 @@ class SiteDirectory {
   void OnFinished(const Session& session) REQUIRES(mu_);
   void ClearError(Site& site) REQUIRES(mu_);
   void LogNotice(Site& site, absl::Time now) REQUIRES(mu_);
+  // Returns the site without its texts about runs other than those in `seen`.
+  // If it is in a hidden study, texts that name no run are left out too.
+  static Site Restricted(Site site, const std::set<std::string>& seen,
+                         bool in_hidden_study);
   void DropExcess() REQUIRES(mu_);
   v1::SiteStatus Describe(const Site& site, absl::Time now) REQUIRES(mu_);
 

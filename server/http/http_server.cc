@@ -5,6 +5,7 @@
 #include <cstring>
 #include <functional>
 #include <map>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -138,6 +139,7 @@ class HttpServer::Impl {
         files_(options.security.tls),
         host_names_(options.host_names),
         role_may_view_(options.role_may_view),
+        is_operator_(options.is_operator),
         sites_(options.sites),
         page_(absl::StrReplaceAll(kLiveHtml, {{"<!-- body -->", kBodyHtml}})),
         script_(absl::StrCat("(() => {\n\"use strict\";\n", kPageJs, kLiveJs,
@@ -220,8 +222,10 @@ class HttpServer::Impl {
 
   // With what the host does not know: when the certificate ends that clients
   // see.
-  std::vector<v1::RunStatus> Runs() {
+  std::vector<v1::RunStatus> Runs(const RunViewer& who) {
     std::vector<v1::RunStatus> runs = source_.Runs();
+    std::erase_if(runs,
+                  [&](const v1::RunStatus& run) { return !who.Sees(run); });
     for (v1::RunStatus& run : runs) {
       if (HasEnded(run.state())) ClearActivity(run);
     }
@@ -236,8 +240,13 @@ class HttpServer::Impl {
     return runs;
   }
 
-  v1::ListSitesReply Sites() const {
-    return sites_ ? sites_() : v1::ListSitesReply();
+  v1::ListSitesReply Sites(const RunViewer& who) const {
+    return sites_ ? sites_(who) : v1::ListSitesReply();
+  }
+
+  RunViewer ViewerOf(const PeerCertificate& certificate) const {
+    return {certificate.name,
+            is_operator_ && is_operator_(certificate.name, certificate.pem)};
   }
 
   bool MayReadModels(const Request& request) {
@@ -282,24 +291,25 @@ class HttpServer::Impl {
     return it == runs.end() ? nullptr : &*it;
   }
 
-  // Says whether who asks may see the runs, or why not. Tokens and revocations
-  // change, and with them the answer.
-  using Gate = std::function<absl::Status()>;
+  // Returns who the visitor is, or why they are not admitted. Tokens and
+  // revocations change, and with them the answer.
+  using Gate = std::function<absl::StatusOr<RunViewer>()>;
   Gate GateFor(const Request& request, bool by_token = true);
   // The same for an open page, whose refusal has no response to be seen in.
   Gate ReportingGateFor(const Request& request);
   void Answer(const Request& request, Response& response);
-  void AnswerAboutRun(const Request& request, absl::string_view name,
-                      absl::string_view what, Response& response);
+  void AnswerAboutRun(const Request& request, const RunViewer& who,
+                      absl::string_view name, absl::string_view what,
+                      Response& response);
   void SendRounds(const Request& request, const v1::RunStatus& run,
                   Response& response);
   // Returns one of the `max_viewers_` places, which is free again when the last
   // copy is gone. If there is none, answers the request and returns null.
   std::shared_ptr<void> TakePlace(Response& response);
   void SendEvents(std::string run, const Request& request, Response& response);
-  void SendFile(const Request& request, const v1::RunStatus& run,
-                v1::RunFile file, Response& response);
-  void SendMetrics(Response& response);
+  void SendFile(const Request& request, const RunViewer& who,
+                const v1::RunStatus& run, v1::RunFile file, Response& response);
+  void SendMetrics(const RunViewer& who, Response& response);
 
   const int max_viewers_;
   const decltype(Options::on_refusal) on_refusal_;
@@ -312,6 +322,7 @@ class HttpServer::Impl {
   const TlsFiles files_;
   std::vector<std::string> host_names_;
   const decltype(Options::role_may_view) role_may_view_;
+  const decltype(Options::is_operator) is_operator_;
   const decltype(Options::sites) sites_;
   const std::string page_;
   const std::string script_;
@@ -341,7 +352,10 @@ class HttpServer::Impl::Viewer {
   // gone, or may not see it any more.
   bool Tell(httplib::DataSink& sink) {
     const bool last = server_.Pause(next_);
-    if (!sink.is_writable() || !gate_().ok()) return false;
+    if (!sink.is_writable()) return false;
+    const absl::StatusOr<RunViewer> who = gate_();
+    if (!who.ok()) return false;
+    who_ = *who;
     const auto now = SteadyClock::now();
     version_ =
         server_.source_.AwaitChange(version_, last ? now : now + kLookEvery);
@@ -362,7 +376,7 @@ class HttpServer::Impl::Viewer {
  private:
   std::string SiteEvents() {
     if (!server_.sites_ || SteadyClock::now() < next_sites_) return "";
-    const v1::ListSitesReply sites = server_.Sites();
+    const v1::ListSitesReply sites = server_.Sites(who_);
     next_sites_ =
         SteadyClock::now() + kSitesEvery + sites.site_size() * kTimePerSite;
     return Event("sites", StatusLine(sites));
@@ -370,11 +384,11 @@ class HttpServer::Impl::Viewer {
 
   std::string ListEvents() {
     if (std::exchange(told_version_, version_) == version_) return "";
-    return Event("runs", StatusList(server_.Runs()));
+    return Event("runs", StatusList(server_.Runs(who_)));
   }
 
   std::string RunEvents(bool last) {
-    const std::vector<v1::RunStatus> runs = server_.Runs();
+    const std::vector<v1::RunStatus> runs = server_.Runs(who_);
     const v1::RunStatus* run = Find(runs, run_);
     if (run == nullptr) return "";
     last = last || HasEnded(run->state());
@@ -410,6 +424,7 @@ class HttpServer::Impl::Viewer {
   const std::string run_;
   const Gate gate_;
   const bool reads_models_;
+  RunViewer who_;  // As the gate said last.
   uint64_t version_ = 0;
   uint64_t told_version_ = 0;
   RunFeed::Seen seen_;
@@ -423,12 +438,12 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request,
     const bool ours =
         request.get_header_value_count("Host") == 1 &&
         IsOwnHost(request.get_header_value("Host"), host_names_, files_);
-    return [ours] {
-      return ours ? absl::OkStatus()
-                  : absl::PermissionDeniedError(
-                        "unrecognized Host header: use this machine's IP "
-                        "address, localhost or a name in its certificate, or "
-                        "start the coordinator with --http-host NAME");
+    return [this, ours]() -> absl::StatusOr<RunViewer> {
+      if (ours) return ViewerOf({});
+      return absl::PermissionDeniedError(
+          "unrecognized Host header: use this machine's IP "
+          "address, localhost or a name in its certificate, or "
+          "start the coordinator with --http-host NAME");
     };
   }
   const PeerCertificate certificate = CertificateOf(request);
@@ -439,12 +454,18 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request,
               .has_certificate = !certificate.pem.empty(),
               .certificate_name = certificate.name,
               .address = request.remote_addr,
-              .role_may_view = role_may_view_ == nullptr ||
-                               role_may_view_(certificate.pem)}] {
+              .role_may_view =
+                  role_may_view_ == nullptr ||
+                  role_may_view_(
+                      certificate.pem)}]() -> absl::StatusOr<RunViewer> {
     if (visitor.has_certificate) {
       PARLEY_RETURN_IF_ERROR(tls_->Verify(certificate));
     }
-    return login_->Check(visitor);
+    std::optional<std::string> user;
+    PARLEY_RETURN_IF_ERROR(login_->Check(visitor, &user));
+    if (!user) return ViewerOf(certificate);
+    if (user->empty()) return ViewerOf({});
+    return RunViewer{*user, *user == kEveryUser};
   };
 }
 
@@ -452,9 +473,9 @@ HttpServer::Impl::Gate HttpServer::Impl::ReportingGateFor(
     const Request& request) {
   return [this, gate = GateFor(request), host = request.remote_addr,
           name = CertificateOf(request).name] {
-    absl::Status status = gate();
-    if (!status.ok()) ReportRefusal(name, host, status.message());
-    return status;
+    absl::StatusOr<RunViewer> who = gate();
+    if (!who.ok()) ReportRefusal(name, host, who.status().message());
+    return who;
   };
 }
 
@@ -465,10 +486,9 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
                "this port requires HTTPS: use https:// instead of http://");
   }
   const bool for_all = login_ != nullptr && request.path == "/healthz";
-  if (!for_all) {
-    const absl::Status may = GateFor(request)();
-    if (!may.ok()) return Refuse(response, may);
-  }
+  const absl::StatusOr<RunViewer> who =
+      for_all ? RunViewer() : GateFor(request)();
+  if (!who.ok()) return Refuse(response, who.status());
   if (request.method != "GET" && request.method != "HEAD") {
     response.set_header("Allow", "GET, HEAD");
     return Say(response, 405,
@@ -483,18 +503,18 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
                                 "text/javascript; charset=utf-8");
   }
   if (path == "/events") return SendEvents("", request, response);
-  if (path == "/metrics") return SendMetrics(response);
+  if (path == "/metrics") return SendMetrics(*who, response);
   if (path == "/healthz") return Say(response, 200, "ok");
   if (path == "/api/sites") {
-    return response.set_content(StatusLine(Sites()), "application/json");
+    return response.set_content(StatusLine(Sites(*who)), "application/json");
   }
   if (path == "/api/runs") {
-    return response.set_content(StatusList(Runs()), "application/json");
+    return response.set_content(StatusList(Runs(*who)), "application/json");
   }
   for (const char* const folder : {"/run/", "/api/runs/"}) {
     if (!absl::ConsumePrefix(&path, folder)) continue;
     const size_t slash = std::min(path.find('/'), path.size());
-    return AnswerAboutRun(request, path.substr(0, slash),
+    return AnswerAboutRun(request, *who, path.substr(0, slash),
                           absl::StrCat(folder, path.substr(slash)), response);
   }
   Say(response, 404,
@@ -502,17 +522,18 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
 }
 
 void HttpServer::Impl::AnswerAboutRun(const Request& request,
+                                      const RunViewer& who,
                                       absl::string_view name,
                                       absl::string_view what,
                                       Response& response) {
-  const std::vector<v1::RunStatus> runs = Runs();
+  const std::vector<v1::RunStatus> runs = Runs(who);
   const v1::RunStatus* run = Find(runs, name);
   if (run == nullptr) {
     return Say(response, 404, "run not found; / lists this coordinator's runs");
   }
   for (const RunDownload& download : kRunDownloads) {
     if (what == absl::StrCat("/run//", download.name)) {
-      return SendFile(request, *run, download.file, response);
+      return SendFile(request, who, *run, download.file, response);
     }
   }
   if (what == "/run/") {
@@ -588,7 +609,7 @@ void HttpServer::Impl::SendEvents(std::string run, const Request& request,
           size_t, httplib::DataSink& sink) { return viewer->Tell(sink); });
 }
 
-void HttpServer::Impl::SendFile(const Request& request,
+void HttpServer::Impl::SendFile(const Request& request, const RunViewer& who,
                                 const v1::RunStatus& run, v1::RunFile file,
                                 Response& response) {
   const bool is_model = file == v1::RUN_FILE_MODEL;
@@ -602,16 +623,18 @@ void HttpServer::Impl::SendFile(const Request& request,
   if (place == nullptr) return;
   const absl::Status attached = AttachRunFile(
       run.folder(), file,
-      [place, gate = ReportingGateFor(request)] { return gate(); }, response);
+      [place, gate = ReportingGateFor(request)] { return gate().status(); },
+      response);
   if (!attached.ok()) return SayWhy(response, attached);
   if (is_model && on_model_read_ && request.method == "GET") {
-    on_model_read_(CertificateOf(request).name, request.remote_addr, run.run());
+    on_model_read_(who.name.empty() ? CertificateOf(request).name : who.name,
+                   request.remote_addr, run.run());
   }
 }
 
-void HttpServer::Impl::SendMetrics(Response& response) {
+void HttpServer::Impl::SendMetrics(const RunViewer& who, Response& response) {
   std::vector<ScrapedRun> scraped;
-  for (v1::RunStatus& run : RunsToScrape(Runs())) {
+  for (v1::RunStatus& run : RunsToScrape(Runs(who))) {
     ScrapedRun& one = scraped.emplace_back();
     one.status = std::move(run);
     if (HasEnded(one.status.state())) continue;
@@ -619,7 +642,7 @@ void HttpServer::Impl::SendMetrics(Response& response) {
     if (!seconds.ok()) return SayWhy(response, seconds.status());
     one.last_seconds = *std::move(seconds);
   }
-  response.set_content(PrometheusText(scraped, Sites()), kPrometheusType);
+  response.set_content(PrometheusText(scraped, Sites(who)), kPrometheusType);
 }
 
 absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(

@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/rpc/tls/credentials.h"
+#include "server/access/run_viewer.h"
 #include "server/http/live_source.h"
 
 namespace parley {
@@ -51,6 +52,10 @@ class HttpServer {
     std::function<bool(const std::string& name)> may_view = nullptr;
     // The same for the role in the visitor's PEM certificate.
     std::function<bool(const std::string& certificate)> role_may_view = nullptr;
+    // Returns whether a visitor sees the runs of all studies. Both texts are
+    // empty without a certificate. Thread-safe. If it is null, nobody does.
+    std::function<bool(const std::string& name, const std::string& certificate)>
+        is_operator = nullptr;
     // Called for each refused request or handshake, with the name in the
     // visitor's certificate, if any. Thread-safe. May be null.
     std::function<void(const std::string& name, const std::string& host,
@@ -69,7 +74,7 @@ class HttpServer {
     // Accepted in the Host header, besides those that host_names.h lists.
     std::vector<std::string> host_names = {};
     // Returns the known sites. Thread-safe. If it is null, none are shown.
-    std::function<v1::ListSitesReply()> sites = nullptr;
+    std::function<v1::ListSitesReply(const RunViewer&)> sites = nullptr;
     // Limits the open pages and downloads together, as each takes a thread.
     int max_viewers = 16;
   };

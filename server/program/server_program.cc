@@ -163,7 +163,13 @@ absl::StatusOr<LiveView> StartLiveView(const ServerSettings& settings,
   options.token_file = settings.http_token;
   options.tokens_read_models = settings.http_models;
   options.host_names = settings.http_hosts;
-  options.sites = [sites] { return sites->List(); };
+  options.sites = [sites](const RunViewer& viewer) {
+    return sites->List(viewer);
+  };
+  options.is_operator = [access](const std::string& name,
+                                 const std::string& certificate) {
+    return access->ViewerOf({name, certificate}).is_operator;
+  };
   options.may_view = [access](const std::string& name) {
     return access->MayView(name);
   };

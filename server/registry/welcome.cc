@@ -4,6 +4,7 @@
 
 #include "common/config/goals.h"
 #include "common/features/client_features.h"
+#include "common/features/rules/wanted_clients.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
@@ -27,7 +28,7 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
     registry.parts = config.data().partition().parts();
   }
   registry.required_features = RequiredFeatures(config);
-  registry.cohort = config.cohort();
+  registry.cohort = CohortWithinStudy(config);
   registry.dataset = config.data().dataset();
   return registry;
 }

@@ -1,5 +1,6 @@
 #include "server/rpc/admin_service.h"
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -27,24 +28,46 @@ bool SeesOnlyProgress(Access& access, const Caller& caller) {
   return !access.Decide(caller, Action::kView).ok();
 }
 
-// Removes the texts that may quote a site's errors, files and columns.
-void KeepOnlyProgress(v1::RunStatus& status) {
-  status.clear_detail();
-  status.clear_folder();
-  status.clear_client();
+// Removes the texts that may quote a site's errors, files and columns, unless
+// the caller may see them.
+class StatusFilter {
+ public:
+  StatusFilter(Access& access, const Caller& caller)
+      : viewer_(access.ViewerOf(caller)),
+        only_progress_(SeesOnlyProgress(access, caller)) {}
+
+  const RunViewer& viewer() const { return viewer_; }
+  void Apply(v1::RunStatus& status) const {
+    if (!only_progress_ && viewer_.Sees(status)) return;
+    status.clear_detail();
+    status.clear_folder();
+    status.clear_client();
+  }
+
+ private:
+  RunViewer viewer_;
+  bool only_progress_;
+};
+
+bool IsResultForSites(v1::RunFile file) {
+  return file == v1::RUN_FILE_FINAL_MODEL || file == v1::RUN_FILE_SITE_RESULTS;
+}
+
+bool IsNeededToTrain(v1::RunFile file) {
+  return file == v1::RUN_FILE_EXPORTED || file == v1::RUN_FILE_START;
 }
 
 // Answers with the first status that it hears. Deletes itself.
 class GetStatusReactor final : public grpc::ServerUnaryReactor {
  public:
   GetStatusReactor(RunAdmin* admin, LiveCalls* calls, const std::string& run,
-                   bool only_progress, v1::RunStatus* response)
+                   const StatusFilter& filter, v1::RunStatus* response)
       : admin_(admin), response_(response), live_(calls) {
     const auto watch =
-        admin_->Watch(run, [this, only_progress](const v1::RunStatus& status) {
+        admin_->Watch(run, [this, filter](const v1::RunStatus& status) {
           if (!First()) return;
           *response_ = status;
-          if (only_progress) KeepOnlyProgress(*response_);
+          filter.Apply(*response_);
           MakeTextValid(response_);
           Finish(grpc::Status::OK);
         });
@@ -85,9 +108,11 @@ class SubmitReactor final : public grpc::ServerUnaryReactor {
                 v1::SubmitReply* response)
       : live_(calls) {
     request.set_submitted_by(caller.name);
-    admin->Submit(
-        std::move(request), [this, access, caller = std::move(caller),
-                             response](absl::StatusOr<v1::SubmitReply> reply) {
+    const RunViewer submitter = access->ViewerOf(caller);
+    admin->SubmitAs(
+        submitter, std::move(request),
+        [this, access, caller = std::move(caller),
+         response](absl::StatusOr<v1::SubmitReply> reply) {
           if (reply.ok()) *response = *std::move(reply);
           MakeTextValid(response);
           if (!response->run().empty()) {
@@ -116,18 +141,17 @@ class WatchReactor final : public grpc::ServerWriteReactor<v1::RunStatus>,
  public:
   // To be returned to gRPC.
   static WatchReactor* Open(RunAdmin* admin, Access* access, Caller caller,
-                            LiveCalls* calls, const std::string& run) {
-    const absl::Status allowed =
-        access->Check(caller, Action::kViewProgress, run);
-    const bool only_progress = SeesOnlyProgress(*access, caller);
+                            LiveCalls* calls,
+                            const absl::StatusOr<std::string>& run) {
+    const StatusFilter filter(*access, caller);
     auto reactor =
         std::make_shared<WatchReactor>(admin, std::move(caller), calls);
     reactor->self_ = reactor;
-    if (allowed.ok()) {
-      reactor->Begin(run, only_progress);
+    if (run.ok()) {
+      reactor->Begin(*run, filter);
       access->Follow(reactor);
     } else {
-      reactor->Expel(allowed);
+      reactor->Expel(run.status());
     }
     return reactor.get();
   }
@@ -137,14 +161,14 @@ class WatchReactor final : public grpc::ServerWriteReactor<v1::RunStatus>,
         admin_(admin),
         live_(calls) {}
 
-  void Begin(const std::string& run, bool only_progress) {
+  void Begin(const std::string& run, const StatusFilter& filter) {
     const auto watch =
-        admin_->Watch(run, [this, only_progress](const v1::RunStatus& status) {
+        admin_->Watch(run, [this, filter](const v1::RunStatus& status) {
           {
             MutexLock lock(mu_);
             if (over_) return;
             latest_ = status;
-            if (only_progress) KeepOnlyProgress(*latest_);
+            filter.Apply(*latest_);
             over_ = HasEnded(status.state());
           }
           Advance();
@@ -226,9 +250,11 @@ Caller AdminService::WhoCalls(const grpc::ServerContextBase& context) const {
   return {.address = kAdminSocket, .is_owner = true};
 }
 
-v1::RunStatus AdminService::Meant(const std::string& run) const {
+v1::RunStatus AdminService::Meant(const RunViewer& viewer,
+                                  const std::string& run) const {
   std::optional<v1::RunStatus> next, last;
   for (v1::RunStatus& status : admin_->Runs()) {
+    if (!viewer.Knows(status)) continue;
     if (!run.empty()) {
       if (status.run() == run) return status;
     } else if (HasEnded(status.state())) {
@@ -242,6 +268,14 @@ v1::RunStatus AdminService::Meant(const std::string& run) const {
   return next ? *next : last.value_or(v1::RunStatus());
 }
 
+absl::StatusOr<std::string> AdminService::Resolve(
+    const RunViewer& viewer, const std::string& run) const {
+  if (viewer.is_operator) return run;
+  std::string name = Meant(viewer, run).run();
+  if (name.empty()) return NoSuchRun(run);
+  return name;
+}
+
 grpc::ServerUnaryReactor* AdminService::GetStatus(
     grpc::CallbackServerContext* context, const v1::StatusRequest* request,
     v1::RunStatus* response) {
@@ -249,14 +283,21 @@ grpc::ServerUnaryReactor* AdminService::GetStatus(
   const absl::Status allowed =
       access_->Check(caller, Action::kViewProgress, request->run());
   if (!allowed.ok()) return Answer(context, allowed);
-  return new GetStatusReactor(admin_, &calls_, request->run(),
-                              SeesOnlyProgress(*access_, caller), response);
+  const StatusFilter filter(*access_, caller);
+  const auto run = Resolve(filter.viewer(), request->run());
+  if (!run.ok()) return Answer(context, run.status());
+  return new GetStatusReactor(admin_, &calls_, *run, filter, response);
 }
 
 grpc::ServerWriteReactor<v1::RunStatus>* AdminService::Watch(
     grpc::CallbackServerContext* context, const v1::StatusRequest* request) {
-  return WatchReactor::Open(admin_, access_, WhoCalls(*context), &calls_,
-                            request->run());
+  const Caller caller = WhoCalls(*context);
+  const absl::Status allowed =
+      access_->Check(caller, Action::kViewProgress, request->run());
+  return WatchReactor::Open(
+      admin_, access_, caller, &calls_,
+      allowed.ok() ? Resolve(access_->ViewerOf(caller), request->run())
+                   : allowed);
 }
 
 grpc::ServerUnaryReactor* AdminService::Stop(
@@ -264,7 +305,7 @@ grpc::ServerUnaryReactor* AdminService::Stop(
     v1::StopReply* response) {
   const Caller caller = WhoCalls(*context);
   // By its name from here on: another run may be meant a moment later.
-  v1::RunStatus meant = Meant(request->run());
+  v1::RunStatus meant = Meant(access_->ViewerOf(caller), request->run());
   if (meant.run().empty()) meant.set_run(request->run());
   const absl::Status allowed = access_->CheckStop(caller, meant);
   if (!allowed.ok()) return Answer(context, allowed);
@@ -298,7 +339,8 @@ grpc::ServerUnaryReactor* AdminService::Remove(
   const Caller caller = WhoCalls(*context);
   const std::string& run = request->run();
   const bool is_own =
-      !caller.name.empty() && caller.name == Meant(run).submitted_by();
+      !caller.name.empty() &&
+      caller.name == Meant(access_->ViewerOf(caller), run).submitted_by();
   // Without a queue, no role would help, and the answer says so.
   const Action action = !admin_->has_queue() ? Action::kViewProgress
                         : is_own             ? Action::kRemoveOwn
@@ -327,9 +369,10 @@ grpc::ServerUnaryReactor* AdminService::ListRuns(
   const Caller caller = WhoCalls(*context);
   const absl::Status allowed = access_->Check(caller, Action::kViewProgress);
   if (!allowed.ok()) return Answer(context, allowed);
-  const bool only_progress = SeesOnlyProgress(*access_, caller);
+  const StatusFilter filter(*access_, caller);
   for (v1::RunStatus& run : admin_->Runs()) {
-    if (only_progress) KeepOnlyProgress(run);
+    if (!filter.viewer().Knows(run)) continue;
+    filter.Apply(run);
     run.clear_client();
     *response->add_run() = std::move(run);
   }
@@ -341,9 +384,9 @@ grpc::ServerUnaryReactor* AdminService::ListSites(
     grpc::CallbackServerContext* context, const v1::ListSitesRequest*,
     v1::ListSitesReply* response) {
   if (sites_ == nullptr) return Answer(context, absl::UnimplementedError(""));
-  const absl::Status allowed =
-      access_->Check(WhoCalls(*context), Action::kView);
-  if (allowed.ok()) *response = sites_->List();
+  const Caller caller = WhoCalls(*context);
+  const absl::Status allowed = access_->Check(caller, Action::kView);
+  if (allowed.ok()) *response = sites_->List(access_->ViewerOf(caller));
   return Answer(context, allowed);
 }
 
@@ -363,44 +406,68 @@ grpc::ServerUnaryReactor* AdminService::ForgetSite(
 
 grpc::ServerWriteReactor<v1::FileBytes>* AdminService::ReadFile(
     grpc::CallbackServerContext* context, const v1::ReadFileRequest* request) {
-  const bool is_final = request->file() == v1::RUN_FILE_FINAL_MODEL;
-  Caller caller = WhoCalls(*context);
-  const bool is_site = is_final && SeesOnlyProgress(*access_, caller);
-  // Clients need the last two files to train.
-  const Action action = is_site || request->file() == v1::RUN_FILE_EXPORTED ||
-                                request->file() == v1::RUN_FILE_START
-                            ? Action::kFetchModel
-                            : Action::kView;
+  const Caller caller = WhoCalls(*context);
+  const RunViewer viewer = access_->ViewerOf(caller);
+  const bool as_site =
+      IsNeededToTrain(request->file()) ||
+      (IsResultForSites(request->file()) && SeesOnlyProgress(*access_, caller));
+  const Action action = as_site ? Action::kFetchModel : Action::kView;
   const absl::Status allowed = access_->Check(caller, action, request->run());
+  absl::StatusOr<std::string> run = request->run();
+  if (!allowed.ok()) {
+    run = allowed;
+  } else if (run->empty() || !admin_->has_queue()) {
+    run = Resolve(viewer, request->run());
+  }
+  if (run.ok() && run->empty()) run = Meant(viewer, "").run();
   const absl::StatusOr<std::string> folder =
-      allowed.ok() ? admin_->FolderOf(request->run()) : allowed;
-  FileReactor::Gate gate;
-  if (is_final) {
-    gate = [this, caller, is_site, resumes = request->offset() > 0,
-            run = request->run().empty() ? Meant("").run() : request->run()](
-               const std::string& path) {
-      absl::Status status =
-          files_.final_models.Check(path, is_site ? &caller.name : nullptr);
-      if (status.ok()) {
-        access_->Record("read", caller, run,
-                        resumes ? "the rest of the run's final model"
-                                : "the run's final model");
-      } else if (absl::IsPermissionDenied(status)) {
-        access_->RecordRefusal(caller, run, status.message());
-      }
-      return status;
-    };
-  }
-  const std::shared_ptr<FileReactor> reactor =
-      FileReactor::Open(context, std::move(caller), action, &files_, &calls_,
-                        folder, *request, std::move(gate));
+      run.ok() ? admin_->FolderOf(*run) : run;
+  const std::shared_ptr<FileReactor> reactor = FileReactor::Open(
+      context, caller, action, &files_, &calls_, folder, *request,
+      std::bind_front(&AdminService::AdmitReader, this, caller,
+                      run.value_or(""), *request));
   if (folder.ok()) access_->Follow(reactor);
-  if (folder.ok() && (request->file() == v1::RUN_FILE_MODEL ||
-                      request->file() == v1::RUN_FILE_BEST_MODEL)) {
-    access_->Record("read", reactor->caller(), Meant(request->run()).run(),
-                    "the run's model");
-  }
   return reactor.get();
+}
+
+absl::Status AdminService::AdmitReader(const Caller& caller,
+                                       const std::string& run,
+                                       const v1::ReadFileRequest& request,
+                                       const std::string& folder) {
+  const v1::RunFile file = request.file();
+  const RunViewer viewer = access_->ViewerOf(caller);
+  const absl::StatusOr<v1::RunStatus> members =
+      viewer.is_operator ? v1::RunStatus() : ReadRunMembers(folder);
+  if (!members.ok() || !viewer.Knows(*members)) {
+    if (members.ok()) {
+      access_->RecordRefusal(caller, run, "not a member of the run's study");
+    }
+    return IsResultForSites(file)
+               ? FinalModelGate::NoFinalModel()
+               : absl::NotFoundError("there is no run in " + folder);
+  }
+  const bool is_site =
+      !viewer.Sees(*members) || SeesOnlyProgress(*access_, caller);
+  absl::Status status;
+  if (IsResultForSites(file)) {
+    status =
+        files_.final_models.Check(folder, is_site ? &caller.name : nullptr);
+  } else if (is_site && !IsNeededToTrain(file)) {
+    status = absl::PermissionDeniedError(
+        "this file is only for the analysts of the run's study");
+  }
+  if (absl::IsPermissionDenied(status)) {
+    access_->RecordRefusal(caller, run, status.message());
+  }
+  if (!status.ok()) return status;
+  if (file == v1::RUN_FILE_FINAL_MODEL) {
+    access_->Record("read", caller, run,
+                    request.offset() > 0 ? "the rest of the run's final model"
+                                         : "the run's final model");
+  } else if (file == v1::RUN_FILE_MODEL || file == v1::RUN_FILE_BEST_MODEL) {
+    access_->Record("read", caller, run, "the run's model");
+  }
+  return status;
 }
 
 }  // namespace parley

@@ -63,8 +63,17 @@ class AdminService final : public v1::Admin::CallbackService {
 
  private:
   Caller WhoCalls(const grpc::ServerContextBase& context) const;
-  // The run that StatusRequest.run means. Without a name where there is none.
-  v1::RunStatus Meant(const std::string& run) const;
+  // The run that StatusRequest.run means to `viewer`. Without a name where
+  // there is none.
+  v1::RunStatus Meant(const RunViewer& viewer, const std::string& run) const;
+  // Returns the name under which to ask `admin_` for that run, or NotFound.
+  absl::StatusOr<std::string> Resolve(const RunViewer& viewer,
+                                      const std::string& run) const;
+  // Decides on a file of `run`, and records the reading of a model. Call it on
+  // the disk's thread, because the run may be too old to be listed.
+  absl::Status AdmitReader(const Caller& caller, const std::string& run,
+                           const v1::ReadFileRequest& request,
+                           const std::string& folder);
 
   RunAdmin* const admin_;
   Access* const access_;

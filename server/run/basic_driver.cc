@@ -386,6 +386,7 @@ v1::RunStatus BasicDriver::Status() {
   status.set_folder(options_.folder);
   *status.mutable_tags() = options_.config.tags();
   status.set_submitted_by(options_.submitted_by);
+  SetStudy(options_.config, &status);
   return status;
 }
 

@@ -362,6 +362,7 @@ void Reception::Close(v1::Goodbye goodbye, Linger linger) {
 void Reception::Dismiss(SessionId id, bool wants_final_model) {
   v1::Goodbye goodbye = *closed_;
   if (!wants_final_model) goodbye.clear_final_model();
+  goodbye.set_results(goodbye.final_model() == v1::Goodbye::OFFERED);
   out_->Goodbye(id, goodbye);
   if (goodbye.final_model() == v1::Goodbye::OFFERED &&
       out_->now < deliver_until_) {

@@ -13,6 +13,7 @@
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/config/privacy_text.h"
+#include "common/config/question_text.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
@@ -44,6 +45,16 @@ std::vector<const google::protobuf::FieldDescriptor*> OptionalNumbers() {
 
 }  // namespace
 
+void SetStudy(const v1::RunConfig& config, v1::RunStatus* status) {
+  if (!config.has_study()) return;
+  v1::RunStudy& study = *status->mutable_study();
+  study.set_name(config.study().name());
+  study.set_question(QuestionOf(config));
+  study.set_where(config.data().where());
+  *study.mutable_analysts() = config.study().analysts();
+  *study.mutable_sites() = config.study().sites();
+}
+
 std::string StatusJson(const v1::RunStatus& status) {
   Json json = Json::Object();
   json.Set("run", status.run())
@@ -74,6 +85,8 @@ std::string StatusJson(const v1::RunStatus& status) {
       !cause.empty()) {
     json.Set("cause", cause);
   }
+  // This keeps the run hidden even if its run file is damaged.
+  if (status.has_study()) json.Set("study", status.study().name());
   if (status.models() > 0) json.Set("models", status.models());
   if (!status.submitted_by().empty()) {
     json.Set("submitted_by", status.submitted_by());
@@ -150,6 +163,9 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
   status.set_bytes_down(static_cast<uint64_t>(whole("bytes_down")));
   status.set_models(static_cast<int32_t>(whole("models")));
   status.set_submitted_by(string("submitted_by"));
+  if (json.Find("study") != nullptr) {
+    status.mutable_study()->set_name(string("study"));
+  }
   return status;
 }
 
@@ -159,6 +175,7 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
   v1::RunStatus status;
   status.set_run(config.name());
   status.set_submitted_by(submitted_by);
+  SetStudy(config, &status);
   v1::RunState state = v1::FAILED;
   (void)v1::RunState_Parse(ended.state(), &state);  // as the journal has it
   status.set_state(state);

@@ -12,6 +12,9 @@
 
 namespace parley {
 
+// Sets RunStatus.study if the run belongs to a study.
+void SetStudy(const v1::RunConfig& config, v1::RunStatus* status);
+
 // status.json: how the run ended.
 std::string StatusJson(const v1::RunStatus& status);
 // What StatusJson wrote. InvalidArgument where it is something else.

@@ -128,6 +128,21 @@ bool IsClientName(absl::string_view name) {
          std::all_of(name.begin(), name.end(), IsNameCharacter);
 }
 
+v1::Cohort CohortWithinStudy(const v1::RunConfig& config) {
+  v1::Cohort cohort = config.cohort();
+  if (!config.has_study()) return cohort;
+  v1::Cohort names;
+  names.mutable_clients()->Swap(cohort.mutable_clients());
+  for (const std::string& site : config.study().sites()) {
+    if (IsClientName(site) && CheckWanted(names, site, {}).ok()) {
+      cohort.add_clients(site);
+    }
+  }
+  // An empty list would accept everybody, whereas no client has an empty name.
+  if (cohort.clients().empty()) cohort.add_clients("");
+  return cohort;
+}
+
 bool WantsAnybody(const v1::Cohort& cohort) {
   return cohort.clients().empty() && cohort.label().empty();
 }

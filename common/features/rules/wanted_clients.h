@@ -22,6 +22,9 @@ inline constexpr size_t kMaxLabelBytes = 256;  // of a key, and of a value
 // Returns whether `name` has 1 to 128 characters from A-Z a-z 0-9 . _ -.
 bool IsClientName(absl::string_view name);
 
+// Returns the run's cohort, without the clients that its study does not list.
+v1::Cohort CohortWithinStudy(const v1::RunConfig& config);
+
 // Returns whether the cohort accepts every client.
 bool WantsAnybody(const v1::Cohort& cohort);
 

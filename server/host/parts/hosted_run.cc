@@ -1,7 +1,9 @@
 #include "server/host/parts/hosted_run.h"
 
 #include "absl/strings/str_cat.h"
+#include "common/features/rules/wanted_clients.h"
 #include "server/host/run_times.h"
+#include "server/run/run_files.h"
 
 namespace parley {
 namespace {
@@ -49,7 +51,8 @@ RunPtr HostedRun::Queued(v1::RunConfig config, std::string folder, bool resume,
   *run->status.mutable_tags() = config.tags();
   run->status.set_submitted_by(submitted_by);
   run->status.set_submit_time(ReadSubmitTime(run->folder));
-  run->cohort = config.cohort();
+  SetStudy(config, &run->status);
+  run->cohort = CohortWithinStudy(config);
   run->dataset = config.data().dataset();
   run->config = std::move(config);
   return run;
@@ -85,6 +88,13 @@ void HostedSink::Send(v1::ServerMessage message) {
   }
   if (message.has_goodbye()) {
     comes_back_ = !registered_ && !run_->takes_clients;
+    if (comes_back_ && message.goodbye().results()) {
+      v1::ServerMessage notice;
+      notice.mutable_notice()->set_text(
+          absl::StrCat("run ", run_->name, " has finished"));
+      notice.mutable_notice()->set_results_of(run_->name);
+      guest_.sink->Send(std::move(notice));
+    }
     // A refused client must know which run to stay away from.
     if (message.run().empty()) message.set_run(run_->name);
     goodbye_ = std::move(message);

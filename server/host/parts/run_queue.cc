@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <functional>
+#include <system_error>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -10,6 +12,7 @@
 #include "common/config/run_queries.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/features/rules/validate.h"
+#include "common/features/rules/wanted_clients.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/survey/probe_data.h"
@@ -23,15 +26,55 @@ bool IsAbsolute(const std::string& path) {
   return std::filesystem::path(path).is_absolute();
 }
 
+// Returns whether the name has the form NAME-N, which a queue gives its runs.
+bool IsNumberedName(const std::string& name) {
+  const size_t dash = name.find_last_not_of("0123456789");
+  return dash < name.size() - 1 && name[dash] == '-';
+}
+
+// The files of a study's run are only for its members, and only for further
+// runs of that study.
+absl::Status CheckStudyPath(const std::string& queue,
+                            const RunViewer& submitter,
+                            const v1::RunConfig& config,
+                            const std::string& path) {
+  namespace fs = std::filesystem;
+  std::error_code error;
+  fs::path folder =
+      fs::weakly_canonical(path.substr(0, path.find('\0')), error);
+  if (error) folder = fs::path(path).lexically_normal();
+  if (!folder.has_filename()) folder = folder.parent_path();
+  while (folder.has_relative_path() &&
+         !fs::equivalent(folder.parent_path(), queue, error)) {
+    folder = folder.parent_path();
+  }
+  if (!folder.has_relative_path()) return absl::OkStatus();
+  const absl::StatusOr<v1::RunStatus> source = ReadRunMembers(folder);
+  // A study may get this folder before the submitted run starts.
+  const bool is_unused = !submitter.is_operator &&
+                         IsNumberedName(folder.filename()) &&
+                         !fs::exists(folder, error);
+  if (is_unused || (source.ok() && !submitter.Sees(*source))) {
+    return absl::NotFoundError("there is no run in " + folder.string());
+  }
+  if (!source.ok() || !source->has_study() ||
+      source->study().name() == config.study().name()) {
+    return absl::OkStatus();
+  }
+  return absl::PermissionDeniedError(
+      absl::StrCat(path, " belongs to the study ", source->study().name(),
+                   ", so only a run of that study may use it"));
+}
+
 // Returns the submitted run, or all that is wrong with its file and its data.
-absl::StatusOr<WrittenRun> ReadRun(
-    const v1::SubmitRequest& request,
-    absl::Span<const CustomStrategy> strategies) {
+absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request,
+                                   absl::Span<const CustomStrategy> strategies,
+                                   const PathCheck& check) {
   const std::vector<std::string> sets(request.sets().begin(),
                                       request.sets().end());
-  PARLEY_ASSIGN_OR_RETURN(
-      WrittenRun run,
-      LoadWrittenText(request.text(), request.path(), sets, request.folder()));
+  PARLEY_ASSIGN_OR_RETURN(WrittenRun run,
+                          LoadWrittenText(request.text(), request.path(), sets,
+                                          request.folder(), check));
   for (v1::RunConfig* config : {&run.written, &run.config}) {
     config->mutable_tags()->MergeFrom(request.tags());
   }
@@ -71,7 +114,7 @@ absl::Status RunQueue::Restore() {
 }
 
 absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
-    const v1::SubmitRequest& request) {
+    const RunViewer& submitter, const v1::SubmitRequest& request) {
   PARLEY_RETURN_IF_ERROR(CheckCanSubmit());
   if (!IsAbsolute(request.path()) || !IsAbsolute(request.folder())) {
     return absl::InvalidArgumentError(
@@ -79,7 +122,9 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
         "folder of a submitted run must be absolute");
   }
   v1::SubmitReply reply;
-  absl::StatusOr<WrittenRun> submitted = ReadRun(request, options_->strategies);
+  absl::StatusOr<WrittenRun> submitted =
+      ReadRun(request, options_->strategies,
+              std::bind_front(CheckStudyPath, folder_->path(), submitter));
   absl::Status added = submitted.status();
   if (added.ok()) {
     ExpectSitesWithDataset(submitted->config);
@@ -189,7 +234,7 @@ absl::Status RunQueue::CheckCanSubmit() {
 
 void RunQueue::ExpectSitesWithDataset(v1::RunConfig& config) {
   const std::string& dataset = config.data().dataset();
-  const v1::Cohort& cohort = config.cohort();
+  const v1::Cohort cohort = CohortWithinStudy(config);
   if (dataset.empty() || cohort.expected() > 0 || config.has_gossip() ||
       ChecksIn(config)) {
     return;

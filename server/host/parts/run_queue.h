@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "server/access/run_viewer.h"
 #include "server/host/parts/host_options.h"
 #include "server/host/parts/host_sequences.h"
 #include "server/host/parts/session_router.h"
@@ -38,7 +39,8 @@ class RunQueue {
   // Fills the table from the folder. Returns the errors of QueueFolder.
   absl::Status Restore();
   // These two fail as described in RunAdmin.
-  absl::StatusOr<v1::SubmitReply> Submit(const v1::SubmitRequest& request);
+  absl::StatusOr<v1::SubmitReply> Submit(const RunViewer& submitter,
+                                         const v1::SubmitRequest& request);
   absl::StatusOr<RemovedRun> Remove(const std::string& name);
   // Applies RunHostOptions::keep_runs.
   void RemoveExpired();

@@ -188,10 +188,14 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunSupervisor::MakeDriver(
   BasicDriverOptions& basic = options;
   if (preliminaries.any()) {
     run->surveying = true;
-    return AssembleSurvey(std::move(basic), [this, run](effect::HandOver done) {
-      sequences_->PostSetup([this, run = run->shared_from_this(),
-                             done = std::move(done)] { HandOver(run, done); });
-    });
+    return AssembleSurvey(
+        std::move(basic), /*awaits_downloads=*/!options_->has_queue(),
+        [this, run](effect::HandOver done) {
+          sequences_->PostSetup(
+              [this, run = run->shared_from_this(), done = std::move(done)] {
+                HandOver(run, done);
+              });
+        });
   }
   if (options.config.has_gossip()) {
     return RendezvousDriver::Create(std::move(basic));

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
+#include "server/host/run_admin.h"
 
 namespace parley {
 
@@ -21,13 +21,9 @@ RunPtr RunTable::Find(const std::string& name) const {
 absl::StatusOr<RunPtr> RunTable::Choose(const std::string& name) const {
   if (!name.empty()) {
     if (RunPtr run = Find(name)) return run;
-    return absl::NotFoundError(
-        absl::StrCat("this coordinator has no run \"", name,
-                     "\"; list its runs with parley ls HOST:PORT"));
+    return NoSuchRun(name);
   }
-  if (runs_.empty()) {
-    return absl::NotFoundError("this coordinator has no runs yet");
-  }
+  if (runs_.empty()) return NoSuchRun(name);
   // The first run in progress, or else the first queued one, or else the last.
   RunPtr queued;
   for (const RunPtr& run : runs_) {

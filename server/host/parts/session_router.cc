@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "server/access/run_viewer.h"
 #include "server/registry/registry.h"
 #include "server/run/dismissal.h"
 #include "server/run/farewell.h"
@@ -27,6 +28,7 @@ v1::Goodbye GoodbyeOfEnded(const HostedRun& run) {
       absl::StrCat("run ", run.name, " has ended: ", goodbye.reason()));
   goodbye.set_more_runs(true);
   if (goodbye.run_over()) goodbye.set_final_model(v1::Goodbye::OFFERED);
+  goodbye.set_results(goodbye.run_over());
   return goodbye;
 }
 
@@ -183,7 +185,8 @@ bool SessionRouter::Place(SessionId id, Answers* out) {
     return true;
   }
   const RunPtr run = runs_->Find(name);
-  if (run == nullptr) {
+  if (run == nullptr ||
+      !RunViewer{guest.hello.register_().name()}.Knows(run->status)) {
     v1::Goodbye goodbye = Farewell(
         absl::StrCat("this coordinator has no run '", Printable(name), "'"),
         /*retry=*/false);

@@ -128,7 +128,10 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
       "  parley invite NAME --dir %s\n",
       settings.address(0), ShellWord(folder));
   if (!flags.Has("--http-token")) {
-    absl::PrintF("The live page's password is in %s.\n", tokens);
+    absl::PrintF(
+        "The live page's password is in %s.\n"
+        "To show a study's runs, add a line \"user=ANALYST PASSWORD\" there.\n",
+        tokens);
     flags.AddDefault("--http-models", "true");
   }
   flags.AddDefault("--queue", "true");

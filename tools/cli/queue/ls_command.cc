@@ -76,8 +76,8 @@ bool HasTags(const Tags& has, const std::vector<std::string>& wanted) {
   });
 }
 
-// `submitters`: with who submitted it.
-Row RowOf(const v1::RunStatus& run, bool submitters) {
+// The flags add the columns of the submitter, and of the study and question.
+Row RowOf(const v1::RunStatus& run, bool submitters, bool studies) {
   Row row = {run.run(),
              absl::AsciiStrToLower(v1::RunState_Name(run.state())),
              absl::StrCat(CommittedRounds(run), "/", run.rounds()),
@@ -90,6 +90,13 @@ Row RowOf(const v1::RunStatus& run, bool submitters) {
              DateCell(absl::FromUnixSeconds(run.end_time()))};
   if (submitters) {
     row.push_back(run.submitted_by().empty() ? "-" : run.submitted_by());
+  }
+  if (studies) {
+    const v1::RunStudy& study = run.study();
+    const std::string where =
+        study.where().empty() ? "" : ", where " + study.where();
+    row.push_back(run.has_study() ? study.name() : "-");
+    row.push_back(run.has_study() ? study.question() + where : "-");
   }
   row.push_back(run.detail());
   return row;
@@ -106,13 +113,15 @@ int ListCoordinator(const AdminTarget& target,
   Row head = {"RUN",      "STATE", "ROUNDS",    "LOSS",
               "ACCURACY", "TAGS",  "SUBMITTED", "ENDED"};
   if (submitters) head.push_back("BY");
+  const bool studies = std::ranges::any_of(*runs, &v1::RunStatus::has_study);
+  if (studies) head.insert(head.end(), {"STUDY", "QUESTION"});
   head.push_back("DETAIL");
   std::vector<Row> rows = {std::move(head)};
   std::vector<std::optional<double>> epsilons;
   for (const v1::RunStatus& status : *runs) {
     if (!HasTags(status.tags(), tags)) continue;
     if (json) absl::PrintF("%s\n", StatusLine(status));
-    rows.push_back(RowOf(status, submitters));
+    rows.push_back(RowOf(status, submitters, studies));
     epsilons.push_back(status.has_epsilon() ? std::optional(status.epsilon())
                                             : std::nullopt);
   }
