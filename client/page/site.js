@@ -34,16 +34,62 @@ const terms = (pairs) => node("dl", "", ...pairs.flatMap(([label, text]) =>
   label === "Run" || label === "Client" ? [] :
   [node("dt", "", label), node("dd", label === "Budget" ? "bad" : "", text)]));
 
+const button = (text, onclick, className = "") => Object.assign(node("button", className, text), {onclick});
+
 function drawRequest(request) {
-  const button = (approves) => {
-    const element = node("button", approves ? "primary" : "", actionName(request, approves));
-    element.addEventListener("click", () => ask(request, approves));
-    return element;
+  const decide = (approves) =>
+    button(actionName(request, approves), () => ask(request, approves), approves ? "primary" : "");
+  return node("article", "request", node("h3", "", request.plan && "Study plan: ", request.run),
+              node("p", "quiet", `Received ${localTime(1000 * request.received)}`), terms(request.facts),
+              request.leaves.length && node("h4", "", "What would leave this site"),
+              terms(request.leaves), node("div", "actions", decide(true), decide(false)));
+}
+
+function drawStudy(plan) {
+  const withdraw = () => confirmAction({
+    question: `Withdraw from the study ${plan.study}?`, action: "Withdraw", signed: false,
+    consequence: "Its plan will wait for approval again. What has been sent cannot be taken back.",
+    route: "withdraw", query: {id: plan.id}});
+  return node("details", "entry",
+              node("summary", "", node("b", "", plan.study), node("span", "quiet",
+                   `approved by ${plan.approved_by || "unknown"}, ${localTime(1000 * plan.approved)}`)),
+              terms(plan.facts), plan.leaves.length && node("h4", "", "What may leave this site"),
+              terms(plan.leaves), node("div", "actions", button("Withdraw", withdraw)));
+}
+
+const fetchFile = (name) => call("GET", `/api/file?${new URLSearchParams({name})}`);
+
+// `files` are [name, title]. They are only saved: a report must not open in this page's origin.
+function downloadButtons(files) {
+  const failure = node("span", "bad");
+  const save = async (name) => {
+    const href = URL.createObjectURL(await (await fetchFile(name)).blob());
+    Object.assign(node("a"), {href, download: name}).click();
+    URL.revokeObjectURL(href);
+    failure.textContent = "";
   };
-  return node("article", "request", node("h3", "", request.run),
-              node("p", "quiet", `Received ${localTime(1000 * request.received)}`),
-              terms(request.facts), node("h4", "", "What would leave this site"),
-              terms(request.leaves), node("div", "actions", button(true), button(false)));
+  return node("div", "actions", ...files.map(([name, title]) => button(
+      `Download ${title}`, () => save(name).catch((error) => { failure.textContent = error.message; }))), failure);
+}
+
+const DOWNLOADS = [[".report.html", "the report"], [".fit.csv", "the fit (CSV)"],
+                   [".table1.csv", "Table 1 (CSV)"], [".survival.csv", "the survival table (CSV)"]];
+
+function drawResult(result) {
+  const named = (ending) => result.files.filter((name) => name.endsWith(ending));
+  const tables = node("div");
+  const details = node(
+      "details", "entry",
+      node("summary", "", node("b", "", result.question), result.filter && node("span", "", `where ${result.filter}`),
+           result.study && node("span", "", `study ${result.study}`),
+           node("span", "quiet", `${result.run}, ${localTime(1000 * result.received)}`)),
+      downloadButtons(DOWNLOADS.flatMap(([ending, title]) => named(ending).map((name) => [name, title]))), tables);
+  const load = (name) => fetchFile(name).then((file) => file.text())
+      .then((text) => node("pre", "", text), (error) => node("p", "bad", error.message));
+  details.addEventListener("toggle", async () => {
+    if (details.open) tables.replaceChildren(...await Promise.all(named(".txt").map(load)));
+  });
+  return details;
 }
 
 function drawBudget(budget) {
@@ -70,15 +116,19 @@ const openEntries = new Set();
 
 function drawEntry(entry) {
   const approval = entry.approved_at && `by ${entry.approved_by}, ${localTime(entry.approved_at)}`;
-  const history = [["Approved", approval], ["Last sent", localTime(entry.last_sent)],
+  const rejection = entry.rejected_at && `by ${entry.rejected_by}, ${localTime(entry.rejected_at)}`;
+  const history = [["Approved", approval], ["Rejected", rejection], ["Last sent", localTime(entry.last_sent)],
                    ["Errors sent", entry.errors]].filter(([, text]) => text);
   const details = node(
       "details", "entry",
       node("summary", "", node("b", "", entry.run), node("span", "quiet", localTime(entry.first_sent)),
+           entry.question && node("span", "", entry.question),
+           entry.study && node("span", "", `study ${entry.study}`),
            entry.submitter !== "unknown" && node("span", "", `from ${entry.submitter}`),
            node("span", "", entry.answers === 0 ? "only a refusal or an error" :
                 `${count(entry.answers, "answer")}, ${count(entry.bytes, "byte")}`),
            approval && node("span", "quiet", `approved by ${entry.approved_by}`),
+           rejection && node("span", "quiet", `rejected by ${entry.rejected_by}`),
            entry.outside_budget && node("span", "bad", "outside the budget")),
       terms([...entry.facts, ...history]),
       entry.answers && node("h4", "", "What the answers could contain"),
@@ -106,11 +156,17 @@ function draw(site) {
   showList("budgets", site.budgets, drawBudget,
            "This site sets no max_epsilon, so it accepts runs without differential privacy.");
   showList("datasets", site.datasets, drawDataset);
+  byId("approved").hidden = site.studies.length === 0;
+  showList("studies", site.studies, drawStudy);
+  showList("results", site.results.runs, drawResult, "No results have arrived yet.");
+  byId("results-folder").replaceChildren(
+      site.results.omitted ? `Not shown: ${count(site.results.omitted, "older run")}. ` : "",
+      "Results are saved in ", node("code", "", site.results.folder));
   showList("record", site.record.entries.reverse(), drawEntry, "Nothing has been recorded yet.");
   const omitted = site.record.omitted;
   byId("export").replaceChildren(
       omitted ? `Not shown: ${count(omitted, "older entry", "older entries")}. ` : "",
-      "To export the whole record, run ", node("code", "", site.record.export));
+      "To export it from a terminal, run ", node("code", "", site.record.export));
 }
 
 async function call(method, path) {
@@ -144,22 +200,30 @@ async function refresh() {
 const actionName = (request, approves) =>
   !approves ? "Reject" : request.outside_budget ? "Approve outside the budget" : "Approve";
 
-// The list may move under the pointer, so a dialog names the run before anything is decided.
 function ask(request, approves) {
-  byId("question").textContent = `${approves ? "Approve" : "Reject"} the run ${request.run}?`;
-  byId("consequence").textContent = !approves ? "This site will leave the run." :
-      `${request.outside_budget ? "No privacy budget covers its results. " : ""}` +
+  const approval = (request.plan ? "Runs within the plan will need no further approval. " : "") +
+      (request.outside_budget ? "No privacy budget covers its results. " : "") +
       "What has been sent cannot be taken back.";
-  byId("signature").hidden = !approves;
-  byId("by").required = approves;
+  confirmAction({
+    question: `${approves ? "Approve" : "Reject"} the ${request.plan ? "study plan" : "run"} ${request.run}?`,
+    consequence: approves ? approval :
+        request.plan ? "This site will not take part under this plan." : "This site will leave the run.",
+    action: actionName(request, approves), signed: true, route: approves ? "approve" : "reject",
+    query: {id: request.id, outside_budget: request.outside_budget}});
+}
+
+// The list may move under the pointer, so a dialog names the run before anything is decided.
+function confirmAction({question, consequence, action, signed, route, query}) {
+  byId("question").textContent = question;
+  byId("consequence").textContent = consequence;
+  byId("signature").hidden = !signed;
+  byId("by").required = signed;
   byId("refusal").textContent = "";
-  byId("confirm").textContent = actionName(request, approves);
+  byId("confirm").textContent = action;
   byId("decision-form").onsubmit = async (event) => {
     event.preventDefault();
-    const query = new URLSearchParams(
-        {id: request.id, by: byId("by").value, outside_budget: request.outside_budget});
     try {
-      await call("POST", `/api/${approves ? "approve" : "reject"}?${query}`);
+      await call("POST", `/api/${route}?${new URLSearchParams({...query, by: byId("by").value})}`);
       byId("decision").close();
     } catch (error) {
       byId("refusal").textContent = error.message;
@@ -182,6 +246,7 @@ async function poll() {
 
 document.documentElement.dataset.theme =
     matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+byId("record-download").append(downloadButtons([["record.csv", "the whole record (CSV)"]]));
 byId("cancel").addEventListener("click", () => byId("decision").close());
 window.addEventListener("hashchange", takeToken);
 takeToken();

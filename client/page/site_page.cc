@@ -157,6 +157,18 @@ class SitePageServer final : public SitePage {
       return response.set_content(ViewSite(client_).ToString(),
                                   "application/json");
     }
+    if (route == "GET /api/file") {
+      const auto file =
+          DownloadOnPage(client_, request.get_param_value("name"));
+      if (!file.ok()) return Reply(response, file.status());
+      // A report must never be displayed in the origin that has the token.
+      response.set_header("Content-Disposition", "attachment");
+      return response.set_content(*file, "application/octet-stream");
+    }
+    if (route == "POST /api/withdraw") {
+      return Reply(response,
+                   WithdrawOnPage(client_, request.get_param_value("id")));
+    }
     const bool approves = route == "POST /api/approve";
     if (!approves && route != "POST /api/reject") {
       return Reply(response, 404, "page not found");

@@ -1,6 +1,10 @@
 #include "client/page/site_view.h"
 
+#include <algorithm>
+#include <chrono>
 #include <filesystem>
+#include <functional>
+#include <map>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -10,20 +14,24 @@
 #include "absl/strings/str_cat.h"
 #include "client/privacy/dp_request.h"
 #include "client/session/datasets.h"
+#include "client/session/record_csv.h"
 #include "client/session/request_text.h"
 #include "client/session/session_board.h"
 #include "client/session/site.h"
+#include "client/session/site_results.h"
 #include "client/state/ledger.h"
 #include "client/state/site_record.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
+#include "common/files/file_io.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kShownEntries = 50;
+constexpr size_t kShownResults = 200;
 
 ApprovalFolder ApprovalsOf(const SessionDriverOptions& client) {
   return ApprovalFolder(
@@ -32,26 +40,26 @@ ApprovalFolder ApprovalsOf(const SessionDriverOptions& client) {
           : absl::StrCat(client.state_folder, "/", kApprovalsFolder));
 }
 
-struct PendingRequest {
+struct FiledRequest {
   ApprovalFolder::Entry entry;
   v1::RunRequest request;
 };
 
 // Clients may share the folder. This one replaces its own damaged requests.
-absl::StatusOr<std::vector<PendingRequest>> PendingRequests(
-    const SessionDriverOptions& client) {
-  std::vector<PendingRequest> pending;
-  if (!HoldsRuns(client.site)) return pending;
+absl::StatusOr<std::vector<FiledRequest>> RequestsOf(
+    const SessionDriverOptions& client, Decision decision) {
+  std::vector<FiledRequest> found;
+  if (!HoldsRuns(client.site)) return found;
   const ApprovalFolder folder = ApprovalsOf(client);
   PARLEY_ASSIGN_OR_RETURN(const auto entries, folder.List());
   for (const ApprovalFolder::Entry& entry : entries) {
-    if (entry.decision != Decision::kPending) continue;
+    if (entry.decision != decision) continue;
     absl::StatusOr<v1::RunRequest> request = folder.Read(entry);
     if (request.ok() && request->client() == client.name) {
-      pending.push_back({entry, *std::move(request)});
+      found.push_back({entry, *std::move(request)});
     }
   }
-  return pending;
+  return found;
 }
 
 Json WithText(Json object, const v1::RequestText& text) {
@@ -68,7 +76,7 @@ Json WithText(Json object, const v1::RequestText& text) {
 
 Json ViewRequests(const SessionDriverOptions& client, Json& problems) {
   Json list = Json::Array();
-  const auto pending = PendingRequests(client);
+  const auto pending = RequestsOf(client, Decision::kPending);
   if (!pending.ok()) {
     problems.Add(pending.status().message());
     return list;
@@ -77,11 +85,78 @@ Json ViewRequests(const SessionDriverOptions& client, Json& problems) {
     list.Add(WithText(Json::Object()
                           .Set("id", entry.id)
                           .Set("run", Printable(request.config().name()))
+                          .Set("plan", request.plan())
                           .Set("received", absl::ToUnixSeconds(entry.received))
                           .Set("outside_budget", request.outside_budget()),
                       DescribeRequest(request)));
   }
   return list;
+}
+
+// Of each study, the version of its plan that was approved last.
+Json ViewStudies(const SessionDriverOptions& client, Json& problems) {
+  Json list = Json::Array();
+  const auto approved = RequestsOf(client, Decision::kApproved);
+  if (!approved.ok()) {
+    problems.Add(approved.status().message());
+    return list;
+  }
+  std::map<std::string, std::pair<v1::Approval, const FiledRequest*>> latest;
+  for (const FiledRequest& filed : *approved) {
+    if (!filed.request.plan()) continue;
+    const v1::Approval approval = ApprovalsOf(client).ApprovalOf(filed.entry);
+    auto& [last, plan] = latest[filed.request.config().name()];
+    if (plan == nullptr ||
+        std::pair(approval.unix_seconds(), filed.entry.changed) >=
+            std::pair(last.unix_seconds(), plan->entry.changed)) {
+      last = approval;
+      plan = &filed;
+    }
+  }
+  for (const auto& [name, study] : latest) {
+    const auto& [approval, plan] = study;
+    list.Add(WithText(Json::Object()
+                          .Set("id", plan->entry.id)
+                          .Set("study", Printable(name))
+                          .Set("approved_by", approval.by())
+                          .Set("approved", approval.unix_seconds()),
+                      DescribeRequest(plan->request)));
+  }
+  return list;
+}
+
+// The latest come first.
+Json ViewResults(const std::string& state, Json& problems) {
+  namespace fs = std::filesystem;
+  const std::string folder = ResultsFolder(state);
+  std::vector<std::pair<fs::file_time_type, std::string>> indexes;
+  std::error_code error, ignored;
+  for (fs::directory_iterator file(folder, error), end; !error && file != end;
+       file.increment(error)) {
+    if (!file->path().string().ends_with(kResultIndexEnding)) continue;
+    indexes.emplace_back(file->last_write_time(ignored), file->path());
+  }
+  if (error && error != std::errc::no_such_file_or_directory) {
+    problems.Add(absl::StrCat("cannot list ", folder, ": ", error.message()));
+  }
+  std::ranges::sort(indexes, std::greater());
+  const size_t shown = std::min(indexes.size(), kShownResults);
+  Json runs = Json::Array();
+  for (size_t i = 0; i < shown; ++i) {
+    const auto& [time, path] = indexes[i];
+    absl::StatusOr<Json> index = Json::Parse(ReadWhole(path).value_or(""));
+    if (index.ok() && index->Find("files") != nullptr) {
+      runs.Add(
+          index->Set("received", std::chrono::system_clock::to_time_t(
+                                     std::chrono::file_clock::to_sys(time))));
+    } else {
+      problems.Add(path + " is damaged or cannot be read");
+    }
+  }
+  return Json::Object()
+      .Set("runs", std::move(runs))
+      .Set("omitted", indexes.size() - shown)
+      .Set("folder", fs::absolute(folder, ignored).string());
 }
 
 Json ViewSessions(const SessionBoard& board) {
@@ -180,6 +255,8 @@ Json ViewSite(const SessionDriverOptions& client) {
       .Set("sessions", ViewSessions(*client.board))
       .Set("datasets", ViewDatasets(client))
       .Set("requests", ViewRequests(client, problems))
+      .Set("studies", ViewStudies(client, problems))
+      .Set("results", ViewResults(client.state_folder, problems))
       .Set("budgets", ViewBudgets(client, problems))
       .Set("record", ViewRecord(client.state_folder, problems));
   view.Set("problems", std::move(problems));
@@ -194,7 +271,8 @@ absl::Status DecideOnPage(const SessionDriverOptions& client,
   if (approves && by.empty()) {
     return absl::InvalidArgumentError("an approval needs your name");
   }
-  PARLEY_ASSIGN_OR_RETURN(const auto pending, PendingRequests(client));
+  PARLEY_ASSIGN_OR_RETURN(const auto pending,
+                          RequestsOf(client, Decision::kPending));
   for (const auto& [entry, request] : pending) {
     if (entry.id != decision.id) continue;
     if (approves && request.outside_budget() && !decision.outside_budget) {
@@ -202,16 +280,63 @@ absl::Status DecideOnPage(const SessionDriverOptions& client,
           "this run must be approved as outside the privacy budget");
     }
     const absl::Status decided = ApprovalsOf(client).Decide(
-        entry, decision.decision, by + " (on the page)");
+        entry, decision.decision,
+        (by.empty() ? "unknown" : by) + " (on the page)");
     if (absl::IsNotFound(decided)) break;
     PARLEY_RETURN_IF_ERROR(decided);
-    LogInfo("run ", Printable(request.config().name()), " was ",
+    LogInfo(request.plan() ? "the plan of study " : "run ",
+            Printable(request.config().name()), " was ",
             DecisionName(decision.decision), " on the site's page");
     return absl::OkStatus();
   }
   return absl::NotFoundError(
       "the run has changed, ended or been decided since it was shown, so "
       "nothing was decided");
+}
+
+absl::Status WithdrawOnPage(const SessionDriverOptions& client,
+                            const std::string& id) {
+  PARLEY_ASSIGN_OR_RETURN(const auto approved,
+                          RequestsOf(client, Decision::kApproved));
+  const auto shown =
+      std::ranges::find_if(approved, [&](const FiledRequest& filed) {
+        return filed.entry.id == id && filed.request.plan();
+      });
+  if (shown == approved.end()) {
+    return absl::NotFoundError(
+        "this plan is no longer approved, so nothing was withdrawn");
+  }
+  // The plan in force goes last, so that no older one takes its place
+  // meanwhile.
+  const ApprovalFolder folder = ApprovalsOf(client);
+  for (const auto& [entry, request] : approved) {
+    if (request.plan() && entry.run_id == shown->entry.run_id &&
+        entry.id != id) {
+      PARLEY_RETURN_IF_ERROR(folder.Decide(entry, Decision::kPending));
+    }
+  }
+  PARLEY_RETURN_IF_ERROR(folder.Decide(shown->entry, Decision::kPending));
+  LogInfo("the approval of study ", Printable(shown->request.config().name()),
+          " was withdrawn on the site's page");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> DownloadOnPage(const SessionDriverOptions& client,
+                                           const std::string& name) {
+  if (name == "record.csv") {
+    PARLEY_ASSIGN_OR_RETURN(const SiteRecord record,
+                            ReadSiteRecord(RecordFolder(client.state_folder)));
+    if (record.problems.empty()) return RecordCsv(record.entries);
+    return absl::DataLossError(
+        record.problems.front() +
+        "; parley record --csv exports the other entries");
+  }
+  for (const char* const ending : kResultEndings) {
+    if (name.ends_with(ending)) {
+      return ReadWhole(ResultsStem(client.state_folder, name));
+    }
+  }
+  return absl::NotFoundError("there is no such file");
 }
 
 }  // namespace parley

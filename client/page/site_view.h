@@ -5,13 +5,14 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "client/session/session_driver.h"
 #include "client/state/approvals.h"
 #include "common/base/json.h"
 
 namespace parley {
 
-// `client` must have a state folder and a board. Both functions are
+// `client` must have a state folder and a board. All functions are
 // thread-safe.
 
 // Reads the client's current state. Files that cannot be read are listed under
@@ -29,6 +30,16 @@ struct PageDecision {
 // field is missing, or an error of the file system.
 absl::Status DecideOnPage(const SessionDriverOptions& client,
                           const PageDecision& decision);
+
+// Sets all approved versions of a study's plan back to pending. `id` is that of
+// any of them. Returns NotFound if it is not approved.
+absl::Status WithdrawOnPage(const SessionDriverOptions& client,
+                            const std::string& id);
+
+// Returns "record.csv" or a file of a run's results, and NotFound for any other
+// name. Returns DataLoss instead of an incomplete record.
+absl::StatusOr<std::string> DownloadOnPage(const SessionDriverOptions& client,
+                                           const std::string& name);
 
 }  // namespace parley
 

@@ -6,9 +6,10 @@
 #include <system_error>
 
 #include "absl/cleanup/cleanup.h"
-#include "absl/strings/ascii.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "client/session/site_results.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
@@ -21,26 +22,30 @@ namespace parley {
 namespace {
 
 constexpr uint64_t kMaxModelHeaderBytes = 100'000'000;  // As in safetensors.
+constexpr uint64_t kMaxResultBytes = 32 << 20;
 constexpr absl::Duration kFinalModelPatience = absl::Minutes(1);
 constexpr absl::Duration kFinalModelPause = absl::Milliseconds(250);
 
-absl::Status AppendFinalModel(CoordinatorTransport& transport,
-                              const std::string& run, uint64_t max_bytes,
-                              const std::function<bool()>& goes_on,
-                              FileAppender& file) {
+absl::Status ReadResultFile(
+    CoordinatorTransport& transport, const std::string& run, v1::RunFile file,
+    uint64_t max_bytes, const std::function<bool()>& goes_on,
+    absl::FunctionRef<absl::Status(absl::string_view)> append) {
+  uint64_t size = 0;
   const auto cancelled = absl::CancelledError("the client is shutting down");
   absl::Time progress = absl::Now();
   const auto take = [&](absl::string_view bytes) {
     if (!goes_on()) return absl::Status(cancelled);
-    if (file.size() + bytes.size() > max_bytes) {
-      return absl::DataLossError("the file is larger than the run's model");
+    if (size + bytes.size() > max_bytes) {
+      return absl::DataLossError(file == v1::RUN_FILE_FINAL_MODEL
+                                     ? "the file is larger than the run's model"
+                                     : "the report is larger than 32 MiB");
     }
     progress = absl::Now();
-    return file.Append(bytes);
+    size += bytes.size();
+    return append(bytes);
   };
   while (goes_on()) {
-    absl::Status status = transport.ReadModelFile(run, v1::RUN_FILE_FINAL_MODEL,
-                                                  file.size(), take);
+    absl::Status status = transport.ReadModelFile(run, file, size, take);
     if (absl::IsResourceExhausted(status) && !IsDiskFull(status)) {
       progress = absl::Now();  // The coordinator is serving other sites.
     } else if (!absl::IsUnavailable(status) &&
@@ -68,8 +73,9 @@ absl::Status DownloadFinalModel(CoordinatorTransport& transport,
   PARLEY_RETURN_IF_ERROR(file->Cut(0));
   const uint64_t max_bytes =
       kMaxModelHeaderBytes + spec.elements() * SizeOf(spec.dtype());
-  PARLEY_RETURN_IF_ERROR(
-      AppendFinalModel(transport, run, max_bytes, goes_on, *file));
+  PARLEY_RETURN_IF_ERROR(ReadResultFile(
+      transport, run, v1::RUN_FILE_FINAL_MODEL, max_bytes, goes_on,
+      [&](absl::string_view bytes) { return file->Append(bytes); }));
   PARLEY_RETURN_IF_ERROR(ReadFileNotes(part).status());
   PARLEY_RETURN_IF_ERROR(file->Sync());
   PARLEY_RETURN_IF_ERROR(PrepareModelFile(path, exported));
@@ -84,11 +90,7 @@ std::string FinalModelPath(const std::string& save_model,
                            const std::string& state_folder,
                            const std::string& run) {
   if (!save_model.empty() || state_folder.empty()) return save_model;
-  std::string name = run;  // The coordinator chose it.
-  for (char& c : name) {
-    if (!absl::ascii_isalnum(c) && c != '-' && c != '.') c = '_';
-  }
-  return absl::StrCat(state_folder, "/results/", name, ".safetensors");
+  return ResultsStem(state_folder, run) + ".safetensors";
 }
 
 absl::Status PrepareModelFile(const std::string& path,
@@ -146,6 +148,26 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
   return {LogLevel::kWarning,
           absl::StrCat(missing, Printable(status.message())),
           !asked.empty() && !run.more_runs() && !absl::IsCancelled(status)};
+}
+
+FinalModelOutcome ReceiveResults(CoordinatorTransport& transport,
+                                 const std::string& state_folder,
+                                 const v1::RunConfig& config,
+                                 const std::function<bool()>& goes_on) {
+  std::string json;
+  absl::Status status =
+      ReadResultFile(transport, config.name(), v1::RUN_FILE_SITE_RESULTS,
+                     kMaxResultBytes, goes_on, [&](absl::string_view bytes) {
+                       absl::StrAppend(&json, bytes);
+                       return absl::OkStatus();
+                     });
+  if (status.ok()) status = SaveResults(state_folder, config, json);
+  if (!status.ok()) {
+    return {LogLevel::kWarning,
+            "no report was saved: " + Printable(status.message())};
+  }
+  return {.text = absl::StrCat("saved the report and its tables to ",
+                               ResultsStem(state_folder, config.name()), ".*")};
 }
 
 }  // namespace parley

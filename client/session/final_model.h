@@ -43,6 +43,12 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
                                     const std::string& exported,
                                     const std::function<bool()>& goes_on);
 
+// Downloads a run's report in the same way, and saves it with its tables.
+FinalModelOutcome ReceiveResults(CoordinatorTransport& transport,
+                                 const std::string& state_folder,
+                                 const v1::RunConfig& config,
+                                 const std::function<bool()>& goes_on);
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_SESSION_FINAL_MODEL_H_

@@ -30,6 +30,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
+#include "common/config/run_queries.h"
 #include "common/features/client_features.h"
 #include "common/wire/spec.h"
 
@@ -147,6 +148,7 @@ class SessionDriver::Impl {
     kSurvey,
     kPort,
     kRows,
+    kResults,
     kFinalModel
   };
   struct WorkItem {
@@ -209,21 +211,43 @@ class SessionDriver::Impl {
       Log(level, text);
     }
   }
+  void Perform(session_effect::FetchResults& e) {
+    if (!served_ || served_->name() != e.run || !options_.save_model.empty() ||
+        served_->has_gossip() || ChecksIn(*served_)) {
+      return;
+    }
+    RunWork(Kind::kResults, [this, config = *served_]() -> Closure {
+      const FinalModelOutcome outcome =
+          ReceiveResults(*seams_.transport, options_.state_folder, config,
+                         [this] { return !stopped_; });
+      return [this, outcome] {
+        Say(outcome.level, outcome.text);
+        FinishIfQuiet();
+      };
+    });
+  }
   void Perform(session_effect::Exit& e) {
     exit_ = std::move(e.status);
     ends_ = true;
     for (const WorkItem& item : backlog_) {
       if (item.kind == Kind::kPeer) peer_ = Peer::kNone;
     }
-    backlog_.clear();
+    std::erase_if(backlog_, [](const WorkItem& item) {
+      return item.kind != Kind::kResults;
+    });
     if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
-    if (!options_.saves_final_model || !joined_) return connection_.reset();
+    if (!served_) return connection_.reset();
+    // This follows the results, so the connection stays open for them too.
     RunWork(Kind::kFinalModel,
             [this, offer = e.final_model, bench = bench_]() -> Closure {
-              const FinalModelOutcome outcome = ReceiveFinalModel(
-                  *seams_.transport, offer, options_, *joined_, spec_,
-                  bench && bench->model_file ? bench->model_file->path() : "",
-                  [this] { return !stopped_; });
+              const FinalModelOutcome outcome =
+                  !joined_ ? FinalModelOutcome()
+                           : ReceiveFinalModel(*seams_.transport, offer,
+                                               options_, *joined_, spec_,
+                                               bench && bench->model_file
+                                                   ? bench->model_file->path()
+                                                   : "",
+                                               [this] { return !stopped_; });
               return [this, outcome] {
                 connection_.reset();
                 if (exit_->ok() && outcome.fails) {
@@ -316,7 +340,10 @@ class SessionDriver::Impl {
           session_event::TrainerMade{trainer, Marked(joins, kPublicMark)});
     }
     spec_ = *std::move(spec);
-    if (options_.saves_final_model) joined_ = e.registered;
+    if (options_.saves_final_model) {
+      joined_ = e.registered;
+      served_ = config;
+    }
     site_ = std::make_shared<const v1::Site>(options->site);
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_, options = *std::move(options),
@@ -355,6 +382,7 @@ class SessionDriver::Impl {
   }
 
   void Perform(session_effect::Survey& e) {
+    if (options_.saves_final_model) served_ = e.request.config();
     v1::Registered run;
     *run.mutable_config() = e.request.config();
     run.set_run_id(e.request.run_id());
@@ -700,6 +728,7 @@ class SessionDriver::Impl {
   std::atomic<bool> ends_ = false;        // the same, for its work
   std::atomic<bool> stopped_ = false;     // Set by Stop and Leave.
   std::optional<v1::Registered> joined_;  // With `saves_final_model`.
+  std::optional<v1::RunConfig> served_;   // Likewise, but also of a survey.
   std::unique_ptr<Connection> connection_;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;

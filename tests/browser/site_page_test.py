@@ -9,6 +9,7 @@ Needs Debian's chromium; the exit code is 77, skipped, without it.
 from __future__ import annotations
 
 import functools
+import hashlib
 import http.client
 import http.server
 import json
@@ -36,6 +37,16 @@ def shows(place: str, text: str) -> str:
     return f"document.getElementById('{place}').innerText.includes({json.dumps(text)})"
 
 
+def plan_request(purpose: bytes) -> bytes:
+    """Returns north's serialized RunRequest for a plan of the study "wards", with run_id 1."""
+    def field(tag: bytes, content: bytes) -> bytes:
+        return tag + bytes([len(content)]) + content
+
+    name = field(b"\x0a", b"wards")
+    config = name + field(b"\xc2\x01", name + field(b"\x12", purpose))
+    return b"\x09\x01" + bytes(7) + field(b"\x1a", config) + field(b"\x3a", b"north") + b"\x80\x01\x01"
+
+
 class SitePageTest(SiteCase):
     def start_site(self) -> urllib.parse.SplitResult:
         """Starts the client, and returns its link."""
@@ -49,7 +60,7 @@ class SitePageTest(SiteCase):
     def decide(self, page: Page, run: str, button: str, picture: str = "") -> None:
         page.wait_for(shows("requests", run))
         page.evaluate(f"""[...document.querySelectorAll(".request")]
-            .filter((card) => card.firstChild.textContent === "{run}")
+            .filter((card) => card.firstChild.textContent.endsWith("{run}"))
             .flatMap((card) => [...card.querySelectorAll("button")])
             .find((button) => button.textContent === "{button}").click()""")
         page.wait_for(shows("question", run))
@@ -98,13 +109,14 @@ class SitePageTest(SiteCase):
             self.assertRegex(page.evaluate("document.getElementById('budgets').innerText"),
                              r"[1-9][\d.]* % used\s+ε [\d.]+ of 8")
             page.wait_for(shows("record", table))
-            page.evaluate("document.querySelector('.entry').open = true")
+            page.evaluate("document.querySelector('#record .entry').open = true")
             page.wait_for(shows("record", MARKUP))
             self.assertEqual(page.evaluate("document.querySelectorAll('img, span b').length"), 0)
             self.look(page, "record")
             self.assertEqual(self.entries("north", table)[0]["approved_by"],
                              "<b>Dr. Øst & Co (on the page)")
             self.assertIn("rejected", self.entries("north", unwanted)[0]["errors"])
+            self.withdraw_from_a_study(page)
             self.assertEqual(page.errors, [])
 
             server.__exit__()
@@ -113,6 +125,19 @@ class SitePageTest(SiteCase):
             self.assertEqual(self.north.wait(100), 0)
             page.wait_for(shows("problems", "does not respond"))
             self.assertTrue(page.evaluate("document.getElementById('site').hidden"))
+
+    def withdraw_from_a_study(self, page: Page) -> None:
+        approvals = self.folder / "north/approvals"
+        for request in map(plan_request, (b"first", b"amended")):
+            (approvals / f"{1:016x}.{hashlib.sha256(request).hexdigest()[:32]}.pending").write_bytes(request)
+            page.wait_for(shows("requests", "Study plan: wards"))
+            self.decide(page, "wards", "Approve")
+        self.assertEqual(page.evaluate("document.querySelectorAll('#studies details').length"), 1)
+        page.evaluate("document.querySelector('#studies details').open = true")
+        self.look(page, "study")
+        page.evaluate("['#studies button', '#confirm'].forEach((one) => document.querySelector(one).click())")
+        page.wait_for("document.getElementById('approved').hidden")
+        self.assertEqual(list(approvals.glob(f"{1:016x}.*.approved")), [])
 
     def attack_from_another_origin(self, browser: Chromium, link: urllib.parse.SplitResult) -> None:
         """A page on another port fails even if it knows the token."""
@@ -150,16 +175,23 @@ class SitePageTest(SiteCase):
 
         approve = f"POST /api/approve?id={request['id']}"
         valid = approve + "&by=ann&outside_budget=true"
-        for route in ("GET /api/site", valid):
+        for route in ("GET /api/site", "GET /api/file?name=record.csv", "POST /api/withdraw", valid):
             self.assertEqual([status(route, ""), status(route, "0" * 32)], [401, 401])
             for headers in ({"Origin": "http://127.0.0.1:1"}, {"Origin": "null"},
                             {"Sec_Fetch_Site": "same-site"}, {"Host": "rebound.example"}):
                 self.assertEqual(status(route, link.fragment, **headers), 403, headers)
         self.assertEqual(status(valid.replace("POST", "GET")), 404)
+        self.write("north/other.fit.txt", "")
+        (self.folder / "north/results").mkdir()
+        for name in ("../page-token", "../other.fit.txt"):
+            self.assertEqual(status(f"GET /api/file?name={name}"), 404)
         self.assertEqual(status(approve + "&by=ann"), 400)
         self.assertEqual(status(approve + "&by=+&outside_budget=true"), 400)
         self.assertEqual(self.objects("approve", "north"), [request])
         self.assertEqual([status(valid), status(valid)], [200, 404])
+        self.await_request("north", self.submit("unwanted", TABLE))
+        (request,) = (one for one in self.objects("approve", "north") if one["run"] == "unwanted-1")
+        self.assertEqual(status(f"POST /api/reject?id={request['id']}"), 200)  # It needs no name.
         wait_until(lambda: status("GET /api/site", "0" * 32) == 429)
         self.assertNotIn(link.fragment, (self.folder / "north.log").read_text())
         for name in ("page-link", "page-token"):

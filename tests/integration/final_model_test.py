@@ -120,12 +120,19 @@ class FinalModelTest(unittest.TestCase):
         self.assertIn("lived", predict("alice", "closed-1"))
 
         self.parley("describe", self.address, *self.key("alice"))
-        self.assertEqual([path.name for path in (self.folder / "south/results").iterdir()],
+        self.assertEqual([path.name for path in self.folder.glob("south/results/*.safetensors")],
                          ["open-1.safetensors"])
+        self.assertEqual(list(self.folder.glob("south/results/closed*")), [])
         events = [json.loads(line) for line in self.read("audit").splitlines()]
         self.assertEqual({(each["name"], each["run"]) for each in events
                           if each["event"] == "read" and "final" in each["reason"]},
                          {("north", "open-1"), ("south", "open-1")})
+
+    def test_a_coordinator_waits_until_its_sites_have_table_1(self):
+        self.serve('name: "table" describe {} cohort { min: 2 }')
+        self.finish(self.site("north", "--state", "north"), self.site("south"))
+        self.assertEqual(self.read("north/results/table.table1.txt").decode(),
+                         self.parley("describe", "hub"))
 
     def test_a_peer_predicts_with_the_average(self):
         self.serve('name: "ring" gossip { topology { ring {} } }'

@@ -200,6 +200,10 @@ struct Say {
   LogLevel level;
   std::string text;
 };
+// The coordinator offers the report of a run that has finished.
+struct FetchResults {
+  std::string run;
+};
 // The session's last effect.
 struct Exit {
   absl::Status status;
@@ -210,19 +214,18 @@ struct Exit {
 
 }  // namespace session_effect
 
-using SessionEffect =
-    std::variant<session_effect::Dial, session_effect::HangUp,
-                 session_effect::Send, session_effect::MakeTrainer,
-                 session_effect::Survey, session_effect::OpenJob,
-                 session_effect::StartDownload, session_effect::Work,
-                 session_effect::StartUpload, session_effect::StopTransfer,
-                 session_effect::LookAtTransfer, session_effect::DropJob,
-                 session_effect::ListenForPeers, session_effect::StartPeer,
-                 session_effect::UpdatePeer, session_effect::LeavePeer,
-                 session_effect::EndPeer, session_effect::Say,
-                 session_effect::Review, session_effect::CancelReview,
-                 session_effect::TrainAhead, session_effect::CancelAhead,
-                 session_effect::Away, session_effect::Exit>;
+using SessionEffect = std::variant<
+    session_effect::Dial, session_effect::HangUp, session_effect::Send,
+    session_effect::MakeTrainer, session_effect::Survey,
+    session_effect::OpenJob, session_effect::StartDownload,
+    session_effect::Work, session_effect::StartUpload,
+    session_effect::StopTransfer, session_effect::LookAtTransfer,
+    session_effect::DropJob, session_effect::ListenForPeers,
+    session_effect::StartPeer, session_effect::UpdatePeer,
+    session_effect::LeavePeer, session_effect::EndPeer, session_effect::Say,
+    session_effect::Review, session_effect::CancelReview,
+    session_effect::TrainAhead, session_effect::CancelAhead,
+    session_effect::Away, session_effect::FetchResults, session_effect::Exit>;
 
 }  // namespace parley
 

@@ -250,6 +250,9 @@ void SessionMachine::OnNotice(std::string text) {
 
 void SessionMachine::OnCoordinatorNotice(const v1::ServerMessage& message) {
   const v1::Notice& notice = message.notice();
+  if (!notice.results_of().empty()) {
+    step_.Emit(session_effect::FetchResults{notice.results_of()});
+  }
   if (link_.is_joining() && !peer_.has_started()) {
     if (check_in_.OnNotice(notice)) tasks_.Cancel();  // Its round is over.
     // A queue has no run for the device.
@@ -273,7 +276,11 @@ void SessionMachine::OnGoodbye(const std::string& run,
   }
   if (goodbye.run_over()) {
     step_.Log(LogLevel::kInfo, text + "; the run is over");
-    if (!run.empty() && run != run_.name()) return Exit(absl::OkStatus());
+    // A description ends in its survey, before the client has joined it.
+    const std::string& served =
+        run_.name().empty() ? survey_.run() : run_.name();
+    if (!run.empty() && run != served) return Exit(absl::OkStatus());
+    if (goodbye.results()) step_.Emit(session_effect::FetchResults{served});
     tasks_.Cancel();
     return link_.Exit(absl::OkStatus(), goodbye.final_model());
   }

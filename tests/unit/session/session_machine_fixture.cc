@@ -92,6 +92,9 @@ std::string Word(const SessionEffect& effect) {
       return "end peer";
     }
     std::string operator()(const session_effect::Say&) { return ""; }
+    std::string operator()(const session_effect::FetchResults& e) {
+      return "fetch results of " + e.run;
+    }
     std::string operator()(const session_effect::Exit& e) {
       return absl::StrCat("exit ", absl::StatusCodeToString(e.status.code()));
     }
