@@ -56,15 +56,42 @@ function showCertificates(statuses) {
 
 const runsTable = (section) => new SiteTable(section,
     ["Run", "State", "Submitted", "By", "Ended", "Round", "Loss", "Accuracy", "Sites", "Time", "Detail"],
-    "No run has been submitted yet. Add one with parley submit or parley fit.", "Runs");
+    "No run has been submitted yet. Add one with parley submit or parley fit. " +
+    "A study's runs appear only if you log in as one of its analysts.", "Runs");
 
 const dateText = (time) => Number(time) > 0 ? utcText(time) : "";
 
+const linkTo = (status) => `/run/${encodeURIComponent(status.run)}${location.search}`;
+
+const studyTables = new Map();  // By the study's name.
+
+function showStudies(statuses) {
+  for (const {study: {name}} of statuses) {
+    if (studyTables.has(name)) continue;
+    const table = new SiteTable(
+        byId("summary"), ["Question", "State", "Where", "Run", "Submitted", "By", "Detail"], "", `Study ${name}`);
+    Object.assign(table.filter, {placeholder: "Search", ariaLabel: `Search the study ${name}`});
+    runTable.card.before(table.card);
+    studyTables.set(name, Object.assign(table, {noun: "runs", filterFrom: 0}));
+  }
+  for (const [name, table] of studyTables) {
+    const runs = statuses.filter(({study}) => study.name === name).reverse();
+    table.update(runs.map((status) => [
+      {...longCell(status.study.question || status.run), href: linkTo(status)}, stateCell(stateName(status)),
+      {...longCell(status.study.where), className: "task"}, nameCell(status.run),
+      {text: dateText(status.submit_time)}, nameCell(status.submitted_by),
+      {text: stateName(status) === "finished" ? "" : shorten(doing(status), 50), title: doing(status), className: "task"},
+    ]), countStates(runs.map(stateName)));
+  }
+}
+
 // The newest run comes first.
-function showRuns(statuses) {
+function showRuns(all) {
+  showStudies(all.filter(({study}) => study));
+  const statuses = all.filter(({study}) => !study);
   const number = (value, format) => ({text: value === undefined ? "" : format(Number(value)), className: "number"});
   runTable.update([...statuses].reverse().map((status) => [
-    {...nameCell(status.run), href: `/run/${encodeURIComponent(status.run)}${location.search}`},
+    {...nameCell(status.run), href: linkTo(status)},
     stateCell(stateName(status)), {text: dateText(status.submit_time)}, nameCell(status.submitted_by),
     {text: dateText(status.end_time)},
     {text: status.round > 0 ? `${FORMATS.count(status.round)} / ${FORMATS.count(status.rounds)}` : ""},
@@ -72,6 +99,7 @@ function showRuns(statuses) {
     {text: (status.clients || "") + (status.lost > 0 ? ` (+${status.lost} lost)` : "")},
     number(status.seconds || undefined, span), longCell(doing(status)),
   ]), countStates(statuses.map(stateName)));
+  runTable.card.hidden = statuses.length === 0 && all.length > 0;
 }
 
 // `files` is null if the coordinator has no queue, and so exits when the run has ended.
@@ -148,7 +176,8 @@ function showRunTable() {
   const {status} = live;
   showCertificates([status]);
   const submitted = [dateText(status.submit_time), status.submitted_by && `by ${shorten(status.submitted_by, 60)}`];
-  dates.replaceChildren(...[["Submitted", ...submitted], ["Ended", dateText(status.end_time)]]
+  dates.replaceChildren(...[["Study", status.study?.name], ["Submitted", ...submitted],
+                            ["Ended", dateText(status.end_time)]]
       .map((words) => words.filter(Boolean)).filter((words) => words.length > 1)
       .map((words) => element("span", {}, words.join(" "))));
   showDownloads(status, live.files);
@@ -244,6 +273,7 @@ if (ONE_RUN) {
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden && live.stale) show();
 });
+view.brief = true;
 view.redraw = show;
 applyTheme();
 connect();

@@ -8,8 +8,13 @@ const view = {
   theme: query.get("theme") || "auto",
   off: new Set(),  // indices of runs
   run: 0,          // whose details are shown
+  brief: false,    // Fits and descriptions come without the charts of their rounds,
+  more: query.has("charts"),  // unless the reader has asked for these.
   redraw: () => {},
 };
+
+const canBeBrief = (run) => view.brief && Boolean(run.fit || (run.description && run.round.length === 0));
+const isBrief = (run) => canBeBrief(run) && !view.more;
 
 // A measure of the chosen round, or else of the latest evaluation, the best place first; null: none.
 function latestOf(run, name) {
@@ -64,7 +69,7 @@ function showSummary(runs) {
     const tiles = Object.entries(outcome(runs[0], runs)).filter(([, value]) => value !== "–")
         .map(([name, value]) => element("div", {}, element("span", {textContent: name}), element("b", {textContent: value})));
     summary.replaceChildren(element("div", {className: "tiles"}, ...tiles));
-    summary.hidden = runs[0].round.length === 0;
+    summary.hidden = runs[0].round.length === 0 || isBrief(runs[0]);
     byId("title").textContent = runs[0].name;
     byId("reason").replaceChildren(
         stateOf(runs[0]), runs[0].reason === "" ? "" : `  ·  ${runs[0].reason}`);
@@ -99,6 +104,7 @@ function showSummary(runs) {
 
 // The line charts of these runs; `runs` keeps their indices for their colours.
 function lineSpecs(runs) {
+  if (isBrief(runs[0])) return [];
   const shown = runs.map((run, index) => ({run, index}))
       .filter(({run, index}) => !view.off.has(index) && run.round.length > 0);
   const several = runs.length > 1;
@@ -261,6 +267,7 @@ function labelHistogram(run) {
 }
 
 function matrixSpecs(run) {
+  if (isBrief(run)) return [];
   const order = clientOrder(run);
   return [...confusionMatrices(run), ...trafficMatrix(run), ...labelHistogram(run),
           ...participation(run, order),
@@ -339,6 +346,12 @@ function draw(data) {
   choose(byId("which"), runs.map((run, i) => [i, run.name]), view.run, (i) => { view.run = i; });
   const run = runs[view.run];
   showTexts(data, run);
+  byId("more").hidden = !canBeBrief(run) || run.round.length === 0;
+  byId("more").setAttribute("aria-pressed", view.more);
+  byId("more").onclick = () => {
+    view.more = !view.more;
+    view.redraw();
+  };
   charts = lineSpecs(runs).map((spec) => lineChart(byId("charts"), spec, view));
   byId("against").hidden = byId("log-x").hidden = charts.length === 0;
   charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId("run-charts"), spec)));
@@ -372,6 +385,7 @@ function showTexts(data, run) {
   showGraph(run);
   showSites(run);
   showRefusals(run);
+  byId("run-file").hidden = run.run_file === "";
   byId("run-file").querySelector("pre").textContent = run.run_file;
   document.querySelector("footer").textContent = `Parley ${data.version}`;
 }

@@ -46,7 +46,7 @@ function problemOf(site, now) {
 // in place, so that the scroll position and selected text survive them. Empty columns are hidden.
 class SiteTable {
   constructor(section, columns, empty, heading = "Sites") {
-    Object.assign(this, {columns, noun: heading.toLowerCase(), rows: [], most: MOST_ROWS});
+    Object.assign(this, {columns, noun: heading.toLowerCase(), rows: [], most: MOST_ROWS, filterFrom: FILTER_FROM});
     this.counts = element("div", {className: "counts"});
     this.filter = element("input", {type: "search", placeholder: "Filter", ariaLabel: `Filter the ${this.noun}`,
                                     oninput: () => this.draw()});
@@ -88,11 +88,12 @@ class SiteTable {
       cells.forEach(({text, className = "", title = "", href}, k) => {
         const cell = row.cells[k] ?? row.insertCell();
         if (cell.textContent !== text) cell.replaceChildren(href ? element("a", {href}, text) : text);
+        if (href) cell.firstChild.href = href;  // Two runs may have the same question.
         Object.assign(cell, {className, title, hidden: this.heads[k].hidden}).dataset.label = this.columns[k];
       });
     });
     this.card.hidden = this.rows.length === 0 && this.empty.textContent === "";
-    this.filter.hidden = this.rows.length < FILTER_FROM && wanted === "";
+    this.filter.hidden = this.rows.length < this.filterFrom && wanted === "";
     this.box.hidden = drawn.length === 0;
     this.empty.hidden = this.rows.length > 0;
     this.footer.hidden = drawn.length === this.rows.length;
