@@ -58,7 +58,7 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
 void CompleteRules(const v1::RunConfig& config, v1::Site& site) {
   if (config.has_study() && site.has_approval()) site.mutable_disclosure();
   if (site.has_disclosure() && !site.has_min_rows())
-    site.set_min_rows(kDefaultMinRows);
+    site.set_min_rows(kDefaultSiteMinRows);
 }
 
 }  // namespace

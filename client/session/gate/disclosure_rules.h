@@ -11,7 +11,7 @@
 
 namespace parley {
 
-inline constexpr int64_t kDefaultMinRows = 10;
+inline constexpr int64_t kDefaultSiteMinRows = 10;
 inline constexpr double kDefaultMaxLeverage = 0.9;
 
 struct DisclosureRules {
@@ -32,7 +32,7 @@ struct DisclosureRules {
   bool pools = false;
   // The threshold also applies to each level of a derived factor.
   bool limits_levels = false;
-  int64_t min_persons = kDefaultMinRows;
+  int64_t min_persons = kDefaultSiteMinRows;
   std::string unit_column = {};  // If it is empty, each row is a person.
   double max_leverage = 1;
   v1::Site::SimilarRows similar_rows = v1::Site::RECORD;
