@@ -101,26 +101,22 @@ Json ViewStudies(const SessionDriverOptions& client, Json& problems) {
     problems.Add(approved.status().message());
     return list;
   }
-  std::map<std::string, std::pair<v1::Approval, const FiledRequest*>> latest;
-  for (const FiledRequest& filed : *approved) {
-    if (!filed.request.plan()) continue;
-    const v1::Approval approval = ApprovalsOf(client).ApprovalOf(filed.entry);
-    auto& [last, plan] = latest[filed.request.config().name()];
-    if (plan == nullptr ||
-        std::pair(approval.unix_seconds(), filed.entry.changed) >=
-            std::pair(last.unix_seconds(), plan->entry.changed)) {
-      last = approval;
-      plan = &filed;
-    }
+  const ApprovalFolder folder = ApprovalsOf(client);
+  std::map<std::string, std::vector<ApprovalFolder::Entry>> versions;
+  for (const auto& [entry, request] : *approved) {
+    if (request.plan()) versions[request.config().name()].push_back(entry);
   }
-  for (const auto& [name, study] : latest) {
-    const auto& [approval, plan] = study;
+  for (const auto& [entry, request] : *approved) {
+    const std::string& name = request.config().name();
+    if (!request.plan() || folder.LastApproved(versions[name])->id != entry.id)
+      continue;
+    const v1::Approval approval = folder.ApprovalOf(entry);
     list.Add(WithText(Json::Object()
-                          .Set("id", plan->entry.id)
+                          .Set("id", entry.id)
                           .Set("study", Printable(name))
                           .Set("approved_by", approval.by())
                           .Set("approved", approval.unix_seconds()),
-                      DescribeRequest(plan->request)));
+                      DescribeRequest(request)));
   }
   return list;
 }

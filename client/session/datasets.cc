@@ -54,11 +54,15 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
   if (!own_sum.sites().empty()) *sum.mutable_sites() = own_sum.sites();
 }
 
-// Nobody reads the runs of an approved plan, so all rules apply to them.
+// Fills in the defaults of `disclosure`. Nobody reads the runs of an approved
+// plan, so all rules apply to them.
 void CompleteRules(const v1::RunConfig& config, v1::Site& site) {
   if (config.has_study() && site.has_approval()) site.mutable_disclosure();
-  if (site.has_disclosure() && !site.has_min_rows())
-    site.set_min_rows(kDefaultSiteMinRows);
+  if (!site.has_disclosure()) return;
+  if (!site.has_min_rows()) site.set_min_rows(kDefaultSiteMinRows);
+  if (!site.has_max_leverage()) site.set_max_leverage(kDefaultMaxLeverage);
+  if (site.has_approval() && !site.has_similar_rows())
+    site.set_similar_rows(v1::Site::HOLD);
 }
 
 }  // namespace
@@ -105,6 +109,8 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
         kPublicMark);
   }
   data.spec = SpecOf(*found);
+  // A data set cannot loosen the defaults of the whole site.
+  if (site.has_disclosure()) CompleteRules(config, data.site);
   AddLimits(found->limits(), data.site);
   CompleteRules(config, data.site);
   *data.site.add_dataset() = *found;

@@ -53,7 +53,10 @@ v1::RunRequest RequestForPlan(const SessionDriverOptions& options,
 // An approval says nothing about what it did not show.
 bool ShowedRisksOf(const v1::RunRequest& plan, const v1::RunRequest& request) {
   return (plan.outside_budget() || !request.outside_budget()) &&
-         (plan.pools() || !request.pools());
+         (plan.pools() || !request.pools()) &&
+         plan.site_min_rows() <= request.site_min_rows() &&
+         (plan.data().empty() || !request.dataset().empty() ||
+          plan.data() == request.data());
 }
 
 }  // namespace
@@ -96,8 +99,14 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
         DifferencesFromPlan(approved.config().study(), run.config(), at);
     if (!ShowedRisksOf(approved, run))
       verdict.differences.emplace_back(
-          "The site's rules have changed since it approved the plan.");
+          "The site's rules or data have changed since it approved the plan.");
     if (verdict.differences.empty()) verdict.approval = decision_on(*in_force);
+    // A run that needs a superseded plan asks for it as an amendment.
+    if (!verdict.approval && carried &&
+        carried->decision == Decision::kApproved &&
+        carried->id != in_force->id) {
+      folder.Remove(*std::exchange(carried, std::nullopt));
+    }
     for (std::string& change : ChangesOfPlan(approved.config().study(), plan))
       request.add_holds(std::move(change));
   }

@@ -191,9 +191,12 @@ std::string RecipientsOfRequest(const v1::RunRequest& request) {
                          absl::StrJoin(config.study().analysts(), ", "), ")")
           : "All of the coordinator's analysts and viewers";
   return absl::StrCat(analysts,
-                      " and the coordinator's operators get the results. ",
+                      " and the coordinator's operators get the results, "
+                      "including any by site. ",
                       config.checkpoints().withhold_final_model()
                           ? "The sites get only the model of each round."
+                      : request.plan()
+                          ? "So do the sites, unless a run withholds them."
                           : "So do the sites that take part.");
 }
 

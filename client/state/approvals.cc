@@ -172,6 +172,8 @@ absl::Status ApprovalFolder::Decide(const Entry& entry, Decision decision,
                                     absl::string_view by) const {
   const std::string from = PathOf(entry);
   const std::string to = PathOf(entry, DecisionName(decision));
+  if (entry.decision == Decision::kApproved && from != to)
+    RemoveSupersededPlans(entry);
   if (decision != Decision::kPending && from != to &&
       access(from.c_str(), F_OK) == 0) {
     PARLEY_RETURN_IF_ERROR(
@@ -181,6 +183,21 @@ absl::Status ApprovalFolder::Decide(const Entry& entry, Decision decision,
     return FileError("rename", from);
   }
   return SyncFolder(path_);
+}
+
+void ApprovalFolder::RemoveSupersededPlans(const Entry& entry) const {
+  const absl::StatusOr<v1::RunRequest> plan = Read(entry);
+  if (!plan.ok() || !plan->plan()) return;
+  std::vector<Entry> versions =
+      List(entry.run_id).value_or(std::vector<Entry>());
+  std::erase_if(versions, [&](const Entry& other) {
+    return other.decision != Decision::kApproved ||
+           Read(other).value_or(v1::RunRequest()).client() != plan->client();
+  });
+  const std::optional<Entry> in_force = LastApproved(versions);
+  for (const Entry& other : versions) {
+    if (in_force->id == entry.id && other.id != entry.id) Remove(other);
+  }
 }
 
 v1::Approval ApprovalFolder::ApprovalOf(const Entry& entry) const {

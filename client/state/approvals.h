@@ -73,6 +73,9 @@ class ApprovalFolder {
   void Remove(const Entry& entry) const;
 
  private:
+  // If `entry` is a plan in force, removes the earlier ones that could take its
+  // place.
+  void RemoveSupersededPlans(const Entry& entry) const;
   // The default extension is the entry's decision.
   std::string PathOf(const Entry& entry,
                      absl::string_view extension = "") const;

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/files/private_file.h"
 #include "common/wire/checksum.h"
 
 namespace parley {
@@ -141,11 +141,10 @@ absl::Status RowHistory::Update(
   change(history);
   TrimRowHistory(history);
   const std::string body = history.SerializeAsString();
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(path_, RowHistoryHeader(body) + body));
   // The sketches of a small site are nearly its rows.
-  return history.sketches().empty() || chmod(path_.c_str(), 0600) == 0
-             ? absl::OkStatus()
-             : FileError("protect", path_);
+  const auto replace =
+      history.sketches().empty() ? ReplaceFile : ReplacePrivateFile;
+  return replace(path_, RowHistoryHeader(body) + body);
 }
 
 }  // namespace parley

@@ -2,7 +2,6 @@ add_library(parley_certs STATIC
   authority_folder.cc
   invitation.cc
   online_authority.cc
-  private_file.cc
   request.cc
   signing.cc
   subject.cc

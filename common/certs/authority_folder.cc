@@ -18,7 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
-#include "common/certs/private_file.h"
+#include "common/files/private_file.h"
 #include "common/rpc/tls/certificate_name.h"
 #include "common/rpc/tls/public_key.h"
 

@@ -6,6 +6,7 @@ add_library(parley_files STATIC
   output.cc
   parameter_file.cc
   peer_models.cc
+  private_file.cc
   safetensors.cc
   tensor_file.cc
   zip_reader.cc

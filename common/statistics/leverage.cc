@@ -2,6 +2,7 @@
 
 #include <Eigen/Cholesky>
 #include <Eigen/Core>
+#include <cmath>
 #include <cstdint>
 #include <map>
 #include <vector>
@@ -14,6 +15,10 @@ void ColumnSpace::Add(absl::Span<const double> column) {
   const int64_t rows = std::ssize(leverages_);
   if (rank_ == rows) return;
   Eigen::VectorXd x = Eigen::Map<const Eigen::VectorXd>(column.data(), rows);
+  if (!x.allFinite()) {
+    leverages_.assign(rows, INFINITY);
+    return;
+  }
   const double largest = x.cwiseAbs().maxCoeff();
   if (largest == 0) return;
   x /= largest;
@@ -41,6 +46,7 @@ bool ColumnSpace::Isolates(absl::Span<const int64_t> persons,
   for (int64_t i = 0; i < rows; ++i) traces[persons[i]] += leverages_[i];
   std::map<int64_t, std::vector<int64_t>> candidates;
   for (int64_t i = 0; i < rows; ++i) {
+    if (leverages_[i] > limit) return true;
     if (traces[persons[i]] > limit) candidates[persons[i]].push_back(i);
   }
   const Eigen::Map<const Eigen::MatrixXd> basis(basis_.data(), rows, rank_);

@@ -17,8 +17,9 @@ class ColumnSpace {
  public:
   explicit ColumnSpace(int64_t rows) : leverages_(rows) {}
 
-  // Takes a finite number for each row. A column that the earlier ones
-  // determine to 12 digits changes nothing.
+  // Takes a number for each row. If one is not finite, all leverages become
+  // infinite. A column that the earlier ones determine to 12 digits changes
+  // nothing.
   void Add(absl::Span<const double> column);
 
   // Returns whether a person's leverage exceeds `limit`. `persons` has each

@@ -162,17 +162,16 @@ void RunHost::OpenUpload(const v1::TransferHeader& header, UploadReady ready,
 
 void RunHost::SubmitAs(const RunViewer& submitter, v1::SubmitRequest request,
                        SubmitDone done) {
-  sequences_.PostSetup(
-      [this, submitter, request = std::move(request),
-       done = std::move(done)]() mutable {
-        if (!has_queue()) {
-          return std::move(done)(absl::FailedPreconditionError(
-              "this coordinator does not accept submitted runs; start it with "
-              "parley-server --queue"));
-        }
-        std::move(done)(queue_->Submit(submitter, request));
-        scheduler_->StartDueRuns();
-      });
+  sequences_.PostSetup([this, submitter, request = std::move(request),
+                        done = std::move(done)]() mutable {
+    if (!has_queue()) {
+      return std::move(done)(absl::FailedPreconditionError(
+          "this coordinator does not accept submitted runs; start it with "
+          "parley-server --queue"));
+    }
+    std::move(done)(queue_->Submit(submitter, request));
+    scheduler_->StartDueRuns();
+  });
 }
 
 void RunHost::Remove(const std::string& run, RemoveDone done) {

@@ -79,7 +79,7 @@ class AdminService final : public v1::Admin::CallbackService {
   Access* const access_;
   const For callers_;
   SiteDirectory* const sites_;  // May be null.
-  FileSending files_;  // goes after the calls
+  FileSending files_;           // goes after the calls
   LiveCalls calls_;
 };
 

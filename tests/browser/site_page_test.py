@@ -44,7 +44,8 @@ def plan_request(purpose: bytes) -> bytes:
 
     name = field(b"\x0a", b"wards")
     config = name + field(b"\xc2\x01", name + field(b"\x12", purpose))
-    return b"\x09\x01" + bytes(7) + field(b"\x1a", config) + field(b"\x3a", b"north") + b"\x80\x01\x01"
+    run_id = b"\x09\x01" + bytes(7)
+    return run_id + field(b"\x1a", config) + field(b"\x3a", b"north") + b"\x80\x01\x01"
 
 
 class SitePageTest(SiteCase):
@@ -109,7 +110,7 @@ class SitePageTest(SiteCase):
             self.assertRegex(page.evaluate("document.getElementById('budgets').innerText"),
                              r"[1-9][\d.]* % used\s+ε [\d.]+ of 8")
             page.wait_for(shows("record", table))
-            page.evaluate("document.querySelector('.entry').open = true")
+            page.evaluate("document.querySelector('#record .entry').open = true")
             page.wait_for(shows("record", MARKUP))
             self.assertEqual(page.evaluate("document.querySelectorAll('img, span b').length"), 0)
             self.look(page, "record")
@@ -129,13 +130,15 @@ class SitePageTest(SiteCase):
     def withdraw_from_a_study(self, page: Page) -> None:
         approvals = self.folder / "north/approvals"
         for request in map(plan_request, (b"first", b"amended")):
-            (approvals / f"{1:016x}.{hashlib.sha256(request).hexdigest()[:32]}.pending").write_bytes(request)
+            digest = hashlib.sha256(request).hexdigest()[:32]
+            (approvals / f"{1:016x}.{digest}.pending").write_bytes(request)
             page.wait_for(shows("requests", "Study plan: wards"))
             self.decide(page, "wards", "Approve")
         self.assertEqual(page.evaluate("document.querySelectorAll('#studies details').length"), 1)
         page.evaluate("document.querySelector('#studies details').open = true")
         self.look(page, "study")
-        page.evaluate("['#studies button', '#confirm'].forEach((one) => document.querySelector(one).click())")
+        page.evaluate("['#studies button', '#confirm']"
+                      ".forEach((one) => document.querySelector(one).click())")
         page.wait_for("document.getElementById('approved').hidden")
         self.assertEqual(list(approvals.glob(f"{1:016x}.*.approved")), [])
 
@@ -175,7 +178,8 @@ class SitePageTest(SiteCase):
 
         approve = f"POST /api/approve?id={request['id']}"
         valid = approve + "&by=ann&outside_budget=true"
-        for route in ("GET /api/site", "GET /api/file?name=record.csv", "POST /api/withdraw", valid):
+        for route in ("GET /api/site", "GET /api/file?name=record.csv", "POST /api/withdraw",
+                      valid):
             self.assertEqual([status(route, ""), status(route, "0" * 32)], [401, 401])
             for headers in ({"Origin": "http://127.0.0.1:1"}, {"Origin": "null"},
                             {"Sec_Fetch_Site": "same-site"}, {"Host": "rebound.example"}):

@@ -9,7 +9,6 @@ Needs Debian's chromium; the exit code is 77, skipped, without it.
 from __future__ import annotations
 
 import http.client
-import json
 import pathlib
 import ssl
 import sys
@@ -18,18 +17,19 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from chromium import Chromium, Page, require_chromium  # noqa: E402
 from processes import Server  # noqa: E402
-from site_case import SiteCase  # noqa: E402
+from site_case import LOCAL, SiteCase  # noqa: E402
 from waiting import wait_for_text, wait_until  # noqa: E402
 
 SiteCase.bin = pathlib.Path(sys.argv[1]).resolve()
 PICTURES = pathlib.Path(sys.argv[3]) if sys.argv[2:3] == ["--pictures"] else None
 MARKUP = "<img src=x>"
 STUDY = """study { name: "wards" purpose: "Who gets sick?" analysts: ["ann", "amy"]
-  sites: ["north", "south", "east"] end_date: "2999-12-31" analyses: [FIT, DESCRIPTION]
+  sites: ["north", "south", "east"] end_date: "2999-12-31" analyses: [FIT, DESCRIPTION, TRAINING]
   outcomes: "sick" covariates: ["age", "ward"] }"""
 FIT = f"""model {{ logistic {{}} }} local {{ newton {{}} }} cohort {{ min: 2 }}
 data {{ formula: "sick ~ age + ward" where: 'ward != "{MARKUP}"' }}"""
 TABLE = """describe {} cohort { min: 2 } data { where: 'ward != "C"' }"""
+WITHHOLD = "checkpoints { withhold_final_model: true }"
 ROLES = {"coordinator": "localhost", "client": "north south east west",
          "researcher": "ann amy bob", "operator": "olga"}
 
@@ -45,7 +45,8 @@ class StudiesTest(SiteCase):
                 "--tls-key", f"{certs}/{name}.key")
 
     def ask(self, name: str, command: str, code: int = 0) -> str:
-        return self.parley(*command.replace("HUB", self.address).split(), *self.key(name), code=code)
+        words = command.replace("HUB", self.address).split()
+        return self.parley(*words, *self.key(name), code=code)
 
     def start_queue(self, page: str) -> Server:
         server = self.serve(*self.key("localhost"), "--http", page, "--http-models",
@@ -80,15 +81,16 @@ class StudiesTest(SiteCase):
         self.write("tokens", token_of("shared") + "".join(
             f"\nuser={user} {token_of(user)}" for user in ("amy", "bob", "*"))).chmod(0o600)
         server = self.start_queue("127.0.0.1:0")
-        self.write("east.csv", (self.folder / "west.csv").read_text().replace("ward", "confidential"))
+        self.write("east.csv",
+                   (self.folder / "west.csv").read_text().replace("ward", "confidential"))
         self.write("reviews", 'submitters: "*"')
         flags = {"north": ("--http", "127.0.0.1:0"), "south": ("--site", "reviews")}
         for site in ROLES["client"].split():
             self.client(site, *self.key(site), *flags.get(site, ()))
             wait_for_text(self.folder / f"{site}.log", "waiting for a run")
         self.credentials = self.key("ann")
-        for name, text in (("open", TABLE), ("secret-table", TABLE + STUDY),
-                           ("secret-kept", TABLE + STUDY + "checkpoints { withhold_final_model: true }"),
+        for name, text in (("secret-table", TABLE + STUDY), ("open", TABLE),
+                           ("secret-kept", TABLE + STUDY + WITHHOLD),
                            ("secret-fit", FIT + STUDY)):
             self.finish(self.submit(name, text))
         self.check_results()
@@ -120,10 +122,9 @@ class StudiesTest(SiteCase):
                                  self.parley(command, f"runs/{run}", "--csv"))
             self.assertEqual(list(results.glob("secret-kept*")), [])
             for path in results.iterdir():
-                self.assertNotIn(b"east, because", path.read_bytes(), path)
-                self.assertNotIn(b"cannot take part", path.read_bytes(), path)
-        self.assertIn("east, because it cannot take part",
-                      (self.folder / "runs/secret-table-1/report.html").read_text())
+                self.assertNotIn(b"confidential", path.read_bytes(), path)
+                self.assertNotIn(b"east.csv", path.read_bytes(), path)
+        self.assertIn("confidential", (self.folder / "runs/secret-table-1/report.html").read_text())
         self.assertFalse((self.folder / "east/results").exists())
 
     def check_commands(self) -> None:
@@ -133,10 +134,12 @@ class StudiesTest(SiteCase):
         for name, command in (("bob", "ls HUB"), ("west", "ls HUB"), ("bob", "watch HUB --json"),
                               ("bob", "logs HUB"), ("bob", "sites HUB --json")):
             self.assertNotIn("secret", self.ask(name, command))
-        for name, command in (*(("bob", f"{verb} HUB --run") for verb in ("watch", "summary", "logs", "stop")),
+        for name, command in (*(("bob", f"{verb} HUB --run")
+                                for verb in ("watch", "summary", "logs", "stop")),
                               *((name, "predict HUB west.csv --run") for name in ("bob", "west"))):
+            missing = self.ask(name, f"{command} secret-fit-9", code=1)
             self.assertEqual(self.ask(name, f"{command} secret-fit-1", code=1),
-                             self.ask(name, f"{command} secret-fit-9", code=1).replace("fit-9", "fit-1"))
+                             missing.replace("fit-9", "fit-1"))
 
     def check_routes(self) -> None:
         for user, sees in (("amy", True), ("*", True), ("bob", False), ("shared", False)):
@@ -153,7 +156,8 @@ class StudiesTest(SiteCase):
             return self.ask(name, "submit secret-next --to HUB", code)
 
         (self.folder / "link").symlink_to("runs/secret-fit-1")
-        start = FIT + 'start { run: "runs/secret-fit-1" }'
+        start = FIT.replace("local { newton {} }", LOCAL + "stop { rounds: 1 }")
+        start += 'start { run: "runs/secret-fit-1" }'
         own_plan = STUDY.replace("amy", "bob")
         for text in (start, start + own_plan, start.replace("fit-1", "fit-9"),
                      FIT + 'start { file: "link/model.safetensors" }',
@@ -166,16 +170,19 @@ class StudiesTest(SiteCase):
         def open_as(user: str) -> Page:
             page = browser.open("about:blank", height=900)
             page.call("Network.enable")
-            page.call("Network.setExtraHTTPHeaders", headers={"Authorization": f"Bearer {token_of(user)}"})
+            page.call("Network.setExtraHTTPHeaders",
+                      headers={"Authorization": f"Bearer {token_of(user)}"})
             page.call("Page.navigate", url=f"http://127.0.0.1:{self.port}/")
-            page.wait_for("['#clients td', '#summary td'].every((one) => document.querySelector(one))")
+            page.wait_for("['#clients td', '#summary td']"
+                          ".every((one) => document.querySelector(one))")
             return page
 
         self.assertNotIn("secret", open_as("bob").evaluate("document.body.innerHTML"))
         page = open_as("amy")
         self.look(page, "list")
         page.evaluate("""const search = document.querySelector("[placeholder=Search]");
-            search.value = "secret-fit"; search.oninput(); document.querySelector("#summary a").click()""")
+            search.value = "secret-fit"; search.oninput();
+            document.querySelector("#summary a").click()""")
         page.wait_for("document.getElementById('fit').innerText.includes('odds ratio')")
         self.assertEqual(page.evaluate("document.querySelectorAll('canvas').length"), 0)
         self.look(page, "fit")
@@ -186,11 +193,13 @@ class StudiesTest(SiteCase):
         saved = self.folder / "saved"
         browser.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(saved))
         page = browser.open((self.folder / "north/page-link").read_text().strip())
-        page.wait_for(f"document.getElementById('results').innerText.includes({json.dumps(MARKUP)})")
-        page.evaluate("document.querySelectorAll('#results details').forEach((one, i) => one.open = i < 2)")
+        page.wait_for(f"document.getElementById('results').innerText.includes('{MARKUP}')")
+        page.evaluate("document.querySelectorAll('#results details')"
+                      ".forEach((one, i) => one.open = i < 2)")
         page.wait_for("/odds ratio.*By site/s.test(document.getElementById('results').innerText)")
         self.look(page, "site")
-        for place, name in (("results", "secret-fit-1.report.html"), ("record-download", "record.csv")):
+        for place, name in (("results", "secret-fit-1.report.html"),
+                            ("record-download", "record.csv")):
             page.call("Runtime.evaluate", userGesture=True,
                       expression=f"document.querySelector('#{place} button').click()")
             wait_until((saved / name).exists)

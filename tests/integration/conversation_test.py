@@ -44,7 +44,7 @@ VARIES = {
     "task": ("model_hash",),
     "update_ready": ("seconds", "blobs"),
     "task_over": ("reason",),
-    "goodbye": ("reason",),
+    "goodbye": ("reason", "results"),
     "leave": ("reason",),
 }
 # Of a client; a coordinator looks for those that it knows.

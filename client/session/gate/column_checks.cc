@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <numeric>
 #include <set>
@@ -26,6 +27,7 @@
 #include "common/setup/own_data.h"
 #include "common/statistics/fit_design.h"
 #include "common/statistics/leverage.h"
+#include "common/statistics/small_cells.h"
 
 namespace parley {
 namespace {
@@ -68,7 +70,7 @@ class SummaryCheck {
   // Returns whether one person dominates the column in one of the groups of
   // rows, which are indicators. Sketches the sums that may be sent.
   bool IsDominated(const std::string& name, const SiteColumn& column,
-                   const std::vector<ColumnValues>& groups) const {
+                   std::vector<ColumnValues> groups) const {
     const int64_t rows = std::ssize(census_.persons);
     const ColumnValues x =
         ValuesOfRows(rows, [&](int64_t i) { return column.number(i); });
@@ -78,9 +80,10 @@ class SummaryCheck {
     const ColumnValues present = ValuesOfRows(rows, [&](int64_t i) {
       return measures ? !std::isnan(x[i]) : !column.missing(i);
     });
+    for (ColumnValues& group : groups) group = Scaled(present, group);
+    if (groups.size() > 2) groups.push_back(MergedClasses(groups));
     SketchBuilder sketch(census_);
-    for (const ColumnValues& group : groups) {
-      const ColumnValues members = Scaled(present, group);
+    for (const ColumnValues& members : groups) {
       const bool is_large = std::ranges::count(members, 1) >= census_.min_rows;
       if (is_large || rules_.pools) sketch.Add(members);
       if (!is_large || !measures) continue;
@@ -101,12 +104,30 @@ class SummaryCheck {
   }
 
  private:
+  // Returns the rows that a description sums together, because their classes
+  // are withheld. `groups` are in the order of GroupsOfTable.
+  ColumnValues MergedClasses(const std::vector<ColumnValues>& groups) const {
+    std::vector<std::vector<int64_t>> sizes;
+    for (size_t i = 1; i < groups.size(); ++i)
+      sizes.push_back({std::ranges::count(groups[i], 1)});
+    std::vector<bool> released(sizes.size(), true);
+    released[0] = false;
+    released = ReleasedRows(sizes, released, census_.min_rows);
+    ColumnValues merged = groups[0];
+    for (size_t i = 1; i < groups.size(); ++i) {
+      if (released[i - 1])
+        std::ranges::transform(merged, groups[i], merged.begin(), std::minus());
+    }
+    return merged;
+  }
+
   const DisclosureRules& rules_;
   const RowCensus& census_;
   CheckedColumns& result_;
 };
 
-// Returns the indicators of all rows, and of each value of the column `by`.
+// Returns the indicators of all rows, of those that lack the column `by`, and
+// of each of its values.
 std::vector<ColumnValues> GroupsOfTable(const SiteTable& table,
                                         const std::string& by) {
   std::vector<ColumnValues> groups = {ColumnValues(table.rows, 1)};
@@ -120,6 +141,26 @@ std::vector<ColumnValues> GroupsOfTable(const SiteTable& table,
         table.rows, [&](int64_t i) { return levels.of_row[i] == level; }));
   }
   return groups;
+}
+
+// Evaluations and trees send sums of the outcome, even without a survey.
+absl::Status CheckOutcomeSums(const std::string& spec,
+                              const v1::RunConfig& config,
+                              const DisclosureRules& rules,
+                              const RowCensus& census) {
+  PARLEY_ASSIGN_OR_RETURN(const SiteTable table, ReadOwnTable(spec, config));
+  if (table.rows != std::ssize(census.persons)) return RowsChangedError();
+  const auto part = [&](bool trains) {
+    return ValuesOfRows(table.rows,
+                        [&](int64_t i) { return census.trains[i] == trains; });
+  };
+  CheckedColumns unused;
+  if (table.target_name.empty() ||
+      !SummaryCheck(rules, census, unused)
+           .IsDominated(table.target_name, table.target,
+                        {part(true), part(false)}))
+    return absl::OkStatus();
+  return RevealsPerson("the sums of the outcome", "derive its logarithm");
 }
 
 absl::StatusOr<CheckedColumns> CheckSummaries(const std::string& spec,
@@ -152,7 +193,7 @@ absl::StatusOr<CheckedColumns> CheckSummaries(const std::string& spec,
   for (const auto& [name, column] : table.columns) {
     if (surveys && check.IsDominated(name, column, training)) {
       return RevealsPerson("the mean and variance of " + Printable(name),
-                           "transform or remove that column");
+                           "derive its logarithm, remove it");
     }
   }
   return result;
@@ -180,8 +221,17 @@ class DesignCheck {
     PARLEY_RETURN_IF_ERROR(
         CheckWeighted(weights, rules_.complete ? &sketch : nullptr));
     std::set<std::string> sources;
-    for (const auto& [name, own] : census_.sources)
+    for (const auto& [name, own] : census_.sources) {
+      // Imputed features have rows that their survey lacks, but reveal nothing
+      // about them.
+      const auto& prepared = config_.data().prepare().prepared();
+      const auto key = [](const auto& column) {
+        return NameKey(column.name());
+      };
+      if (!design_.from_formula && std::ranges::count(prepared, name, key) > 0)
+        continue;
       sources.insert(own.begin(), own.end());
+    }
     sketch.Finish(sources, result.sketches);
     // Offsets, exposures and risk sets can switch rows off as weights do.
     const ColumnValues working = Scaled(InitialWeights(), weights);
@@ -321,9 +371,14 @@ absl::StatusOr<CheckedColumns> CheckColumns(const std::string& spec,
     if (census == nullptr) return CheckedColumns();
     return CheckSummaries(spec, config, rules, *census);
   }
-  if (!HasModel(config) || config.evaluation().only() ||
-      SiteWorkloadOf(WorkloadOf(config)).sums_by_bin)
-    return CheckedColumns();
+  const bool has_design = HasModel(config) && !config.evaluation().only() &&
+                          !SiteWorkloadOf(WorkloadOf(config)).sums_by_bin;
+  if (census != nullptr && rules.complete &&
+      TargetKindOf(config.model()) == TargetKind::kReal &&
+      (!has_design || config.data().held_out() > 0)) {
+    PARLEY_RETURN_IF_ERROR(CheckOutcomeSums(spec, config, rules, *census));
+  }
+  if (!has_design) return CheckedColumns();
   if (census != nullptr) {
     PARLEY_ASSIGN_OR_RETURN(
         Examples<double> read,

@@ -48,9 +48,7 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
                          : site.min_rows() > 1   ? kDefaultMaxLeverage
                                                  : 1;
   }
-  if (rules.complete && site.has_approval() && !site.has_similar_rows()) {
-    rules.similar_rows = v1::Site::HOLD;
-  }
+
   return rules;
 }
 

@@ -1,6 +1,7 @@
 #include "client/session/gate/gate.h"
 
 #include <algorithm>
+#include <bit>
 #include <cstdint>
 #include <filesystem>
 #include <memory>
@@ -157,7 +158,8 @@ absl::Status Gate::CheckBatches(const v1::RunConfig& config,
     return absl::OkStatus();
   return RefusedBySite(
       absl::StrCat("a batch could have ", rules_.TooFew(),
-                   " at this site; raise local.sgd.batch_size"),
+                   " at this site; raise local.sgd.batch_size, for example to ",
+                   std::bit_ceil(static_cast<uint64_t>(threshold_.min_rows))),
       "min_rows");
 }
 

@@ -26,7 +26,7 @@ namespace {
 // reach its least sum of Hessians.
 absl::Status AllowsLeaves(const DisclosureRules& rules,
                           const v1::RunConfig& config) {
-  if (!rules.pools || config.privacy().has_dp()) {
+  if (!rules.pools) {
     return RefusedBySite(
         "a sum of a tree may cover a single row, so this site grows trees only "
         "with privacy.dp within a budget of its own, or without noise in a "
@@ -55,13 +55,20 @@ absl::Status AllowsLeaves(const DisclosureRules& rules,
 
 absl::Status AllowsTreeSettings(const v1::Site& site,
                                 const v1::RunConfig& config) {
-  if (const DisclosureRules rules = RulesFor(site, config);
-      GrowsTrees(config) && rules.complete && rules.min_persons > 1) {
+  const DisclosureRules rules = RulesFor(site, config);
+  if (!GrowsTrees(config) || rules.lifted || site.min_rows() <= 1)
+    return absl::OkStatus();
+  if (config.privacy().has_dp()) {
+    return RefusedBySite(
+        "a leaf of a random tree may hold a single row, and this site relies "
+        "on noise only within a max_epsilon of its own",
+        "min_rows");
+  }
+  if (rules.complete) {
     PARLEY_RETURN_IF_ERROR(AllowsLeaves(rules, config));
   }
   const int64_t rows = config.model().trees().min_rows();
-  if (!GrowsTrees(config) || config.privacy().has_dp() ||
-      rows >= site.min_rows()) {
+  if (rows >= site.min_rows()) {
     return absl::OkStatus();
   }
   return RefusedBySite(

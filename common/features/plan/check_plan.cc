@@ -68,7 +68,11 @@ class PlanCheck {
   }
 
   void CheckAnalyses() {
-    for (const v1::StudyPlan::Analysis analysis : needs_.analyses) {
+    std::set<v1::StudyPlan::Analysis> analyses = needs_.analyses;
+    if (analyses.contains(v1::StudyPlan::FIT) && config_.cohort().min() < 2 &&
+        plan_.sites_size() > 1)
+      analyses.insert(v1::StudyPlan::FIT_BY_SITE);
+    for (const v1::StudyPlan::Analysis analysis : analyses) {
       Require(absl::c_linear_search(plan_.analyses(), analysis),
               "The plan's analyses do not include ",
               v1::StudyPlan::Analysis_Name(analysis));

@@ -64,14 +64,12 @@ std::set<v1::StudyPlan::Analysis> AnalysesOfRun(const v1::RunConfig& config) {
   const bool evaluates = config.evaluation().only();
   const Plan::Analysis own = WorkloadOf(config).analysis;
   const bool trains = HasModel(config) && !evaluates;
-  const bool one_site =
-      config.cohort().clients_size() == 1 && config.study().sites_size() > 1;
+
   const std::pair<Plan::Analysis, bool> all[] = {
       {Plan::DESCRIPTION, Describes(config)},
       {Plan::SURVIVAL_CURVES, config.describe().has_survival()},
       {own, trains},
-      {Plan::FIT_BY_SITE, trains && own == Plan::FIT &&
-                              (config.local().newton().by_site() || one_site)},
+      {Plan::FIT_BY_SITE, config.local().newton().by_site()},
       {Plan::EVALUATION,
        evaluates || config.start().has_file() || config.start().has_run()}};
   std::set<Plan::Analysis> analyses;

@@ -76,12 +76,27 @@ function showStudies(statuses) {
   }
   for (const [name, table] of studyTables) {
     const runs = statuses.filter(({study}) => study.name === name).reverse();
-    table.update(runs.map((status) => [
-      {...longCell(status.study.question || status.run), href: linkTo(status)}, stateCell(stateName(status)),
-      {...longCell(status.study.where), className: "task"}, nameCell(status.run),
-      {text: dateText(status.submit_time)}, nameCell(status.submitted_by),
-      {...longCell(stateName(status) === "finished" ? "" : doing(status)), className: "task"},
-    ]), countStates(runs.map(stateName)));
+    table.update(
+        runs.map(
+            (status) =>
+                [{
+                  ...longCell(status.study.question || status.run),
+                  href: linkTo(status)
+                },
+                 stateCell(stateName(status)),
+                 {...longCell(status.study.where), className: 'task'},
+                 nameCell(status.run),
+                 {text: dateText(status.submit_time)},
+                 nameCell(status.submitted_by),
+                 {
+                   text: stateName(status) === 'finished' ?
+                       '' :
+                       shorten(doing(status), 50),
+                   title: doing(status),
+                   className: 'task'
+                 },
+    ]),
+        countStates(runs.map(stateName)));
   }
 }
 

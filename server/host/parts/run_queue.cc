@@ -75,6 +75,13 @@ absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request,
   PARLEY_ASSIGN_OR_RETURN(WrittenRun run,
                           LoadWrittenText(request.text(), request.path(), sets,
                                           request.folder(), check));
+  // Sites cannot tell it from a survey's result, which every plan allows.
+  if (run.config.has_study() &&
+      !run.written.data().prepare().prepared().empty()) {
+    return absl::InvalidArgumentError(
+        "data.prepare.prepared cannot be set in a study, where the survey "
+        "fills it in; remove it");
+  }
   for (v1::RunConfig* config : {&run.written, &run.config}) {
     config->mutable_tags()->MergeFrom(request.tags());
   }

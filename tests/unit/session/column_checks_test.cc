@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "client/session/config_trainer.h"
 #include "client/session/gate/gate.h"
 #include "client/session/site.h"
@@ -142,6 +143,15 @@ TEST_F(ColumnChecksTest, BatchesAndHeldOutRowsNeedEnoughPersons) {
   EXPECT_EQ(Refusal(Sgd(21), "disclosure {} unit_column: 'id'"), "");
 }
 
+TEST_F(ColumnChecksTest, HoldingOutADominantOutcomeDoesNotHideIt) {
+  for (int seed = 1; seed <= 6; ++seed) {
+    EXPECT_THAT(Refusal(absl::StrReplaceAll(Sgd(10, "held_out: 0.5"),
+                                            {{"sbp", "cost"}}) +
+                        absl::StrCat(" seed: ", seed)),
+                HasSubstr("max_leverage"));
+  }
+}
+
 // A last step of size 1 on one row would move the bias to about its pressure.
 TEST_F(ColumnChecksTest, SkipsASmallLastBatch) {
   std::vector<float> biases;
@@ -165,6 +175,12 @@ TEST_F(ColumnChecksTest, TreesNeedPartnersAndLargeLeaves) {
         "privacy { secure_sum {} }");
   };
   EXPECT_THAT(Refusal(trees(10)), HasSubstr("pinned"));
+  EXPECT_THAT(
+      Refusal(
+          absl::StrReplaceAll(
+              trees(1), {{"secure_sum {}", "dp { epsilon: 10 delta: 0.01 }"}}),
+          "min_rows: 10"),
+      HasSubstr("max_epsilon"));
   EXPECT_THAT(Refusal(trees(9), kPooling), HasSubstr("at least 10"));
   EXPECT_EQ(Refusal(trees(10), kPooling), "");
   WriteRows(2);

@@ -98,7 +98,7 @@ TEST(StudyPlanTest, NamesEachDifference) {
            {"data.held_out_by_column=hiv", "hiv"},
            {"local.newton.weights=hiv", "hiv"},
            {"local.newton.by_site=true", "FIT_BY_SITE"},
-           {"cohort.clients=['north']", "FIT_BY_SITE"},
+           {"cohort.min=1", "FIT_BY_SITE"},
            {"describe.by=hiv", "DESCRIPTION"},
            {"start.file=x", "EVALUATION"},
            {"model.exported={}", "model.exported"},
@@ -211,8 +211,15 @@ TEST_F(PlanReviewTest, AnAmendmentReplacesThePlanOnceItIsApproved) {
               HasSubstr("Covariates, added: hiv"));
   EXPECT_EQ(Check({amended, "data.formula=sbp ~ hiv"}), "");
   EXPECT_EQ(Check(), "");
-  EXPECT_THAT(Check({"data.formula=sbp ~ sex"}),
-              HasSubstr("do not include sex"));
+  // Going back is an amendment too.
+  EXPECT_THAT(Check({"data.formula=sbp ~ sex"}), HasSubstr("study's plan"));
+  EXPECT_THAT(Decide(true, Decision::kApproved),
+              HasSubstr("Covariates, removed: hiv"));
+  EXPECT_EQ(Check({"data.formula=sbp ~ sex"}), "");
+  // No earlier version takes the place of a withdrawn one.
+  ASSERT_OK(folder_.Decide(*folder_.LastApproved(*folder_.List()),
+                           Decision::kPending));
+  EXPECT_THAT(Check(), HasSubstr("waiting"));
 }
 
 TEST_F(PlanReviewTest, ANewBudgetNeedsANewApproval) {

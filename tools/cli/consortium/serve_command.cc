@@ -14,7 +14,7 @@
 #include "common/base/status_macros.h"
 #include "common/certs/authority_folder.h"
 #include "common/certs/invitation.h"
-#include "common/certs/private_file.h"
+#include "common/files/private_file.h"
 #include "common/rpc/address.h"
 #include "parley/v1/enrolment.pb.h"
 #include "server/host/endpoint.h"

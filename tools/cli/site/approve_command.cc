@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <functional>
 #include <iostream>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -216,20 +217,11 @@ bool AdministratorAgrees(const v1::RunRequest& request) {
 absl::Status ReviewRequest(const ApprovalFolder& folder,
                            std::vector<FiledRequest> matches,
                            const ApproveFlags& flags) {
-  std::vector<ApprovalFolder::Entry> entries;
-  entries.reserve(matches.size());
-  for (const FiledRequest& filed : matches) entries.push_back(filed.entry);
   const auto is_decided = [](const FiledRequest& filed) {
     return filed.entry.decision != Decision::kPending;
   };
   if (!std::all_of(matches.begin(), matches.end(), is_decided)) {
     std::erase_if(matches, is_decided);
-  }
-  if (const auto in_force = folder.LastApproved(entries);
-      in_force && matches[0].request.plan() && is_decided(matches[0])) {
-    std::erase_if(matches, [&](const FiledRequest& filed) {
-      return filed.entry.id != in_force->id;
-    });
   }
   if (matches.size() > 1) {
     ListRequests(matches, /*json=*/false);
@@ -287,6 +279,17 @@ absl::Status RunApprove(const ApprovalFolder& folder, const std::string& name,
                         const ApproveFlags& flags) {
   if (!name.empty()) AwaitCurrentRequest(folder, name);
   PARLEY_ASSIGN_OR_RETURN(auto requests, ReadRequests(folder));
+  // The record still has the plans that an amendment has replaced.
+  std::map<std::pair<uint64_t, std::string>, std::vector<ApprovalFolder::Entry>>
+      versions;
+  for (const auto& [entry, request] : requests)
+    versions[{entry.run_id, request.client()}].push_back(entry);
+  std::erase_if(requests, [&](const FiledRequest& filed) {
+    const auto& [entry, request] = filed;
+    return request.plan() && entry.decision == Decision::kApproved &&
+           folder.LastApproved(versions[{entry.run_id, request.client()}])
+                   ->id != entry.id;
+  });
   // A run with such a name must not pass for another request.
   const bool is_id = IsRequestId(name);
   std::erase_if(requests, [&](const FiledRequest& filed) {

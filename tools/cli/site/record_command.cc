@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/time.h"
 #include "client/session/record_csv.h"
 #include "client/session/request_text.h"
 #include "client/state/site_record.h"
@@ -53,17 +52,14 @@ std::string RecordInFull(const RecordEntry& entry) {
     line.set_text(absl::StrCat(parts...));
   };
   if (entry.run.has_approval()) {
-    add("Approved", "by ", RecordCell(row, "approved_by", 300), " at ",
+    add("Approved",
+        entry.run.approval().of_plan() ? "with the study's plan, by " : "by ",
+        RecordCell(row, "approved_by", 300), " at ",
         RecordCell(row, "approved_at"));
   }
   if (entry.run.has_rejection()) {
-    const v1::Approval& rejection = entry.run.rejection();
-    add("Rejected", "by ",
-        rejection.by().empty() ? "unknown" : Printable(rejection.by(), 300),
-        " at ",
-        absl::FormatTime("%Y-%m-%dT%H:%M:%SZ",
-                         absl::FromUnixSeconds(rejection.unix_seconds()),
-                         absl::UTCTimeZone()));
+    add("Rejected", "by ", RecordCell(row, "rejected_by", 300), " at ",
+        RecordCell(row, "rejected_at"));
   }
   add("Sent", entry.counts.answers, " answers and ", entry.counts.bytes,
       " bytes, from ", RecordCell(row, "first_sent"), " to ",

@@ -1,4 +1,4 @@
-#include "common/certs/private_file.h"
+#include "common/files/private_file.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -1,6 +1,6 @@
 // Files that hold a private key.
-#ifndef PARLEY_COMMON_CERTS_PRIVATE_FILE_H_
-#define PARLEY_COMMON_CERTS_PRIVATE_FILE_H_
+#ifndef PARLEY_COMMON_FILES_PRIVATE_FILE_H_
+#define PARLEY_COMMON_FILES_PRIVATE_FILE_H_
 
 #include <string>
 
@@ -15,4 +15,4 @@ absl::Status ReplacePrivateFile(const std::string& path,
 
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_CERTS_PRIVATE_FILE_H_
+#endif  // PARLEY_COMMON_FILES_PRIVATE_FILE_H_
