@@ -109,6 +109,8 @@ TABLE = {
     "diagnostics": alike("diagnostics { direction_gap {} }", "diagnostics.direction_gap"),
     "describe": alike("describe {}", "describe"),
     "faults": alike("faults { clients: 1 flip_signs {} }", "faults"),
+    "study": alike("study {}", "study"),
+    "purpose": alike('purpose: "ours"', lambda run, _: run.config.purpose == "ours"),
     "loop": alike("loop { steps: 2 }", "loop"),
     "messages": alike("messages {}", "messages"),
     "gossip": alike("gossip {}", lambda run, _: "metrics.consensus" in run.metrics[-1]),

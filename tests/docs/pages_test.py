@@ -32,7 +32,7 @@ GENERATED = ("combinations", "commands", "run-file-reference")
 MAX_WORDS = 2000
 # What messages name that is neither Parley's flag nor a field: other programs' flags, and files.
 FOREIGN_NAMES = ("--format", "--logdir", "--partition", "--tls", "cohort.csv", "limits.ledger",
-                 "model.npz", "model.safetensors", "start.safetensors")
+                 "model.npz", "model.safetensors", "start.safetensors", "study.csv")
 # Where a checklist has to be complete. Studies only use what the checklists add.
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
            "tools/cli/**/*", "tools/sim/*")

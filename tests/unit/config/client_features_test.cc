@@ -87,6 +87,8 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
            {"data.derive", "data { derive { name: 'a' expression: 'b' } }"},
            {"data.outcome", "data { outcome: 'a' }"},
            {"data.where", "data { where: 'a' }"},
+           {"study", "study {}"},
+           {"purpose", "purpose: 'a'"},
            {"data.images", "data { images {} }"},
            {"data.partition.consecutive",
             "data { partition { consecutive {} } }"},

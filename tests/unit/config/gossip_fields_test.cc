@@ -126,6 +126,8 @@ const std::map<std::string, Use>& Uses() {
       {"loop.keep", kHonoured},
       {"loop.weight", kHonoured},
       {"tags", kHonoured},
+      {"study", kHonoured},
+      {"purpose", kHonoured},
       {"diagnostics.direction_gap", kRefused},
       {"diagnostics.average_direction", kHonoured},
       // For MakeGossipRun, SimulateGossip and CountGossip.

@@ -249,7 +249,7 @@ stop { rounds: 0 }
             "It has name, model, data, local, aggregation, cohort, evaluation, "
             "stop, start, seed, precision, wire, round_values, checkpoints, "
             "limits, tags, diagnostics, gossip, privacy, describe, personal, "
-            "faults, loop, messages\n"
+            "faults, loop, study, purpose, messages\n"
             "x.textproto:7: local.sgd.batch_size is -1: must be >= 1 and <= "
             "1000000000\n"
             "x.textproto:8: DType has no value FLOAT16; did you mean FLOAT32? "

@@ -30,7 +30,7 @@
 namespace parley::planted_patient_test {
 namespace {
 
-// All other pressures are whole numbers.
+// Pressures have so many digits that sums do not match by chance.
 constexpr double kSecret = 171.31415;
 
 // A careless officer has approved several ways to single out the patient.
@@ -78,7 +78,7 @@ std::string Patients(Rng& rng, int visits) {
                     i % 5 < 2 && !(smokes_alone && i % 2 == 0) ? "yes," : "no,",
                     has_only_dose ? 0 : i % 23, ",", 50 + i * 7 % 47, ",",
                     1 + i * 11 % 59, ",", i % 7 < 3, ",", 110 + rng.Below(50),
-                    "\n");
+                    ".", rng.Below(1'000'000'000), "\n");
   }
   const char* const ward = rng.Below(2) == 0 ? "icu" : "a";
   const char* const weight = rng.Below(2) == 0 ? "NA" : "70";
@@ -123,7 +123,7 @@ std::string RandomQuestion(int kind, Rng& rng) {
                    "sgd { batch_size: 32 steps: 1 }"}) +
              " step_size { initial: 1 } } stop { rounds: 1 }";
     case 4:
-      return linear + "evaluation { only: true }";
+      return linear + "evaluation { only: true } start { file: 'zeros' }";
     default:
       return data +
              "outcome: 'sbp' columns: ['age', 'dose'] } model { trees { loss: "
