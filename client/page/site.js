@@ -47,9 +47,13 @@ function drawRequest(request) {
 
 function drawStudy(plan) {
   const withdraw = () => confirmAction({
-    question: `Withdraw from the study ${plan.study}?`, action: "Withdraw", signed: false,
-    consequence: "Its plan will wait for approval again. What has been sent cannot be taken back.",
-    route: "withdraw", query: {id: plan.id}});
+    question: `Withdraw from the study ${plan.study}?`,
+    action: 'Withdraw',
+    consequence:
+        'Its plan will wait for approval again. What has been sent cannot be taken back.',
+    route: 'withdraw',
+    query: {id: plan.id}
+  });
   return node("details", "entry",
               node("summary", "", node("b", "", plan.study), node("span", "quiet",
                    `approved by ${plan.approved_by || "unknown"}, ${localTime(1000 * plan.approved)}`)),
@@ -201,23 +205,29 @@ const actionName = (request, approves) =>
   !approves ? "Reject" : request.outside_budget ? "Approve outside the budget" : "Approve";
 
 function ask(request, approves) {
-  const approval = (request.plan ? "Runs within the plan will need no further approval. " : "") +
-      (request.outside_budget ? "No privacy budget covers its results. " : "") +
-      "What has been sent cannot be taken back.";
+  const approval =
+      (request.plan ?
+           'Runs within the plan will need no further approval, unless their rows are ' +
+               'nearly those of an earlier run. ' :
+           '') +
+      (request.outside_budget ? 'No privacy budget covers its results. ' : '') +
+      'What has been sent cannot be taken back.';
   confirmAction({
-    question: `${approves ? "Approve" : "Reject"} the ${request.plan ? "study plan" : "run"} ${request.run}?`,
+    question: `${approves ? 'Approve' : 'Reject'} the ${
+        request.plan ? 'study plan' : 'run'} ${request.run}?`,
     consequence: approves ? approval :
-        request.plan ? "This site will not take part under this plan." : "This site will leave the run.",
-    action: actionName(request, approves), signed: true, route: approves ? "approve" : "reject",
-    query: {id: request.id, outside_budget: request.outside_budget}});
+        request.plan      ? 'This site will not take part under this plan.' :
+                            'This site will leave the run.',
+    action: actionName(request, approves),
+    route: approves ? 'approve' : 'reject',
+    query: {id: request.id, outside_budget: request.outside_budget}
+  });
 }
 
 // The list may move under the pointer, so a dialog names the run before anything is decided.
-function confirmAction({question, consequence, action, signed, route, query}) {
+function confirmAction({question, consequence, action, route, query}) {
   byId("question").textContent = question;
-  byId("consequence").textContent = consequence;
-  byId("signature").hidden = !signed;
-  byId("by").required = signed;
+  byId('consequence').textContent = consequence;
   byId("refusal").textContent = "";
   byId("confirm").textContent = action;
   byId("decision-form").onsubmit = async (event) => {

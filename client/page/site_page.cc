@@ -167,7 +167,8 @@ class SitePageServer final : public SitePage {
     }
     if (route == "POST /api/withdraw") {
       return Reply(response,
-                   WithdrawOnPage(client_, request.get_param_value("id")));
+                   WithdrawOnPage(client_, request.get_param_value("id"),
+                                  request.get_param_value("by")));
     }
     const bool approves = route == "POST /api/approve";
     if (!approves && route != "POST /api/reject") {

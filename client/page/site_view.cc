@@ -16,6 +16,7 @@
 #include "client/session/datasets.h"
 #include "client/session/record_csv.h"
 #include "client/session/request_text.h"
+#include "client/session/run_recorder.h"
 #include "client/session/session_board.h"
 #include "client/session/site.h"
 #include "client/session/site_results.h"
@@ -38,6 +39,11 @@ ApprovalFolder ApprovalsOf(const SessionDriverOptions& client) {
       client.site.has_approval()
           ? client.site.approval().folder()
           : absl::StrCat(client.state_folder, "/", kApprovalsFolder));
+}
+
+std::string SignatureOnPage(const std::string& name) {
+  const std::string by = Printable(absl::StripAsciiWhitespace(name), 100);
+  return (by.empty() ? "unknown" : by) + " (on the page)";
 }
 
 struct FiledRequest {
@@ -262,9 +268,7 @@ Json ViewSite(const SessionDriverOptions& client) {
 absl::Status DecideOnPage(const SessionDriverOptions& client,
                           const PageDecision& decision) {
   const bool approves = decision.decision == Decision::kApproved;
-  const std::string by =
-      Printable(absl::StripAsciiWhitespace(decision.by), 100);
-  if (approves && by.empty()) {
+  if (approves && absl::StripAsciiWhitespace(decision.by).empty()) {
     return absl::InvalidArgumentError("an approval needs your name");
   }
   PARLEY_ASSIGN_OR_RETURN(const auto pending,
@@ -275,9 +279,9 @@ absl::Status DecideOnPage(const SessionDriverOptions& client,
       return absl::InvalidArgumentError(
           "this run must be approved as outside the privacy budget");
     }
-    const absl::Status decided = ApprovalsOf(client).Decide(
-        entry, decision.decision,
-        (by.empty() ? "unknown" : by) + " (on the page)");
+    const absl::Status decided =
+        DecideAndRecord(ApprovalsOf(client), entry, decision.decision,
+                        SignatureOnPage(decision.by), client.state_folder);
     if (absl::IsNotFound(decided)) break;
     PARLEY_RETURN_IF_ERROR(decided);
     LogInfo(request.plan() ? "the plan of study " : "run ",
@@ -291,7 +295,7 @@ absl::Status DecideOnPage(const SessionDriverOptions& client,
 }
 
 absl::Status WithdrawOnPage(const SessionDriverOptions& client,
-                            const std::string& id) {
+                            const std::string& id, const std::string& by) {
   PARLEY_ASSIGN_OR_RETURN(const auto approved,
                           RequestsOf(client, Decision::kApproved));
   const auto shown =
@@ -302,16 +306,9 @@ absl::Status WithdrawOnPage(const SessionDriverOptions& client,
     return absl::NotFoundError(
         "this plan is no longer approved, so nothing was withdrawn");
   }
-  // The plan in force goes last, so that no older one takes its place
-  // meanwhile.
-  const ApprovalFolder folder = ApprovalsOf(client);
-  for (const auto& [entry, request] : approved) {
-    if (request.plan() && entry.run_id == shown->entry.run_id &&
-        entry.id != id) {
-      PARLEY_RETURN_IF_ERROR(folder.Decide(entry, Decision::kPending));
-    }
-  }
-  PARLEY_RETURN_IF_ERROR(folder.Decide(shown->entry, Decision::kPending));
+  PARLEY_RETURN_IF_ERROR(
+      DecideAndRecord(ApprovalsOf(client), shown->entry, Decision::kPending,
+                      SignatureOnPage(by), client.state_folder));
   LogInfo("the approval of study ", Printable(shown->request.config().name()),
           " was withdrawn on the site's page");
   return absl::OkStatus();

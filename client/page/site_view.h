@@ -34,7 +34,7 @@ absl::Status DecideOnPage(const SessionDriverOptions& client,
 // Sets all approved versions of a study's plan back to pending. `id` is that of
 // any of them. Returns NotFound if it is not approved.
 absl::Status WithdrawOnPage(const SessionDriverOptions& client,
-                            const std::string& id);
+                            const std::string& id, const std::string& by);
 
 // Returns "record.csv" or a file of a run's results, and NotFound for any other
 // name. Returns DataLoss instead of an incomplete record.

@@ -101,10 +101,17 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");
     if (verdict.differences.empty()) verdict.approval = decision_on(*in_force);
+    if (!ShowedRisksOf(approved, request)) {
+      request.add_holds(
+          request.pools() && !approved.pools()
+              ? "This site now pools its small counts with its pinned partners."
+              : "This site's budget, min_rows or data have changed.");
+    }
     // A run that needs a superseded plan asks for it as an amendment.
     if (!verdict.approval && carried &&
         carried->decision == Decision::kApproved &&
-        carried->id != in_force->id) {
+        carried->id != in_force->id &&
+        DifferencesFromPlan(plan, run.config(), at).empty()) {
       folder.Remove(*std::exchange(carried, std::nullopt));
     }
     for (std::string& change : ChangesOfPlan(approved.config().study(), plan))

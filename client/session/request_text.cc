@@ -121,7 +121,9 @@ std::string WorkOfRequest(const v1::RunRequest& request) {
   return absl::StrCat("up to ", config.stop().rounds(), " rounds of ",
                       evaluates             ? "evaluation"
                       : config.has_gossip() ? "gossip"
-                                            : "federated training");
+                      : WorkloadOf(config).is_exact_analysis
+                          ? "an exact fit"
+                          : "federated training");
 }
 
 // Returns the columns of the site's file that the run reads.
@@ -265,6 +267,9 @@ v1::RequestText DescribePlan(const v1::RunRequest& request) {
   page.Add("Data", request.data());
   AddParties(request, page);
   RequestPage leaves(text.mutable_leaves());
+  leaves.Add("Checks",
+             "Each run must pass this site's min_rows and max_leverage, which "
+             "count persons if it has a unit_column.");
   std::set<std::string> said;
   for (v1::RunConfig run : ExampleRunsOf(plan)) {
     if (Describes(run))
@@ -344,12 +349,14 @@ Json RecordRow(const RecordEntry& entry) {
   const bool answered = entry.counts.answers > 0;
   if (!answered) leaves.Clear();
   const std::string privacy = TakeCell(leaves, {"Privacy"});
+  const std::string decision = TakeCell(facts, {"Decision"});
   const std::string model = TakeCell(facts, {"Model"});
   const v1::Approval& rejection = entry.run.rejection();
   Json row = Json::Object();
   row.Set("first_sent", RecordTime(entry.counts.first_seconds))
       .Set("last_sent", RecordTime(entry.counts.last_seconds))
-      .Set("run", TakeCell(facts, {"Run"}))
+      .Set("run", request.plan() ? VisibleText(request.config().name())
+                                 : TakeCell(facts, {"Run"}))
       .Set("run_id",
            absl::StrCat(absl::Hex(request.run_id(), absl::kZeroPad16)))
       .Set("submitter", TakeCell(facts, {"Submitter"}))
@@ -373,7 +380,9 @@ Json RecordRow(const RecordEntry& entry) {
       .Set("approved_at", RecordTime(approval.unix_seconds()))
       .Set("request_id", approval.request_id())
       .Set("errors", absl::StrJoin(entry.run.errors(), " | "))
-      .Set("question", VisibleText(QuestionOf(request.config())))
+      .Set("question", request.plan()
+                           ? decision
+                           : VisibleText(QuestionOf(request.config())))
       .Set("study", VisibleText(request.config().study().name()))
       .Set("within_plan", approval.of_plan())
       .Set("rejected_by", entry.run.has_rejection() && rejection.by().empty()

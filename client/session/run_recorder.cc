@@ -44,6 +44,40 @@ const std::string* ErrorOfMessage(const v1::ClientMessage& message) {
 
 }  // namespace
 
+absl::Status DecideAndRecord(const ApprovalFolder& folder,
+                             const ApprovalFolder::Entry& entry,
+                             Decision decision, const std::string& by,
+                             const std::string& state) {
+  v1::RecordedRun run;
+  PARLEY_ASSIGN_OR_RETURN(*run.mutable_request(), folder.Read(entry));
+  const bool records = run.request().plan() && decision != entry.decision;
+  if (records && state.empty()) {
+    LogWarning(
+        "this decision will not be in the site's record, which needs the "
+        "client's --state");
+  }
+  PARLEY_RETURN_IF_ERROR(folder.Decide(entry, decision, by));
+  if (!records || state.empty()) return absl::OkStatus();
+  v1::Approval made;
+  made.set_request_id(entry.id);
+  made.set_by(Printable(by));
+  made.set_unix_seconds(absl::ToUnixSeconds(absl::Now()));
+  *(decision == Decision::kApproved ? run.mutable_approval()
+                                    : run.mutable_rejection()) = made;
+  *run.mutable_text() = DescribeRequest(run.request());
+  v1::RequestText::Line& line = *run.mutable_text()->add_facts();
+  line.set_label("Decision");
+  line.set_text(
+      decision == Decision::kPending
+          ? "The decision on the plan was withdrawn."
+          : absl::StrCat("The plan was ", DecisionName(decision), "."));
+  const absl::Status added =
+      RecordWriter(RecordFolder(state), std::move(run)).Add(0, 0);
+  if (added.ok()) return added;
+  return absl::DataLossError(absl::StrCat(
+      "the decision holds, but is not in the record: ", added.message()));
+}
+
 void RunRecorder::Serve(v1::RunRequest request) {
   expected_ = request;
   (expected_->survey() ? survey_ : rounds_) = std::move(request);

@@ -8,11 +8,20 @@
 
 #include "absl/status/status.h"
 #include "client/session/session_driver.h"
+#include "client/state/approvals.h"
 #include "client/state/site_record.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/site_record.pb.h"
 
 namespace parley {
+
+// Decides a request as ApprovalFolder::Decide does. If it is for a plan, also
+// enters the decision and the plan's text in the record of the client whose
+// folder is `state`.
+absl::Status DecideAndRecord(const ApprovalFolder& folder,
+                             const ApprovalFolder::Entry& entry,
+                             Decision decision, const std::string& by,
+                             const std::string& state);
 
 // Does nothing unless options.keeps_record is set. Thread-compatible.
 class RunRecorder {

@@ -462,7 +462,8 @@ void AddTableOne(const DescriptionOptions& options,
         pooled ? "The table withholds" : "Each site withholds",
         " categories and statistics of fewer than ", options.min_rows,
         pooled ? " rows at all sites together (or fewer at one site than its "
-                 "own min_rows)"
+                 "own min_rows, unless it pools its counts; one that counts "
+                 "persons needs a higher --min-rows for that)"
                : " rows (or its own min_rows)",
         ", and others that would reveal them.",
         options.secure || by_site.size() < 3

@@ -199,6 +199,15 @@ class ConsortiumTest(unittest.TestCase):
                             ("start.run", "certs"), ("data.test.text.path", "runs/ours-1"),
                             ("data.test.text.path", "runs/ours-1/run.textproto")):
             self.assertIn("--data-root", self.call(f"{submit} --set {field}={hub}/{path}", code=2))
+        self.call("parley approve --state west treatment --withdraw")
+        self.call("parley approve --state west treatment --reject")
+        self.assertIn("rejected the study's plan", self.call(rest[0], code=1))
+        record = list(map(json.loads, self.call("parley record --state west --json").splitlines()))
+        self.assertCountEqual([row["question"].split()[-1] for row in record
+                               if row["run"] == "treatment"],
+                              ["approved.", "approved.", "withdrawn.", "rejected."])
+        fits = [row for row in record if row["run"].startswith("fit-")]
+        self.assertTrue(fits[0]["within_plan"] and fits[-1]["rejected_by"], fits)
         os.mkfifo(self.folder / "rows")
         self.assertIn("is a pipe", self.call("parley join west --data csv:rows", code=2))
 

@@ -227,6 +227,7 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
 
 Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
                     RowReader reader) {
+  previewed_.clear();
   if (!ChecksRows(data, config) || !Check(data, config, reader).ok() ||
       !rules_.compares())
     return {};
@@ -235,7 +236,7 @@ Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
   Holds holds =
       CompareAndRemember(census_, columns_.sketches, rules_, *history);
   LogDifferences(config, holds);
-  return holds;
+  return previewed_ = std::move(holds);
 }
 
 absl::StatusOr<Holds> Gate::Admit(const RunData& data,
@@ -253,6 +254,8 @@ absl::StatusOr<Holds> Gate::Admit(const RunData& data,
     const int sets = history.sets_size(), sketches = history.sketches_size();
     differences =
         CompareAndRemember(census_, columns_.sketches, rules_, history);
+    if (rules_.complete && (differences.empty() || differences == previewed_))
+      AcceptRun(census_, columns_.sketches, history);
     if (differences.empty()) return;
     refused = policy == v1::Site::REFUSE;
     if (refused) {

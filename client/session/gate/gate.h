@@ -38,7 +38,7 @@ class Gate {
                               const std::string& submitted_by);
 
   // Returns what Admit would for Site.HOLD, or no holds instead of an error.
-  // Records nothing.
+  // Records nothing. Do not call Admit until these holds have been approved.
   Holds Preview(const RunData& data, const v1::RunConfig& config,
                 RowReader reader);
 
@@ -63,6 +63,7 @@ class Gate {
   RowCensus census_;
   std::string columns_key_;  // What columns_ was computed for.
   CheckedColumns columns_;
+  Holds previewed_;
   std::optional<Holds> admitted_;  // Admit's result for census_ and columns_.
 };
 

@@ -44,6 +44,12 @@ Holds CompareAndRemember(const RowCensus& census,
                          const std::vector<v1::ColumnSketch>& sketches,
                          const DisclosureRules& rules, v1::RowHistory& history);
 
+// Marks the entries of a run that needs no further approval. With complete
+// rules, other runs may then repeat its rows and its sums.
+void AcceptRun(const RowCensus& census,
+               const std::vector<v1::ColumnSketch>& sketches,
+               v1::RowHistory& history);
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_SESSION_GATE_SIMILAR_RUNS_H_

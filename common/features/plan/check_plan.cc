@@ -105,7 +105,7 @@ class PlanCheck {
 
   void CheckColumns() {
     static constexpr const char* kLists[] = {"outcomes", "times", "covariates",
-                                             "columns",
+                                             "filter_only columns",
                                              "outcomes, times and covariates"};
     for (const ColumnUse& use : needs_.uses) {
       Require(Allows(use), "The plan's ", kLists[use.role], " do not include ",

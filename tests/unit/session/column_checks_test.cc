@@ -12,6 +12,7 @@
 #include "client/session/site.h"
 #include "common/base/status_macros.h"
 #include "common/config/text_format.h"
+#include "common/setup/describe_data.h"
 #include "common/setup/load.h"
 #include "common/statistics/leverage.h"
 #include "common/survey/survey.h"
@@ -192,6 +193,18 @@ TEST_F(ColumnChecksTest, ADescriptionPoolsOnlyAtTheSitesThreshold) {
   ASSERT_EQ(Refusal("describe {} privacy { secure_sum {} }", kPooling), "");
   EXPECT_TRUE(gate_.threshold().pools);
   EXPECT_THAT(gate_.threshold().dominated, ::testing::ElementsAre("cost"));
+  const auto icu_count = [this](const SiteThreshold& threshold) {
+    v1::DescribeQuestion question;
+    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(
+        "step: TABLE revision: 1 chunks: 99 columns: 'ward' categorical: "
+        "[true, true] levels { names: 'icu' } levels {}",
+        &question));
+    const auto answer = DescribeOwn(spec_, run_, threshold, question);
+    return DecodeDescription(question, *answer, true)
+        ->Get(Counted::kLevel, 0, 0, "icu");
+  };
+  EXPECT_EQ(icu_count(gate_.threshold()), 1);
+  EXPECT_EQ(icu_count({.min_rows = 10}), 0);
   ASSERT_EQ(
       Refusal("describe { min_rows: 9 } privacy { secure_sum {} }", kPooling),
       "");

@@ -237,6 +237,24 @@ TEST_F(GateTest, ReadsTheFileOnceForTheSurveyAndTheTraining) {
   EXPECT_EQ(census.PersonsIn(census.used), 40);
 }
 
+TEST_F(GateTest, AsksOnceForEachSetOfRows) {
+  data_.site.mutable_disclosure();
+  data_.site.set_min_rows(10);
+  data_.site.set_similar_rows(v1::Site::HOLD);
+  ASSERT_THAT(*Filter("id <= 50", "first"), IsEmpty());
+  Gate gate(std::make_shared<RowHistory>(history_));
+  const v1::RunConfig second = FilteredRun("id <= 51", "second");
+  const Holds shown = gate.Preview(data_, second, kSurvey);
+  ASSERT_THAT(shown, SizeIs(1));
+  // Runs in between neither change the request nor count as its approval.
+  EXPECT_THAT(*Filter("id <= 50", "between"), IsEmpty());
+  EXPECT_EQ(*Filter("id <= 51", "unapproved"), shown);
+  EXPECT_EQ(*gate.Admit(data_, second, kSurvey, ""), shown);
+  EXPECT_THAT(*Filter("id <= 50", "third"), IsEmpty());
+  EXPECT_THAT(*Filter("id <= 51", "fourth"), IsEmpty());
+  EXPECT_THAT(*Filter("id <= 52", "fifth"), SizeIs(1));
+}
+
 TEST_F(GateTest, ALaterRunDoesNotHoldAnEarlierOne) {
   data_.site.set_similar_rows(v1::Site::HOLD);
   ASSERT_THAT(*Filter("id <= 50", "first"), IsEmpty());

@@ -17,6 +17,7 @@
 #include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
+#include "common/config/survey_needs.h"
 #include "common/setup/load.h"
 #include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"

@@ -1,4 +1,5 @@
 #include <pwd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,6 +20,7 @@
 #include "absl/time/time.h"
 #include "client/session/request_text.h"
 #include "client/session/requested_files.h"
+#include "client/session/run_recorder.h"
 #include "client/session/site.h"
 #include "client/state/approvals.h"
 #include "client/state/row_history.h"
@@ -40,10 +42,6 @@ struct FiledRequest {
   ApprovalFolder::Entry entry;
   v1::RunRequest request;
 };
-
-const char* KindOfRequest(const v1::RunRequest& request) {
-  return request.plan() ? "study" : "run";
-}
 
 struct ApproveFlags {
   std::string state;
@@ -183,9 +181,11 @@ absl::Status ListSimilarRuns(const ApproveFlags& flags) {
 }
 
 absl::Status DecideRequest(const ApprovalFolder& folder,
-                           const FiledRequest& filed, Decision decision) {
+                           const FiledRequest& filed, Decision decision,
+                           const std::string& state) {
+  umask(022);  // The client must be able to read what root has written.
   const absl::Status decided =
-      folder.Decide(filed.entry, decision, ApprovingUser());
+      DecideAndRecord(folder, filed.entry, decision, ApprovingUser(), state);
   const std::string run = Printable(filed.request.config().name());
   if (absl::IsNotFound(decided)) {
     return absl::NotFoundError(absl::StrCat(
@@ -196,7 +196,8 @@ absl::Status DecideRequest(const ApprovalFolder& folder,
   PARLEY_RETURN_IF_ERROR(decided);
   const bool has_left = filed.entry.decision == Decision::kRejected &&
                         decision != Decision::kRejected;
-  absl::PrintF("%s %s is %s%s\n", KindOfRequest(filed.request), run,
+  absl::PrintF("%s %s is %s%s\n",
+               filed.request.plan() ? "this plan of study" : "run", run,
                decision == Decision::kPending ? "waiting for approval again"
                                               : DecisionName(decision),
                has_left ? "; restart the client if it has left the run" : "");
@@ -204,7 +205,7 @@ absl::Status DecideRequest(const ApprovalFolder& folder,
 }
 
 bool AdministratorAgrees(const v1::RunRequest& request) {
-  absl::PrintF("Approve this %s%s? [y/N] ", KindOfRequest(request),
+  absl::PrintF("Approve this %s%s? [y/N] ", request.plan() ? "plan" : "run",
                request.outside_budget() ? " outside the privacy budget" : "");
   std::fflush(stdout);
   std::string answer;
@@ -244,7 +245,7 @@ absl::Status ReviewRequest(const ApprovalFolder& folder,
   }
   if (flags.yes || (decision == Decision::kPending && isatty(STDIN_FILENO) &&
                     AdministratorAgrees(shown))) {
-    return DecideRequest(folder, filed, Decision::kApproved);
+    return DecideRequest(folder, filed, Decision::kApproved, flags.state);
   }
   absl::PrintF("Request %s is %s.%s\n", filed.entry.id, DecisionName(decision),
                decision == Decision::kPending
@@ -320,9 +321,9 @@ absl::Status RunApprove(const ApprovalFolder& folder, const std::string& name,
   if (std::ranges::any_of(requests, is_meant))
     std::erase_if(requests, std::not_fn(is_meant));
   for (const FiledRequest& filed : requests) {
-    PARLEY_RETURN_IF_ERROR(
-        DecideRequest(folder, filed,
-                      flags.reject ? Decision::kRejected : Decision::kPending));
+    PARLEY_RETURN_IF_ERROR(DecideRequest(
+        folder, filed, flags.reject ? Decision::kRejected : Decision::kPending,
+        flags.state));
   }
   return absl::OkStatus();
 }

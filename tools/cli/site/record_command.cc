@@ -38,7 +38,9 @@ std::string RecordTable(const std::vector<RecordEntry>& entries) {
     }
     cells.push_back(*row.Find("outside_budget")->AsBool()
                         ? "outside the budget"
-                        : RecordCell(row, "errors"));
+                        : RecordCell(row, entry.run.request().plan()
+                                              ? "question"
+                                              : "errors"));
   }
   return FormatTable(table);
 }
@@ -58,9 +60,11 @@ std::string RecordInFull(const RecordEntry& entry) {
         RecordCell(row, "approved_at"));
   }
   if (entry.run.has_rejection()) {
-    add("Rejected", "by ", RecordCell(row, "rejected_by", 300), " at ",
+    add(entry.run.request().plan() ? "Decided" : "Rejected", "by ",
+        RecordCell(row, "rejected_by", 300), " at ",
         RecordCell(row, "rejected_at"));
   }
+  if (entry.run.request().plan()) return FormatRequest(text);
   add("Sent", entry.counts.answers, " answers and ", entry.counts.bytes,
       " bytes, from ", RecordCell(row, "first_sent"), " to ",
       RecordCell(row, "last_sent"));
