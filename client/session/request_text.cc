@@ -188,7 +188,8 @@ std::string RecipientsOfRequest(const v1::RunRequest& request) {
   const v1::RunConfig& config = request.config();
   const std::string analysts =
       request.plan() ? "The analysts"
-      : config.has_study()
+      : config.has_study() &&
+              std::ranges::count(config.study().analysts(), "") == 0
           ? absl::StrCat("The submitter, the study's analysts (",
                          absl::StrJoin(config.study().analysts(), ", "), ")")
           : "All of the coordinator's analysts and viewers";

@@ -78,6 +78,7 @@ class RunStatus:
         lost: Number of clients that have timed out and not returned.
         submit_time, end_time: When the run was submitted and when it ended, as Unix time, or 0
             if that is not known.
+        study: For a run of a study, the study's "name", and the run's "question" and "where".
         fleet: With cohort.check_in_seconds, the numbers of "known" and "waiting" devices, and of
             their "check_ins".
         cause: Why the run has failed, as a code such as "DIVERGED" or "OTHER". It is "" for other
@@ -120,6 +121,7 @@ class RunStatus:
     submit_time: int = 0
     end_time: int = 0
     fleet: Mapping[str, int] | None = None
+    study: Mapping[str, str] | None = None
     cause: str = ""
 
 
@@ -147,7 +149,9 @@ def _status(m: Any) -> RunStatus:
         submit_time=m.submit_time, end_time=m.end_time,
         cause=causes.get(m.cause.code, "OTHER") if m.cause.code else "",
         fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
-        if m.HasField("fleet") else None)
+        if m.HasField("fleet") else None,
+        study={name: getattr(m.study, name) for name in ("name", "question", "where")}
+        if m.HasField("study") else None)
 
 
 class Coordinator:

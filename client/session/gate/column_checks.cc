@@ -72,7 +72,7 @@ class SummaryCheck {
   bool IsDominated(const std::string& name, const SiteColumn& column,
                    std::vector<ColumnValues> groups) const {
     const int64_t rows = std::ssize(census_.persons);
-    const ColumnValues x =
+    ColumnValues x =
         ValuesOfRows(rows, [&](int64_t i) { return column.number(i); });
     // The sums of codes such as 0 and 1 are only counts.
     const bool measures = std::ranges::any_of(
@@ -81,14 +81,24 @@ class SummaryCheck {
       return measures ? !std::isnan(x[i]) : !column.missing(i);
     });
     for (ColumnValues& group : groups) group = Scaled(present, group);
-    if (groups.size() > 2) groups.push_back(MergedClasses(groups));
+    if (!measures) x.clear();
+    if (groups.size() <= 2) return IsDominatedIn(groups, name, x);
+    // Pooled classes are sent as they are, and the coordinator may merge them.
+    return (rules_.pools && IsDominatedIn(groups, name, x)) ||
+           IsDominatedIn(AsReleased(groups), name, x);
+  }
+
+ private:
+  // `x` is empty if only the groups' counts matter.
+  bool IsDominatedIn(const std::vector<ColumnValues>& groups,
+                     const std::string& name, const ColumnValues& x) const {
     SketchBuilder sketch(census_);
     for (const ColumnValues& members : groups) {
       const bool is_large = std::ranges::count(members, 1) >= census_.min_rows;
       if (is_large || rules_.pools) sketch.Add(members);
-      if (!is_large || !measures) continue;
+      if (!is_large || x.empty()) continue;
       const ColumnValues values = Scaled(x, members);
-      ColumnSpace space(rows);
+      ColumnSpace space(std::ssize(x));
       space.Add(members);
       space.Add(values);
       if (space.Isolates(census_.persons, rules_.max_leverage)) return true;
@@ -103,22 +113,26 @@ class SummaryCheck {
     return false;
   }
 
- private:
-  // Returns the rows that a description sums together, because their classes
-  // are withheld. `groups` are in the order of GroupsOfTable.
-  ColumnValues MergedClasses(const std::vector<ColumnValues>& groups) const {
+  // Joins the classes that a description withholds, as it does for its sums.
+  // `groups` are in the order of GroupsOfTable.
+  std::vector<ColumnValues> AsReleased(
+      const std::vector<ColumnValues>& groups) const {
     std::vector<std::vector<int64_t>> sizes;
     for (size_t i = 1; i < groups.size(); ++i)
       sizes.push_back({std::ranges::count(groups[i], 1)});
     std::vector<bool> released(sizes.size(), true);
     released[0] = false;
     released = ReleasedRows(sizes, released, census_.min_rows);
-    ColumnValues merged = groups[0];
-    for (size_t i = 1; i < groups.size(); ++i) {
-      if (released[i - 1])
-        std::ranges::transform(merged, groups[i], merged.begin(), std::minus());
+    std::vector<ColumnValues> kept = {groups[0], groups[1]};
+    for (size_t i = 2; i < groups.size(); ++i) {
+      if (released[i - 1]) {
+        kept.push_back(groups[i]);
+      } else {
+        std::ranges::transform(kept[1], groups[i], kept[1].begin(),
+                               std::plus());
+      }
     }
-    return merged;
+    return kept;
   }
 
   const DisclosureRules& rules_;

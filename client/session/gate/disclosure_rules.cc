@@ -39,7 +39,8 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
       .pools = site.disclosure().pool_with_pinned_sites() &&
                !site.secure_sum().sites().empty(),
       .limits_levels = site.has_min_rows(),
-      .min_persons = site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
+      .min_persons =
+          site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
       .unit_column = unit,
       .similar_rows = site.similar_rows()};
   if (rules.complete ||

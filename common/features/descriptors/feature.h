@@ -104,10 +104,10 @@ enum class Topic {
 // What a site is asked to take part in.
 struct Request {
   const v1::RunConfig& run;
-  bool surveys;      // The site would answer the survey.
-  bool trains;       // It would do more than evaluate.
-  bool noised;       // What it sends is differentially private.
-  int64_t min_rows;  // The site's own threshold for statistics.
+  bool surveys;        // The site would answer the survey.
+  bool trains;         // It would do more than evaluate.
+  bool noised;         // What it sends is differentially private.
+  int64_t min_rows;    // The site's own threshold for statistics.
   bool pools = false;  // It leaves that threshold to a pooled description.
 };
 

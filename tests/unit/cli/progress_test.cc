@@ -143,7 +143,7 @@ TEST(ProgressTest, LinesTellAllNumbersOfTheStatus) {
         field->cpp_type() == field->CPPTYPE_BOOL ||
         field->name() == "certificate_end" ||  // the live page tells it
         field->name() == "submit_time" ||      // `parley ls` shows the dates.
-        field->name() == "end_time" ||
+        field->name() == "end_time" || field->name() == "study" ||
         field->name() == "delta" ||  // It is the run file's.
         field->name() == "lost" ||   // Each lost client gets its own line.
         field->name() == "cause" ||  // `detail` says it in words.

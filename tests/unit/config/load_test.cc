@@ -399,6 +399,7 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                                           "Describe.by",
                                           "SurvivalCurves.by",
                                           "Personal.tensors",
+                                          "RunConfig.purpose",
                                           "DpStart.not_covered"};
   for (const FieldPath& path : AllFields()) {
     const FieldDescriptor* field = path.back();
@@ -409,8 +410,10 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
     const bool list = field->is_repeated();
     list ? r.AddString(message, field, "a") : r.SetString(message, field, "a");
     MakePathsAbsolute("/runs", &config);
-    const bool no_path = no_paths.contains(
-        absl::StrCat(field->containing_type()->name(), ".", field->name()));
+    const bool no_path =
+        field->containing_type()->name() == "StudyPlan" ||
+        no_paths.contains(
+            absl::StrCat(field->containing_type()->name(), ".", field->name()));
     EXPECT_EQ(list ? r.GetRepeatedString(*message, field, 0)
                    : r.GetString(*message, field),
               no_path ? "a" : "/runs/a")

@@ -25,6 +25,10 @@ const std::set<std::string>& MayBeNegative() {
                                  "privacy.dp.target.mean",
                                  "round_values[0].initial",
                                  "round_values[0].factor",
+                                 "study.prepare[0].number.constant",
+                                 "study.prepare[0].number.low",
+                                 "study.prepare[0].number.high",
+
                                  "data.prepare.column[0].number.constant",
                                  "data.prepare.column[0].number.low",
                                  "data.prepare.column[0].number.high",

@@ -105,7 +105,7 @@ TEST_F(GateTest, ARunCanOnlyRaiseTheThreshold) {
   data_.site.set_min_rows(20);
   EXPECT_THAT(Admit(run), RefusedFor("fewer than 20"));
   data_.site.set_min_rows(2);
-  run.mutable_data()->set_where("id <= 2");
+  run.mutable_data()->set_where("id <= 4");
   EXPECT_OK(Admit(run));
 }
 

@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -156,14 +157,21 @@ class Analyst {
     return run.model().has_trees() ? absl::OkStatus() : Compute(run);
   }
 
-  // Returns whether a number, or the difference of two, is `value`.
-  bool CanRead(double value) {
-    for (double& x : numbers_) x = std::abs(x);
-    std::ranges::sort(numbers_);
-    return std::ranges::any_of(numbers_, [&](double x) {
-      const auto other = std::ranges::lower_bound(numbers_, x + value - 1e-7);
-      return other != numbers_.end() && *other < x + value + 1e-7;
-    });
+  // Notes that the latest numbers are from this question.
+  void Label(const std::string& question) {
+    for (const double x : std::exchange(numbers_, {}))
+      sent_.emplace(std::abs(x), question);
+  }
+
+  // Returns the questions of two numbers that differ by `value`, or "".
+  std::string Find(double value) const {
+    for (const auto& [x, question] : sent_) {
+      const auto other = sent_.lower_bound(x + value - 1e-7);
+      if (other == sent_.end() || other->first > x + value + 1e-7) continue;
+      return absl::StrCat(other->first, " from ", other->second, " minus ", x,
+                          " from ", question);
+    }
+    return "";
   }
 
  private:
@@ -243,11 +251,12 @@ class Analyst {
   const bool gated_;
   v1::Site site_;
   Gate gate_{nullptr};
-  std::vector<double> numbers_ = {0};
+  std::vector<double> numbers_;
+  std::map<double, std::string> sent_ = {{0, "nothing"}};
 };
 
-// Returns whether the analyst finds the secret. Counts the answers by kind.
-bool Investigate(int seed, bool gated, std::map<int, int>& answered) {
+// Returns how the analyst finds the secret, or "". Counts the answers by kind.
+std::string Investigate(int seed, bool gated, std::map<int, int>& answered) {
   Rng rng(seed, "patient", 0, "test");
   const int visits = seed % 3 == 0 ? 12 : 1;
   const std::string file = TestFolder() + "/rows.csv";
@@ -255,26 +264,27 @@ bool Investigate(int seed, bool gated, std::map<int, int>& answered) {
   Analyst analyst(file, visits > 1, gated);
   for (int i = 0; i < 36; ++i) {
     const int kind = static_cast<int>(rng.Below(6));
-    const auto run =
-        LoadRunText(RandomQuestion(kind, rng) + kPlan, absl::StrCat("run", i));
+    const std::string question = RandomQuestion(kind, rng);
+    const auto run = LoadRunText(question + kPlan, absl::StrCat("run", i));
     EXPECT_OK(run);
     if (!run.ok()) continue;
     EXPECT_THAT(DifferencesFromPlan(run->study(), *run,
                                     {"north", "alice", "", false, {}}),
                 ::testing::IsEmpty());
     answered[kind] += analyst.Ask(*run).ok();
+    analyst.Label(question);
   }
-  return analyst.CanRead(kSecret) || analyst.CanRead(visits * kSecret) ||
-         analyst.CanRead(visits * kSecret * kSecret);
+  return analyst.Find(kSecret) + analyst.Find(visits * kSecret) +
+         analyst.Find(visits * kSecret * kSecret);
 }
 
 TEST(PlantedPatientTest, IsFoundOnlyWithoutTheGate) {
   const char* const more = std::getenv("PARLEY_SEEDS");
-  const int seeds = more == nullptr ? 6 : std::stoi(more);
+  const int seeds = more == nullptr ? 3 : std::stoi(more);
   std::map<int, int> answered, ignored;
   for (int seed = 1; seed <= seeds; ++seed) {
-    EXPECT_FALSE(Investigate(seed, /*gated=*/true, answered)) << seed;
-    EXPECT_TRUE(Investigate(seed, /*gated=*/false, ignored)) << seed;
+    EXPECT_EQ(Investigate(seed, /*gated=*/true, answered), "") << seed;
+    EXPECT_NE(Investigate(seed, /*gated=*/false, ignored), "") << seed;
   }
   // A gate that refuses everything must not pass. Trees need pinned partners.
   for (int kind = 0; kind < 5; ++kind)

@@ -60,7 +60,6 @@ TEST_F(SitePrivacyTest, ValidatesTheFile) {
       {"max_epsilon: 1 delta: 1", ":1: delta is 1"},
       {"max_epsilon: 1 delta: nan", ":1: delta is"},
       {"delta: 1e-6", "delta has no effect without max_epsilon"},
-      {"unit_column: 'id'", "unit_column has no effect without max_epsilon"},
   };
   for (const auto& [text, why] : cases) {
     EXPECT_THAT(Load(text), StatusIs(absl::StatusCode::kInvalidArgument, why));

@@ -3,12 +3,14 @@
 
 #include <filesystem>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
@@ -17,6 +19,7 @@
 #include "common/config/overrides.h"
 #include "common/config/survey_needs.h"
 #include "common/config/text_format.h"
+#include "common/features/plan/run_needs.h"
 #include "common/report/description_file.h"
 #include "common/report/provenance_file.h"
 #include "common/setup/load.h"
@@ -78,7 +81,21 @@ std::string PlanFileText(const v1::StudyPlan& plan) {
   printer.SetUseShortRepeatedPrimitives(true);
   std::string fields;
   (void)printer.PrintToString(plan, &fields);
-  return text + fields;
+  std::set<std::string> complete = ConditionsOf(plan.population());
+  for (const auto* names :
+       {&plan.outcomes(), &plan.times(), &plan.covariates()}) {
+    for (const std::string& name : *names) {
+      complete.insert("!is.na(" +
+                      Deparse({.kind = Syntax::Kind::kName, .text = name}) +
+                      ")");
+    }
+  }
+  return absl::StrCat(
+      text, fields,
+      "# Sites hold runs whose rows differ by a few missing values. To avoid\n"
+      "# that, limit the whole study to complete rows:\n"
+      "# population: \"",
+      absl::Utf8SafeCEscape(JoinConditions(complete)), "\"\n");
 }
 
 }  // namespace
