@@ -108,7 +108,7 @@ class ApprovalTest(unittest.TestCase):
         held = self.submit("held", text)
         self.await_detail(held, "waiting for approval (north, south)")
         shown = self.decide("north", held)
-        for fact in ("Submitter unknown", "Model logistic", "Columns all: age, ward",
+        for fact in ("Submitter unknown", "model (logistic)", "Columns all: age, ward",
                      "Target sick", "every distinct label", "at least 10 rows",
                      "counts by class", "No secure sum"):
             self.assertIn(fact, shown)
@@ -177,7 +177,7 @@ class ApprovalTest(unittest.TestCase):
             "private": (SURVEYED + short + three + "privacy { dp { epsilon: 8 } }", "ε = 8"),
             "asked": ("model { linear_regression {} } data { prepare { auto {} } outcome: 'age'"
                       "derive { name: 'a' expression: 'ward == \"A\"' } }" + short + three,
-                      "Outcome age"),
+                      "outcome age"),
             "table": ("describe {}" + three, "category counts"),
             "exact": ("model { logistic { } positive_class: 'no' } data { prepare { auto {} } }"
                       "local { newton {} } stop { rounds: 9 } describe {}" + three, "Hessian"),
@@ -205,16 +205,28 @@ class ApprovalTest(unittest.TestCase):
                 "plain": train.replace("{} }", "{} features: 1 }", 1)
                 + rows % (66, 'columns: "age"'),
                 "table": "describe {}" + rows % (66, ""),
+                "private": train + rows % (66, 'columns: "age"')
+                + "privacy { dp { epsilon: 3 rows: 80 } }",
                 "ring": train + f'data {{ where: "age > 66" {prepare} partition {{ parts: 2 }} }}'
                 + "gossip { topology { ring {} } }"}.items():
             run = self.submit(name, text)
             wait_until(lambda: re.search("south.*fewer than 30 rows", str(self.status(run))))
             self.assertNotRegex(str(self.status(run)), "north.*fewer")
             self.parley("stop", self.address, "--run", run)
-        # With noise, not even a filter that selects nobody is refused.
-        self.finish(self.submit("private", train + rows % (200, 'columns: "age"')
-                                + "privacy { dp { epsilon: 3 rows: 80 } }"))
         self.finish(self.submit("wide", train + rows % (60, prepare)))
+
+    def test_the_request_states_the_share_of_the_budget(self):
+        self.write("site", "approval {} max_epsilon: 4")
+        self.serve()
+        self.client("north")
+        run = self.submit("private", SURVEYED + LOCAL + "stop { rounds: 2 } cohort { min: 1 } "
+                          "privacy { dp { epsilon: 2 } }")
+        self.await_detail(run, "waiting for approval")
+        asked = re.search(r"About (\d+) % of the site's", self.decide("north", run))[1]
+        self.finish(run)
+        receipt = self.parley("privacy", "ledger", "--site", "site", "--state", "north")
+        used = re.search(r"([\d.]+) % of the budget", receipt)[1]
+        self.assertAlmostEqual(float(asked), float(used), delta=5)
 
     def test_a_peer_without_a_coordinator_refuses_small_groups(self):
         self.write("ring", 'model { logistic {} features: 1 } gossip { topology { ring {} } }'
@@ -244,9 +256,9 @@ class ApprovalTest(unittest.TestCase):
         second = self.submit("second", text % 53)
         self.await_detail(second, "waiting for approval (north)")
         shown = self.decide("north", second)
-        for fact in ("Data set cohort", "Filter id < 53", "Formula sick ~ ns(age, 2)",
-                     "Outcome sick", "Derived w = height / 170", "Weights w",
-                     "Columns used height, id, sick, age", "by 3 rows"):
+        for fact in ("Data set cohort", "Filter id < 53", "regression: sick ~ ns(age, 2)",
+                     "Derived w = height / 170", "Weights w",
+                     "Columns height, sick, age, id", "by 3 rows"):
             self.assertIn(fact, shown)
         self.finish(second)
         listed = json.loads(self.parley("approve", "--state", "north", "--similar", "--json"))
@@ -287,7 +299,7 @@ class ApprovalTest(unittest.TestCase):
         self.client("north", own_data=False)
         self.client("south", own_data=False, site=None)
         self.await_detail("trial", "waiting for approval (north)")
-        self.assertIn("a partition of mixture", self.decide("north", "trial"))
+        self.assertIn("train { mixture", self.decide("north", "trial"))
         self.assertEqual(server.wait(), 0)
 
     def test_a_site_that_approves_late_joins(self):

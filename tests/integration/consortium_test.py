@@ -201,7 +201,8 @@ class ConsortiumTest(unittest.TestCase):
             self.assertIn("--data-root", self.call(f"{submit} --set {field}={hub}/{path}", code=2))
         self.call("parley approve --state west treatment --withdraw")
         self.call("parley approve --state west treatment --reject")
-        self.assertIn("rejected the study's plan", self.call(rest[0], code=1))
+        self.assertIn("rejected the study's plan",
+                      self.call(f"{rest[0]} --set study.analyses[0]=TRAINING", code=1))
         record = list(map(json.loads, self.call("parley record --state west --json").splitlines()))
         self.assertCountEqual([row["question"].split()[-1] for row in record
                                if row["run"] == "treatment"],

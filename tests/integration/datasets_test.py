@@ -172,7 +172,7 @@ class DatasetsTest(GuardTest):
 
     def test_a_limit_on_steps_reveals_nothing_about_a_private_filter(self):
         self.queue()
-        self.client("a", site=SITE + "max_local_steps: 2")
+        self.client("a", site=SITE + "max_local_steps: 2 max_epsilon: 99")
         model = SGD.replace("logistic {}", "logistic {} features: 1 classes: 2")
         for i, (length, where) in enumerate(itertools.product(
                 ("epochs: 1", "steps: 3"), ("age > 99", "age < 99"))):
@@ -183,7 +183,7 @@ class DatasetsTest(GuardTest):
 
     def test_a_private_run_leaves_out_rows_that_the_model_cannot_take(self):
         self.queue()
-        self.client("a")
+        self.client("a", site=SITE + "max_epsilon: 99")
         model = SGD.replace("logistic {}", "embedding_mlp {} features: 1 classes: 2")
         for i, unit in enumerate(("unit: CLIENT", 'unit_column: "bmi" rows: 60')):
             for token in ("7", "ifelse(age > 1, 7, 1)"):

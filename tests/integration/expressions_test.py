@@ -186,7 +186,7 @@ class ExpressionsTest(unittest.TestCase):
         self.assertEqual(self.parley("evaluate", "asked2", "raw.csv").stdout,
                          self.parley("evaluate", "made2", "made.csv").stdout)
 
-    def federate(self, name, files, run):
+    def federate(self, name, files, run, site="max_task_minutes: 99"):
         """Runs a client on each file, none of which names a target. Returns the evaluation."""
         file = self.folder / self.write(f"{name}.textproto", f"""
             model {{ logistic {{}} }} cohort {{ min: {len(files)} }} {run}""")
@@ -197,6 +197,7 @@ class ExpressionsTest(unittest.TestCase):
                 client = subprocess.Popen(
                     [BIN / "parley-client", "--name", f"site{i}", "--server", server.address,
                      "--data", "csv:" + self.write(f"{name}{i}.csv", rows),
+                     "--site", self.write(f"{name}{i}.site", site),
                      "--log", f"{name}{i}.log"], cwd=self.folder)
                 stack.callback(client.wait)
                 stack.callback(client.kill)
@@ -233,7 +234,7 @@ class ExpressionsTest(unittest.TestCase):
                 data {{ {QUESTION} columns: "bmi" prepare {{
                         column {{ name: "bmi" number {{ low: 10 high: 50 }} }} }} }}
                 local {{ sgd {{ batch_size: 20 steps: 2 }} step_size {{ initial: 0.1 }} }}
-                stop {{ rounds: 2 }} privacy {{ dp {{ epsilon: 3 {unit} }} }}"""))
+                stop {{ rounds: 2 }} privacy {{ dp {{ epsilon: 3 {unit} }} }}""", "max_epsilon: 99"))
 
 
 if __name__ == "__main__":
