@@ -219,8 +219,8 @@ class ApprovalTest(unittest.TestCase):
         self.write("site", "approval {} max_epsilon: 4")
         self.serve()
         self.client("north")
-        run = self.submit("private", SURVEYED + LOCAL + "stop { rounds: 2 } cohort { min: 1 } "
-                          "privacy { dp { epsilon: 2 } }")
+        run = self.submit("private", "model { logistic {} } data { columns: 'age' }" + LOCAL
+                          + "stop { rounds: 2 } cohort { min: 1 } privacy { dp { epsilon: 2 } }")
         self.await_detail(run, "waiting for approval")
         asked = re.search(r"About (\d+) % of the site's", self.decide("north", run))[1]
         self.finish(run)

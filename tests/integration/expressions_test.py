@@ -234,7 +234,8 @@ class ExpressionsTest(unittest.TestCase):
                 data {{ {QUESTION} columns: "bmi" prepare {{
                         column {{ name: "bmi" number {{ low: 10 high: 50 }} }} }} }}
                 local {{ sgd {{ batch_size: 20 steps: 2 }} step_size {{ initial: 0.1 }} }}
-                stop {{ rounds: 2 }} privacy {{ dp {{ epsilon: 3 {unit} }} }}""", "max_epsilon: 99"))
+                stop {{ rounds: 2 }} privacy {{ dp {{ epsilon: 3 {unit} }} }}""",
+                                                    "max_epsilon: 99"))
 
 
 if __name__ == "__main__":

@@ -383,9 +383,11 @@ void CheckMinRowsOfFile(const Case& c) {
       const auto run,
       Launch(*c.row, false,
              {.overrides = {"cohort.min=4", "cohort.expected=5"},
-              .west = SiteOptions{.rows = 24, .site_file = "min_rows: 25"}}));
+              .west = SiteOptions{.rows = 24,
+                                  .site_file = "min_rows: 25 disclosure {}"}}));
   const absl::StatusOr<Result> result = Complete(*c.row, *run);
   if (Refusals(c).Note(result.status())) return;
+  EXPECT_EQ(run->site(kWest).answers, 0);
   EXPECT_EQ(result->rows, without.rows);
 }
 

@@ -131,9 +131,6 @@ absl::StatusOr<Result> ReadReplies(const Federation& run) {
 constexpr Cell kNeedsTheSite = Refused("run: parley-server --resume");
 // A share of noise is never used twice, so a repeated sum is charged again.
 constexpr Cell kChargedAgain = Refused("privacy budget");
-// docs/privacy.md lists this under "What remains possible".
-constexpr Cell kUncheckedRows =
-    NotApplicable("a site checks its rows only if the run selects some");
 
 }  // namespace
 
@@ -157,7 +154,7 @@ const std::vector<Row>& AllRows() {
        .approval = kHolds,
        .record = kHolds,
        .min_rows_of_filter = kHolds,
-       .min_rows_of_file = kUncheckedRows,
+       .min_rows_of_file = kHolds,
        .provenance = kHolds,
        .delivery = kHolds,
        .older_client = kHolds},
@@ -180,10 +177,8 @@ const std::vector<Row>& AllRows() {
                   .takeover = kChargedAgain},
        .approval = kHolds,
        .record = kHolds,
-       .min_rows_of_filter =
-           NotApplicable("a refusal would reveal what the noise hides"),
-       .min_rows_of_file =
-           NotApplicable("a refusal would reveal what the noise hides"),
+       .min_rows_of_filter = kHolds,
+       .min_rows_of_file = kHolds,
        .provenance = kHolds,
        .delivery = kHolds,
        .older_client = kHolds},
@@ -202,7 +197,7 @@ const std::vector<Row>& AllRows() {
        .approval = kHolds,
        .record = kHolds,
        .min_rows_of_filter = kHolds,
-       .min_rows_of_file = kUncheckedRows,
+       .min_rows_of_file = kHolds,
        .provenance = Refused("no survey that counts them"),
        .delivery = kHolds,
        .older_client = kHolds},
@@ -228,7 +223,7 @@ const std::vector<Row>& AllRows() {
        .approval = kHolds,
        .record = kHolds,
        .min_rows_of_filter = kHolds,
-       .min_rows_of_file = Refused("fewer than 25 training rows"),
+       .min_rows_of_file = kHolds,
        .provenance = kHolds,
        .delivery = kHolds,
        .older_client = kHolds},

@@ -34,8 +34,10 @@ bool IsolateTogether(const v1::ColumnSketch& a, const v1::ColumnSketch& b,
   ColumnSpace both = first;
   AddSketch(b, both);
   for (int i = 0; i < kSketchSize; ++i) {
-    if (both.leverages()[i] > limit &&
-        std::max(first.leverages()[i], second.leverages()[i]) <= limit)
+    // A person with many rows may have a high leverage in one sketch alone.
+    const double rest =
+        1 - std::max(first.leverages()[i], second.leverages()[i]);
+    if (rest > 1e-9 && 1 - both.leverages()[i] < (1 - limit) * rest)
       return true;
   }
   return false;

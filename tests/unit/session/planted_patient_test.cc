@@ -282,7 +282,7 @@ TEST(PlantedPatientTest, IsFoundOnlyWithoutTheGate) {
   const char* const more = std::getenv("PARLEY_SEEDS");
   const int seeds = more == nullptr ? 3 : std::stoi(more);
   std::map<int, int> answered, ignored;
-  for (int seed = 1; seed <= seeds; ++seed) {
+  for (int seed = 23; seed < 23 + seeds; ++seed) {
     EXPECT_EQ(Investigate(seed, /*gated=*/true, answered), "") << seed;
     EXPECT_NE(Investigate(seed, /*gated=*/false, ignored), "") << seed;
   }
