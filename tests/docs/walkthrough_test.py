@@ -107,6 +107,13 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
         for run in ("describe-1", "fit-3"):
             self.assertTrue((folder / "runs" / run / "report.html").exists())
 
+    def test_a_drafted_plan_has_the_roles_of_a_tried_description(self) -> None:
+        with TestFolder() as folder, Reader(BIN, pathlib.Path(folder), Page(STUDY)) as reader:
+            reader.run("python3 examples/made_up_patients.py; "
+                       "parley describe north.csv south.csv --target died --time months --dir a")
+            self.assertIn('outcomes: "died"\ntimes: "months"\ncovariates: "age"',
+                          reader.run("parley study plan a"))
+
     def test_gossip_makes_one_model_with_a_coordinator_or_a_list(self) -> None:
         folder = self.follow(Page(GOSSIP))
         for run, last in (("ring", 200), ("a", 201), ("b", 201)):

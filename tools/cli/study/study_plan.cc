@@ -50,7 +50,11 @@ absl::StatusOr<v1::RunConfig> ReadTriedRun(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const v1::Provenance source, ReadProvenance(path));
   if (data.outcome().empty()) data.set_outcome(source.outcome());
   const absl::StatusOr<Json> table = ReadDescription(path);
-  const Json* const variables = table.ok() ? table->Find("variables") : nullptr;
+  if (!table.ok()) return config;
+  if (const Json* const target = table->Find("target");
+      target != nullptr && target->AsString() != nullptr)
+    data.set_outcome(*target->AsString());
+  const Json* const variables = table->Find("variables");
   if (variables == nullptr || !ListedColumns(data).empty()) return config;
   for (const Json& variable : variables->items()) {
     const Json* const name = variable.Find("name");
