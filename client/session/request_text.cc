@@ -1,6 +1,7 @@
 #include "client/session/request_text.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <variant>
 #include <vector>
@@ -322,6 +323,11 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
       model != RequestedModel(request))
     page.Add("Model", model);
   page.Add("Work", WorkOfRequest(request));
+  const auto& params = config.model().custom().params();
+  for (const auto& [key, value] :
+       std::map<std::string, std::string>(params.begin(), params.end())) {
+    page.Add("App settings", absl::StrCat(key, " = ", value));
+  }
   AddRequestedData(request, page);
   page.Add("Settings", ListedSettings(config));
   RequestPage leaves(text.mutable_leaves());

@@ -32,7 +32,8 @@ constexpr std::pair<FieldClass, const char*> kFieldClasses[] = {
      "local.newton.weights stop.rounds privacy.secure_sum privacy.dp.epsilon "
      "privacy.dp.delta privacy.dp.unit_column"},
     {{FieldClass::kStated, false},
-     "model.exported.hash model.exported.bytes model.custom.name"},
+     "model.exported.hash model.exported.bytes model.custom.name "
+     "model.custom.params"},
     {{FieldClass::kListed, true},
      "model data local aggregation cohort evaluation stop start seed precision "
      "wire privacy describe personal"},
@@ -120,7 +121,13 @@ std::string ListedSettings(const v1::RunConfig& config) {
           return stays;
         });
   }
-  return OneLineText(listed);
+  pb::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  printer.SetUseUtf8StringEscaping(true);
+  std::string text;
+  (void)printer.PrintToString(listed, &text);
+  if (text.ends_with(' ')) text.pop_back();
+  return text;
 }
 
 std::vector<std::string> FieldsOutsidePlans(const v1::RunConfig& config) {
