@@ -220,13 +220,14 @@ class ApprovalTest(unittest.TestCase):
         self.serve()
         self.client("north")
         run = self.submit("private", "model { logistic {} } data { columns: 'age' }" + LOCAL
-                          + "stop { rounds: 2 } cohort { min: 1 } privacy { dp { epsilon: 2 } }")
+                          + "stop { rounds: 2 } cohort { min: 1 } "
+                          "privacy { dp { epsilon: 2 rows: 80 } }")
         self.await_detail(run, "waiting for approval")
         asked = re.search(r"About (\d+) % of the site's", self.decide("north", run))[1]
         self.finish(run)
         receipt = self.parley("privacy", "ledger", "--site", "site", "--state", "north")
         used = re.search(r"([\d.]+) % of the budget", receipt)[1]
-        self.assertAlmostEqual(float(asked), float(used), delta=5)
+        self.assertAlmostEqual(float(asked), float(used), delta=1)
 
     def test_a_peer_without_a_coordinator_refuses_small_groups(self):
         self.write("ring", 'model { logistic {} features: 1 } gossip { topology { ring {} } }'
