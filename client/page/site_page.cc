@@ -195,6 +195,10 @@ class SitePageServer final : public SitePage {
 
 absl::StatusOr<std::unique_ptr<SitePage>> SitePage::Start(
     const std::string& address, SessionDriverOptions client) {
+  // A second page would replace the token of the first.
+  PARLEY_RETURN_IF_ERROR(
+      LockUntilExit(client.state_folder + "/page-lock",
+                    "a client with the page of " + client.state_folder));
   auto page = std::make_unique<SitePageServer>(std::move(client));
   PARLEY_RETURN_IF_ERROR(page->Listen(address));
   return page;

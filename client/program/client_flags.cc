@@ -393,6 +393,7 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   if (!status.ok()) return flags->UsageError(status);
   SessionDriverOptions& session = settings->session;
   settings->site_file = site.site;
+  settings->given_servers = session.servers;
   // --check reports a faulty site file along with its other results.
   if (settings->check && !site.site.empty() && !LoadSite(site.site).ok()) {
     site.site.clear();

@@ -22,6 +22,8 @@ namespace parley {
 
 struct ClientSettings {
   SessionDriverOptions session;
+  // The values of --server. If there are none, the session follows the kit.
+  std::vector<std::string> given_servers;
   RendezvousPeerOptions peer;
   GossipFlags gossip;
   DialOptions dial;

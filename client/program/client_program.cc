@@ -131,7 +131,8 @@ bool PrepareCheckIn(ClientSettings& settings) {
   const TlsFiles& tls = settings.dial.security.tls;
   if (IsNewDay(settings.session.name, next.left, absl::Now()) ||
       IsRenewalDue(tls)) {
-    const absl::Status refreshed = RefreshKit(tls, nullptr);
+    const absl::Status refreshed =
+        RefreshKit(tls, {.addresses = settings.given_servers});
     if (!refreshed.ok())
       LogWarning("cannot refresh the kit: ", refreshed.message());
   }
@@ -203,6 +204,19 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
     const absl::Time earlier = std::exchange(asked, absl::Now());
     return !is_device || IsNewDay(name, earlier, asked);
   };
+  const TlsFiles& tls = settings.dial.security.tls;
+  CertificateWatch certificates(tls, [&](const std::atomic<bool>* stopping) {
+    if (!wants_refresh() && !IsRenewalDue(tls)) return absl::OkStatus();
+    return RefreshKit(
+        tls, {.addresses = settings.given_servers, .stopping = stopping});
+  });
+  // The coordinator may have moved, or have been restored.
+  settings.session.on_connected = [&certificates] { certificates.Wake(); };
+  if (settings.given_servers.empty() && !tls.kit.empty()) {
+    settings.session.current_servers = [&tls] {
+      return ReadKit(tls.kit).value_or(Kit()).servers;
+    };
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<ClientRuns> runs,
       ClientRuns::Create(
@@ -213,8 +227,7 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
            clock.get(), &control, &work,
            [peer = settings.peer] { return MakeRendezvousPeer(peer); }},
           std::move(factory)));
-  const CertificateWatch certificates(settings.dial.security.tls, nullptr,
-                                      std::move(wants_refresh));
+
   Outcome outcome(signals);
   runs->Start(
       [&outcome](absl::Status status) { outcome.Set(std::move(status)); });
@@ -291,7 +304,11 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
   absl::Status status =
       settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
   if (status.ok()) status = PrepareRecord(settings);
-  const CertificateWatch certificates(settings.dial.security.tls);
+  const TlsFiles& tls = settings.dial.security.tls;
+  const CertificateWatch certificates(
+      tls, [&](const std::atomic<bool>* stopping) {
+        return RefreshKit(tls, {.stopping = stopping});
+      });
   if (status.ok()) {
     status = RunGossipPeer(*std::move(part), factory, &signals, &manager);
   }

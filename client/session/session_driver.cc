@@ -99,6 +99,8 @@ class SessionDriver::Impl {
     Listener(Impl* impl, uint64_t connection)
         : impl_(impl), connection_(connection) {}
     void OnMessage(v1::ServerMessage message) override {
+      if (first_ && impl_->options_.on_connected)
+        impl_->options_.on_connected();
       // The first message has the run's settings, which are slow to measure.
       // Leaving one message out still bounds the queue.
       const size_t bytes =
@@ -163,6 +165,9 @@ class SessionDriver::Impl {
   }
 
   void Step(SessionEvent event) {
+    if (connection_ == nullptr && options_.current_servers) {
+      machine_.SetServers(options_.current_servers());
+    }
     for (SessionEffect& effect :
          machine_.Step(std::move(event), seams_.clock->Now())) {
       std::visit([this](auto& e) { Perform(e); }, effect);

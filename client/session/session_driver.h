@@ -126,6 +126,11 @@ struct SessionDriverOptions {
   CheckInPace pace;  // From an earlier session.
   // Called on the session's sequence each time that the device goes away.
   std::function<void(const CheckInPace&)> on_away;
+  // Called on any thread if a new connection has reached a coordinator.
+  std::function<void()> on_connected;
+  // Asked before each connection. Unless the result is empty, it replaces
+  // `servers`.
+  std::function<std::vector<std::string>()> current_servers;
 };
 
 // A session's dependencies. All are borrowed and must outlive it.

@@ -1,9 +1,13 @@
 add_library(parley_certs STATIC
   authority_folder.cc
+  authority_writer.cc
   invitation.cc
+  issued_certificates.cc
   online_authority.cc
   request.cc
+  revocation_receipt.cc
   signing.cc
+  stored_invitations.cc
   subject.cc
 )
 target_link_libraries(parley_certs PUBLIC

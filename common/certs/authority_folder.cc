@@ -8,18 +8,12 @@
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
-#include <iterator>
 #include <system_error>
-#include <tuple>
 #include <utility>
 
 #include "absl/memory/memory.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
 #include "common/base/status_macros.h"
-#include "common/files/private_file.h"
-#include "common/rpc/tls/certificate_name.h"
 #include "common/rpc/tls/public_key.h"
 
 namespace parley {
@@ -28,29 +22,18 @@ namespace {
 constexpr char kAuthorityFile[] = "ca.pem";
 constexpr char kAuthorityKeys[] = "ca.key";
 constexpr char kRevocationsFile[] = "crl.pem";
-constexpr char kIssuedFolder[] = "issued";
+constexpr int kSmallFolder = 200;  // In certificates.
 
 // Whatever PEM objects of one kind a text has, by PEM_read_bio_X509 and such.
 template <typename Ptr, typename Read>
-std::vector<Ptr> ReadAll(const std::string& pem, Read read,
-                         bool* whole = nullptr) {
+std::vector<Ptr> ReadAll(const std::string& pem, Read read) {
   std::vector<Ptr> all;
   const BioPtr bio = ReadingBio(pem);
   while (Ptr next{read(bio.get(), nullptr, nullptr, nullptr)}) {
     all.push_back(std::move(next));
   }
-  const bool ended = IsEndOfPem();
-  if (whole != nullptr) *whole = ended;
+  ERR_clear_error();
   return all;
-}
-
-bool IsIssuer(const X509* authority, const X509_NAME* issuer) {
-  return X509_NAME_cmp(X509_get_subject_name(authority), issuer) == 0;
-}
-
-Period PeriodOf(const X509* certificate) {
-  return {TimeOf(X509_get0_notBefore(certificate)),
-          TimeOf(X509_get0_notAfter(certificate))};
 }
 
 std::string Day(absl::Time time) {
@@ -59,20 +42,6 @@ std::string Day(absl::Time time) {
 
 absl::Duration LifetimeOf(const Period& period) {
   return period.end - period.begin - kBackdate;
-}
-
-absl::StatusOr<std::unique_ptr<FolderLock>> Lock(const std::string& folder) {
-  // Others hold it for as long as it takes to write a few files.
-  const absl::Time enough = absl::Now() + absl::Seconds(20);
-  while (true) {
-    auto lock = FolderLock::Take(folder);
-    if (!absl::IsFailedPrecondition(lock.status())) return lock;
-    if (absl::Now() > enough) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(folder, " is in use: ", lock.status().message()));
-    }
-    absl::SleepFor(absl::Milliseconds(5));
-  }
 }
 
 std::string CertificatesOf(const std::vector<Signer>& signers) {
@@ -87,39 +56,10 @@ std::string KeysOf(const std::vector<Signer>& signers) {
   return text;
 }
 
-// Returns whether a client may accept `certificate` for the server `host`.
-bool MayPassFor(X509* certificate, const std::string& host) {
-  std::vector<std::string> names = AlternativeNamesIn(certificate);
-  // Some clients fall back on the common name.
-  const X509_NAME* const subject = X509_get_subject_name(certificate);
-  for (int at = -1;
-       (at = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) {
-    names.push_back(
-        TextOf(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at))));
-  }
-  return std::any_of(names.begin(), names.end(), [&](const std::string& name) {
-    return MayBeSameHost(name, host);
-  });
-}
-
-// This holds for a coordinator's certificate, even if another program made it.
-bool IsOnlyForServers(X509* certificate) {
-  return (X509_get_extended_key_usage(certificate) &
-          (XKU_SSL_SERVER | XKU_SSL_CLIENT)) == XKU_SSL_SERVER;
-}
-
 }  // namespace
-
-bool CertificateEntry::EndsSoon(absl::Time now) const {
-  return period.end - now < LifetimeOf(period) / 3;
-}
 
 std::string AuthorityFolder::Path(const std::string& file) const {
   return absl::StrCat(path_, "/", file);
-}
-
-std::string AuthorityFolder::IssuedPath(const std::string& serial) const {
-  return absl::StrCat(path_, "/", kIssuedFolder, "/", serial, ".pem");
 }
 
 absl::StatusOr<CertificateEntry> AuthorityFolder::Create(
@@ -133,7 +73,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Create(
     return FileError("create the folder", path);
   }
   AuthorityFolder made(path, now);
-  PARLEY_ASSIGN_OR_RETURN(made.lock_, Lock(path));
+  PARLEY_ASSIGN_OR_RETURN(made.writer_, AuthorityWriter::Lock(path));
   for (const char* file : {kAuthorityFile, kAuthorityKeys}) {
     std::error_code error;
     if (!std::filesystem::exists(made.Path(file), error)) continue;
@@ -145,11 +85,11 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Create(
   PARLEY_ASSIGN_OR_RETURN(
       signers[0], MakeAuthority(name, {now - kBackdate, now + lifetime}));
   PARLEY_RETURN_IF_ERROR(
-      ReplacePrivateFile(made.Path(kAuthorityKeys), KeysOf(signers)));
+      made.writer_->Replace(kAuthorityKeys, KeysOf(signers)));
   PARLEY_RETURN_IF_ERROR(made.WriteRevocations(signers, {}));
   PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(made.Path(kAuthorityFile), CertificatesOf(signers)));
-  return made.EntryOf(signers[0].certificate.get());
+      made.writer_->Replace(kAuthorityFile, CertificatesOf(signers)));
+  return EntryOfCertificate(signers[0].certificate.get(), made.lists_);
 }
 
 absl::StatusOr<std::unique_ptr<AuthorityFolder>> AuthorityFolder::Open(
@@ -157,15 +97,22 @@ absl::StatusOr<std::unique_ptr<AuthorityFolder>> AuthorityFolder::Open(
   auto folder = absl::WrapUnique(new AuthorityFolder(path, now));
   std::error_code error;
   if (!std::filesystem::exists(folder->Path(kAuthorityFile), error)) {
+    if (error) return absl::ErrnoToStatus(error.value(), "cannot read " + path);
     return absl::NotFoundError(absl::StrCat(
         path,
         " contains no certificate authority; create one with `parley certs "
         "init`, or choose another folder with --dir"));
   }
-  if (access == kWrite) {
-    PARLEY_ASSIGN_OR_RETURN(folder->lock_, Lock(path));
+  if (access != kRead) {
+    PARLEY_ASSIGN_OR_RETURN(folder->writer_, AuthorityWriter::Lock(path));
   }
   PARLEY_RETURN_IF_ERROR(folder->Load());
+  folder->issued_.emplace(
+      path, &folder->authorities_, &folder->lists_, folder->writer_.get(),
+      access == kServe || HasIssuedMoreThan(path, kSmallFolder));
+  if (access == kRead) return folder;
+  const absl::Status indexed = folder->issued_->CompleteIndex();
+  if (!IsDiskFull(indexed)) PARLEY_RETURN_IF_ERROR(indexed);
   return folder;
 }
 
@@ -179,102 +126,32 @@ absl::Status AuthorityFolder::Load() {
   }
   // Not there before the first revocation, where openssl made the authority.
   const auto lists = ReadWhole(Path(kRevocationsFile));
-  if (!lists.ok() && !absl::IsNotFound(lists.status())) return lists.status();
-  bool whole = true;
-  if (lists.ok()) {
-    lists_ = ReadAll<CrlPtr>(*lists, PEM_read_bio_X509_CRL, &whole);
-  }
-  if (!whole) {
+  if (absl::IsNotFound(lists.status())) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(lists.status());
+  absl::StatusOr<RevocationLists> parsed = RevocationLists::Parse(*lists);
+  if (!parsed.ok()) {
     // The next one would let in whom this one has shut out.
     return absl::DataLossError(
         absl::StrCat(Path(kRevocationsFile),
                      " is damaged or truncated; restore it from a copy, such "
                      "as a coordinator's --tls-crl file"));
   }
-  for (const CrlPtr& list : lists_) {
-    STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(list.get());
-    for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
-      const X509_REVOKED* const entry = sk_X509_REVOKED_value(entries, i);
-      revoked_[SerialOf(X509_REVOKED_get0_serialNumber(entry))] =
-          TimeOf(X509_REVOKED_get0_revocationDate(entry));
-    }
-  }
-  // Those that stand beside the authority are copies, or openssl made them.
-  PARLEY_RETURN_IF_ERROR(LoadIssued(Path(kIssuedFolder), /*mixed=*/false));
-  PARLEY_RETURN_IF_ERROR(LoadIssued(path_, /*mixed=*/true));
-  std::sort(issued_.begin(), issued_.end(),
-            [](const Issued& a, const Issued& b) {
-              return std::tie(a.in_use, a.entry.period.begin, a.entry.serial) <
-                     std::tie(b.in_use, b.entry.period.begin, b.entry.serial);
-            });
+  lists_ = *std::move(parsed);
   return absl::OkStatus();
-}
-
-absl::Status AuthorityFolder::LoadIssued(const std::string& folder,
-                                         bool mixed) {
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(folder, error), end;
-       !error && it != end; it.increment(error)) {
-    const std::string path = it->path().string();
-    if (!absl::EndsWith(path, ".pem")) continue;
-    const auto text = ReadWhole(path);
-    // A file may have gone meanwhile, or be none of ours.
-    if (absl::IsNotFound(text.status()) || (mixed && !text.ok())) continue;
-    PARLEY_RETURN_IF_ERROR(text.status());
-    CertificatePtr certificate(
-        PEM_read_bio_X509(ReadingBio(*text).get(), nullptr, nullptr, nullptr));
-    ERR_clear_error();
-    if (certificate == nullptr || X509_check_ca(certificate.get()) != 0) {
-      continue;
-    }
-    const X509_NAME* const issuer = X509_get_issuer_name(certificate.get());
-    CertificateEntry entry = EntryOf(certificate.get());
-    const bool ours =
-        !mixed || std::any_of(authorities_.begin(), authorities_.end(),
-                              [issuer](const auto& one) {
-                                return IsIssuer(one.get(), issuer);
-                              });
-    if (!ours) continue;
-    auto known = std::find_if(issued_.begin(), issued_.end(),
-                              [&entry](const Issued& other) {
-                                return other.entry.serial == entry.serial;
-                              });
-    if (known == issued_.end()) {
-      issued_.push_back({std::move(entry), std::move(certificate)});
-      known = std::prev(issued_.end());
-    }
-    known->in_use |= mixed && it->path().stem() == known->entry.subject.name;
-  }
-  if (error && error != std::errc::no_such_file_or_directory) {
-    errno = error.value();
-    return FileError("read", folder);
-  }
-  return absl::OkStatus();
-}
-
-CertificateEntry AuthorityFolder::EntryOf(X509* certificate) const {
-  CertificateEntry entry = {SubjectOf(certificate),
-                            SerialOf(X509_get0_serialNumber(certificate)),
-                            PeriodOf(certificate),
-                            {},
-                            KeyFingerprint(X509_get0_pubkey(certificate))};
-  const auto it = revoked_.find(entry.serial);
-  if (it != revoked_.end()) entry.revoked = it->second;
-  return entry;
 }
 
 std::vector<CertificateEntry> AuthorityFolder::Authorities() const {
   std::vector<CertificateEntry> entries;
   for (const CertificatePtr& authority : authorities_) {
-    entries.push_back(EntryOf(authority.get()));
+    entries.push_back(EntryOfCertificate(authority.get(), lists_));
   }
   return entries;
 }
 
 std::vector<CertificateEntry> AuthorityFolder::Certificates() const {
   std::map<std::string, CertificateEntry> latest;
-  for (const Issued& one : issued_) {
-    latest[one.entry.subject.name] = one.entry;
+  for (const Issued* one : issued_->All()) {
+    latest[one->entry.subject.name] = one->entry;
   }
   std::vector<CertificateEntry> entries;
   for (auto& [name, entry] : latest) {
@@ -286,10 +163,8 @@ std::vector<CertificateEntry> AuthorityFolder::Certificates() const {
 
 const AuthorityFolder::Issued* AuthorityFolder::Latest(
     const std::string& name) const {
-  const auto it = std::find_if(
-      issued_.rbegin(), issued_.rend(),
-      [&name](const Issued& one) { return one.entry.subject.name == name; });
-  return it == issued_.rend() ? nullptr : &*it;
+  const IssuedCertificates::Found all = issued_->OfName(name);
+  return all.empty() ? nullptr : all.back();
 }
 
 std::optional<CertificateEntry> AuthorityFolder::Find(
@@ -307,10 +182,9 @@ absl::StatusOr<bool> AuthorityFolder::HoldsKey(const std::string& name) const {
   const std::string held = KeyFingerprint(ParsePrivateKey(*text).get());
   ERR_clear_error();
   // After an interrupted renewal, the key is that of a still newer certificate.
-  return std::any_of(issued_.begin(), issued_.end(), [&](const Issued& one) {
-    return one.entry.subject.name == name && one.entry.fingerprint == held &&
-           std::tie(one.entry.period.begin, one.entry.serial) >=
-               std::tie(latest->entry.period.begin, latest->entry.serial);
+  return std::ranges::any_of(issued_->OfName(name), [&](const Issued* one) {
+    return one->entry.fingerprint == held &&
+           !one->entry.IsOlderThan(latest->entry);
   });
 }
 
@@ -376,21 +250,21 @@ absl::Status AuthorityFolder::CheckHostsAreFree(const Subject& subject) const {
   for (const std::string& host : hosts) {
     // A coordinator can always renew the names that it has.
     if (coordinator && before != nullptr && !before->entry.revoked &&
-        IsOnlyForServers(before->certificate.get()) &&
+        before->only_for_servers &&
         (host == subject.name ||
          std::ranges::count(before->entry.subject.hosts, host) > 0)) {
       continue;
     }
-    for (const Issued& one : issued_) {
-      const Subject& other = one.entry.subject;
-      X509* const certificate = one.certificate.get();
+    for (const Issued* one : issued_->OfHost(host)) {
+      const Subject& other = one->entry.subject;
       // An expired certificate still counts if it may be renewed.
-      const bool counts = !one.entry.revoked && (one.entry.period.end >= now_ ||
-                                                 Latest(other.name) == &one);
-      const bool conflicts = coordinator ? other.role == "client"
-                                         : subject.role == "client" &&
-                                               IsOnlyForServers(certificate);
-      if (!counts || !conflicts || !MayPassFor(certificate, host)) continue;
+      const bool counts =
+          !one->entry.revoked &&
+          (one->entry.period.end >= now_ || Latest(other.name) == one);
+      const bool conflicts =
+          coordinator ? other.role == "client"
+                      : subject.role == "client" && one->only_for_servers;
+      if (!counts || !conflicts) continue;
       return absl::AlreadyExistsError(absl::StrCat(
           "the certificate of the ", coordinator ? "site " : "coordinator ",
           other.name, " is already valid for the name ", host,
@@ -425,7 +299,9 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Renew(
   if (!new_key && !renewal.reuse_key) {
     PARLEY_ASSIGN_OR_RETURN(new_key, HoldsKey(name));
   }
-  KeyPtr key(new_key ? nullptr : X509_get_pubkey(before->certificate.get()));
+  KeyPtr key(new_key
+                 ? nullptr
+                 : X509_get_pubkey(ParseCertificates(before->pem)[0].get()));
   if (!new_key && key == nullptr) {
     return absl::FailedPreconditionError(absl::StrCat(
         "OpenSSL cannot read the key in the certificate for ", name));
@@ -435,9 +311,8 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Renew(
 
 absl::Status AuthorityFolder::CheckKeyIsFree(
     const std::string& name, const std::string& fingerprint) const {
-  for (const Issued& one : issued_) {
-    const CertificateEntry& other = one.entry;
-    if (other.fingerprint != fingerprint) continue;
+  for (const Issued* one : issued_->OfKey(fingerprint)) {
+    const CertificateEntry& other = one->entry;
     if (!other.revoked && other.subject.name == name) continue;
     return absl::FailedPreconditionError(absl::StrCat(
         "the request's key already belongs to ",
@@ -475,8 +350,8 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
              : Make(subject, terms.lifetime.value_or(kCertificateLifetime),
                     std::move(key));
   if (made.ok() && replaces && held) {
-    std::error_code error;  // HoldsKey ignores an outdated key that remains.
-    std::filesystem::remove(Path(name + ".key"), error);
+    // HoldsKey ignores an outdated key that remains.
+    writer_->Remove(name + ".key").IgnoreError();
   }
   return made;
 }
@@ -519,10 +394,13 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Make(const Subject& subject,
     PARLEY_ASSIGN_OR_RETURN(key, MakeKey());
     key_text = ToPem(key.get());
   }
+  // A name may be admitted again within the second of its revocation.
+  const absl::Time issued = std::max(
+      now_, lists_.LatestRevocationOf(subject.name) + absl::Seconds(1));
   PARLEY_ASSIGN_OR_RETURN(
-      CertificatePtr made,
+      const CertificatePtr made,
       Issue(signers[0], subject, key.get(),
-            {now_ - kBackdate, std::min(now_ + lifetime, until.end)}));
+            {issued - kBackdate, std::min(issued + lifetime, until.end)}));
   // Sites take up a new authority one after another. Those that know an earlier
   // one alone find the way to it here.
   std::string chain = ToPem(made.get());
@@ -536,46 +414,40 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Make(const Subject& subject,
     absl::StrAppend(&chain, ToPem(link.get()));
   }
 
-  Issued issued = {EntryOf(made.get()), nullptr};
-  // First of all, so that nothing is out there that cannot be revoked.
-  PARLEY_RETURN_IF_ERROR(MakeFolders(Path(kIssuedFolder)));
   // What another program made stands in the file alone that is replaced now.
-  for (const Issued& earlier : issued_) {
-    const std::string kept = IssuedPath(earlier.entry.serial);
-    if (earlier.entry.subject.name != subject.name ||
-        std::filesystem::exists(kept)) {
-      continue;
-    }
-    PARLEY_RETURN_IF_ERROR(ReplaceFile(kept, ToPem(earlier.certificate.get())));
+  const IssuedCertificates::Found earlier = issued_->OfName(subject.name);
+  for (const Issued* one : earlier) {
+    if (one->file.starts_with("issued/")) continue;
+    PARLEY_RETURN_IF_ERROR(issued_->Add(ParseCertificates(one->pem)[0].get()));
   }
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(IssuedPath(issued.entry.serial), ToPem(made.get())));
+  // First of all, so that nothing is out there that cannot be revoked.
+  PARLEY_RETURN_IF_ERROR(issued_->Add(made.get()));
   if (!key_text.empty()) {
-    PARLEY_RETURN_IF_ERROR(
-        ReplacePrivateFile(Path(subject.name + ".key"), key_text));
+    PARLEY_RETURN_IF_ERROR(writer_->Replace(subject.name + ".key", key_text));
   }
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(Path(subject.name + ".pem"), chain));
-  issued.certificate = std::move(made);
-  CertificateEntry entry = issued.entry;
-  issued_.push_back(std::move(issued));
-  Prune();
-  return entry;
+  PARLEY_RETURN_IF_ERROR(writer_->Replace(subject.name + ".pem", chain));
+  Prune(earlier);
+  issued_->Reset();
+  return EntryOfCertificate(made.get(), lists_);
 }
 
-void AuthorityFolder::Prune() const {
-  for (const Issued& one : issued_) {
-    if (one.entry.period.end >= now_) continue;
-    if (!one.entry.revoked && Latest(one.entry.subject.name) == &one) continue;
-    std::error_code error;  // it may be gone, or stand elsewhere
-    std::filesystem::remove(IssuedPath(one.entry.serial), error);
+void AuthorityFolder::Prune(const IssuedCertificates::Found& candidates) const {
+  for (const Issued* one : candidates) {
+    if (one->entry.period.end >= now_ || !one->file.starts_with("issued/")) {
+      continue;
+    }
+    if (!one->entry.revoked && Latest(one->entry.subject.name) == one) continue;
+    writer_->Remove(one->file).IgnoreError();
   }
 }
 
 absl::StatusOr<CertificateEntry> AuthorityFolder::RenewAuthority(
     std::optional<absl::Duration> lifetime) {
   PARLEY_ASSIGN_OR_RETURN(std::vector<Signer> signers, Signers());
-  Prune();  // while it is known whom an authority that has ended revoked
-  const CertificateEntry before = EntryOf(signers[0].certificate.get());
+  // The revocations of an expired authority are still known at this point.
+  Prune(issued_->All());
+  const CertificateEntry before =
+      EntryOfCertificate(signers[0].certificate.get(), lists_);
   PARLEY_ASSIGN_OR_RETURN(
       Signer made,
       MakeAuthority(before.subject.name,
@@ -588,76 +460,131 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::RenewAuthority(
     all.push_back(std::move(signer));
   }
   // A key without its certificate is passed over.
-  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(Path(kAuthorityKeys), KeysOf(all)));
-  PARLEY_RETURN_IF_ERROR(WriteRevocations(all, {}));
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(Path(kAuthorityFile), CertificatesOf(all)));
+  PARLEY_RETURN_IF_ERROR(writer_->Replace(kAuthorityKeys, KeysOf(all)));
+  // Revocations of names outlast an authority, because they void invitations.
+  Revocations names;
+  for (const CrlPtr& list : lists_.all())
+    names.merge(RevocationsIn(list.get()));
+  std::erase_if(names,
+                [](const auto& entry) { return !IsSerialOfName(entry.first); });
+  PARLEY_RETURN_IF_ERROR(WriteRevocations(all, {}, names));
+  PARLEY_RETURN_IF_ERROR(writer_->Replace(kAuthorityFile, CertificatesOf(all)));
   authorities_.clear();
   for (Signer& signer : all) {
     authorities_.push_back(std::move(signer.certificate));
   }
-  return EntryOf(authorities_[0].get());
+  return EntryOfCertificate(authorities_[0].get(), lists_);
 }
 
-absl::Status AuthorityFolder::Revoke(const std::string& name) {
-  std::vector<const X509*> revoked;
-  for (Issued& one : issued_) {
-    if (one.entry.subject.name != name || one.entry.revoked) continue;
-    revoked.push_back(one.certificate.get());
-    one.entry.revoked = now_;
+absl::Status AuthorityFolder::Revoke(const std::vector<std::string>& names) {
+  IssuedCertificates::Found revoked;
+  Revocations by_name;
+  for (const std::string& name : names) {
+    // Other programs and earlier releases know only the serial numbers.
+    for (const Issued* one : issued_->OfName(name)) {
+      if (!one->entry.revoked) revoked.push_back(one);
+    }
+    by_name[SerialOfName(name)] =
+        std::max(now_, lists_.LatestRevocationOf(name) + absl::Seconds(1));
   }
-  if (revoked.empty()) {
-    return absl::NotFoundError(
-        absl::StrCat(path_, " has no unrevoked certificate for ", name,
-                     "; see `parley certs list`"));
-  }
+  PARLEY_RETURN_IF_ERROR(status());
   PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
-  return WriteRevocations(signers, revoked);
+  return WriteRevocations(signers, revoked, by_name);
+}
+
+absl::StatusOr<CertificateEntry> AuthorityFolder::Adopt(X509* certificate) {
+  const CertificateEntry entry = EntryOfCertificate(certificate, lists_);
+  PARLEY_RETURN_IF_ERROR(CheckKeyIsFree(entry.subject.name, entry.fingerprint));
+  PARLEY_RETURN_IF_ERROR(issued_->Add(certificate));
+  return Reissue(entry, {}, KeyPtr(X509_get_pubkey(certificate)));
+}
+
+absl::StatusOr<bool> AuthorityFolder::MergeRevocations(
+    const RevocationLists& others) {
+  Revocations missing;
+  bool has_own = false;
+  for (const CrlPtr& list : others.all()) {
+    for (const CertificatePtr& authority : authorities_) {
+      if (X509_CRL_verify(list.get(), X509_get0_pubkey(authority.get())) != 1) {
+        continue;
+      }
+      has_own = true;
+      for (const auto& [serial, date] : lists_.Missing(list.get())) {
+        missing[serial] = std::max(missing[serial], date);
+      }
+    }
+  }
+  ERR_clear_error();
+  if (!has_own) {
+    return absl::InvalidArgumentError(
+        "the revocation list is not signed by this consortium's authority");
+  }
+  if (missing.empty()) return false;
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
+  PARLEY_RETURN_IF_ERROR(WriteRevocations(signers, {}, missing));
+  return true;
+}
+
+absl::Status AuthorityFolder::RevokeKeys(std::set<std::string> fingerprints) {
+  IssuedCertificates::Found all = issued_->All();
+  PARLEY_RETURN_IF_ERROR(status());
+  for (const Issued* one : all) {
+    if (one->entry.revoked) fingerprints.insert(one->entry.fingerprint);
+  }
+  std::erase_if(all, [&](const Issued* one) {
+    return one->entry.revoked || !fingerprints.contains(one->entry.fingerprint);
+  });
+  if (all.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
+  return WriteRevocations(signers, all);
 }
 
 bool AuthorityFolder::HasServer(const std::string& host) const {
-  return std::any_of(issued_.begin(), issued_.end(), [&](const Issued& one) {
-    X509* const certificate = one.certificate.get();
-    return !one.entry.revoked && one.entry.period.end >= now_ &&
-           (X509_check_host(certificate, host.data(), host.size(), 0,
+  return std::ranges::any_of(issued_->OfHost(host), [&](const Issued* one) {
+    const CertificatePtr parsed = std::move(ParseCertificates(one->pem)[0]);
+    return one->entry.IsInForce(now_) &&
+           (X509_check_host(parsed.get(), host.data(), host.size(), 0,
                             nullptr) == 1 ||
-            X509_check_ip_asc(certificate, host.c_str(), 0) == 1);
+            X509_check_ip_asc(parsed.get(), host.c_str(), 0) == 1);
   });
 }
 
 bool AuthorityFolder::KnowsHost(const std::string& name) const {
-  return std::any_of(issued_.begin(), issued_.end(), [&](const Issued& one) {
-    X509* const certificate = one.certificate.get();
-    return (!one.entry.revoked || IsOnlyForServers(certificate)) &&
-           MayPassFor(certificate, name);
+  return std::ranges::any_of(issued_->OfHost(name), [](const Issued* one) {
+    return !one->entry.revoked || one->only_for_servers;
   });
 }
 
 absl::Status AuthorityFolder::WriteRevocations(
     const std::vector<Signer>& signers,
-    const std::vector<const X509*>& revoked) {
+    const IssuedCertificates::Found& revoked, const Revocations& further) {
   std::string text;
-  std::vector<CrlPtr> lists;
   for (const Signer& signer : signers) {
     const auto is_ours = [&signer](const X509_NAME* issuer) {
       return IsIssuer(signer.certificate.get(), issuer);
     };
     X509_CRL* earlier = nullptr;
-    for (const CrlPtr& list : lists_) {
-      if (is_ours(X509_CRL_get_issuer(list.get()))) earlier = list.get();
+    Revocations entries = further;
+    for (const CrlPtr& list : lists_.all()) {
+      if (!is_ours(X509_CRL_get_issuer(list.get()))) continue;
+      // A copy of a member's file may have several lists from one authority.
+      if (earlier != nullptr) entries.merge(RevocationsIn(earlier));
+      earlier = list.get();
     }
-    std::vector<const X509*> further;
-    for (const X509* certificate : revoked) {
-      if (is_ours(X509_get_issuer_name(certificate))) {
-        further.push_back(certificate);
+    for (const Issued* one : revoked) {
+      PARLEY_RETURN_IF_ERROR(writer_->KeepAlive());
+      if (is_ours(X509_get_issuer_name(ParseCertificates(one->pem)[0].get()))) {
+        entries[one->entry.serial] = now_;
       }
     }
-    PARLEY_ASSIGN_OR_RETURN(lists.emplace_back(),
-                            MakeRevocationList(signer, earlier, further, now_));
-    absl::StrAppend(&text, ToPem(lists.back().get()));
+    PARLEY_ASSIGN_OR_RETURN(const CrlPtr list,
+                            MakeRevocationList(signer, earlier, entries, now_));
+    absl::StrAppend(&text, ToPem(list.get()));
   }
-  lists_ = std::move(lists);
-  return ReplaceFile(Path(kRevocationsFile), text);
+  PARLEY_RETURN_IF_ERROR(writer_->Replace(kRevocationsFile, text));
+  PARLEY_ASSIGN_OR_RETURN(lists_, RevocationLists::Parse(text));
+  if (issued_) issued_->Reset();
+  return absl::OkStatus();
 }
 
 }  // namespace parley

@@ -5,12 +5,14 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "common/certs/issued_certificates.h"
 #include "common/certs/signing.h"
 #include "common/certs/subject.h"
 #include "common/files/file_io.h"
@@ -34,17 +36,6 @@ struct Renewal {
   bool new_key = false;
 };
 
-struct CertificateEntry {
-  Subject subject;
-  std::string serial;
-  Period period;
-  std::optional<absl::Time> revoked;
-  std::string fingerprint;  // of its key
-
-  // True if it has expired or less than a third of its lifetime remains.
-  bool EndsSoon(absl::Time now) const;
-};
-
 // The folder holds standard PEM files, which other programs can read and write:
 //
 //   ca.pem              for --tls-ca: the authority and, while they are valid,
@@ -53,8 +44,9 @@ struct CertificateEntry {
 //   crl.pem             for --tls-crl: a revocation list of each of them
 //   NAME.pem, NAME.key  the latest certificate of a name, and its key, unless
 //                       the site made the key and sent a request
-//   NAME.invitation     see online_authority.h
+//   NAME.invitation     see stored_invitations.h
 //   issued/SERIAL.pem   all certificates that can still be revoked
+//   index/              see issued_certificates.h
 //
 // Each file is replaced atomically, a key before its certificate. A reader may
 // briefly see the new key with the old certificate, which
@@ -70,13 +62,19 @@ class AuthorityFolder {
                                                  absl::Time now);
 
   // kRead does not need the keys. kWrite waits for other writers and locks them
-  // out. Returns NotFound if the folder has no authority.
-  enum Access { kRead, kWrite };
+  // out. Both read all certificates of a small folder, to which other programs
+  // may have added some. kServe is like kWrite, but relies on the index.
+  // Returns NotFound if the folder has no authority.
+  enum Access { kRead, kWrite, kServe };
   static absl::StatusOr<std::unique_ptr<AuthorityFolder>> Open(
       const std::string& path, Access access, absl::Time now);
 
   const std::string& path() const { return path_; }
   absl::Time now() const { return now_; }
+  const RevocationLists& lists() const { return lists_; }
+  const AuthorityWriter& writer() const { return *writer_; }  // Not for kRead.
+  // The error of any lookup that could not read a file. Writes fail after one.
+  const absl::Status& status() const { return issued_->status(); }
   // Returns the path of `file` in the folder.
   std::string Path(const std::string& file) const;
 
@@ -118,8 +116,20 @@ class AuthorityFolder {
   absl::StatusOr<CertificateEntry> RenewAuthority(
       std::optional<absl::Duration> lifetime);
 
-  // Revokes all certificates for `name`. Returns NotFound if none is left.
-  absl::Status Revoke(const std::string& name);
+  // Revokes all certificates that these names have had so far, including those
+  // of
+  // which the folder has no record. A name may be "PREFIX-*".
+  absl::Status Revoke(const std::vector<std::string>& names);
+
+  // These two recover what was lost by restoring a backup. Adopt records and
+  // renews a certificate that the caller has verified.
+  absl::StatusOr<CertificateEntry> Adopt(X509* certificate);
+  // Adds the entries of those lists that this authority has signed, and returns
+  // whether any was new. Returns InvalidArgument if it has signed none of them.
+  absl::StatusOr<bool> MergeRevocations(const RevocationLists& others);
+  // Revokes the certificates for these keys, and those that were renewed from a
+  // revoked one.
+  absl::Status RevokeKeys(std::set<std::string> fingerprints);
 
   // Returns whether a server certificate is valid for `host`.
   bool HasServer(const std::string& host) const;
@@ -131,16 +141,9 @@ class AuthorityFolder {
   AuthorityFolder(std::string path, absl::Time now)
       : path_(std::move(path)), now_(now) {}
 
-  std::string IssuedPath(const std::string& serial) const;
+  using Issued = IssuedCertificates::Issued;
+
   absl::Status Load();
-  // If `mixed`, the folder also holds other files.
-  absl::Status LoadIssued(const std::string& folder, bool mixed);
-  CertificateEntry EntryOf(X509* certificate) const;
-  struct Issued {
-    CertificateEntry entry;
-    CertificatePtr certificate;
-    bool in_use = false;  // is what NAME.pem holds
-  };
   const Issued* Latest(const std::string& name) const;
   // Returns the authorities with their keys, newest first.
   absl::StatusOr<std::vector<Signer>> Signers() const;
@@ -150,17 +153,19 @@ class AuthorityFolder {
   absl::StatusOr<CertificateEntry> Make(const Subject& subject,
                                         absl::Duration lifetime, KeyPtr key);
   // Deletes expired certificates that no renewal would be based on.
-  void Prune() const;
+  void Prune(const IssuedCertificates::Found& candidates) const;
+  // Each signer lists the `revoked` that it has issued, and all `further`
+  // entries.
   absl::Status WriteRevocations(const std::vector<Signer>& signers,
-                                const std::vector<const X509*>& revoked);
+                                const IssuedCertificates::Found& revoked,
+                                const Revocations& further = {});
 
   const std::string path_;
   const absl::Time now_;
-  std::unique_ptr<FolderLock> lock_;  // held for kWrite
+  std::unique_ptr<AuthorityWriter> writer_;
   std::vector<CertificatePtr> authorities_;
-  std::vector<CrlPtr> lists_;
-  std::map<std::string, absl::Time> revoked_;  // by serial number
-  std::vector<Issued> issued_;                 // in order of issue
+  RevocationLists lists_;
+  mutable std::optional<IssuedCertificates> issued_;
 };
 
 }  // namespace parley

@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/log.h"
@@ -20,6 +21,11 @@ namespace {
 
 constexpr size_t kSecretBytes = 16;
 
+bool IsHostAndPort(const std::string& address) {
+  return CheckAddress(address).ok() &&
+         CheckSubject({SplitAddress(address).host, "coordinator", {}}).ok();
+}
+
 bool IsHexOf(size_t bytes, absl::string_view text) {
   return text.size() == 2 * bytes &&
          text.find_first_not_of("0123456789abcdef") == text.npos;
@@ -28,33 +34,32 @@ bool IsHexOf(size_t bytes, absl::string_view text) {
 }  // namespace
 
 std::string PrintInvitation(const Invitation& invitation) {
-  const std::string& role = invitation.role;
-  return absl::StrCat(kInvitationPrefix, invitation.name, "@",
-                      invitation.address, "/",
-                      role == "client"       ? "site"
-                      : role == "researcher" ? "analyst"
-                                             : role,
-                      "/", absl::StripPrefix(invitation.authority, "sha256:"),
-                      "/", invitation.secret);
+  return absl::StrCat(
+      kInvitationPrefix, invitation.name, "@",
+      absl::StrJoin(invitation.addresses, ","), "/",
+      invitation.is_fleet ? "device" : RoleInInvitation(invitation.role), "/",
+      absl::StripPrefix(invitation.authority, "sha256:"), "/",
+      invitation.secret);
 }
 
 absl::StatusOr<Invitation> ParseInvitation(absl::string_view text) {
   text = absl::StripAsciiWhitespace(text);
   const bool begins = absl::ConsumePrefix(&text, kInvitationPrefix);
-  const std::vector<std::string> parts =
-      absl::StrSplit(text, absl::ByAnyChar("@/"));
-  if (!begins || parts.size() != 5 || !IsMemberName(parts[0]) ||
-      !CheckAddress(parts[1]).ok() ||
-      !CheckSubject({SplitAddress(parts[1]).host, "coordinator", {}}).ok() ||
-      MemberRoleOf(parts[2]).empty() ||
+  std::vector<std::string> parts = absl::StrSplit(text, absl::ByAnyChar("@/"));
+  if (!begins || parts.size() != 5) parts.assign(5, "");
+  const std::vector<std::string> addresses = absl::StrSplit(parts[1], ',');
+  const bool is_fleet = parts[2] == "device";
+  const std::string role = MemberRoleOf(is_fleet ? "site" : parts[2]);
+  if (!IsMemberName(parts[0]) ||
+      !std::ranges::all_of(addresses, IsHostAndPort) || role.empty() ||
       !IsHexOf(SHA256_DIGEST_LENGTH, parts[3]) ||
       !IsHexOf(kSecretBytes, parts[4])) {
     return absl::InvalidArgumentError(
         "the invitation is incomplete or damaged; copy the whole line that "
         "`parley invite` printed, which begins with parley://");
   }
-  return Invitation{parts[0], parts[1], MemberRoleOf(parts[2]),
-                    "sha256:" + parts[3], parts[4]};
+  return Invitation{parts[0], addresses, role, "sha256:" + parts[3],
+                    parts[4], is_fleet};
 }
 
 bool IsMemberName(absl::string_view name) {
@@ -70,18 +75,15 @@ std::string MemberRoleOf(absl::string_view word) {
   return word == "viewer" || word == "operator" ? std::string(word) : "";
 }
 
+std::string RoleInInvitation(const std::string& role) {
+  return role == "client" ? "site" : role == "researcher" ? "analyst" : role;
+}
+
 std::string MakeSecret() {
   std::string bytes(kSecretBytes, '\0');
   PARLEY_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(bytes.data()),
                           kSecretBytes) == 1);
   return absl::BytesToHexString(bytes);
-}
-
-std::string Sha256Hex(absl::string_view text) {
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(),
-         reinterpret_cast<unsigned char*>(digest.data()));
-  return absl::BytesToHexString(digest);
 }
 
 }  // namespace parley

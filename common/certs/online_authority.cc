@@ -3,38 +3,37 @@
 #include <google/protobuf/text_format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/certs/request.h"
+#include "common/files/file_io.h"
 #include "common/rpc/tls/public_key.h"
+#include "common/rpc/tls/trust_store.h"
 
 namespace parley {
 namespace {
 
-std::string InvitationPath(const std::string& path, const std::string& name) {
-  return absl::StrCat(path, "/", name, ".invitation");
-}
+constexpr char kAddressesFile[] = "addresses.textproto";
 
-absl::StatusOr<v1::StoredInvitation> ReadInvitation(const std::string& file) {
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(file));
-  v1::StoredInvitation stored;
-  if (google::protobuf::TextFormat::ParseFromString(text, &stored) &&
-      !MemberRoleOf(stored.role()).empty()) {
-    return stored;
+absl::StatusOr<v1::CoordinatorAddresses> ReadAddresses(
+    const std::string& path) {
+  const std::string file = absl::StrCat(path, "/", kAddressesFile);
+  const absl::StatusOr<std::string> text = ReadWhole(file);
+  if (!absl::IsNotFound(text.status())) PARLEY_RETURN_IF_ERROR(text.status());
+  v1::CoordinatorAddresses addresses;
+  if (google::protobuf::TextFormat::ParseFromString(text.value_or(""),
+                                                    &addresses)) {
+    return addresses;
   }
-  return absl::DataLossError(file + " is damaged; invite this name again");
-}
-
-absl::Status WriteInvitation(const std::string& file,
-                             const v1::StoredInvitation& stored) {
-  std::string text;
-  PARLEY_CHECK(google::protobuf::TextFormat::PrintToString(stored, &text));
-  return ReplaceFile(file, text);
+  return absl::DataLossError(file + " is damaged; delete it and restart");
 }
 
 absl::Status InvitationRefused(absl::string_view why) {
@@ -47,8 +46,7 @@ absl::StatusOr<v1::StoredInvitation> MatchInvitation(
     const std::string& path, const v1::EnrolRequest& request, absl::Time now) {
   const absl::Status unknown = InvitationRefused(
       "the invitation is unknown, or it was replaced or withdrawn");
-  if (!IsMemberName(request.name())) return unknown;
-  auto stored = ReadInvitation(InvitationPath(path, request.name()));
+  auto stored = ReadInvitation(path, request.name());
   if (absl::IsNotFound(stored.status())) return unknown;
   PARLEY_RETURN_IF_ERROR(stored.status());
   // The time that comparing hashes takes reveals nothing about the secret.
@@ -56,10 +54,6 @@ absl::StatusOr<v1::StoredInvitation> MatchInvitation(
   const absl::Time expires = absl::FromUnixSeconds(stored->expires());
   if (now < expires) return stored;
   return InvitationRefused("the invitation expired on " + UtcText(expires));
-}
-
-bool IsInForce(const CertificateEntry& entry, absl::Time now) {
-  return !entry.revoked && entry.period.end >= now;
 }
 
 absl::StatusOr<Granted> Grant(const std::string& path, const std::string& name,
@@ -72,6 +66,7 @@ absl::StatusOr<Granted> Grant(const std::string& path, const std::string& name,
                           ReadWhole(path + "/ca.pem"));
   PARLEY_ASSIGN_OR_RETURN(*files.mutable_revocations(),
                           ReadWhole(path + "/crl.pem"));
+  PARLEY_ASSIGN_OR_RETURN(*files.mutable_addresses(), ReadAddresses(path));
   return granted;
 }
 
@@ -88,59 +83,61 @@ absl::StatusOr<std::optional<CertificateEntry>> RenewIfDue(
 
 }  // namespace
 
-absl::Status CheckInvitable(const AuthorityFolder& folder,
-                            const std::string& name, const std::string& role) {
-  if (!IsMemberName(name)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "\"", name,
-        "\" is not a valid name: use up to 128 letters, digits, dots, dashes "
-        "and underscores, and begin with a letter or digit"));
-  }
-  const Subject subject = {name, role, {}};
-  const std::optional<CertificateEntry> before = folder.Find(name);
-  if (!before || before->revoked) {
-    PARLEY_RETURN_IF_ERROR(folder.CheckNew(subject));
-  } else if (IsInForce(*before, folder.now()) ||
-             before->subject.role == "coordinator") {
-    return absl::AlreadyExistsError(absl::StrCat(
-        name,
-        " already has a certificate; to replace it, first run `parley "
-        "certs revoke ",
-        name, " --dir ", folder.path(), "`"));
-  }
-  return folder.CheckHostsAreFree(subject);
+absl::Status AnnounceAddresses(const AuthorityFolder& folder,
+                               const std::vector<std::string>& current,
+                               std::set<std::string> earlier) {
+  PARLEY_ASSIGN_OR_RETURN(auto addresses, ReadAddresses(folder.path()));
+  if (std::ranges::equal(addresses.current(), current)) return absl::OkStatus();
+  earlier.insert(addresses.current().begin(), addresses.current().end());
+  earlier.insert(addresses.former().begin(), addresses.former().end());
+  for (const std::string& address : current) earlier.erase(address);
+  addresses.mutable_current()->Assign(current.begin(), current.end());
+  addresses.mutable_former()->Assign(earlier.begin(), earlier.end());
+  std::string text;
+  PARLEY_CHECK(google::protobuf::TextFormat::PrintToString(addresses, &text));
+  return folder.writer().Replace(kAddressesFile, text);
 }
 
-absl::StatusOr<Invitation> Invite(const AuthorityFolder& folder,
-                                  const std::string& name,
-                                  const InvitationTerms& terms) {
-  PARLEY_RETURN_IF_ERROR(CheckInvitable(folder, name, terms.role));
-  Invitation invitation = {name, terms.address, terms.role, "", MakeSecret()};
-  // An earlier authority vouches for its successors, but not the reverse.
-  for (const CertificateEntry& authority : folder.Authorities()) {
-    if (invitation.authority.empty() || authority.period.end > terms.expires) {
-      invitation.authority = authority.fingerprint;
+absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
+                                               const std::string& lists) {
+  PARLEY_ASSIGN_OR_RETURN(const auto parsed, RevocationLists::Parse(lists));
+  Revocations lost;
+  for (const CrlPtr& list : parsed.all()) {
+    lost.merge(folder.lists().Missing(list.get()));
+  }
+  PARLEY_ASSIGN_OR_RETURN(const bool merged, folder.MergeRevocations(parsed));
+  if (!merged) return "";
+
+  // A withdrawn invitation may have been used since the restore.
+  PARLEY_ASSIGN_OR_RETURN(const auto invitations,
+                          ReadInvitations(folder.path()));
+  std::set<std::string> keys, names;
+  for (const CertificateEntry& entry : folder.Certificates()) {
+    const std::string& name = entry.subject.name;
+    const std::string devices = FleetOfDevice(name) + "-*";
+    if (lost.contains(SerialOfName(name)) || lost.contains(entry.serial)) {
+      names.insert(name);
+    }
+    const auto fleet = invitations.find(FleetOfDevice(name));
+    if (fleet != invitations.end() && lost.contains(SerialOfName(devices)) &&
+        absl::ToUnixSeconds(folder.lists().LatestRevocationOf(devices)) >
+            fleet->second.after_revocation()) {
+      names.insert(devices);
+      keys.insert(entry.fingerprint);
     }
   }
-  v1::StoredInvitation stored;
-  stored.set_secret_sha256(Sha256Hex(invitation.secret));
-  stored.set_role(terms.role);
-  stored.set_expires(absl::ToUnixSeconds(terms.expires));
-  stored.set_certificate_seconds(absl::ToInt64Seconds(terms.lifetime));
-  PARLEY_RETURN_IF_ERROR(
-      WriteInvitation(InvitationPath(folder.path(), name), stored));
-  return invitation;
-}
-
-absl::StatusOr<bool> WithdrawInvitation(const AuthorityFolder& folder,
-                                        const std::string& name) {
-  if (!IsMemberName(name)) return false;
-  const std::string file = InvitationPath(folder.path(), name);
-  const auto stored = ReadInvitation(file);
-  if (absl::IsNotFound(stored.status())) return false;
-  if (unlink(file.c_str()) != 0) return FileError("remove", file);
-  PARLEY_RETURN_IF_ERROR(SyncFolder(folder.path()));
-  return stored.ok() && stored->used_by().empty();
+  for (const auto& [name, stored] : invitations) {
+    if (StateOfInvitation(folder, name, stored) !=
+        InvitationState::kWithdrawn) {
+      continue;
+    }
+    keys.insert(stored.used_by());
+    if (lost.contains(SerialOfName(name))) names.insert(name);
+  }
+  PARLEY_RETURN_IF_ERROR(folder.RevokeKeys(std::move(keys)));
+  return absl::StrCat("recovered revocations that this folder had lost",
+                      names.empty() ? "" : ", including those of ",
+                      Printable(absl::StrJoin(names, ", "), 1000));
 }
 
 absl::StatusOr<Granted> EnrolMember(const std::string& path,
@@ -151,21 +148,37 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
   PARLEY_ASSIGN_OR_RETURN(CertificateRequest parsed,
                           ParseCertificateRequest(request.request()));
   const std::string key = KeyFingerprint(parsed.key.get());
-  const std::string& name = request.name();
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, now));
+      AuthorityFolder::Open(path, AuthorityFolder::kServe, now));
   PARLEY_ASSIGN_OR_RETURN(v1::StoredInvitation stored,
                           MatchInvitation(path, request, now));
+  const bool is_fleet = stored.max_devices() > 0;
+  const std::string name =
+      is_fleet ? DeviceName(request.name(), key) : request.name();
   const std::optional<CertificateEntry> before = folder->Find(name);
-  if (!stored.used_by().empty() && stored.used_by() != key) {
-    return InvitationRefused(
-        "the invitation has already been used; if that was not you, tell the "
-        "operator to revoke this name");
+  const bool has_key = before && before->fingerprint == key;
+  const bool repeats = is_fleet ? has_key : stored.used_by() == key;
+  const InvitationState state =
+      StateOfInvitation(*folder, request.name(), stored);
+  if (state == InvitationState::kWithdrawn) {
+    return InvitationRefused("the invitation was withdrawn");
   }
-  if (!stored.used_by().empty() && before && before->fingerprint == key &&
-      IsInForce(*before, now)) {
+  if (state == InvitationState::kUsed && !repeats) {
+    return InvitationRefused(
+        is_fleet ? absl::StrCat(
+                       "the invitation has already been used by all of its ",
+                       stored.max_devices(), " devices")
+                 : "the invitation has already been used; if that was not you, "
+                   "tell the operator to revoke this name");
+  }
+  if (repeats && has_key && before->IsInForce(now)) {
     return Grant(path, name, std::nullopt);
+  }
+  // AlreadyExists would make a device return at once with a new key.
+  if (is_fleet && absl::ToUnixSeconds(folder->lists().LatestRevocationOf(
+                      name)) > stored.after_revocation()) {
+    return absl::PermissionDeniedError("the device " + name + " was revoked");
   }
   if (!CheckInvitable(*folder, name, stored.role()).ok()) {
     return InvitationRefused("the invitation's name has been taken since");
@@ -173,9 +186,13 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
   if (!folder->CheckKeyIsFree(name, key).ok()) {
     return absl::AlreadyExistsError("the key is revoked or another member's");
   }
-  // This comes first, so that no crash lets a second key use the invitation.
-  stored.set_used_by(key);
-  PARLEY_RETURN_IF_ERROR(WriteInvitation(InvitationPath(path, name), stored));
+
+  // This comes first, so that no crash lets too many keys use the invitation.
+  if (!repeats) {
+    is_fleet ? stored.set_devices(stored.devices() + 1)
+             : stored.set_used_by(key);
+    PARLEY_RETURN_IF_ERROR(WriteInvitation(*folder, request.name(), stored));
+  }
   PARLEY_ASSIGN_OR_RETURN(
       CertificateEntry issued,
       folder->Sign(name, std::move(parsed.key),
@@ -189,33 +206,61 @@ absl::StatusOr<Granted> RefreshMember(const std::string& path,
                                       const std::string& certificate,
                                       absl::Time now) {
   const std::vector<CertificatePtr> chain = ParseCertificates(certificate);
-  const std::string name = chain.empty() ? "" : SubjectOf(chain[0].get()).name;
-  const auto current =
-      [&](std::optional<CertificateEntry> issued) -> absl::StatusOr<Granted> {
-    auto granted = IsMemberName(name) ? Grant(path, name, std::move(issued))
-                                      : absl::NotFoundError("");
-    if (!granted.ok() && !absl::IsNotFound(granted.status())) return granted;
-    if (granted.ok() &&
-        FingerprintIn(granted->credentials.certificate()).value_or("") ==
-            KeyFingerprint(X509_get0_pubkey(chain[0].get()))) {
-      return granted;
-    }
-    return absl::PermissionDeniedError(
-        "the authority's latest certificate for this name is not for the "
-        "caller's key");
-  };
-  // Most calls end here, without reading every certificate in the folder.
-  PARLEY_ASSIGN_OR_RETURN(Granted granted, current(std::nullopt));
-  if (!IsRenewalDue(granted.credentials.certificate(), now)) return granted;
+  const CertificateEntry shown = chain.empty()
+                                     ? CertificateEntry()
+                                     : EntryOfCertificate(chain[0].get(), {});
+  const std::string& name = shown.subject.name;
+  const absl::Status replaced = absl::PermissionDeniedError(
+      "the authority's latest certificate for this name is not for the "
+      "caller's key");
+  if (!IsMemberName(name)) return replaced;
+
+  // Most calls end here, without locking the folder.
+  if (auto granted = Grant(path, name, std::nullopt);
+      granted.ok() &&
+      granted->credentials.certificate().starts_with(ToPem(chain[0].get())) &&
+      !IsRenewalDue(certificate, now)) {
+    return granted;
+  }
+
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, now));
-  PARLEY_ASSIGN_OR_RETURN(auto issued, RenewIfDue(*folder, name));
-  return current(std::move(issued));
+      AuthorityFolder::Open(path, AuthorityFolder::kServe, now));
+  const std::optional<CertificateEntry> latest = folder->Find(name);
+  if (latest && !latest->revoked && !latest->IsOlderThan(shown)) {
+    if (latest->fingerprint != shown.fingerprint) return replaced;
+    PARLEY_ASSIGN_OR_RETURN(auto issued, RenewIfDue(*folder, name));
+    return Grant(path, name, std::move(issued));
+  }
+  // The folder is older than the certificate, unless --tls-ca has further
+  // authorities.
+  PARLEY_ASSIGN_OR_RETURN(const std::string authorities,
+                          ReadWhole(folder->Path("ca.pem")));
+  if (EntryOfCertificate(chain[0].get(), folder->lists()).revoked ||
+      !TrustStore(authorities)
+           .Verify(certificate, TlsRole::kClient, now)
+           .ok()) {
+    return replaced;
+  }
+  PARLEY_ASSIGN_OR_RETURN(auto issued, folder->Adopt(chain[0].get()));
+  PARLEY_ASSIGN_OR_RETURN(Granted granted,
+                          Grant(path, name, std::move(issued)));
+  granted.adopted = true;
+  return granted;
 }
 
 absl::Status RenewCoordinator(const std::string& path, const std::string& name,
                               absl::Time now) {
+  // A new leader does not wait for the lock of one that hangs.
+  PARLEY_ASSIGN_OR_RETURN(
+      const auto unlocked,
+      AuthorityFolder::Open(path, AuthorityFolder::kRead, now));
+  PARLEY_ASSIGN_OR_RETURN(const std::string own,
+                          ReadWhole(unlocked->Path(name + ".pem")));
+  if (!unlocked->Authorities().front().EndsSoon(now) &&
+      !IsRenewalDue(own, now) && HasCertificateIndex(path)) {
+    return absl::OkStatus();
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
       AuthorityFolder::Open(path, AuthorityFolder::kWrite, now));
@@ -227,15 +272,21 @@ absl::Status RenewCoordinator(const std::string& path, const std::string& name,
 
 absl::StatusOr<v1::SiteKeys> SiteKeysIn(const std::string& path,
                                         absl::Time now) {
+  if (HasIssuedMoreThan(path, 10000)) {
+    return absl::FailedPreconditionError(
+        "its authority has more than 10,000 certificates, which are too many "
+        "to pin");
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
       AuthorityFolder::Open(path, AuthorityFolder::kRead, now));
   v1::SiteKeys keys;
   for (const CertificateEntry& entry : folder->Certificates()) {
-    if (entry.subject.role == "client" && IsInForce(entry, now)) {
+    if (entry.subject.role == "client" && entry.IsInForce(now)) {
       (*keys.mutable_fingerprints())[entry.subject.name] = entry.fingerprint;
     }
   }
+  PARLEY_RETURN_IF_ERROR(folder->status());
   return keys;
 }
 

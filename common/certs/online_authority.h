@@ -1,45 +1,40 @@
-// What an authority does on a coordinator's machine: it invites members, enrols
-// them and renews their certificates.
+// What an authority does on a coordinator's machine: it enrols members and
+// renews their certificates.
 #ifndef PARLEY_COMMON_CERTS_ONLINE_AUTHORITY_H_
 #define PARLEY_COMMON_CERTS_ONLINE_AUTHORITY_H_
 
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "common/certs/authority_folder.h"
-#include "common/certs/invitation.h"
+#include "common/certs/stored_invitations.h"
 #include "parley/v1/enrolment.pb.h"
 
 namespace parley {
 
-struct InvitationTerms {
-  std::string role;     // From MemberRoleOf.
-  std::string address;  // The coordinator's.
-  absl::Time expires;
-  absl::Duration lifetime = kCertificateLifetime;  // Of the certificate.
-};
+// Stores the addresses that members are told to use. Those that it replaces,
+// and the `earlier` ones, are announced as former addresses.
+absl::Status AnnounceAddresses(const AuthorityFolder& folder,
+                               const std::vector<std::string>& current,
+                               std::set<std::string> earlier);
 
-// Returns InvalidArgument for a bad name, and AlreadyExists if the name has a
-// valid certificate or is a coordinator's host.
-absl::Status CheckInvitable(const AuthorityFolder& folder,
-                            const std::string& name, const std::string& role);
-
-// Stores an invitation in place of any earlier one for `name`. The folder must
-// be open for writing, and keeps only a hash of the secret.
-absl::StatusOr<Invitation> Invite(const AuthorityFolder& folder,
-                                  const std::string& name,
-                                  const InvitationTerms& terms);
-
-// Returns whether `name` had an unused invitation.
-absl::StatusOr<bool> WithdrawInvitation(const AuthorityFolder& folder,
-                                        const std::string& name);
+// Takes back the revocations in the PEM `lists` that a restore has lost, and
+// also revokes what those members have obtained since. Returns a sentence about
+// them, which is empty if none was lost, or the errors of
+// AuthorityFolder::MergeRevocations.
+absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
+                                               const std::string& lists);
 
 struct Granted {
   v1::MemberCredentials credentials;
   std::optional<CertificateEntry> issued;  // Absent if nothing new was issued.
+  bool adopted =
+      false;  // The folder had no record of the caller's certificate.
 };
 
 // The functions below take the folder's path, and lock it while they write.
@@ -60,6 +55,7 @@ absl::StatusOr<Granted> RefreshMember(const std::string& path,
 absl::Status RenewCoordinator(const std::string& path, const std::string& name,
                               absl::Time now);
 
+// Returns FailedPrecondition for more than 10,000 certificates.
 absl::StatusOr<v1::SiteKeys> SiteKeysIn(const std::string& path,
                                         absl::Time now);
 

@@ -176,15 +176,15 @@ absl::StatusOr<CertificatePtr> Issue(const Signer& by, const Subject& subject,
                {NID_authority_key_identifier, "keyid"}});
 }
 
-absl::StatusOr<CrlPtr> MakeRevocationList(
-    const Signer& by, X509_CRL* earlier,
-    const std::vector<const X509*>& revoked, absl::Time now) {
+absl::StatusOr<CrlPtr> MakeRevocationList(const Signer& by, X509_CRL* earlier,
+                                          const Revocations& revoked,
+                                          absl::Time now) {
   CrlPtr list(X509_CRL_new());
-  const TimePtr date(ASN1_TIME_set(nullptr, absl::ToTimeT(now)));
+
   const TimePtr begin(ASN1_TIME_set(nullptr, absl::ToTimeT(now - kBackdate)));
   const IntegerPtr number = NewNumber();
   bool good =
-      date != nullptr && begin != nullptr && number != nullptr &&
+      begin != nullptr && number != nullptr &&
       X509_CRL_set_version(list.get(), X509_CRL_VERSION_2) == 1 &&
       X509_CRL_set_issuer_name(
           list.get(), X509_get_subject_name(by.certificate.get())) == 1 &&
@@ -201,14 +201,17 @@ absl::StatusOr<CrlPtr> MakeRevocationList(
   STACK_OF(X509_REVOKED)* const entries =
       earlier == nullptr ? nullptr : X509_CRL_get_REVOKED(earlier);
   for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
-    add(RevokedPtr(X509_REVOKED_dup(sk_X509_REVOKED_value(entries, i))));
+    const X509_REVOKED* const entry = sk_X509_REVOKED_value(entries, i);
+    if (!revoked.contains(SerialOf(X509_REVOKED_get0_serialNumber(entry)))) {
+      add(RevokedPtr(X509_REVOKED_dup(entry)));
+    }
   }
-  for (const X509* certificate : revoked) {
+  for (const auto& [serial, time] : revoked) {
+    const TimePtr date(ASN1_TIME_set(nullptr, absl::ToTimeT(time)));
     RevokedPtr entry(X509_REVOKED_new());
     good = good && entry != nullptr &&
-           X509_REVOKED_set_serialNumber(
-               entry.get(), const_cast<ASN1_INTEGER*>(
-                                X509_get0_serialNumber(certificate))) == 1 &&
+           X509_REVOKED_set_serialNumber(entry.get(),
+                                         ParseSerial(serial).get()) == 1 &&
            X509_REVOKED_set_revocationDate(entry.get(), date.get()) == 1;
     add(std::move(entry));
   }
@@ -255,12 +258,13 @@ Subject SubjectOf(X509* certificate) {
   return subject;
 }
 
-std::string SerialOf(const ASN1_INTEGER* serial) {
-  const NumberPtr number(ASN1_INTEGER_to_BN(serial, nullptr));
-  char* const text = BN_bn2hex(number.get());
-  std::string copy = text == nullptr ? "" : text;
-  OPENSSL_free(text);
-  return copy;
+bool IsIssuer(const X509* authority, const X509_NAME* issuer) {
+  return X509_NAME_cmp(X509_get_subject_name(authority), issuer) == 0;
+}
+
+Period PeriodOf(const X509* certificate) {
+  return {TimeOf(X509_get0_notBefore(certificate)),
+          TimeOf(X509_get0_notAfter(certificate))};
 }
 
 std::string ToPem(X509* certificate) {

@@ -13,6 +13,7 @@
 #include "common/certs/subject.h"
 #include "common/rpc/tls/openssl_ptr.h"
 #include "common/rpc/tls/renewal_time.h"
+#include "common/rpc/tls/revocation_lists.h"
 
 namespace parley {
 
@@ -43,17 +44,17 @@ absl::StatusOr<CertificatePtr> CrossSign(const Signer& by, X509* other,
 absl::StatusOr<CertificatePtr> Issue(const Signer& by, const Subject& subject,
                                      EVP_PKEY* key, const Period& period);
 
-// Lists the entries of `earlier`, which may be null, plus `revoked` at `now`.
-absl::StatusOr<CrlPtr> MakeRevocationList(
-    const Signer& by, X509_CRL* earlier,
-    const std::vector<const X509*>& revoked, absl::Time now);
+// Lists the entries of `earlier`, which may be null, updated by `revoked`.
+absl::StatusOr<CrlPtr> MakeRevocationList(const Signer& by, X509_CRL* earlier,
+                                          const Revocations& revoked,
+                                          absl::Time now);
 
 // Returns a certificate's subject. The role may be empty unless Issue created
 // the certificate, and the name is empty if it has no such subject.
 Subject SubjectOf(X509* certificate);
 
-// Formats like `openssl x509 -serial`. Serials issued here sort by time.
-std::string SerialOf(const ASN1_INTEGER* serial);
+Period PeriodOf(const X509* certificate);
+bool IsIssuer(const X509* authority, const X509_NAME* issuer);
 
 // PEM texts.
 std::string ToPem(X509* certificate);

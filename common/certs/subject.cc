@@ -68,6 +68,14 @@ std::string AlternativeName(const std::string& name) {
   return absl::StrCat(IsIpAddress(name) ? "IP:" : "DNS:", name);
 }
 
+bool MatchesWildcard(absl::string_view host, absl::string_view wildcard) {
+  const size_t dot = host.find('.');
+  return dot != host.npos && absl::ConsumePrefix(&wildcard, "*") &&
+         host.substr(dot) == wildcard;
+}
+
+}  // namespace
+
 std::string CanonicalHost(absl::string_view name) {
   const std::string host =
       absl::AsciiStrToLower(name.substr(0, name.find_last_not_of('.') + 1));
@@ -83,14 +91,6 @@ std::string CanonicalHost(absl::string_view name) {
              ? inet_ntop(AF_INET6, &v6, text, sizeof text)
              : host;
 }
-
-bool MatchesWildcard(absl::string_view host, absl::string_view wildcard) {
-  const size_t dot = host.find('.');
-  return dot != host.npos && absl::ConsumePrefix(&wildcard, "*") &&
-         host.substr(dot) == wildcard;
-}
-
-}  // namespace
 
 bool MayBeSameHost(absl::string_view a, absl::string_view b) {
   const std::string one = CanonicalHost(a), other = CanonicalHost(b);

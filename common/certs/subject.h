@@ -33,6 +33,8 @@ absl::Status CheckSubject(const Subject& subject);
 // ignore case and trailing dots, and an IP address has many spellings. Either
 // name may be a wildcard.
 bool MayBeSameHost(absl::string_view a, absl::string_view b);
+// Returns the same text for all spellings of a name.
+std::string CanonicalHost(absl::string_view name);
 
 // These return OpenSSL configuration syntax, for a checked subject.
 std::string ExtendedKeyUsageOf(absl::string_view role);

@@ -45,17 +45,6 @@ std::string FolderOf(const std::string& path) {
   return std::filesystem::path(path).parent_path();
 }
 
-absl::Status WriteAll(int fd, const std::string& path,
-                      absl::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t written = TheDisk().Write(fd, bytes.data(), bytes.size());
-    if (written < 0 && errno == EINTR) continue;
-    if (written < 0) return FileError("write", path);
-    bytes.remove_prefix(written);
-  }
-  return absl::OkStatus();
-}
-
 // For people: who wrote the lock file last.
 std::string OwnerOf(const std::string& folder) {
   const auto file = FileReader::Open(folder + kLockFile);
@@ -174,6 +163,44 @@ absl::Status RenameFile(const std::string& from, const std::string& to) {
   return linked == from ? absl::OkStatus() : RemoveFile(from);
 }
 
+absl::StatusOr<std::vector<std::string>> ListFolderEntries(
+    const std::string& folder) {
+  std::vector<std::string> names;
+  std::error_code error;
+  const std::filesystem::directory_iterator end;
+  for (std::filesystem::directory_iterator it(folder, error);
+       !error && it != end; it.increment(error)) {
+    names.push_back(it->path().filename().string());
+  }
+  if (!error || error == std::errc::no_such_file_or_directory) return names;
+  return absl::ErrnoToStatus(error.value(),
+                             absl::StrCat("cannot read ", folder));
+}
+
+absl::Status WriteFully(int fd, const std::string& path,
+                        absl::string_view bytes) {
+  while (!bytes.empty()) {
+    const ssize_t written = TheDisk().Write(fd, bytes.data(), bytes.size());
+    if (written < 0 && errno == EINTR) continue;
+    if (written < 0) return FileError("write", path);
+    bytes.remove_prefix(written);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status LockUntilExit(const std::string& path, absl::string_view what) {
+  const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_NOFOLLOW, 0644);
+  if (fd < 0) return FileError("write", path);
+  if (lockf(fd, F_TLOCK, 0) == 0) return absl::OkStatus();
+  const absl::Status status =
+      errno == EAGAIN || errno == EACCES
+          ? absl::AlreadyExistsError(
+                absl::StrCat(what, " is already running; stop it first"))
+          : FileError("lock", path);
+  close(fd);
+  return status;
+}
+
 int64_t FolderLock::TermOfOwner(const std::string& folder) {
   const std::pair<std::string, std::string> owner =
       absl::StrSplit(OwnerOf(folder), kTermOfOwner);
@@ -215,7 +242,7 @@ absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
       fence ? absl::StrCat(kTermOfOwner, fence->term()) : "", "\n");
   // A full disk may leave it empty: the lock holds all the same.
   if (ftruncate(lock->file_, 0) == 0) {
-    (void)WriteAll(lock->file_, path, owner);
+    (void)WriteFully(lock->file_, path, owner);
   }
   return lock;
 }
@@ -306,8 +333,20 @@ absl::StatusOr<std::unique_ptr<FileReplacer>> FileReplacer::Create(
     const std::string& path) {
   const Fence* const fence = Fence::Around(path);
   std::string part = fence == nullptr ? path + ".part" : fence->NewPath();
-  const int fd = TheDisk().Open(part, O_WRONLY | O_CREAT | O_TRUNC);
+  struct stat old = {}, folder = {}, made = {};
+  const bool is_anothers =
+      geteuid() == 0 && lstat(path.c_str(), &old) == 0 && old.st_uid != 0 &&
+      stat((FolderOf(path).empty() ? "." : FolderOf(path)).c_str(), &folder) ==
+          0 &&
+      folder.st_uid == old.st_uid;
+  const int fd = TheDisk().Open(
+      part, O_WRONLY | O_CREAT | O_TRUNC | (is_anothers ? O_NOFOLLOW : 0));
   if (fd < 0) return FileError("write", path);
+  // That user must not obtain the target of a link.
+  if (is_anothers && fstat(fd, &made) == 0 && made.st_nlink == 1 &&
+      fchown(fd, old.st_uid, old.st_gid) != 0) {
+    LogWarning(FileError("keep the owner of", path).message());
+  }
   return absl::WrapUnique(new FileReplacer(path, std::move(part), fd));
 }
 
@@ -320,7 +359,7 @@ FileReplacer::~FileReplacer() {
 }
 
 absl::Status FileReplacer::Write(absl::string_view bytes) {
-  PARLEY_RETURN_IF_ERROR(WriteAll(fd_, path_, bytes));
+  PARLEY_RETURN_IF_ERROR(WriteFully(fd_, path_, bytes));
   written_ += bytes.size();
   return absl::OkStatus();
 }
@@ -379,7 +418,7 @@ absl::Status FileAppender::Cut(uint64_t size) {
 absl::Status FileAppender::Append(absl::string_view bytes) {
   // What a full disk leaves of it goes, or what comes next would stand behind.
   if (torn_) PARLEY_RETURN_IF_ERROR(Cut(size_));
-  const absl::Status status = WriteAll(fd_, path_, bytes);
+  const absl::Status status = WriteFully(fd_, path_, bytes);
   if (status.ok()) {
     size_ += bytes.size();
   } else {

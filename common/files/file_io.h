@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -67,6 +68,19 @@ absl::StatusOr<std::string> SetAside(const std::string& path);
 // be renamed, and that needs hard links.
 absl::Status RemoveFile(const std::string& path);
 absl::Status RenameFile(const std::string& from, const std::string& to);
+
+// Returns the names of the entries of `folder`, or none if it does not exist.
+absl::StatusOr<std::vector<std::string>> ListFolderEntries(
+    const std::string& folder);
+
+// Writes all of `bytes`. Errors name `path`.
+absl::Status WriteFully(int fd, const std::string& path,
+                        absl::string_view bytes);
+
+// Locks the file for the rest of this process, also across exec, but not for
+// its children. If another process has it, returns AlreadyExists with a message
+// that `what` is already running.
+absl::Status LockUntilExit(const std::string& path, absl::string_view what);
 
 // Keeps a folder to one program, on all machines that see it, while it lives.
 class FolderLock {
@@ -129,8 +143,9 @@ class FileReader {
 };
 
 // Writes "PATH.part", or a file of the Fence, and renames it to PATH at the
-// end, so that nobody sees half a file. Removes it when destroyed before
-// Commit. Thread-compatible.
+// end, so that nobody sees half a file. If root replaces a user's file in that
+// user's folder, its owner stays. Removes it when destroyed before Commit.
+// Thread-compatible.
 class FileReplacer {
  public:
   static absl::StatusOr<std::unique_ptr<FileReplacer>> Create(

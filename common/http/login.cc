@@ -73,6 +73,10 @@ bool IsSame(const std::string& a, const std::string& b) {
 
 }  // namespace
 
+std::string UserOfToken(absl::string_view line) {
+  return ParseTokenLine(line).user;
+}
+
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
   const auto complain = [&path](const auto&... why) {
     return absl::InvalidArgumentError(

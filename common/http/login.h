@@ -21,6 +21,9 @@ namespace parley {
 // users, has no token, or has one that is too short.
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path);
 
+// Returns the NAME of the line "user=NAME TOKEN", or "" for other lines.
+std::string UserOfToken(absl::string_view line);
+
 // The NAME of a personal token that shows the runs of all studies.
 inline constexpr char kEveryUser[] = "*";
 

@@ -8,6 +8,7 @@
 
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/rpc/address.h"
 #include "common/rpc/tls/enrolment_tls.h"
 
 namespace parley {
@@ -64,6 +65,14 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
   PARLEY_ASSIGN_OR_RETURN(
       auto credentials,
       MakeServerCredentials(options.address, options.security));
+  std::vector<std::string> addresses = {options.address};
+  for (const std::string& address : options.further_addresses) {
+    if (options.security.tls.empty()) {
+      PARLEY_RETURN_IF_ERROR(
+          CheckInsecure(address, options.security.allow_insecure));
+    }
+    addresses.push_back(address);
+  }
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
 
@@ -78,8 +87,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
   for (grpc::Service* service : services) builder.RegisterService(service);
   PARLEY_ASSIGN_OR_RETURN(
       server->listener_,
-      Listener::Open(options.address, options.max_connections,
-                     options.owner_only));
+      Listener::Open(addresses, options.max_connections, options.owner_only));
   std::unique_ptr<Listener::Acceptor> acceptor =
       builder.experimental().AddExternalConnectionAcceptor(
           ExternalType::FROM_FD, credentials);

@@ -35,6 +35,7 @@ class GrpcServer {
     Listener::OnRefusal on_refusal = nullptr;
     // The only service for callers without a certificate (enrolment_tls.h).
     grpc::Service* enrolment = nullptr;
+    std::vector<std::string> further_addresses = {};  // Each is HOST:PORT.
   };
 
   // The services, and the tickets that they issue, must outlive the server.

@@ -18,6 +18,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/log.h"
@@ -98,16 +99,21 @@ int PortOf(int fd) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Listener>> Listener::Open(
-    const std::string& address, int max_connections, bool owner_only) {
+    const std::vector<std::string>& addresses, int max_connections,
+    bool owner_only) {
   std::unique_ptr<Listener> listener(new Listener);
   const int limit = DescriptorLimit();
   listener->first_refused_ =
       std::min(limit - std::min(kOwnDescriptors, limit / 4),
                max_connections + kOwnDescriptors);
-  absl::string_view path = address;
-  std::string why = absl::ConsumePrefix(&path, "unix:")
-                        ? listener->OpenUnix(std::string(path), owner_only)
-                        : listener->OpenNetwork(address);
+  std::string why, address;
+  for (size_t i = 0; i < addresses.size() && why.empty(); ++i) {
+    address = addresses[i];
+    absl::string_view path = address;
+    why = absl::ConsumePrefix(&path, "unix:")
+              ? listener->OpenUnix(std::string(path), owner_only)
+              : listener->OpenNetwork(address);
+  }
   if (why.empty()) {
     listener->sorter_ = std::make_unique<ConnectionSorter>(
         std::chrono::milliseconds(kHandshakeTimeoutMs));
@@ -139,18 +145,30 @@ std::string Listener::OpenNetwork(const std::string& address) {
     return gai_strerror(error);
   }
   std::string why = "the host name resolves to no address";
-  for (const addrinfo* a = found; a != nullptr; a = a->ai_next) {
-    const int fd = ListenAt(*a, port_, found->ai_next != nullptr);
-    if (fd < 0) {
-      why = std::strerror(errno);
-      if (errno == EADDRINUSE) why += "; use port 0 to pick a free port";
-      continue;
+  int port = 0;
+  bool listens = false, in_use = false;
+  for (const addrinfo* a = found; a != nullptr && !in_use; a = a->ai_next) {
+    // Two names may stand for one address.
+    const std::string bytes(reinterpret_cast<const char*>(a->ai_addr),
+                            a->ai_addrlen);
+    if (!bound_.contains(bytes)) {
+      const int fd = ListenAt(*a, port, found->ai_next != nullptr);
+      if (fd < 0) {
+        why = std::strerror(errno);
+        // Some of the clients would reach another program.
+        in_use = errno == EADDRINUSE && parts.port != "0";
+        if (in_use) why += "; use port 0 to pick a free port";
+        continue;
+      }
+      bound_.insert(bytes);
+      port = PortOf(fd);
+      if (listeners_.empty()) port_ = port;
+      listeners_.push_back(fd);
     }
-    listeners_.push_back(fd);
-    port_ = PortOf(fd);
+    listens = true;
   }
   freeaddrinfo(found);
-  return listeners_.empty() ? why : "";
+  return listens && !in_use ? "" : why;
 }
 
 std::string Listener::OpenUnix(const std::string& path, bool owner_only) {

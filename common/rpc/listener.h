@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
@@ -30,18 +31,19 @@ class Listener {
   using OnRefusal =
       std::function<void(const std::string& host, const std::string& reason)>;
 
-  // Listens at `address`: HOST:PORT or [IPV6]:PORT, where port 0 is any free
+  // Listens at each address: HOST:PORT or [IPV6]:PORT, where port 0 is any free
   // one; or unix:PATH, which takes the place of a dead server's socket. About
   // `max_connections` at once, fewer where RLIMIT_NOFILE is lower.
   // `owner_only`: nobody else may connect to the Unix socket. Unavailable:
   // cannot listen there, and why.
   static absl::StatusOr<std::unique_ptr<Listener>> Open(
-      const std::string& address, int max_connections, bool owner_only = false);
+      const std::vector<std::string>& addresses, int max_connections,
+      bool owner_only = false);
   ~Listener();
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
 
-  int port() const { return port_; }  // 0: none, at a Unix socket
+  int port() const { return port_; }  // The first; 0 at a Unix socket.
   // About so many connections can be open at once.
   int room() const { return room_; }
 
@@ -72,6 +74,7 @@ class Listener {
   std::unique_ptr<ConnectionSorter> sorter_;
   bool told_of_no_room_ = false;  // for direct connections
   std::vector<int> listeners_;
+  std::set<std::string> bound_;  // The bytes of their socket addresses.
   int port_ = 0;
   std::string socket_file_;  // made by it; empty: none
   int first_refused_ = 0;    // descriptor

@@ -5,6 +5,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <future>
 #include <memory>
@@ -12,9 +13,11 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
@@ -33,16 +36,16 @@ namespace {
 // `start` begins a call, given its context and the callback for its end.
 template <typename Start>
 absl::Status AwaitCall(const std::string& address,
-                       const std::atomic<bool>* stopping, Start start) {
+                       const RefreshOptions& options, Start start) {
   grpc::ClientContext context;
-  context.set_deadline(absl::ToChronoTime(absl::Now() + absl::Seconds(30)));
+  context.set_deadline(absl::ToChronoTime(absl::Now() + options.timeout));
   const auto promise = std::make_shared<std::promise<grpc::Status>>();
   std::future<grpc::Status> ended = promise->get_future();
   start(&context,
         [promise](const grpc::Status& end) { promise->set_value(end); });
   while (ended.wait_for(std::chrono::milliseconds(50)) !=
          std::future_status::ready) {
-    if (stopping != nullptr && *stopping) context.TryCancel();
+    if (options.stopping != nullptr && *options.stopping) context.TryCancel();
   }
   const absl::Status status = FromGrpc(ended.get(), address);
   if (status.ok()) return status;
@@ -54,19 +57,22 @@ absl::Status AwaitCall(const std::string& address,
                        : Printable(status.message(), 2000)));
 }
 
-// Tries the kit's addresses until one responds.
+// Tries the addresses until one responds, and returns that one.
 template <typename Start>
-absl::Status CallMembers(const TlsFiles& files, const Kit& kit,
-                         const std::atomic<bool>* stopping, Start start) {
+absl::StatusOr<std::string> CallMembers(const TlsFiles& files, const Kit& kit,
+                                        const RefreshOptions& options,
+                                        Start start) {
   absl::Status status =
       absl::InvalidArgumentError(files.kit + " names no coordinator");
-  for (const std::string& address : kit.servers) {
+  for (const std::string& address :
+       options.addresses.empty() ? kit.servers : options.addresses) {
     PARLEY_ASSIGN_OR_RETURN(const auto channel,
                             Dial(address, {.security = {.tls = files}}));
     v1::Members::Stub stub(channel);
-    status = AwaitCall(address, stopping, [&](auto* context, auto done) {
+    status = AwaitCall(address, options, [&](auto* context, auto done) {
       start(stub, context, done);
     });
+    if (status.ok()) return address;
     if (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status)) {
       break;
     }
@@ -90,6 +96,22 @@ absl::Status CheckCredentials(const v1::MemberCredentials& credentials,
   ERR_clear_error();
   return matches ? absl::OkStatus()
                  : absl::InvalidArgumentError("it is for another key");
+}
+
+// Returns those lists beside the kit that have revocations which `received`
+// lacks.
+std::string ListsBeyond(const std::string& received, const std::string& kit) {
+  const auto theirs = RevocationLists::Parse(received);
+  const auto own =
+      RevocationLists::Parse(ReadWhole(ListsBesideKit(kit)).value_or(""));
+  if (!theirs.ok() || !own.ok()) return "";
+  const BioPtr pem(BIO_new(BIO_s_mem()));
+  for (const CrlPtr& list : own->all()) {
+    if (!theirs->Missing(list.get()).empty()) {
+      PEM_write_bio_X509_CRL(pem.get(), list.get());
+    }
+  }
+  return BIO_ctrl_pending(pem.get()) == 0 ? "" : ContentsOf(pem);
 }
 
 absl::Status ReplaceIfChanged(const std::string& path,
@@ -116,15 +138,16 @@ absl::StatusOr<v1::MemberCredentials> CallEnrol(
   grpc::ChannelArguments arguments;
   arguments.SetSslTargetNameOverride(absl::StrCat(
       kEnrolmentPrefix, absl::StrContains(host, ':') ? "invalid" : host));
+  arguments.SetMaxReceiveMessageSize(
+      static_cast<int>(DialOptions().max_message_bytes));
   if (!GoesByProxy(address)) arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   v1::Enrolment::Stub stub(grpc::CreateCustomChannel(
       address, MakeEnrolmentChannelCredentials(host, authority, placeholder),
       arguments));
   v1::MemberCredentials reply;
-  PARLEY_RETURN_IF_ERROR(
-      AwaitCall(address, nullptr, [&](auto* context, auto done) {
-        stub.async()->Enrol(context, &request, &reply, done);
-      }));
+  PARLEY_RETURN_IF_ERROR(AwaitCall(address, {}, [&](auto* context, auto done) {
+    stub.async()->Enrol(context, &request, &reply, done);
+  }));
   return reply;
 }
 
@@ -147,13 +170,42 @@ absl::Status StoreCredentials(const v1::MemberCredentials& credentials, Kit kit,
   if (lock < 0) return FileError("read", key_file);
   const absl::Cleanup unlock = [lock] { close(lock); };
   flock(lock, LOCK_EX);
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceIfChanged(ListsBesideKit(path), credentials.revocations()));
+  PARLEY_RETURN_IF_ERROR(ReplaceIfChanged(
+      ListsBesideKit(path), ListsBeyond(credentials.revocations(), path) +
+                                credentials.revocations()));
   return ReplaceIfChanged(path, text);
 }
 
-absl::Status RefreshKit(const TlsFiles& files,
-                        const std::atomic<bool>* stopping) {
+std::vector<std::string> UpdatedAddresses(
+    const std::vector<std::string>& known, const std::string& responded,
+    const v1::CoordinatorAddresses& announced) {
+  constexpr size_t kMaxAddresses = 32;
+  std::vector<std::string> addresses = {responded};
+  const auto add = [&addresses](const std::string& address) {
+    if (addresses.size() < kMaxAddresses &&
+        std::ranges::count(addresses, address) == 0) {
+      addresses.push_back(address);
+    }
+  };
+  for (const std::string& address : announced.current()) {
+    // The text goes into the kit, and must not lead to this machine's own
+    // sockets.
+    const bool is_plain = std::ranges::all_of(address, [](char c) {
+      return absl::ascii_isalnum(c) || absl::StrContains(".-_:[]", c);
+    });
+    if (is_plain && CheckAddress(address).ok() &&
+        !address.starts_with("unix:") &&
+        (!IsLoopback(address) || IsLoopback(responded))) {
+      add(address);
+    }
+  }
+  for (const std::string& address : known) {
+    if (std::ranges::count(announced.former(), address) == 0) add(address);
+  }
+  return addresses;
+}
+
+absl::Status RefreshKit(const TlsFiles& files, const RefreshOptions& options) {
   if (files.kit.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(Kit kit, ReadKit(files.kit));
   if (!kit.renews) return absl::OkStatus();
@@ -164,12 +216,31 @@ absl::Status RefreshKit(const TlsFiles& files,
         "; ask the operator for a new invitation, and pass it to `parley "
         "join`"));
   }
-  const v1::RefreshRequest request;
-  v1::MemberCredentials reply;
-  PARLEY_RETURN_IF_ERROR(CallMembers(
-      files, kit, stopping, [&](auto& stub, auto* context, auto done) {
-        stub.async()->Refresh(context, &request, &reply, done);
-      }));
+  v1::RefreshRequest request;
+  v1::MemberCredentials reply, answer;
+  const auto refresh = [&](auto& stub, auto* context, auto done) {
+    stub.async()->Refresh(context, &request, &answer, done);
+  };
+  PARLEY_ASSIGN_OR_RETURN(const std::string address,
+                          CallMembers(files, kit, options, refresh));
+  reply = answer;
+  request.set_revocations(ListsBeyond(reply.revocations(), files.kit));
+  if (!request.revocations().empty()) {
+    const absl::Status returned =
+        CallMembers(files, kit,
+                    {.addresses = {address}, .stopping = options.stopping},
+                    refresh)
+            .status();
+    if (returned.ok()) reply = answer;
+    LogWarning("the coordinator had lost revocations, as after a restore; ",
+               returned.ok()
+                   ? "this member has sent them back"
+                   : absl::StrCat("send ", ListsBesideKit(files.kit),
+                                  " to its operator, because of this error of ",
+                                  returned.message()));
+  }
+  if (options.forgets_addresses) kit.servers.clear();
+  kit.servers = UpdatedAddresses(kit.servers, address, reply.addresses());
   return StoreCredentials(
       reply, std::move(kit), files.kit,
       files.key.empty() ? KeyBesideKit(files.kit) : files.key);
@@ -179,10 +250,10 @@ absl::StatusOr<v1::SiteKeys> FetchSiteKeys(const TlsFiles& files) {
   PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(files.kit));
   const v1::ListSiteKeysRequest request;
   v1::SiteKeys reply;
-  PARLEY_RETURN_IF_ERROR(CallMembers(
-      files, kit, nullptr, [&](auto& stub, auto* context, auto done) {
+  PARLEY_RETURN_IF_ERROR(
+      CallMembers(files, kit, {}, [&](auto& stub, auto* context, auto done) {
         stub.async()->ListSiteKeys(context, &request, &reply, done);
-      }));
+      }).status());
   return reply;
 }
 

@@ -82,14 +82,15 @@ void AccessFiles::Look() {
   }
 }
 
-AccessWatch::AccessWatch(AccessFiles* files) {
-  thread_.Post([this, files] {
+AccessWatch::AccessWatch(AccessFiles* files, std::function<void()> after_look) {
+  thread_.Post([this, files, after_look = std::move(after_look)] {
     MutexLock lock(mu_);
     while (!over_) {
       const auto next = std::chrono::steady_clock::now() + kLookEvery;
       while (!over_ && over_changed_.WaitUntil(mu_, next)) {
       }
       if (!over_) files->Look();
+      if (!over_ && after_look) after_look();
     }
   });
 }

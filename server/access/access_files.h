@@ -2,6 +2,7 @@
 #ifndef PARLEY_SERVER_ACCESS_ACCESS_FILES_H_
 #define PARLEY_SERVER_ACCESS_ACCESS_FILES_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -67,7 +68,9 @@ class AccessFiles {
 // Calls AccessFiles::Look every second on its own thread, until destroyed.
 class AccessWatch {
  public:
-  explicit AccessWatch(AccessFiles* files);
+  // `after_look`, which may be null, is called after each look.
+  explicit AccessWatch(AccessFiles* files,
+                       std::function<void()> after_look = nullptr);
   ~AccessWatch();
   AccessWatch(const AccessWatch&) = delete;
   AccessWatch& operator=(const AccessWatch&) = delete;

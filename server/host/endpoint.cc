@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "common/base/json.h"
 #include "common/base/shell_word.h"
@@ -40,6 +41,7 @@ constexpr std::array kMembers = {
     Member{"audit", &Endpoint::audit, /*is_file=*/true, /*may_lack=*/true},
 };
 constexpr char kInsecure[] = "insecure";
+constexpr char kFurtherListen[] = "further_listen";
 
 std::string Absolute(const std::string& path) {
   std::error_code error;
@@ -57,6 +59,10 @@ std::string Endpoint::Flags() const {
     absl::StrAppend(&flags, " --",
                     absl::StrReplaceAll(member.name, {{"_", "-"}}), " ",
                     ShellWord(value));
+  }
+  for (const auto address :
+       absl::StrSplit(further_listen, ' ', absl::SkipEmpty())) {
+    absl::StrAppend(&flags, " --listen ", ShellWord(std::string(address)));
   }
   if (insecure) absl::StrAppend(&flags, " --", kInsecure);
   return flags;
@@ -77,6 +83,9 @@ absl::Status WriteEndpoint(const std::string& folder, Endpoint endpoint) {
     json.Set(member.name, endpoint.*member.value);
   }
   json.Set(kInsecure, endpoint.insecure);
+  if (!endpoint.further_listen.empty()) {
+    json.Set(kFurtherListen, endpoint.further_listen);
+  }
   return ReplaceFile(absl::StrCat(folder, "/", kEndpointFile),
                      absl::StrCat(json.ToString(), "\n"));
 }
@@ -100,6 +109,10 @@ absl::StatusOr<Endpoint> ReadEndpoint(const std::string& folder) {
   }
   const Json* const insecure = json->Find(kInsecure);
   endpoint.insecure = insecure != nullptr && insecure->AsBool().value_or(false);
+  const Json* const further = json->Find(kFurtherListen);
+  if (further != nullptr && further->AsString() != nullptr) {
+    endpoint.further_listen = *further->AsString();
+  }
   return endpoint;
 }
 

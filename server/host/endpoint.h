@@ -24,6 +24,7 @@ struct Endpoint {
   std::string tls_ca, tls_cert, tls_key, tls_crl;
   std::string policy, audit, data_root;
   bool insecure = false;
+  std::string further_listen = {};  // Separated by spaces.
 
   // Returns " --listen HOST:PORT --tls-ca FILE ...", quoted for a shell.
   std::string Flags() const;

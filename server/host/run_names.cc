@@ -20,6 +20,16 @@ namespace parley {
 namespace {
 
 constexpr char kNamesFolder[] = "/.names";
+constexpr char kFirstNumberFile[] = "/.names/first";
+
+absl::StatusOr<int64_t> FirstRunNumber(const std::string& parent) {
+  const absl::StatusOr<std::string> text = ReadWhole(parent + kFirstNumberFile);
+  if (absl::IsNotFound(text.status())) return 1;
+  PARLEY_RETURN_IF_ERROR(text.status());
+  if (int32_t first = 0; absl::SimpleAtoi(*text, &first)) return first;
+  return absl::DataLossError(parent + kFirstNumberFile +
+                             " must hold the lowest number for new runs");
+}
 
 // Maps each NAME to the highest N among the `runs` of the form NAME-N.
 std::map<std::string, int64_t> HighestNumbers(
@@ -40,26 +50,14 @@ std::map<std::string, int64_t> HighestNumbers(
 
 }  // namespace
 
-absl::StatusOr<std::vector<std::string>> ListFolderEntries(
-    const std::string& folder) {
-  std::vector<std::string> names;
-  std::error_code error;
-  const std::filesystem::directory_iterator end;
-  for (std::filesystem::directory_iterator it(folder, error);
-       !error && it != end; it.increment(error)) {
-    names.push_back(it->path().filename().string());
-  }
-  if (!error || error == std::errc::no_such_file_or_directory) return names;
-  return absl::ErrnoToStatus(error.value(),
-                             absl::StrCat("cannot read ", folder));
-}
-
 absl::StatusOr<std::string> MakeNextRunFolder(const std::string& parent,
                                               const std::string& name) {
   PARLEY_RETURN_IF_ERROR(MakeFolders(parent));
   PARLEY_ASSIGN_OR_RETURN(const auto remembered,
                           ListFolderEntries(parent + kNamesFolder));
-  for (int64_t n = HighestNumbers(remembered)[name] + 1;; ++n) {
+  PARLEY_ASSIGN_OR_RETURN(const int64_t first, FirstRunNumber(parent));
+  for (int64_t n = std::max(first, HighestNumbers(remembered)[name] + 1);;
+       ++n) {
     std::string folder = absl::StrCat(parent, "/", name, "-", n);
     if (mkdir(folder.c_str(), 0755) == 0) {
       PARLEY_RETURN_IF_ERROR(SyncFolder(parent));
@@ -89,6 +87,20 @@ absl::Status RememberRunNames(const std::string& parent,
     close(fd);
   }
   return changed ? SyncFolder(folder) : absl::OkStatus();
+}
+
+absl::StatusOr<int64_t> SkipRunNumbers(const std::string& parent,
+                                       int64_t count) {
+  PARLEY_ASSIGN_OR_RETURN(int64_t first, FirstRunNumber(parent));
+  PARLEY_ASSIGN_OR_RETURN(const auto remembered,
+                          ListFolderEntries(parent + kNamesFolder));
+  for (const auto& [name, number] : HighestNumbers(remembered)) {
+    first = std::max(first, number + 1);
+  }
+  PARLEY_RETURN_IF_ERROR(MakeFolders(parent + kNamesFolder));
+  PARLEY_RETURN_IF_ERROR(ReplaceFile(parent + kFirstNumberFile,
+                                     absl::StrCat(first + count, "\n")));
+  return first + count;
 }
 
 }  // namespace parley

@@ -7,6 +7,7 @@
 #ifndef PARLEY_SERVER_HOST_RUN_NAMES_H_
 #define PARLEY_SERVER_HOST_RUN_NAMES_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -14,10 +15,6 @@
 #include "absl/status/statusor.h"
 
 namespace parley {
-
-// Returns the names of the entries of `folder`, or none if it does not exist.
-absl::StatusOr<std::vector<std::string>> ListFolderEntries(
-    const std::string& folder);
 
 // Makes the first free folder PARENT/NAME-N whose N is above the remembered
 // one, and returns its path. Does not remember it.
@@ -27,6 +24,11 @@ absl::StatusOr<std::string> MakeNextRunFolder(const std::string& parent,
 // Durably remembers those of `runs` that have the form NAME-N.
 absl::Status RememberRunNames(const std::string& parent,
                               const std::vector<std::string>& runs);
+
+// Leaves `count` numbers after the highest one so far unused, for every NAME,
+// and returns the next. The file `.names/first` holds that number.
+absl::StatusOr<int64_t> SkipRunNumbers(const std::string& parent,
+                                       int64_t count);
 
 }  // namespace parley
 

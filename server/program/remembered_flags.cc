@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "common/base/log.h"
 #include "common/base/shell_word.h"
 #include "server/host/endpoint.h"
@@ -111,9 +112,10 @@ absl::Status InheritFlags(ServerSettings* settings) {
         "--insecure: the previous coordinator in this folder required TLS; add "
         "--forget tls to turn TLS off");
   }
-  if (settings->resume && settings->rpc.address.empty() &&
-      !before->listen.empty()) {
-    settings->rpc.address = before->listen;
+  if (settings->resume && settings->listen.empty() && !before->listen.empty()) {
+    settings->listen =
+        absl::StrSplit(before->further_listen, ' ', absl::SkipEmpty());
+    settings->listen.insert(settings->listen.begin(), before->listen);
     if (settings->http.empty()) settings->http = before->http;
     if (security.tls.empty() && before->insecure) {
       security.allow_insecure = true;

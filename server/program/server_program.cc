@@ -9,6 +9,7 @@
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,6 +18,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
@@ -32,6 +34,7 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/certs/online_authority.h"
+#include "common/certs/revocation_receipt.h"
 #include "common/config/run_text.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/files/file_io.h"
@@ -144,6 +147,23 @@ absl::Status RenewOwnCertificate(const ServerSettings& settings) {
   return RenewCoordinator(
       settings.authority,
       SubjectOf(ParseCertificates(keys->cert)[0].get()).name, absl::Now());
+}
+
+// Returns a function that enforces the current revocations and tells `parley
+// certs revoke` so. It is null without --authority.
+absl::StatusOr<std::function<void()>> RevocationConfirmer(
+    const ServerSettings& settings, Access* access) {
+  if (settings.authority.empty()) return std::function<void()>();
+  PARLEY_ASSIGN_OR_RETURN(
+      const std::shared_ptr<RevocationReceipt> receipt,
+      RevocationReceipt::Create(settings.authority, settings.folder));
+  return [receipt, access, tls = settings.rpc.security.tls,
+          confirmed = std::shared_ptr<const KeyMaterial>()]() mutable {
+    const auto keys = LatestKeys(tls);
+    if (!keys.ok() || *keys == confirmed) return;
+    access->ReviewOpenCalls();
+    if (receipt->Confirm((*keys)->crl).ok()) confirmed = *keys;
+  };
 }
 
 // The live view of the host's runs, where one is wanted.
@@ -260,7 +280,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
     PARLEY_RETURN_IF_ERROR(CheckNoNewGuards(settings));
     PARLEY_RETURN_IF_ERROR(RenewOwnCertificate(settings));
   }
-  PARLEY_RETURN_IF_ERROR(Listener::Open(settings.rpc.address, 0).status());
+  PARLEY_RETURN_IF_ERROR(Listener::Open(settings.listen, 0).status());
   std::optional<v1::RunConfig> config;
   std::string written;
   if (run) {
@@ -351,9 +371,12 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
                        &sites, settings.authority, settings.standby));
   const std::string address = AddressOf(settings.rpc.address, server->port());
   PARLEY_RETURN_IF_ERROR(settings.TellEndpoint(address));
-  const AccessWatch access_watch(&access);
+  PARLEY_ASSIGN_OR_RETURN(auto confirm_revocations,
+                          RevocationConfirmer(settings, access.access()));
+  const AccessWatch access_watch(&access, std::move(confirm_revocations));
   const CertificateWatch certificates(
-      settings.rpc.security.tls, [&] { return RenewOwnCertificate(settings); });
+      settings.rpc.security.tls,
+      [&](const std::atomic<bool>*) { return RenewOwnCertificate(settings); });
   if (const int min = config ? config->cohort().min() : 0;
       server->room() < min) {
     return absl::FailedPreconditionError(absl::StrCat(
@@ -378,6 +401,9 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   }
   LogInfo(config ? absl::StrCat("run ", config->name()) : "the queue",
           " is listening on ", address, ", folder ", settings.folder);
+  for (const std::string& further : settings.rpc.further_addresses) {
+    LogInfo("also accepting connections on ", further);
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const LiveView live,
       StartLiveView(settings, host.get(), &sites, access.access()));

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/http/host_names.h"
@@ -45,9 +46,7 @@ absl::Status CheckStandby(const ServerSettings& settings) {
 
 }  // namespace
 
-ServerSettings::ServerSettings() : threads(UsableCores()) {
-  rpc.address.clear();
-}
+ServerSettings::ServerSettings() : threads(UsableCores()) {}
 
 void ServerSettings::AddTo(Flags* flags) {
   flags->Section("Run");
@@ -96,12 +95,12 @@ void ServerSettings::AddTo(Flags* flags) {
              "account. Default: that of the pod.");
 
   flags->Section("Network");
-  flags->Add("listen", &rpc.address, "HOST:PORT",
+  flags->Add("listen", &listen, "HOST:PORT",
              "Address on which to accept clients. Port 0 picks a free\n"
              "port; 0.0.0.0:PORT is every IPv4 address, [::]:PORT also\n"
              "every IPv6 address, and unix:PATH a Unix socket. Default:\n"
              "127.0.0.1:7070. With --resume, the previous --listen and\n"
-             "--http addresses.");
+             "--http addresses. May be repeated.");
   flags->Add("http", &http, "HOST:PORT",
              "Serve the read-only live page at this address, with JSON\n"
              "under /api and Prometheus metrics at /metrics. Other\n"
@@ -175,11 +174,17 @@ void ServerSettings::AddTo(Flags* flags) {
 
 absl::Status ServerSettings::Check() const {
   PARLEY_RETURN_IF_ERROR(CheckStandby(*this));
-  const std::string& listen = rpc.address;
-  if (absl::Status status = CheckAddress(listen);
-      !listen.empty() && !status.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("--listen: ", status.message()));
+  for (const std::string& address : listen) {
+    if (address.empty() && listen.size() == 1) break;
+    if (absl::Status status = CheckAddress(address); !status.ok()) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("--listen: ", status.message()));
+    }
+    if (&address != listen.data() &&
+        (address.starts_with("unix:") || address.ends_with(":0"))) {
+      return absl::InvalidArgumentError(
+          "only the first --listen may be a Unix socket or have port 0");
+    }
   }
   if (threads < 1 || threads > 1024) {
     return absl::InvalidArgumentError("--threads must be from 1 to 1024");
@@ -241,8 +246,11 @@ absl::Status ServerSettings::Check() const {
 }
 
 absl::Status ServerSettings::TakeUpEndpoint() {
+  std::erase(listen, "");
   PARLEY_RETURN_IF_ERROR(InheritFlags(this));
-  if (rpc.address.empty()) rpc.address = kDefaultListen;
+  if (listen.empty()) listen = {kDefaultListen};
+  rpc.address = listen.front();
+  rpc.further_addresses.assign(listen.begin() + 1, listen.end());
   return absl::OkStatus();
 }
 
@@ -258,17 +266,19 @@ absl::StatusOr<std::unique_ptr<Election>> ServerSettings::MakeElection() const {
 
 absl::Status ServerSettings::TellEndpoint(const std::string& address) const {
   const Security& security = rpc.security;
-  return WriteEndpoint(folder, {.listen = address,
-                                .http = http,
-                                .http_token = http_token,
-                                .tls_ca = security.tls.ca,
-                                .tls_cert = security.tls.cert,
-                                .tls_key = security.tls.key,
-                                .tls_crl = security.tls.crl,
-                                .policy = policy,
-                                .audit = audit,
-                                .data_root = data_root,
-                                .insecure = security.allow_insecure});
+  return WriteEndpoint(
+      folder, {.listen = address,
+               .http = http,
+               .http_token = http_token,
+               .tls_ca = security.tls.ca,
+               .tls_cert = security.tls.cert,
+               .tls_key = security.tls.key,
+               .tls_crl = security.tls.crl,
+               .policy = policy,
+               .audit = audit,
+               .data_root = data_root,
+               .insecure = security.allow_insecure,
+               .further_listen = absl::StrJoin(rpc.further_addresses, " ")});
 }
 
 }  // namespace parley

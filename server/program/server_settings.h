@@ -47,7 +47,8 @@ struct ServerSettings {
   std::optional<int64_t> max_clients;
   std::optional<int64_t> keep_runs;
   std::vector<CustomStrategy> strategies;
-  RpcServer::Options rpc;     // TakeUpEndpoint sets the default address
+  std::vector<std::string> listen;
+  RpcServer::Options rpc;     // TakeUpEndpoint sets its addresses
   std::string policy, audit;  // files; empty: none
   std::string authority;      // a folder; empty: no enrolment or renewal
   std::string http;           // HOST:PORT of the live page; empty: none

@@ -1,9 +1,11 @@
 #include "server/rpc/enrolment_service.h"
 
+#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/base/status_macros.h"
 #include "common/certs/online_authority.h"
 #include "common/rpc/address.h"
 #include "common/rpc/status.h"
@@ -11,6 +13,12 @@
 
 namespace parley {
 namespace {
+
+void ReportRecovery(Access& access, const Caller& caller,
+                    const std::string& what) {
+  access.Record("recovered", caller, "", what);
+  LogWarning("from ", caller.name, ", ", what);
+}
 
 // Records the outcome of a request for a certificate, and answers it. `event`
 // is the audit log's name for success.
@@ -39,6 +47,11 @@ grpc::Status AnswerWithGrant(absl::StatusOr<Granted> granted, Access& access,
     const std::string terms = absl::StrCat(
         "role ", issued->subject.role, ", key ", issued->fingerprint,
         ", until ", UtcText(issued->period.end));
+    if (granted->adopted) {
+      ReportRecovery(
+          access, caller,
+          "recovered a certificate that this folder had no record of");
+    }
     access.Record(event, caller, "", terms);
     LogInfo(event, " ", caller.name, " from ", caller.address, ": ", terms);
   }
@@ -69,14 +82,26 @@ grpc::Status EnrolmentService::Enrol(grpc::ServerContext* context,
 }
 
 grpc::Status MembersService::Refresh(grpc::ServerContext* context,
-                                     const v1::RefreshRequest*,
+                                     const v1::RefreshRequest* request,
                                      v1::MemberCredentials* reply) {
   const Caller caller = CallerOf(*context);
   const absl::Status allowed = access_->Check(caller, Action::kRenew);
   if (!allowed.ok()) return ToGrpc(allowed);
-  return AnswerWithGrant(
-      RefreshMember(authority_, caller.certificate, absl::Now()), *access_,
-      caller, "renewed", "renewal", reply);
+  const auto refresh = [&]() -> absl::StatusOr<Granted> {
+    if (!request->revocations().empty()) {
+      PARLEY_ASSIGN_OR_RETURN(
+          const auto folder,
+          AuthorityFolder::Open(authority_, AuthorityFolder::kServe,
+                                absl::Now()));
+      PARLEY_ASSIGN_OR_RETURN(
+          const std::string recovered,
+          RecoverRevocations(*folder, request->revocations()));
+      if (!recovered.empty()) ReportRecovery(*access_, caller, recovered);
+    }
+    return RefreshMember(authority_, caller.certificate, absl::Now());
+  };
+  return AnswerWithGrant(refresh(), *access_, caller, "renewed", "renewal",
+                         reply);
 }
 
 grpc::Status MembersService::ListSiteKeys(grpc::ServerContext* context,

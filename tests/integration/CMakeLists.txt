@@ -23,7 +23,7 @@ set(python_site integration.record.test_a_python_client)
 set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${python_site} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
-parley_process_tests(consortium)
+parley_process_tests(consortium consortium_upkeep)
 # What earlier releases wrote and sent.
 parley_process_tests(conversation released released_03 released_04)
 # These have cases with exported models.

@@ -105,12 +105,20 @@ target_sources(parley_cli PRIVATE
   consortium/join_command.cc
   consortium/pin_command.cc
   consortium/serve_command.cc
+  consortium/serve_addresses.cc
+  consortium/certs_revoke.cc
+  consortium/members_command.cc
+  consortium/folder_copy.cc
+  consortium/backup_command.cc
+  consortium/restore_command.cc
 )
 set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
   parley_study_implicit_bias
   parley_cli_run parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)
+
+target_link_libraries(parley_cli PRIVATE parley_server_program parley_server_access parley_http)
 
 add_executable(parley main.cc)
 target_link_libraries(parley PRIVATE parley_cli)

@@ -48,6 +48,11 @@ constexpr Command kConsortiumCommands[] = {
     {"join", "Join a coordinator, or restart a site that has joined.",
      JoinCommand},
     {"pin", "Pin the other sites' keys for secure sums.", PinCommand},
+    {"members", "List the members, invitations and expiry dates.",
+     MembersCommand},
+    {"backup", "Back up a coordinator's folder while it runs.", BackupCommand},
+    {"restore", "Restore a coordinator's folder from a backup.",
+     RestoreCommand},
 };
 
 constexpr Command kRunCommands[] = {

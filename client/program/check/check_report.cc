@@ -39,6 +39,7 @@ void CheckReport::Warn(absl::string_view check, absl::string_view finding,
 
 void CheckReport::Fail(absl::string_view check, absl::string_view finding,
                        absl::string_view remedy) {
+  if (tolerates_) return Warn(check, finding, remedy);
   ++failures_;
   PrintCheckLine("FAILED", check, finding);
   PrintCheckLine("", "  remedy:", remedy);

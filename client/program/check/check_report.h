@@ -20,6 +20,9 @@ class CheckReport {
             absl::string_view remedy);
   void Skip(absl::string_view check, absl::string_view reason);
 
+  // Reports all further failures as warnings.
+  void TolerateFailures() { tolerates_ = true; }
+
   // Prints the summary, and returns the program's exit code.
   int Finish();
 
@@ -27,6 +30,7 @@ class CheckReport {
   int failures_ = 0;
   int warnings_ = 0;
   int skipped_ = 0;
+  bool tolerates_ = false;
 };
 
 }  // namespace parley

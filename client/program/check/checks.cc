@@ -18,6 +18,7 @@
 #include "common/data/source.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
+#include "common/rpc/member_client.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
 #include "common/setup/own_data_form.h"
@@ -225,6 +226,12 @@ int RunChecks(const ClientProgram& program, const ClientSettings& settings) {
   for (const std::string& address : settings.session.servers) {
     report.Heading(absl::StrCat("Coordinator ", address));
     CheckCoordinator(address, settings.dial, name, report);
+    // Such a kit begins with the address that responded last. The others may be
+    // a standby's, or belong to another network.
+    if (settings.given_servers.empty() &&
+        ReadKit(settings.dial.security.tls.kit).value_or(Kit()).renews) {
+      report.TolerateFailures();
+    }
   }
   return report.Finish();
 }

@@ -24,6 +24,14 @@ CoordinatorLink::CoordinatorLink(StepContext* step, const JoinedRun* run,
   PARLEY_CHECK(!servers_.empty());
 }
 
+void CoordinatorLink::SetServers(std::vector<std::string> servers) {
+  if (servers.empty() || servers == servers_) return;
+  // After a failure, the next address keeps its turn.
+  const size_t next = std::ranges::find(servers, server()) - servers.begin();
+  server_ = Is(LinkState::kBackingOff) ? next % servers.size() : 0;
+  servers_ = std::move(servers);
+}
+
 void CoordinatorLink::Enter(LinkState state, absl::Duration timeout) {
   state_ = state;
   deadline_ = step_->now() + timeout;

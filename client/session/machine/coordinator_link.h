@@ -109,6 +109,8 @@ class CoordinatorLink {
   // Events of any other connection are obsolete.
   uint64_t connection() const { return connection_; }
   const std::string& server() const { return servers_[server_]; }
+  size_t server_count() const { return servers_.size(); }
+  void SetServers(std::vector<std::string> servers);
   // Why the last connection ended, if no coordinator has responded since.
   const std::string& last_error() const { return last_error_; }
   // The text of the last Notice on this connection.
@@ -135,7 +137,7 @@ class CoordinatorLink {
 
   StepContext* const step_;
   const JoinedRun* const run_;
-  const std::vector<std::string> servers_;
+  std::vector<std::string> servers_;
   const absl::Duration max_offline_;
 
   LinkState state_ = LinkState::kIdle;

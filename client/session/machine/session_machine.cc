@@ -414,7 +414,7 @@ void SessionMachine::Dial() {
 }
 
 void SessionMachine::Disconnect(absl::string_view why, bool try_next_server) {
-  if (try_next_server && check_in_.OnFailure(options_.servers.size())) {
+  if (try_next_server && check_in_.OnFailure(link_.server_count())) {
     const std::string text =
         absl::StrCat("no connection to ", link_.server(), ": ", why);
     check_in_.BackOff();

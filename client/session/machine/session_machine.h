@@ -4,6 +4,7 @@
 #define PARLEY_CLIENT_SESSION_MACHINE_SESSION_MACHINE_H_
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -60,6 +61,12 @@ class SessionMachine {
   // Returns the effects to perform, in order. `now` must never decrease. After
   // an Exit, it returns no more effects.
   std::vector<SessionEffect> Step(SessionEvent event, absl::Time now);
+
+  // Replaces the addresses, unless `servers` is empty. Call it between
+  // connections.
+  void SetServers(std::vector<std::string> servers) {
+    link_.SetServers(std::move(servers));
+  }
 
   // Returns when TimerFired is due. Early or repeated ones are harmless.
   absl::Time wake_at() const;

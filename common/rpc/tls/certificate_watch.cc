@@ -5,7 +5,6 @@
 
 #include "absl/time/clock.h"
 #include "common/base/log.h"
-#include "common/rpc/member_client.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/renewal_time.h"
 
@@ -17,12 +16,8 @@ bool IsRenewalDue(const TlsFiles& files) {
   return keys.ok() && IsRenewalDue((*keys)->cert, absl::Now());
 }
 
-CertificateWatch::CertificateWatch(TlsFiles files,
-                                   std::function<absl::Status()> renew,
-                                   std::function<bool()> is_wanted)
-    : files_(std::move(files)),
-      renew_(std::move(renew)),
-      is_wanted_(std::move(is_wanted)) {
+CertificateWatch::CertificateWatch(TlsFiles files, Renew renew)
+    : files_(std::move(files)), renew_(std::move(renew)) {
   if (files_.empty()) return;
   thread_.emplace(1);
   thread_->Post([this] { Watch(); });
@@ -37,14 +32,17 @@ CertificateWatch::~CertificateWatch() {
   thread_.reset();
 }
 
+void CertificateWatch::Wake() {
+  MutexLock lock(mu_);
+  woken_ = true;
+  changed_.SignalAll();
+}
+
 void CertificateWatch::Watch() {
   absl::Status before;
   absl::StatusCode reported = absl::StatusCode::kOk;
   while (!stopping_) {
-    const bool skips = is_wanted_ && !is_wanted_() && !IsRenewalDue(files_);
-    const absl::Status renewed = renew_  ? renew_()
-                                 : skips ? absl::OkStatus()
-                                         : RefreshKit(files_, &stopping_);
+    const absl::Status renewed = renew_(&stopping_);
     const absl::Status now = LoadKeys(files_).status();
     // Whoever needs files that were never in order says so.
     if (absl::IsUnavailable(now) && now != before) LogWarning(now.message());
@@ -61,11 +59,14 @@ void CertificateWatch::Watch() {
       const absl::Duration left = absl::AbsDuration((*keys)->end - absl::Now());
       wait = std::clamp(left / 8, absl::Seconds(1), wait);
     }
-    const auto next =
-        std::chrono::steady_clock::now() + absl::ToChronoMilliseconds(wait);
+    const auto done = std::chrono::steady_clock::now();
     MutexLock lock(mu_);
-    while (!stopping_ && changed_.WaitUntil(mu_, next)) {
+    while (!stopping_ &&
+           changed_.WaitUntil(
+               mu_, done + absl::ToChronoMilliseconds(woken_ ? absl::Seconds(1)
+                                                             : wait))) {
     }
+    woken_ = false;
   }
 }
 

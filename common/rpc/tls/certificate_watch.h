@@ -8,6 +8,7 @@
 #include <functional>
 #include <optional>
 
+#include "absl/status/status.h"
 #include "common/base/executor.h"
 #include "common/base/mutex.h"
 #include "common/rpc/tls/credentials.h"
@@ -23,21 +24,23 @@ class CertificateWatch {
  public:
   static constexpr std::chrono::minutes kEvery{10};
 
-  // Without `renew`, only a kit that renews automatically is renewed. If
-  // `is_wanted` returns false, a kit is refreshed only if its renewal is due.
-  explicit CertificateWatch(TlsFiles files,
-                            std::function<absl::Status()> renew = nullptr,
-                            std::function<bool()> is_wanted = nullptr);
+  // It should give up soon after its argument becomes true.
+  using Renew = std::function<absl::Status(const std::atomic<bool>* stopping)>;
+
+  CertificateWatch(TlsFiles files, Renew renew);
   ~CertificateWatch();
+
+  // Calls `renew` now, or a second after the previous call. Thread-safe.
+  void Wake();
 
  private:
   void Watch();
 
   const TlsFiles files_;
-  const std::function<absl::Status()> renew_;
-  const std::function<bool()> is_wanted_;
+  const Renew renew_;
   Mutex mu_;
   CondVar changed_;
+  bool woken_ GUARDED_BY(mu_) = false;
   std::atomic<bool> stopping_ = false;
   std::optional<ThreadPool> thread_;  // absent if there are no files
 };

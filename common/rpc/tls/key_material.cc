@@ -328,6 +328,7 @@ class WatchedFiles {
   }
 
   void Publish() REQUIRES(mu_) {
+    keys_.crl = lists_;
     keys_.trust = std::make_shared<const TrustStore>(
         keys_.ca, lists_.empty() ? RevocationLists()
                                  : RevocationLists::Parse(lists_).value());

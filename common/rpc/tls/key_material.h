@@ -14,7 +14,7 @@
 namespace parley {
 
 struct KeyMaterial {
-  std::string ca, cert, key;  // PEM text; empty if no file was given
+  std::string ca, cert, key, crl;  // PEM text; empty if no file was given
   std::shared_ptr<const TrustStore> trust;  // of `ca` and the revocation lists
   absl::Time end = absl::InfiniteFuture();  // of the certificate
 };

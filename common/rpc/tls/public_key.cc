@@ -30,10 +30,17 @@ std::string KeyFingerprint(const EVP_PKEY* key) {
   unsigned char* der = nullptr;
   const int size = key == nullptr ? 0 : i2d_PUBKEY(key, &der);
   if (size <= 0) return "";
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  SHA256(der, size, reinterpret_cast<unsigned char*>(digest.data()));
+  const std::string digest = Sha256Hex(
+      {reinterpret_cast<const char*>(der), static_cast<size_t>(size)});
   OPENSSL_free(der);
-  return absl::StrCat("sha256:", absl::BytesToHexString(digest));
+  return "sha256:" + digest;
+}
+
+std::string Sha256Hex(absl::string_view text) {
+  std::string digest(SHA256_DIGEST_LENGTH, '\0');
+  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(),
+         reinterpret_cast<unsigned char*>(digest.data()));
+  return absl::BytesToHexString(digest);
 }
 
 std::string KeyTypeWarning(const EVP_PKEY* key) {

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/strings/string_view.h"
 
 namespace parley {
 
@@ -22,6 +23,8 @@ absl::Status CheckKeyType(const EVP_PKEY* key);
 // Returns a warning if the Python package cannot connect with or to a
 // certificate for `key`, and otherwise an empty string.
 std::string KeyTypeWarning(const EVP_PKEY* key);
+
+std::string Sha256Hex(absl::string_view text);
 
 }  // namespace parley
 

@@ -293,10 +293,14 @@ absl::Status TrustStore::CheckEveryList(
     }
   }
   for (const auto& [certificate, issuer] : with_issuers) {
-    const auto date = lists_.RevocationDate(certificate, issuer);
+    const auto by_name = issuer == nullptr
+                             ? std::nullopt
+                             : lists_.RevocationDateByName(path[0], issuer);
+    const auto date =
+        by_name ? by_name : lists_.RevocationDate(certificate, issuer);
     if (!date) continue;
     return absl::PermissionDeniedError(
-        absl::StrCat(X509_cmp(certificate, path[0]) == 0
+        absl::StrCat(by_name || X509_cmp(certificate, path[0]) == 0
                          ? "the certificate"
                          : "the issuing authority's certificate",
                      " was revoked on ",

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <map>
 #include <string>
 #include <thread>
 #include <utility>
@@ -16,6 +17,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "common/certs/revocation_receipt.h"
 #include "common/rpc/tls/trust_store.h"
 #include "tests/support/status_matchers.h"
 
@@ -230,7 +232,7 @@ TEST_F(AuthorityFolderTest, SignsNeitherARevokedKeyNorAnotherNames) {
   ASSERT_OK(sign("a"));
   EXPECT_THAT(sign("b"),
               StatusIs(StatusCode::kFailedPrecondition, "certificate for a"));
-  ASSERT_OK(Open()->Revoke("a"));
+  ASSERT_OK(Open()->Revoke({"a"}));
   EXPECT_EQ(Verify(Read("a.pem"), Read("ca.pem"), "ssl_client"),
             "certificate revoked");
   EXPECT_THAT(sign("a"), StatusIs(StatusCode::kFailedPrecondition, "revoked"));
@@ -290,8 +292,8 @@ TEST_F(AuthorityFolderTest, RevokesAllCertificatesOfAName) {
     for (const char* name : {"b", "c"}) {
       ASSERT_OK(folder->Add({name, "client", {}}, kDay));
     }
-    ASSERT_OK(folder->Revoke("a"));
-    ASSERT_OK(folder->Revoke("c"));
+    ASSERT_OK(folder->Revoke({"a"}));
+    ASSERT_OK(folder->Revoke({"c"}));
   }
 
   const std::string authorities = Read("ca.pem");
@@ -307,7 +309,7 @@ TEST_F(AuthorityFolderTest, RevokesAllCertificatesOfAName) {
   EXPECT_OK(trust.Verify(Read("b.pem"), TlsRole::kClient, now_));
 
   EXPECT_TRUE(Open()->Certificates()[0].revoked.has_value());
-  EXPECT_THAT(Open()->Revoke("a"), StatusIs(StatusCode::kNotFound, "a"));
+  EXPECT_OK(Open()->Revoke({"a"}));
   EXPECT_THAT(Open()->Renew("a", {}),
               StatusIs(StatusCode::kFailedPrecondition, "add"));
   ASSERT_OK(Open()->Add({"a", "client", {}}, kDay));
@@ -325,11 +327,61 @@ TEST_F(AuthorityFolderTest, RevokesAllCertificatesOfAName) {
 TEST_F(AuthorityFolderTest, WhoWasRevokedDoesNotComeBackWithANewAuthority) {
   ASSERT_OK(Open()->Add({"a", "client", {}}, kDay));
   ASSERT_OK(Open()->Add({"b", "client", {}}, kDay));
-  ASSERT_OK(Open()->Revoke("a"));
+  ASSERT_OK(Open()->Revoke({"a"}));
   ASSERT_OK(Open(1001 * kDay)->RenewAuthority({}));
   const auto left = Open(1001 * kDay)->Certificates();
   ASSERT_EQ(left.size(), 1u);
   EXPECT_EQ(left[0].subject.name, "b");
+}
+
+TEST_F(AuthorityFolderTest, RevokesNamesAndPrefixesWithoutARecord) {
+  std::map<std::string, std::string> chains;
+  for (const std::string name :
+       {"a", "ab", "m", "m-1", "m-x-1", "mm-1", "m-hub"}) {
+    ASSERT_OK(Open()->Add(
+        {name, name == "m-hub" ? "coordinator" : "client", {}}, kDay));
+    chains[name] = Read(name + ".pem");
+    std::filesystem::remove(absl::StrCat(path_, "/", name, ".pem"));
+  }
+  std::filesystem::remove_all(path_ + "/issued");
+  std::filesystem::remove(path_ + "/a.key");
+  ASSERT_OK(Open()->Revoke({"a", "m-*"}));
+  ASSERT_OK(Open()->Add({"a", "client", {}}, kDay));
+  chains["a again"] = Read("a.pem");
+  const TrustStore trust(Read("ca.pem"),
+                         RevocationLists::Parse(Read("crl.pem")).value());
+  std::erase_if(chains, [&](const auto& one) {
+    return absl::IsPermissionDenied(
+        trust.Verify(one.second, TlsRole::kServer, now_));
+  });
+  using testing::Key;
+  EXPECT_THAT(chains, testing::ElementsAre(Key("a again"), Key("ab"), Key("m"),
+                                           Key("m-hub"), Key("mm-1")));
+}
+
+TEST_F(AuthorityFolderTest, WriterThatHangsLosesItsLockAndChangesNothing) {
+  const auto hung = Open();
+  ASSERT_OK(AuthorityWriter::Lock(path_, absl::Milliseconds(20)));
+  ASSERT_OK(Open()->Revoke({"a"}));
+  const std::string lists = Read("crl.pem");
+  EXPECT_THAT(hung->Revoke({"b"}), StatusIs(StatusCode::kAborted, "stalled"));
+  EXPECT_FALSE(hung->writer().Remove("crl.pem").ok());
+  EXPECT_EQ(Read("crl.pem"), lists);
+}
+
+TEST_F(AuthorityFolderTest, RevocationWaitsForEveryRunningCoordinator) {
+  const auto await = [&] {
+    return RevocationReceipt::AwaitAll(path_, absl::ZeroDuration());
+  };
+  const auto deposed = *RevocationReceipt::Create(path_, top_ + "/one");
+  const auto one = *RevocationReceipt::Create(path_, top_ + "/one");
+  auto two = *RevocationReceipt::Create(path_, top_ + "/two");
+  ASSERT_OK(two->Confirm(Read("crl.pem")));
+  ASSERT_OK(Open()->Revoke({"a"}));
+  ASSERT_OK(one->Confirm(Read("crl.pem")));
+  EXPECT_THAT(await(), StatusIs(StatusCode::kDeadlineExceeded, "/two"));
+  two.reset();
+  EXPECT_EQ(await().value(), 1);
 }
 
 TEST_F(AuthorityFolderTest, CommandsAtOnceLoseNothing) {
@@ -343,7 +395,7 @@ TEST_F(AuthorityFolderTest, CommandsAtOnceLoseNothing) {
   }
   std::vector<std::thread> commands;
   for (int i = 0; i < kCommands; ++i) {
-    commands.emplace_back([&, i] { EXPECT_OK(Open()->Revoke(name(i))); });
+    commands.emplace_back([&, i] { EXPECT_OK(Open()->Revoke({name(i)})); });
   }
   for (std::thread& command : commands) command.join();
   for (const CertificateEntry& entry : Open()->Certificates()) {
@@ -354,7 +406,9 @@ TEST_F(AuthorityFolderTest, CommandsAtOnceLoseNothing) {
 TEST_F(AuthorityFolderTest, ASiteAndACoordinatorNeverShareAName) {
   const auto taken = StatusIs(StatusCode::kAlreadyExists, "pose as");
   ASSERT_OK(Open()->Add({"hub", "coordinator", {"*.hub", "10.0.0.7"}}, kDay));
-  const auto folder = Open(2 * kDay);  // An expired name is still taken.
+  // An expired name is still taken. These lookups use only the index.
+  const auto folder =
+      *AuthorityFolder::Open(path_, AuthorityFolder::kServe, now_ + 2 * kDay);
   for (const char* name : {"HUB", "hub.", "a.hub", "10.0.0.7.", "10.7"}) {
     EXPECT_THAT(folder->Sign(name, *MakeKey(), {}), taken) << name;
   }
@@ -367,7 +421,7 @@ TEST_F(AuthorityFolderTest, ASiteAndACoordinatorNeverShareAName) {
               taken);
   EXPECT_THAT(folder->Renew("hub", {.hosts = {"*.example"}}), taken);
   EXPECT_OK(folder->Renew("hub", {}));
-  ASSERT_OK(folder->Revoke("next.example."));
+  ASSERT_OK(folder->Revoke({"next.example."}));
   EXPECT_OK(
       folder->CheckHostsAreFree({"next.example", "coordinator", {"hub"}}));
 }

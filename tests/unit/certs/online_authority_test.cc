@@ -7,11 +7,15 @@
 #include <filesystem>
 #include <memory>
 #include <string>
+#include <utility>
 
+#include "absl/status/statusor.h"
 #include "absl/time/clock.h"
 #include "common/certs/request.h"
+#include "common/files/file_io.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/public_key.h"
+#include "common/rpc/tls/trust_store.h"
 
 namespace parley {
 namespace {
@@ -36,7 +40,7 @@ class OnlineAuthorityTest : public testing::Test {
     v1::EnrolRequest request;
     request.set_name("north");
     request.set_secret(Invite(*FolderOn(day), "north",
-                              {"client", "hub.example:7070", Day(day + 3)})
+                              {"client", {"hub.example:7070"}, Day(day + 3)})
                            .value()
                            .secret);
     request.set_request(MakeCertificateRequest("someone-else", key).value());
@@ -46,6 +50,39 @@ class OnlineAuthorityTest : public testing::Test {
     return EnrolMember(path_, InvitedOn(day, key), Day(day))
         .value()
         .credentials.certificate();
+  }
+
+  v1::EnrolRequest FleetOf(int devices) const {
+    v1::EnrolRequest request;
+    request.set_name("meter");
+    request.set_secret(
+        Invite(*FolderOn(0), "meter",
+               {"client", {"hub:1"}, Day(900), kCertificateLifetime, devices})
+            .value()
+            .secret);
+    return request;
+  }
+  absl::StatusOr<Granted> Enrol(v1::EnrolRequest request, const KeyPtr& key,
+                                int day = 0) const {
+    request.set_request(MakeCertificateRequest("any", key.get()).value());
+    return EnrolMember(path_, request, Day(day));
+  }
+  bool Admits(const std::string& certificate, int day) const {
+    return TrustStore(*ReadWhole(path_ + "/ca.pem"),
+                      *RevocationLists::Parse(*ReadWhole(path_ + "/crl.pem")))
+        .Verify(certificate, TlsRole::kClient, Day(day))
+        .ok();
+  }
+  void BackUp() const {
+    std::filesystem::copy(path_, path_ + ".old",
+                          std::filesystem::copy_options::recursive);
+  }
+  // Returns the revocation lists that are lost.
+  std::string Restore() const {
+    std::string lists = *ReadWhole(path_ + "/crl.pem");
+    std::filesystem::remove_all(path_);
+    std::filesystem::rename(path_ + ".old", path_);
+    return lists;
   }
 
   std::string path_ = testing::TempDir() + "authority-XXXXXX";
@@ -123,10 +160,118 @@ TEST_F(OnlineAuthorityTest, AMemberStoresOnlyCredentialsThatWork) {
   EXPECT_TRUE(StoreCredentials(good, {}, kit, key).ok());
 }
 
+TEST_F(OnlineAuthorityTest, FleetInvitationCountsEachKeyOnce) {
+  const v1::EnrolRequest fleet = FleetOf(2);
+  const std::string name = Enrol(fleet, key_)->issued->subject.name;
+  EXPECT_EQ(FleetOfDevice(name), "meter");
+  EXPECT_FALSE(Enrol(fleet, key_)->issued);
+  EXPECT_FALSE(Invite(*FolderOn(0), "meter", {"client", {}, Day(1)}).ok());
+  EXPECT_NE(Enrol(fleet, other_key_)->issued->subject.name, name);
+  EXPECT_THAT(Enrol(fleet, *MakeKey()).status().message(),
+              testing::HasSubstr("its 2 devices"));
+  EXPECT_EQ(Enrol(fleet, key_, 400)->issued->subject.name, name);
+  ASSERT_TRUE(FolderOn(400)->Revoke({name}).ok());
+  EXPECT_TRUE(absl::IsPermissionDenied(Enrol(fleet, key_, 800).status()));
+  EXPECT_FALSE(Enrol(fleet, other_key_, 900).ok());
+}
+
+TEST_F(OnlineAuthorityTest, EnrolmentAndRenewalReadNoOtherCertificate) {
+  const v1::EnrolRequest fleet = FleetOf(2);
+  const std::string other =
+      path_ + "/issued/" + Enrol(fleet, other_key_)->issued->serial + ".pem";
+  std::filesystem::remove(other);
+  std::filesystem::create_directory(other);  // Reading this is an error.
+  const std::string own = Enrol(fleet, key_)->credentials.certificate();
+  EXPECT_TRUE(RefreshMember(path_, own, Day(200))->issued);
+  EXPECT_FALSE(SiteKeysIn(path_, Day(0)).ok());
+}
+
+TEST_F(OnlineAuthorityTest, RestoredFolderAdoptsCertificateOfALaterAuthority) {
+  BackUp();
+  ASSERT_TRUE(FolderOn(1)->RenewAuthority({}).ok());
+  const std::string later = CertificateFor(key_.get(), 1);
+  Restore();
+  EXPECT_TRUE(RefreshMember(path_, later, Day(2))->adopted);
+  EXPECT_FALSE(RefreshMember(path_, later, Day(2))->adopted);
+  EXPECT_EQ(SiteKeysIn(path_, Day(2))->fingerprints().at("north"),
+            KeyFingerprint(key_.get()));
+}
+
+TEST_F(OnlineAuthorityTest, RecoveredRevocationCoversARenewalAfterTheRestore) {
+  const std::string stolen = CertificateFor(key_.get());
+  BackUp();
+  ASSERT_TRUE(FolderOn(1)->Revoke({"north"}).ok());
+  const std::string genuine = CertificateFor(other_key_.get(), 2);
+  const std::string lists = Restore();
+  const std::string renewed =
+      RefreshMember(path_, stolen, Day(200))->credentials.certificate();
+  ASSERT_TRUE(Admits(renewed, 200));
+  EXPECT_THAT(*RecoverRevocations(*FolderOn(200), lists),
+              testing::HasSubstr("north"));
+  EXPECT_FALSE(Admits(renewed, 200));
+  EXPECT_TRUE(Admits(
+      RefreshMember(path_, genuine, Day(201))->credentials.certificate(), 201));
+  EXPECT_EQ(*RecoverRevocations(*FolderOn(201), lists), "");
+}
+
+TEST_F(OnlineAuthorityTest,
+       RecoveredRevocationCoversAnEnrolmentAfterTheRestore) {
+  const v1::EnrolRequest single = InvitedOn(0, key_.get()), fleet = FleetOf(9);
+  BackUp();
+  ASSERT_TRUE(FolderOn(1)->Revoke({"north", "meter-*"}).ok());
+  const std::string lists = Restore();
+  const std::string site = Enrol(single, key_, 2)->credentials.certificate();
+  const std::string device =
+      Enrol(fleet, other_key_, 2)->credentials.certificate();
+  ASSERT_TRUE(RecoverRevocations(*FolderOn(2), lists).ok());
+  EXPECT_FALSE(Admits(site, 2));
+  EXPECT_FALSE(Admits(device, 2));
+  EXPECT_FALSE(Enrol(fleet, *MakeKey(), 2).ok());
+}
+
+TEST_F(OnlineAuthorityTest, MemberCannotRevokeAnotherWithItsOwnList) {
+  const std::string north = CertificateFor(key_.get());
+  const Signer forger = {
+      std::move(ParseCertificates(*ReadWhole(path_ + "/ca.pem"))[0]),
+      *MakeKey()};
+  const CrlPtr forged = *MakeRevocationList(
+      forger, nullptr, {{SerialOfName("north"), Day(1)}}, Day(1));
+  EXPECT_FALSE(RecoverRevocations(*FolderOn(1), ToPem(forged.get())).ok());
+  EXPECT_TRUE(Admits(north, 1));
+}
+
+TEST_F(OnlineAuthorityTest, MemberKeepsRevocationsThatItsCoordinatorHasLost) {
+  const v1::MemberCredentials old = Enrol(FleetOf(1), key_)->credentials;
+  ASSERT_TRUE(FolderOn(0)->Revoke({"gone"}).ok());
+  const std::string kit = path_ + "/a.kit", key = path_ + "/a.key";
+  const std::string newer = *ReadWhole(path_ + "/crl.pem");
+  ASSERT_TRUE(ReplaceFile(key, ToPem(key_.get())).ok());
+  ASSERT_TRUE(ReplaceFile(ListsBesideKit(kit), newer).ok());
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_TRUE(StoreCredentials(old, {}, kit, key).ok());
+  }
+  EXPECT_EQ(*ReadWhole(ListsBesideKit(kit)), newer + old.revocations());
+}
+
+TEST(UpdatedAddressesTest, KeepsOwnAddressesAndIgnoresLocalOnes) {
+  v1::CoordinatorAddresses announced;
+  for (const char* address :
+       {"new:1", "localhost:1", "unix:1", "a\nname b:1", "[fd00::1]:2"}) {
+    announced.add_current(address);
+  }
+  announced.add_former("old:1");
+  announced.add_former("works:1");
+  EXPECT_THAT(
+      UpdatedAddresses({"old:1", "tunnel:1"}, "works:1", announced),
+      testing::ElementsAre("works:1", "new:1", "[fd00::1]:2", "tunnel:1"));
+}
+
 TEST(InvitationTest, ReadsWhatItPrintsAndNoPartOfIt) {
-  const std::string line =
-      PrintInvitation({"alice", "[::1]:7070", "researcher",
-                       "sha256:" + Sha256Hex(""), MakeSecret()});
+  const std::string line = PrintInvitation({"alice",
+                                            {"[::1]:7070", "standby:7070"},
+                                            "researcher",
+                                            "sha256:" + Sha256Hex(""),
+                                            MakeSecret()});
   EXPECT_EQ(PrintInvitation(ParseInvitation(line + "\r\n").value()), line);
   for (size_t size = 0; size < line.size(); ++size) {
     EXPECT_FALSE(ParseInvitation(line.substr(0, size)).ok()) << size;

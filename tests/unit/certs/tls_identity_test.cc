@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/time/clock.h"
 #include "common/certs/signing.h"
 #include "common/rpc/tls/kit.h"
 #include "common/rpc/tls/public_key.h"
@@ -45,7 +46,11 @@ class TlsIdentityTest : public testing::Test {
     return pair;
   }
 
-  void Revoke(const std::vector<const X509*>& revoked) {
+  void Revoke(const std::vector<const X509*>& certificates) {
+    Revocations revoked;
+    for (const X509* one : certificates) {
+      revoked[SerialOf(X509_get0_serialNumber(one))] = absl::Now();
+    }
     south_files_.WriteCrl(ToPem(
         MakeRevocationList(authority_, nullptr, revoked, absl::Now())->get()));
   }

@@ -44,8 +44,11 @@ class TestAuthority {
   }
   std::string ca() const { return ToPem(signer_.certificate.get()); }
   std::string Revoke(const SignedPair& pair) const {
-    return ToPem(MakeRevocationList(signer_, nullptr, {pair.certificate.get()},
-                                    absl::Now())
+    return ToPem(MakeRevocationList(
+                     signer_, nullptr,
+                     {{SerialOf(X509_get0_serialNumber(pair.certificate.get())),
+                       absl::Now()}},
+                     absl::Now())
                      .value()
                      .get());
   }

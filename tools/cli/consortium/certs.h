@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "common/base/flags.h"
+#include "common/base/json.h"
 #include "common/certs/authority_folder.h"
 
 namespace parley {
@@ -33,6 +34,8 @@ struct LifetimeFlags {
 
 // Returns "YYYY-MM-DD HH:MM" in the local time zone.
 std::string MinuteOf(absl::Time time);
+// Returns the time in UTC, as in RFC 3339.
+Json TimeJson(absl::Time time);
 
 // Reports a new certificate, and with `key` a new private key.
 void PrintMade(const AuthorityFolder& folder, const CertificateEntry& made,
@@ -62,6 +65,7 @@ int CertsFingerprint(int argc, const char* const* argv);
 int CertsKit(int argc, const char* const* argv);
 int CertsList(int argc, const char* const* argv);
 int CertsRequest(int argc, const char* const* argv);
+int CertsRevoke(int argc, const char* const* argv);
 int CertsSign(int argc, const char* const* argv);
 
 }  // namespace parley

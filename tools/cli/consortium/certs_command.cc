@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,20 +16,25 @@
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/certs/authority_folder.h"
-#include "common/certs/online_authority.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
+#include "tools/cli/consortium/consortium_folder.h"
 
 namespace parley {
 
 void AddAuthorityFlag(Flags& flags, std::string* folder) {
   *folder = "certs";
   flags.Add("dir", folder, "DIR",
-            "Folder of the certificate authority. Default: certs.");
+            "Folder of the certificate authority, or of `parley serve`.\n"
+            "Default: certs.");
 }
 
 std::string MinuteOf(absl::Time time) {
   return absl::FormatTime("%Y-%m-%d %H:%M", time, absl::LocalTimeZone());
+}
+
+Json TimeJson(absl::Time time) {
+  return absl::FormatTime(absl::RFC3339_sec, time, absl::UTCTimeZone());
 }
 
 void LifetimeFlags::AddTo(Flags& flags, const std::string& otherwise) {
@@ -116,8 +122,9 @@ int CertsInit(int argc, const char* const* argv) {
     return flags.UsageError(
         absl::InvalidArgumentError("--name must have 1 to 64 characters"));
   }
-  const auto made = AuthorityFolder::Create(
-      folder, name, valid->value_or(kAuthorityLifetime), absl::Now());
+  const auto made =
+      AuthorityFolder::Create(AuthorityIn(folder), name,
+                              valid->value_or(kAuthorityLifetime), absl::Now());
   if (!made.ok()) return Complain(made.status());
   absl::PrintF("created a certificate authority in %s, valid until %s\n",
                folder, MinuteOf(made->period.end));
@@ -159,11 +166,16 @@ int CertsAdd(int argc, const char* const* argv) {
     return flags.UsageError(absl::InvalidArgumentError(
         "--san cannot be used with more than one NAME"));
   }
-  const auto folder =
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
+  const auto folder = AuthorityFolder::Open(
+      AuthorityIn(path), AuthorityFolder::kWrite, absl::Now());
   if (!folder.ok()) return Complain(folder.status());
+  std::set<std::string> seen;
   // All of them or none.
   for (const std::string& name : names) {
+    if (!seen.insert(name).second) {
+      return flags.UsageError(
+          absl::InvalidArgumentError(name + " is named twice"));
+    }
     subject.name = name;
     absl::Status status = CheckSubject(subject);
     if (status.ok()) status = CheckClientName(name);
@@ -263,7 +275,8 @@ int CertsRenew(int argc, const char* const* argv) {
         "--role and --san require exactly one NAME"));
   }
   const absl::Time now = absl::Now();
-  const auto folder = AuthorityFolder::Open(path, AuthorityFolder::kWrite, now);
+  const auto folder =
+      AuthorityFolder::Open(AuthorityIn(path), AuthorityFolder::kWrite, now);
   if (!folder.ok()) return Complain(folder.status());
   if (all) {
     // First, or the others would end with it.
@@ -275,6 +288,7 @@ int CertsRenew(int argc, const char* const* argv) {
         names.push_back(entry.subject.name);
       }
     }
+    if (!(*folder)->status().ok()) return Complain((*folder)->status());
     if (names.empty()) absl::PrintF("no certificate expires soon\n");
   }
   int code = kExitOk;
@@ -292,44 +306,6 @@ int CertsRenew(int argc, const char* const* argv) {
       if (same_key) absl::PrintF("%s keeps its key\n", name);
     } else {
       code = Complain(made.status());  // and goes on with the others
-    }
-  }
-  return code;
-}
-
-int CertsRevoke(int argc, const char* const* argv) {
-  std::string path;
-  Flags flags(
-      {"parley certs revoke", "NAME...",
-       "Permanently revokes all certificates issued to each NAME, and\n"
-       "withdraws its invitation.\n",
-       "Revoked certificates are listed in crl.pem. A coordinator that runs\n"
-       "with `--tls-crl certs/crl.pem` rejects them.\n"
-       "\n"
-       "Example:\n"
-       "  $ parley certs revoke robot-1\n",
-       1, kMostCertificates});
-  AddAuthorityFlag(flags, &path);
-  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  const auto folder =
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
-  if (!folder.ok()) return Complain(folder.status());
-  int code = kExitOk;
-  for (const std::string& name : flags.arguments()) {
-    const absl::StatusOr<bool> withdrawn = WithdrawInvitation(**folder, name);
-    if (!withdrawn.ok()) code = Complain(withdrawn.status());
-    const absl::Status revoked = (*folder)->Revoke(name);
-    if (withdrawn.value_or(false)) {
-      absl::PrintF("withdrew the invitation of %s\n", name);
-      if (absl::IsNotFound(revoked)) continue;
-    }
-    if (revoked.ok()) {
-      absl::PrintF(
-          "revoked %s and updated %s; this takes effect wherever that file is "
-          "read with --tls-crl\n",
-          name, (*folder)->Path("crl.pem"));
-    } else {
-      code = Complain(revoked);
     }
   }
   return code;

@@ -18,6 +18,7 @@
 #include "common/rpc/tls/public_key.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
+#include "tools/cli/consortium/consortium_folder.h"
 
 namespace parley {
 namespace {
@@ -136,8 +137,8 @@ int CertsKit(int argc, const char* const* argv) {
         "--out cannot be used with more than one NAME"));
   }
   // So that nobody renews the certificate between its file and the key's.
-  const auto folder =
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
+  const auto folder = AuthorityFolder::Open(
+      AuthorityIn(path), AuthorityFolder::kWrite, absl::Now());
   if (!folder.ok()) return Complain(folder.status());
   for (const std::string& name : names) {
     const absl::Status written =

@@ -15,6 +15,7 @@
 #include "common/certs/authority_folder.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
+#include "tools/cli/consortium/consortium_folder.h"
 
 namespace parley {
 namespace {
@@ -46,10 +47,6 @@ std::vector<Listed> ListOf(const AuthorityFolder& folder, absl::Time now) {
     rows.push_back({std::move(entry), std::move(state), std::move(held)});
   }
   return rows;
-}
-
-Json TimeJson(absl::Time time) {
-  return absl::FormatTime(absl::RFC3339_sec, time, absl::UTCTimeZone());
 }
 
 Json ToJson(const Listed& row) {
@@ -114,9 +111,11 @@ int CertsList(int argc, const char* const* argv) {
   flags.Add("json", &json, "", "Print one line of JSON per certificate.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const absl::Time now = absl::Now();
-  const auto folder = AuthorityFolder::Open(path, AuthorityFolder::kRead, now);
+  const auto folder =
+      AuthorityFolder::Open(AuthorityIn(path), AuthorityFolder::kRead, now);
   if (!folder.ok()) return Complain(folder.status());
   const std::vector<Listed> rows = ListOf(**folder, now);
+  if (!(*folder)->status().ok()) return Complain((*folder)->status());
   if (!json) PrintTable(rows);
   for (const Listed& row : rows) {
     if (json) absl::PrintF("%s\n", ToJson(row).ToString());

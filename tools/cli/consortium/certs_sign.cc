@@ -18,6 +18,7 @@
 #include "common/rpc/tls/public_key.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
+#include "tools/cli/consortium/consortium_folder.h"
 
 namespace parley {
 namespace {
@@ -164,8 +165,8 @@ int CertsSign(int argc, const char* const* argv) {
         "--name, --fingerprint and --san require exactly one FILE"));
   }
   if (!usage.ok()) return flags.UsageError(usage);
-  const auto folder =
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
+  const auto folder = AuthorityFolder::Open(
+      AuthorityIn(path), AuthorityFolder::kWrite, absl::Now());
   if (!folder.ok()) return Complain(folder.status());
   int code = kExitOk;
   for (const std::string& file : flags.arguments()) {

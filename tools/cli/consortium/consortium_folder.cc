@@ -67,6 +67,23 @@ std::string PersonalFolder() {
   return "";
 }
 
+std::string AuthorityIn(const std::string& folder) {
+  return IsPresent(folder + kServeSettings) ? folder + kServeAuthority : folder;
+}
+
+absl::StatusOr<v1::ServeSettings> ReadServeSettings(const std::string& folder) {
+  v1::ServeSettings settings;
+  const absl::Status read =
+      ReadFolderSettings(folder + kServeSettings, settings);
+  if (absl::IsNotFound(read)) {
+    return absl::NotFoundError(
+        FullPath(folder) +
+        " is not the folder of `parley serve`; name that folder");
+  }
+  PARLEY_RETURN_IF_ERROR(read);
+  return settings;
+}
+
 absl::Status MakePrivateFolder(const std::string& folder) {
   PARLEY_RETURN_IF_ERROR(
       MakeFolders(std::filesystem::path(folder).parent_path()));
@@ -107,6 +124,18 @@ bool FellowFlags::Has(const std::string& flag) const {
   return std::ranges::any_of(words_, [&flag](const std::string& word) {
     return word == flag || word.starts_with(flag + "=");
   });
+}
+
+std::vector<std::string> FellowFlags::ValuesOf(const std::string& flag) const {
+  std::vector<std::string> values;
+  for (size_t i = 0; i < words_.size(); ++i) {
+    if (words_[i].starts_with(flag + "=")) {
+      values.push_back(words_[i].substr(flag.size() + 1));
+    } else if (words_[i] == flag && i + 1 < words_.size()) {
+      values.push_back(words_[i + 1]);
+    }
+  }
+  return values;
 }
 
 void FellowFlags::AddDefault(const std::string& flag,

@@ -5,6 +5,7 @@
 
 #include <google/protobuf/message.h>
 
+#include <array>
 #include <optional>
 #include <string>
 #include <utility>
@@ -12,6 +13,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "parley/v1/enrolment.pb.h"
 
 namespace parley {
 
@@ -19,10 +21,21 @@ namespace parley {
 inline constexpr char kServeSettings[] = "/serve.textproto";
 inline constexpr char kServeAuthority[] = "/certs";
 inline constexpr char kServeQueue[] = "/runs";
+inline constexpr char kServeTokens[] = "/tokens";
+inline constexpr char kServeAudit[] = "/audit.jsonl";
+// It marks a backup, or a restore that is incomplete.
+inline constexpr char kBackupTime[] = "/backup-time";
+// A coordinator or a site locks this file while it runs.
+inline constexpr char kProcessLock[] = "/process-lock";
 // These are appended to a member's folder.
 inline constexpr char kJoinSettings[] = "/join.textproto";
 inline constexpr char kMemberKit[] = "/member.kit";
 inline constexpr char kDefaultSiteFile[] = "/site.textproto";
+
+// The flags of parley-server that name further files.
+inline constexpr std::array kServerFileFlags = {
+    "--policy",  "--http-token", "--data-root",     "--tls-ca", "--tls-cert",
+    "--tls-key", "--tls-crl",    "--lease-account", "--audit",  "--log"};
 
 bool IsPresent(const std::string& path);
 std::string FullPath(const std::string& path);
@@ -30,6 +43,13 @@ std::string FullPath(const std::string& path);
 // Returns the folder of a person who has joined: $PARLEY_HOME, or else "parley"
 // in $XDG_CONFIG_HOME or ~/.config. It is empty if none of these is set.
 std::string PersonalFolder();
+
+// Returns the authority's folder in a folder of `parley serve`, or else
+// `folder`.
+std::string AuthorityIn(const std::string& folder);
+
+// Returns NotFound, with advice, unless `folder` is that of `parley serve`.
+absl::StatusOr<v1::ServeSettings> ReadServeSettings(const std::string& folder);
 
 // Creates a folder that only its owner can open, unless it exists.
 absl::Status MakePrivateFolder(const std::string& folder);
@@ -47,10 +67,16 @@ std::optional<std::vector<std::string>> TakePassedFlags(
 // The flags for parley-server or parley-client.
 class FellowFlags {
  public:
-  explicit FellowFlags(std::vector<std::string> words)
-      : words_(std::move(words)) {}
+  explicit FellowFlags(
+      const google::protobuf::RepeatedPtrField<std::string>& words)
+      : words_(words.begin(), words.end()) {}
 
+  const std::vector<std::string>& words() const { return words_; }
   bool Has(const std::string& flag) const;
+  std::vector<std::string> ValuesOf(const std::string& flag) const;
+  void Add(const std::string& flag, const std::string& value) {
+    words_.push_back(flag + "=" + value);
+  }
   // Adds the flag unless it is already there.
   void AddDefault(const std::string& flag, const std::string& value);
 

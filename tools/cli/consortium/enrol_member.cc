@@ -3,16 +3,19 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "common/certs/request.h"
 #include "common/certs/signing.h"
+#include "common/certs/stored_invitations.h"
 #include "common/files/file_io.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/public_key.h"
 #include "tools/cli/consortium/certs.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 
 namespace parley {
 namespace {
@@ -26,20 +29,24 @@ absl::Status CheckSameMember(const Invitation& invitation,
     return KeyFingerprint(X509_get0_pubkey(authority.get())) ==
            invitation.authority;
   };
-  if (kit->name == invitation.name &&
+  const bool same_name =
+      invitation.name ==
+      (invitation.is_fleet ? FleetOfDevice(kit->name) : kit->name);
+  if (same_name &&
       std::ranges::any_of(ParseCertificates(kit->ca), is_inviter)) {
     return absl::OkStatus();
   }
   return absl::AlreadyExistsError(
       absl::StrCat(path, " belongs to ", kit->name,
-                   kit->name == invitation.name ? " in another consortium" : "",
+                   same_name ? " in another consortium" : "",
                    "; choose another folder with --dir"));
 }
 
 // The key is saved first, so that the call can be repeated if its reply is
-// lost.
+// lost. Sets `address` to the one that has responded.
 absl::StatusOr<v1::MemberCredentials> RequestWithKey(
-    const Invitation& invitation, const std::string& key_file) {
+    const Invitation& invitation, const std::string& key_file,
+    std::string& address) {
   PARLEY_ASSIGN_OR_RETURN(const KeyPtr key, ReadOrMakeKey(key_file));
   v1::EnrolRequest request;
   request.set_name(invitation.name);
@@ -49,8 +56,14 @@ absl::StatusOr<v1::MemberCredentials> RequestWithKey(
   PARLEY_ASSIGN_OR_RETURN(
       const Signer placeholder,
       MakeAuthority("placeholder", {absl::Now(), absl::Now()}));
-  return CallEnrol(invitation.address, invitation.authority,
-                   ToPem(placeholder.certificate.get()), request);
+  absl::StatusOr<v1::MemberCredentials> reply;
+  for (const std::string& next : invitation.addresses) {
+    address = next;
+    reply = CallEnrol(address, invitation.authority,
+                      ToPem(placeholder.certificate.get()), request);
+    if (!IsUnreachable(reply.status())) break;
+  }
+  return reply;
 }
 
 }  // namespace
@@ -58,7 +71,8 @@ absl::StatusOr<v1::MemberCredentials> RequestWithKey(
 absl::Status EnrolWith(const Invitation& invitation, const std::string& kit) {
   PARLEY_RETURN_IF_ERROR(CheckSameMember(invitation, kit));
   const std::string key = KeyBesideKit(kit);
-  auto credentials = RequestWithKey(invitation, key);
+  std::string address;
+  auto credentials = RequestWithKey(invitation, key, address);
   if (absl::IsAlreadyExists(credentials.status())) {
     const std::string old = key + ".refused";
     if (std::rename(key.c_str(), old.c_str()) != 0) {
@@ -66,22 +80,29 @@ absl::Status EnrolWith(const Invitation& invitation, const std::string& kit) {
     }
     absl::PrintF("that key is revoked or another member's; moved it to %s\n",
                  old);
-    credentials = RequestWithKey(invitation, key);
+    credentials = RequestWithKey(invitation, key, address);
   }
   const absl::Status& status = credentials.status();
-  if (absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status)) {
+  if (IsUnreachable(status)) {
     return absl::UnavailableError(absl::StrCat(
         "cannot reach ", status.message(),
         "\nCheck that `parley serve` is running, that no firewall blocks the "
         "port, and that any proxy passes TLS through. Then repeat this "
-        "command."));
+        "command. If the coordinator has moved, add --address HOST:PORT."));
   }
   PARLEY_RETURN_IF_ERROR(status);
   Kit fresh;
-  fresh.servers = {invitation.address};
-  fresh.name = invitation.name;
+  fresh.servers =
+      UpdatedAddresses(invitation.addresses, address, credentials->addresses());
+  fresh.name =
+      invitation.is_fleet
+          ? DeviceName(invitation.name,
+                       FingerprintIn(credentials->certificate()).value_or(""))
+          : invitation.name;
   fresh.renews = true;
-  return StoreCredentials(*credentials, fresh, kit, key);
+  PARLEY_RETURN_IF_ERROR(StoreCredentials(*credentials, fresh, kit, key));
+  absl::PrintF("joined %s as %s\n", address, fresh.name);
+  return absl::OkStatus();
 }
 
 }  // namespace parley

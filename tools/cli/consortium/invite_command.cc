@@ -1,14 +1,18 @@
+#include <cstdint>
 #include <cstdio>
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
-#include "common/certs/online_authority.h"
+#include "common/certs/stored_invitations.h"
 #include "common/rpc/address.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
@@ -17,39 +21,46 @@
 namespace parley {
 namespace {
 
-// Returns the authority's folder, and fills in an empty `address`.
-absl::StatusOr<std::string> FindInvitingAuthority(const std::string& folder,
-                                                  std::string& address) {
-  v1::ServeSettings settings;
-  const absl::Status read =
-      ReadFolderSettings(folder + kServeSettings, settings);
-  if (!absl::IsNotFound(read)) PARLEY_RETURN_IF_ERROR(read);
-  if (address.empty() && !settings.address().empty()) {
-    address = settings.address(0);
+// Members learn the other addresses when they enrol, so a line has several only
+// if the first may be down by then. Parley 0.4 cannot read such a line.
+absl::StatusOr<std::vector<std::string>> InvitedAddresses(
+    const std::string& folder, bool is_fleet) {
+  const auto settings = ReadServeSettings(folder);
+  if (absl::IsNotFound(settings.status())) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(settings.status().message(), " with --dir"));
   }
-  if (address.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        FullPath(folder),
-        " is not the folder of `parley serve`; name that folder with --dir"));
+  PARLEY_RETURN_IF_ERROR(settings.status());
+  std::vector<std::string> addresses(settings->address().begin(),
+                                     settings->address().end());
+  if (addresses.empty() ||
+      (!is_fleet && !FellowFlags(settings->server_flags()).Has("--standby"))) {
+    addresses.resize(1);
   }
-  PARLEY_RETURN_IF_ERROR(CheckAddress(address));
-  return read.ok() ? folder + kServeAuthority : folder;
+  return addresses;
 }
 
 absl::Status InviteAll(const std::string& path,
                        const std::vector<std::string>& names,
-                       const InvitationTerms& terms) {
+                       InvitationTerms terms) {
+  if (terms.addresses.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(terms.addresses,
+                            InvitedAddresses(path, terms.devices > 0));
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now()));
-  if (!folder->HasServer(SplitAddress(terms.address).host)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the coordinator has no valid certificate for ", terms.address,
-        "; start `parley serve` with that --address first"));
+      AuthorityFolder::Open(AuthorityIn(path), AuthorityFolder::kWrite,
+                            absl::Now()));
+  for (const std::string& address : terms.addresses) {
+    PARLEY_RETURN_IF_ERROR(CheckAddress(address));
+    if (folder->HasServer(SplitAddress(address).host)) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat("the coordinator has no valid certificate for ", address,
+                     "; start `parley serve` with that --address first"));
   }
   std::set<std::string> seen;
   for (const std::string& name : names) {
-    PARLEY_RETURN_IF_ERROR(CheckInvitable(*folder, name, terms.role));
+    PARLEY_RETURN_IF_ERROR(CheckNewInvitation(*folder, name, terms));
     if (!seen.insert(name).second) {
       return absl::InvalidArgumentError(name + " is named twice");
     }
@@ -60,12 +71,14 @@ absl::Status InviteAll(const std::string& path,
     absl::PrintF("%s\n", PrintInvitation(invitation));
   }
   std::fflush(stdout);
-  absl::FPrintF(stderr,
-                "Send %s privately. It works once, until %s, with: parley join "
-                "LINE%s\n",
-                names.size() == 1 ? "this line" : "each line",
-                MinuteOf(terms.expires),
-                terms.role == "client" ? " --data DATA" : "");
+  absl::FPrintF(
+      stderr,
+      "Send %s privately. It works %s, until %s, with: parley join "
+      "LINE%s\n",
+      names.size() == 1 ? "this line" : "each line",
+      terms.devices > 1 ? absl::StrCat("for ", terms.devices, " devices")
+                        : "once",
+      MinuteOf(terms.expires), terms.role == "client" ? " --data DATA" : "");
   return absl::OkStatus();
 }
 
@@ -74,6 +87,7 @@ absl::Status InviteAll(const std::string& path,
 int InviteCommand(int argc, const char* const* argv) {
   std::string folder = ".", role = "site";
   InvitationTerms terms;
+  std::optional<int64_t> devices;
   LifetimeFlags lifetime, expiry = {.days = {}, .valid = "3d"};
   Flags flags(
       {"parley invite", "NAME...",
@@ -87,7 +101,8 @@ int InviteCommand(int argc, const char* const* argv) {
        "\n"
        "Examples:\n"
        "  $ parley invite north south --dir hub\n"
-       "  $ parley invite alice --role analyst --dir hub\n",
+       "  $ parley invite alice --role analyst --dir hub\n"
+       "  $ parley invite meter --devices 100000 --expires 90d --dir hub\n",
        1, kMostCertificates});
   flags.Add("dir", &folder, "DIR",
             "Folder of `parley serve` or, with --address, of\n"
@@ -97,9 +112,13 @@ int InviteCommand(int argc, const char* const* argv) {
   flags.Add("expires", &expiry.valid, "TIME",
             "How long the invitation works, such as 30m, 12h or 7d.\n"
             "Default: 3d.");
-  flags.Add("address", &terms.address, "HOST:PORT",
-            "Address at which this member reaches the coordinator.\n"
-            "Default: the first --address of `parley serve`.");
+  flags.Add("address", &terms.addresses, "HOST:PORT",
+            "Address at which this member reaches the coordinator; may\n"
+            "be repeated. Default: the first --address of `parley serve`,\n"
+            "or all of them for a fleet or with a standby.");
+  flags.Add("devices", &devices, "N",
+            "Invite a fleet: up to N devices join with the same line,\n"
+            "and get names that begin with NAME-.");
   lifetime.AddTo(flags, "365, and it renews itself after half of that");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto valid = lifetime.Read();
@@ -119,10 +138,12 @@ int InviteCommand(int argc, const char* const* argv) {
         "--role: expected site, analyst, viewer or operator, got \"", role,
         "\"")));
   }
-  const auto authority = FindInvitingAuthority(folder, terms.address);
-  const absl::Status invited =
-      authority.ok() ? InviteAll(*authority, flags.arguments(), terms)
-                     : authority.status();
+  if (devices && *devices < 1) {
+    return flags.UsageError(
+        absl::InvalidArgumentError("--devices must be at least 1"));
+  }
+  terms.devices = devices.value_or(0);
+  const absl::Status invited = InviteAll(folder, flags.arguments(), terms);
   if (absl::IsInvalidArgument(invited)) return flags.UsageError(invited);
   return invited.ok() ? kExitOk : Complain(invited);
 }

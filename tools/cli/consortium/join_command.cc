@@ -9,8 +9,11 @@
 #include <utility>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "common/base/flags.h"
@@ -19,7 +22,9 @@
 #include "common/base/status_macros.h"
 #include "common/certs/signing.h"
 #include "common/files/file_io.h"
+#include "common/rpc/address.h"
 #include "common/rpc/member_client.h"
+#include "common/rpc/tls/key_material.h"
 #include "common/setup/own_data_form.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/consortium_folder.h"
@@ -36,6 +41,9 @@ constexpr char kFirstSiteFile[] =
 # Restart the site after a change.
 max_parameters: 100000000
 max_task_minutes: 240
+)";
+// A device has few rows, and takes part in no study.
+constexpr char kFirstDisclosureRules[] = R"(
 
 # Check every run for results that describe fewer rows or reveal a single one.
 min_rows: 10
@@ -54,6 +62,7 @@ disclosure {
 struct JoinRequest {
   std::optional<Invitation> invitation;
   std::string folder, data, site;
+  std::vector<std::string> addresses;
   std::optional<std::vector<std::string>> client_flags;
   bool no_start = false;
 
@@ -81,11 +90,17 @@ absl::Status ReadJoinArgument(std::string argument, JoinRequest& request) {
   unsetenv(kInvitationVariable);
   if (!argument.empty()) {
     PARLEY_ASSIGN_OR_RETURN(request.invitation, ParseInvitation(argument));
+    if (!request.addresses.empty()) {
+      request.invitation->addresses = request.addresses;
+    }
     if (request.folder.empty()) {
       request.folder = request.invitation->role == "client"
                            ? request.invitation->name
                            : PersonalFolder();
     }
+  }
+  if (request.folder.empty() && !request.addresses.empty()) {
+    request.folder = PersonalFolder();
   }
   if (request.folder.empty()) {
     return absl::InvalidArgumentError(
@@ -149,8 +164,12 @@ absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string root,
                           FolderOfSiteData(settings.data(), limits));
-  FellowFlags flags(
-      {settings.client_flags().begin(), settings.client_flags().end()});
+  FellowFlags flags(settings.client_flags());
+  if (flags.Has("--server") && !request.addresses.empty()) {
+    return absl::InvalidArgumentError(
+        "the --server after -- would override --address; end the command with "
+        "-- and the flags that you want to keep");
+  }
   if (flags.Has("--site")) {
     return absl::InvalidArgumentError("give --site before --, not after it");
   }
@@ -169,13 +188,36 @@ absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
   return flags;
 }
 
+TlsFiles MemberFiles(const std::string& folder) {
+  return {.ca = "", .cert = "", .key = "", .kit = folder + kMemberKit};
+}
+
+// The kit changes only if the member's own coordinator responds there.
+absl::Status Repoint(const JoinRequest& request) {
+  const absl::Status refreshed =
+      RefreshKit(MemberFiles(request.folder),
+                 {.addresses = request.addresses, .forgets_addresses = true});
+  if (!refreshed.ok()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the address was not changed: ", refreshed.message()));
+  }
+  PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(request.folder + kMemberKit));
+  absl::PrintF("%s now uses %s\n", kit.name, absl::StrJoin(kit.servers, ", "));
+  return absl::OkStatus();
+}
+
 absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
                        FellowFlags flags) {
   const std::string& folder = request.folder;
   const std::string again = "parley join " + ShellWord(folder);
+  PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
   // A restart does not depend on the coordinator being up.
-  if (!settings.checked() || request.no_start) {
-    PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
+  if (!settings.checked() || (request.no_start && !settings.device())) {
+    // This finds the address that responds. The checks explain any failure.
+    RefreshKit(MemberFiles(folder), {.addresses = flags.ValuesOf("--server"),
+                                     .timeout = absl::Seconds(5)})
+        .IgnoreError();
+
     FellowFlags check = flags;
     check.AddDefault("--check", "true");
     if (!check.Run("parley-client", folder)) {
@@ -190,14 +232,13 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
     absl::PrintF("To start this site from now on, run: %s\n", again);
   }
   if (request.no_start) return absl::OkStatus();
-  flags.AddDefault("--http", "127.0.0.1:0");
+  if (!settings.device()) flags.AddDefault("--http", "127.0.0.1:0");
   return flags.Become("parley-client", folder);
 }
 
 absl::Status CheckPerson(const std::string& folder, const Kit& kit) {
   const std::string path = folder + kMemberKit;
-  PARLEY_RETURN_IF_ERROR(
-      RefreshKit({.ca = "", .cert = "", .key = "", .kit = path}));
+  PARLEY_RETURN_IF_ERROR(RefreshKit(MemberFiles(folder)));
   absl::PrintF(
       "The coordinator admits %s. %s\n", kit.name,
       folder == FullPath(PersonalFolder())
@@ -205,6 +246,40 @@ absl::Status CheckPerson(const std::string& folder, const Kit& kit) {
           : absl::StrCat("To use it, set PARLEY_HOME=", ShellWord(folder),
                          " or pass --kit ", ShellWord(path)));
   return absl::OkStatus();
+}
+
+// `settings` are saved with the invitation's mark.
+absl::Status EnrolInFolder(const JoinRequest& request,
+                           v1::JoinSettings& settings) {
+  const Invitation& invitation = *request.invitation;
+  const std::string& folder = request.folder;
+  PARLEY_RETURN_IF_ERROR(EnrolWith(invitation, folder + kMemberKit));
+  settings.set_invitation_sha256(Sha256Hex(invitation.secret));
+  settings.set_device(invitation.is_fleet);
+  // The checks transfer 32 MiB, which is too much for each device of a fleet.
+  settings.set_checked(invitation.is_fleet);
+  // Only now, since a lost file must not give way to weaker limits.
+  const std::string site = folder + kDefaultSiteFile;
+  if (invitation.role == "client" && settings.site().empty() &&
+      !IsPresent(site)) {
+    PARLEY_RETURN_IF_ERROR(ReplaceFile(
+        site, absl::StrCat(kFirstSiteFile,
+                           invitation.is_fleet ? "" : kFirstDisclosureRules)));
+  }
+  return WriteFolderSettings(folder + kJoinSettings, settings);
+}
+
+// A service may pass the same invitation at every start. A device uses it again
+// if it has been off until its certificate expired.
+bool NeedsEnrolment(const JoinRequest& request,
+                    const v1::JoinSettings& settings) {
+  if (!request.invitation) return false;
+  if (!IsPresent(request.folder + kMemberKit) ||
+      settings.invitation_sha256() != Sha256Hex(request.invitation->secret)) {
+    return true;
+  }
+  const auto keys = LatestKeys(MemberFiles(request.folder));
+  return settings.device() && keys.ok() && (*keys)->end < absl::Now();
 }
 
 // InvalidArgument stands for wrong usage.
@@ -215,12 +290,8 @@ absl::Status JoinConsortium(const JoinRequest& request) {
   const absl::Status read =
       ReadFolderSettings(folder + kJoinSettings, settings);
   if (!absl::IsNotFound(read)) PARLEY_RETURN_IF_ERROR(read);
-  // A service may pass the same invitation at every start.
-  const std::optional<Invitation>& invitation = request.invitation;
-  const bool enrols =
-      invitation && (!IsPresent(kit_file) || settings.invitation_sha256() !=
-                                                 Sha256Hex(invitation->secret));
-  std::string role = enrols ? invitation->role : "";
+  const bool enrols = NeedsEnrolment(request, settings);
+  std::string role = enrols ? request.invitation->role : "";
   if (!enrols) {
     if (!IsPresent(kit_file)) {
       return absl::InvalidArgumentError(
@@ -241,21 +312,28 @@ absl::Status JoinConsortium(const JoinRequest& request) {
         "--data, --site and -- are for sites, but this member's role is ",
         role));
   }
-  if (enrols) {
-    PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
-    PARLEY_RETURN_IF_ERROR(EnrolWith(*invitation, kit_file));
-    absl::PrintF("joined %s as %s\n", invitation->address, invitation->name);
-    settings.set_invitation_sha256(Sha256Hex(invitation->secret));
-    settings.set_checked(false);
-    if (client && settings.site().empty()) {
-      // Only now, since a lost file must not give way to weaker limits.
-      const std::string site = folder + kDefaultSiteFile;
-      if (!IsPresent(site)) {
-        PARLEY_RETURN_IF_ERROR(ReplaceFile(site, kFirstSiteFile));
-      }
-    }
+  const bool is_new = !IsPresent(folder);
+  PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
+  // A running site follows its kit, so only a start and the first enrolment
+  // need the lock.
+  const absl::Status alone =
+      (client && !request.no_start) || (enrols && !IsPresent(kit_file))
+          ? LockUntilExit(folder + kProcessLock, "the member in " + folder)
+          : absl::OkStatus();
+  if (!enrols && !request.addresses.empty() &&
+      (alone.ok() || !request.has_site_flags())) {
+    PARLEY_RETURN_IF_ERROR(Repoint(request));
+    if (absl::IsAlreadyExists(alone)) return absl::OkStatus();
   }
-  PARLEY_RETURN_IF_ERROR(WriteFolderSettings(folder + kJoinSettings, settings));
+  PARLEY_RETURN_IF_ERROR(alone);
+  if (enrols) {
+    const absl::Status enrolled = EnrolInFolder(request, settings);
+    // After other errors, the invitation may be tied to the new key.
+    if (std::error_code ignored; is_new && absl::IsPermissionDenied(enrolled)) {
+      std::filesystem::remove_all(folder, ignored);
+    }
+    PARLEY_RETURN_IF_ERROR(enrolled);
+  }
   if (client) return StartSite(request, settings, *std::move(client));
   PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(kit_file));
   return CheckPerson(folder, kit);
@@ -288,7 +366,8 @@ int JoinCommand(int argc, const char* const* argv) {
        "\n"
        "Examples:\n"
        "  $ parley join LINE --data csv:north.csv\n"
-       "  $ parley join north\n",
+       "  $ parley join north\n"
+       "  $ parley join north --address new.example:7070\n",
        0, 1});
   flags.Add("dir", &request.folder, "DIR",
             "The member's folder. Default: ./NAME for a site. For\n"
@@ -299,11 +378,17 @@ int JoinCommand(int argc, const char* const* argv) {
   flags.Add("site", &request.site, "FILE",
             "The site's limits and data sets. Default: site.textproto\n"
             "in its folder, which is created with basic limits.");
+  flags.Add("address", &request.addresses, "HOST:PORT",
+            "The coordinator's new address, if the member has missed a\n"
+            "move; may be repeated. A running site follows by itself.");
   flags.Add("no-start", &request.no_start, "",
             "Join and run the checks, but do not start the site.");
   request.client_flags = TakePassedFlags(argc, argv);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   absl::Status status = flags.CheckNotEmpty({"dir", "data", "site"});
+  for (const std::string& address : request.addresses) {
+    status.Update(CheckAddress(address));
+  }
   status.Update(ReadJoinArgument(
       flags.arguments().empty() ? "" : flags.arguments()[0], request));
   if (status.ok()) status = JoinConsortium(request);

@@ -1,25 +1,38 @@
 #include <unistd.h>
 
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/clock.h"
 #include "common/base/flags.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/certs/authority_folder.h"
 #include "common/certs/invitation.h"
+#include "common/files/file_io.h"
+#include "common/files/output.h"
 #include "common/files/private_file.h"
+#include "common/http/login.h"
 #include "common/rpc/address.h"
+#include "common/rpc/listener.h"
 #include "parley/v1/enrolment.pb.h"
+#include "server/access/policy.h"
 #include "server/host/endpoint.h"
+#include "server/program/server_settings.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/consortium_folder.h"
+#include "tools/cli/consortium/serve_addresses.h"
+#include "tools/cli/local/run_folder.h"
 
 namespace parley {
 namespace {
@@ -33,53 +46,10 @@ constexpr char kFirstPolicy[] =
 rule { name: "*" role: FROM_CERTIFICATE }
 )";
 
-absl::Status CheckServedAddress(const std::string& address) {
-  PARLEY_RETURN_IF_ERROR(CheckAddress(address));
-  const auto [host, port] = SplitAddress(address);
-  if (host.empty() || host == "0.0.0.0" || host == "::" || port == "0" ||
-      host.starts_with("*") || address.starts_with("unix:")) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "--address ", address,
-        ": must be the host and port to which the members connect; to choose "
-        "the network interface, use --listen"));
-  }
-  return CheckSubject({host, "coordinator", {}});
-}
-
-std::string DefaultListen(const std::string& address) {
-  if (IsLoopback(address)) return address;
-  const auto [host, port] = SplitAddress(address);
-  return (absl::StrContains(host, ':') ? "[::]:" : "0.0.0.0:") + port;
-}
-
-// Returns the name of a certificate that is valid for all addresses.
-absl::StatusOr<std::string> CertifyAddresses(
-    const std::string& path, const v1::ServeSettings& settings) {
-  Subject subject = {SplitAddress(settings.address(0)).host, "coordinator", {}};
-  for (const std::string& address : settings.address()) {
-    const std::string host = SplitAddress(address).host;
-    if (host != subject.name) subject.hosts.push_back(host);
-  }
-  PARLEY_ASSIGN_OR_RETURN(
-      const auto folder,
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now()));
-  PARLEY_RETURN_IF_ERROR(folder->CheckHostsAreFree(subject));
-  const std::optional<CertificateEntry> before = folder->Find(subject.name);
-  if (!before || before->revoked || before->subject.role != subject.role) {
-    PARLEY_RETURN_IF_ERROR(folder->Add(subject, kCertificateLifetime).status());
-  } else if (!subject.hosts.empty() && subject.hosts != before->subject.hosts) {
-    PARLEY_RETURN_IF_ERROR(
-        folder->Renew(subject.name, {.hosts = subject.hosts, .reuse_key = true})
-            .status());
-  }
-  return subject.name;
-}
-
 // This happens only once: recreating a lost authority would lock the members
 // out, and recreating a lost policy could give them more rights.
 absl::Status SetUpCoordinator(const std::string& folder,
                               v1::ServeSettings& settings) {
-  PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
   const absl::Status created =
       AuthorityFolder::Create(folder + kServeAuthority, "parley",
                               kAuthorityLifetime, absl::Now())
@@ -87,8 +57,7 @@ absl::Status SetUpCoordinator(const std::string& folder,
   if (!absl::IsAlreadyExists(created)) PARLEY_RETURN_IF_ERROR(created);
   // A queue that parley-server has served here keeps its guards.
   if (const auto before = ReadEndpoint(folder + kServeQueue); before.ok()) {
-    const FellowFlags given(
-        {settings.server_flags().begin(), settings.server_flags().end()});
+    const FellowFlags given(settings.server_flags());
     for (const auto& [flag, value] :
          {std::pair("--policy", before->policy),
           std::pair("--audit", before->audit),
@@ -102,18 +71,123 @@ absl::Status SetUpCoordinator(const std::string& folder,
                            : ReplaceFile(policy, kFirstPolicy);
 }
 
-absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
-                         bool is_new) {
+FellowFlags ServerFlagsFor(const std::string& folder,
+                           const v1::ServeSettings& settings) {
   const std::string authority = folder + kServeAuthority;
-  if (is_new) {
-    PARLEY_RETURN_IF_ERROR(SetUpCoordinator(folder, settings));
-  } else if (!IsPresent(authority + "/ca.key")) {
+  const std::string name = SplitAddress(settings.address(0)).host;
+  FellowFlags flags(settings.server_flags());
+  if (!flags.Has("--listen")) {
+    for (const std::string& address :
+         settings.listen().empty() ? DefaultListen(settings)
+                                   : std::vector(settings.listen().begin(),
+                                                 settings.listen().end())) {
+      flags.Add("--listen", address);
+    }
+  }
+  if (!flags.Has("--http-token")) flags.AddDefault("--http-models", "true");
+  flags.AddDefault("--queue", "true");
+  flags.AddDefault("--dir", folder + kServeQueue);
+  flags.AddDefault(
+      "--http", settings.http().empty() ? "127.0.0.1:8080" : settings.http());
+  flags.AddDefault("--http-token", folder + kServeTokens);
+  flags.AddDefault("--authority", authority);
+  flags.AddDefault("--tls-ca", authority + "/ca.pem");
+  flags.AddDefault("--tls-crl", authority + "/crl.pem");
+  flags.AddDefault("--tls-cert", absl::StrCat(authority, "/", name, ".pem"));
+  flags.AddDefault("--tls-key", absl::StrCat(authority, "/", name, ".key"));
+  flags.AddDefault("--policy", folder + "/policy.textproto");
+  flags.AddDefault("--audit", folder + kServeAudit);
+  flags.AddDefault("--data-root", folder + "/data");
+  return flags;
+}
+
+absl::Status CheckFileOfFlag(const std::string& flag, const std::string& path) {
+  if (flag == "--audit" || flag == "--log") {
+    return IsPresent(path) ? absl::OkStatus() : CheckOutputFile(path);
+  }
+  if (flag == "--http-token") return ReadTokens(path).status();
+  if (access(path.c_str(), R_OK) != 0) return FileError("read", path);
+  if (flag != "--policy") return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
+  return Policy::Parse(text, path).status();
+}
+
+// Finds what parley-server would refuse, before the folder remembers it.
+// Mistakes in the flags are InvalidArgument.
+absl::Status CheckServerStarts(const std::string& folder,
+                               const v1::ServeSettings& settings) {
+  const FellowFlags words = ServerFlagsFor(folder, settings);
+  ServerSettings server;
+  Flags parser({"parley-server", "", "", ""});
+  server.AddTo(&parser);
+  PARLEY_RETURN_IF_ERROR(parser.Parse(std::vector<absl::string_view>(
+      words.words().begin(), words.words().end())));
+  if (words.Has("--help") || words.Has("--version")) {
+    return absl::InvalidArgumentError(
+        "for the flags that may follow --, see parley-server --help");
+  }
+  PARLEY_RETURN_IF_ERROR(server.Check());
+  const FellowFlags given(settings.server_flags());
+  for (const std::string flag : kServerFileFlags) {
+    for (const std::string& value : given.ValuesOf(flag)) {
+      const std::filesystem::path path = std::filesystem::path(folder) / value;
+      const absl::Status usable =
+          value.empty() || (!IsPresent(folder) && path.parent_path() == folder)
+              ? absl::OkStatus()
+              : CheckFileOfFlag(flag, path);
+      if (!usable.ok()) {
+        return absl::InvalidArgumentError(
+            absl::StrCat(flag, ": ", usable.message()));
+      }
+    }
+  }
+  WarnOfUnservedAddresses(settings, server.listen);
+  if (server.standby)
+    return absl::OkStatus();  // The leader may have the ports.
+  if (IsRunning(folder + kServeQueue)) {
+    return absl::AlreadyExistsError("the coordinator in " + folder +
+                                    " is already running; stop it first");
+  }
+  if (!server.http.empty()) server.listen.push_back(server.http);
+  return Listener::Open(server.listen, 0).status();
+}
+
+absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
+                         const v1::ServeSettings& earlier) {
+  const std::string authority = folder + kServeAuthority;
+  const bool is_new = !IsPresent(folder + kServeSettings);
+  if (IsPresent(folder + kBackupTime)) {
+    return absl::FailedPreconditionError(
+        folder + " is a backup or an incomplete restore; use `parley restore`");
+  }
+  if (!is_new && !IsPresent(authority + "/ca.key")) {
     return absl::NotFoundError(absl::StrCat(
         authority, "/ca.key is missing; restore that folder from a backup"));
   }
-  PARLEY_ASSIGN_OR_RETURN(const std::string name,
-                          CertifyAddresses(authority, settings));
-  const std::string tokens = folder + "/tokens";
+  const FellowFlags given(settings.server_flags());
+  std::vector<std::string> own_listen;
+  if (given.Has("--standby") && IsRunning(folder + kServeQueue)) {
+    // A standby adds its addresses, and does not withdraw the leader's.
+    if (settings.listen().empty() && !given.Has("--listen"))
+      own_listen = DefaultListen(settings);
+    const auto own =
+        std::exchange(*settings.mutable_address(), earlier.address());
+    for (const std::string& address : own) {
+      if (!absl::c_linear_search(earlier.address(), address)) {
+        settings.add_address(address);
+      }
+    }
+  }
+  PARLEY_RETURN_IF_ERROR(CheckServerStarts(folder, settings));
+  PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
+  if (!given.Has("--standby")) {
+    PARLEY_RETURN_IF_ERROR(
+        LockUntilExit(folder + kProcessLock, "the coordinator in " + folder));
+  }
+
+  if (is_new) PARLEY_RETURN_IF_ERROR(SetUpCoordinator(folder, settings));
+  PARLEY_RETURN_IF_ERROR(CertifyAddresses(authority, settings, earlier));
+  const std::string tokens = folder + kServeTokens;
   if (!IsPresent(tokens)) {
     PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(tokens, MakeSecret() + "\n"));
   }
@@ -121,43 +195,25 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
   PARLEY_RETURN_IF_ERROR(
       WriteFolderSettings(folder + kServeSettings, settings));
 
-  FellowFlags flags(
-      {settings.server_flags().begin(), settings.server_flags().end()});
   absl::PrintF(
       "Members reach this coordinator at %s. To invite one, run:\n"
       "  parley invite NAME --dir %s\n",
-      settings.address(0), ShellWord(folder));
-  if (!flags.Has("--http-token")) {
+      absl::StrJoin(settings.address(), ", "), ShellWord(folder));
+  if (!given.Has("--http-token")) {
     absl::PrintF(
         "The live page's password is in %s.\n"
         "To show a study's runs, add a line \"user=ANALYST PASSWORD\" there.\n",
         tokens);
-    flags.AddDefault("--http-models", "true");
   }
-  flags.AddDefault("--queue", "true");
-  flags.AddDefault("--dir", folder + kServeQueue);
-  flags.AddDefault("--listen", settings.listen().empty()
-                                   ? DefaultListen(settings.address(0))
-                                   : settings.listen());
-  flags.AddDefault(
-      "--http", settings.http().empty() ? "127.0.0.1:8080" : settings.http());
-  flags.AddDefault("--http-token", tokens);
-  flags.AddDefault("--authority", authority);
-  flags.AddDefault("--tls-ca", authority + "/ca.pem");
-  flags.AddDefault("--tls-crl", authority + "/crl.pem");
-  flags.AddDefault("--tls-cert", absl::StrCat(authority, "/", name, ".pem"));
-  flags.AddDefault("--tls-key", absl::StrCat(authority, "/", name, ".key"));
-  flags.AddDefault("--policy", folder + "/policy.textproto");
-  flags.AddDefault("--audit", folder + "/audit.jsonl");
-  flags.AddDefault("--data-root", folder + "/data");
-  return flags.Become("parley-server", folder);
+  settings.mutable_listen()->Add(own_listen.begin(), own_listen.end());
+  return ServerFlagsFor(folder, settings).Become("parley-server", folder);
 }
 
 }  // namespace
 
 int ServeCommand(int argc, const char* const* argv) {
-  std::vector<std::string> addresses;
-  std::string listen, http;
+  std::vector<std::string> addresses, listen;
+  std::string http;
   Flags flags(
       {"parley serve", "DIR [-- FLAG...]",
        "Runs a coordinator with a queue in DIR. The first start creates its\n"
@@ -176,11 +232,12 @@ int ServeCommand(int argc, const char* const* argv) {
        1, 1});
   flags.Add("address", &addresses, "HOST:PORT",
             "Address at which members reach the coordinator; may be\n"
-            "repeated, and invitations name the first. Default: this\n"
+            "repeated, and members learn all of them. Default: this\n"
             "machine's host name and port 7070.");
   flags.Add("listen", &listen, "HOST:PORT",
-            "Address to listen on. Default: the port of --address, on\n"
-            "every interface unless that address is a loopback one.");
+            "Address to listen on; may be repeated. Default: auto, which\n"
+            "is the port of each --address, on every interface unless\n"
+            "that address is a loopback one.");
   flags.Add("http", &http, "HOST:PORT",
             "Address of the live page. Default: 127.0.0.1:8080.");
   const auto passed = TakePassedFlags(argc, argv);
@@ -193,6 +250,7 @@ int ServeCommand(int argc, const char* const* argv) {
   const absl::Status read =
       ReadFolderSettings(folder + kServeSettings, settings);
   if (!read.ok() && !absl::IsNotFound(read)) return Complain(read);
+  const v1::ServeSettings earlier = settings;
   if (!addresses.empty()) {
     settings.mutable_address()->Assign(addresses.begin(), addresses.end());
   } else if (settings.address().empty()) {
@@ -200,7 +258,11 @@ int ServeCommand(int argc, const char* const* argv) {
     gethostname(host, sizeof(host) - 1);
     settings.add_address(absl::StrCat(host, ":7070"));
   }
-  if (!listen.empty()) settings.set_listen(listen);
+  std::erase(listen, "");
+  if (!listen.empty()) {
+    if (listen == std::vector<std::string>{"auto"}) listen.clear();
+    settings.mutable_listen()->Assign(listen.begin(), listen.end());
+  }
   if (!http.empty()) settings.set_http(http);
   if (passed) {
     settings.mutable_server_flags()->Assign(passed->begin(), passed->end());
@@ -209,10 +271,12 @@ int ServeCommand(int argc, const char* const* argv) {
   for (const std::string& address : settings.address()) {
     usage.Update(CheckServedAddress(address));
   }
-  if (!listen.empty()) usage.Update(CheckAddress(listen));
+
   if (!http.empty()) usage.Update(CheckAddress(http));
   if (!usage.ok()) return flags.UsageError(usage);
-  return Complain(ServeFolder(folder, std::move(settings), !read.ok()));
+  const absl::Status failed = ServeFolder(folder, std::move(settings), earlier);
+  return absl::IsInvalidArgument(failed) ? flags.UsageError(failed)
+                                         : Complain(failed);
 }
 
 }  // namespace parley

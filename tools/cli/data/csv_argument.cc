@@ -31,9 +31,9 @@ absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
   return CsvOptions{.path = argument, .target = target};
 }
 
-absl::StatusOr<std::vector<SiteFile>> ReadSiteFiles(
+absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
     absl::Span<const std::string> arguments, const std::string& target) {
-  std::vector<SiteFile> files;
+  std::vector<SiteCsvFile> files;
   std::map<std::string, int> uses;  // Of each stem.
   for (const std::string& argument : arguments) {
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(argument, target));
@@ -43,7 +43,7 @@ absl::StatusOr<std::vector<SiteFile>> ReadSiteFiles(
   }
   for (auto file = files.begin(); file != files.end(); ++file) {
     if (uses[file->site] > 1) file->site = file->csv.path;
-    const auto is_same = [&file](const SiteFile& other) {
+    const auto is_same = [&file](const SiteCsvFile& other) {
       std::error_code ignored;
       return other.site == file->site ||
              std::filesystem::equivalent(other.csv.path, file->csv.path,

@@ -17,14 +17,14 @@ namespace parley {
 absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
                                            const std::string& target);
 
-struct SiteFile {
+struct SiteCsvFile {
   std::string site;  // The file's stem or, if others have the same, its path.
   CsvOptions csv;
 };
 
 // Reads arguments that each stand for one site, as above. Also returns
 // InvalidArgument if two of them name the same file.
-absl::StatusOr<std::vector<SiteFile>> ReadSiteFiles(
+absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
     absl::Span<const std::string> arguments, const std::string& target);
 
 // Returns the --data value for `csv`.

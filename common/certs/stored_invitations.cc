@@ -1,0 +1,165 @@
+#include "common/certs/stored_invitations.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+#include "google/protobuf/text_format.h"
+
+namespace parley {
+namespace {
+
+constexpr char kInvitationEnding[] = ".invitation";
+constexpr size_t kDeviceDigits = 16;
+
+// For a fleet, revoking "NAME-*" counts too.
+int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,
+                         bool is_fleet) {
+  return absl::ToUnixSeconds(std::max(
+      folder.lists().LatestRevocationOf(name),
+      folder.lists().LatestRevocationOf(is_fleet ? name + "-" : name)));
+}
+
+}  // namespace
+
+absl::Status CheckInvitable(const AuthorityFolder& folder,
+                            const std::string& name, const std::string& role) {
+  if (!IsMemberName(name)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "\"", name,
+        "\" is not a valid name: use up to 128 letters, digits, dots, dashes "
+        "and underscores, and begin with a letter or digit"));
+  }
+  const Subject subject = {name, role, {}};
+  const std::optional<CertificateEntry> before = folder.Find(name);
+  if (!before || before->revoked) {
+    PARLEY_RETURN_IF_ERROR(folder.CheckNew(subject));
+  } else if (before->IsInForce(folder.now()) ||
+             before->subject.role == "coordinator") {
+    return absl::AlreadyExistsError(absl::StrCat(
+        name,
+        " already has a certificate; to replace it, first run `parley "
+        "certs revoke ",
+        name, " --dir ", folder.path(), "`"));
+  }
+  return folder.CheckHostsAreFree(subject);
+}
+
+absl::Status CheckNewInvitation(const AuthorityFolder& folder,
+                                const std::string& name,
+                                const InvitationTerms& terms) {
+  PARLEY_RETURN_IF_ERROR(CheckInvitable(folder, name, terms.role));
+  if (terms.devices > 0 && (name.size() > 40 || terms.role != "client")) {
+    return absl::InvalidArgumentError(
+        "a fleet must have the role site, and a name of at most 40 characters");
+  }
+  const auto before = ReadInvitation(folder.path(), name);
+  if (before.ok() && before->max_devices() > 0 &&
+      StateOfInvitation(folder, name, *before) == InvitationState::kOpen) {
+    return absl::AlreadyExistsError(
+        absl::StrCat("the fleet ", name,
+                     " has an open invitation; to replace it, first run "
+                     "`parley certs revoke ",
+                     name, "`, which keeps the enrolled devices"));
+  }
+  return folder.status();
+}
+
+absl::StatusOr<Invitation> Invite(const AuthorityFolder& folder,
+                                  const std::string& name,
+                                  const InvitationTerms& terms) {
+  PARLEY_RETURN_IF_ERROR(CheckNewInvitation(folder, name, terms));
+  Invitation invitation = {name, terms.addresses, terms.role,
+                           "",   MakeSecret(),    terms.devices > 0};
+  // An earlier authority vouches for its successors, but not the reverse.
+  for (const CertificateEntry& authority : folder.Authorities()) {
+    if (invitation.authority.empty() || authority.period.end > terms.expires) {
+      invitation.authority = authority.fingerprint;
+    }
+  }
+  v1::StoredInvitation stored;
+  stored.set_secret_sha256(Sha256Hex(invitation.secret));
+  stored.set_role(terms.role);
+  stored.set_expires(absl::ToUnixSeconds(terms.expires));
+  stored.set_certificate_seconds(absl::ToInt64Seconds(terms.lifetime));
+  stored.set_after_revocation(
+      LatestWithdrawal(folder, name, invitation.is_fleet));
+  stored.set_max_devices(terms.devices);
+  PARLEY_RETURN_IF_ERROR(WriteInvitation(folder, name, stored));
+  return invitation;
+}
+
+absl::StatusOr<v1::StoredInvitation> ReadInvitation(const std::string& path,
+                                                    const std::string& name) {
+  if (!IsMemberName(name)) return absl::NotFoundError("the name is invalid");
+  const std::string file = absl::StrCat(path, "/", name, kInvitationEnding);
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(file));
+  v1::StoredInvitation stored;
+  if (google::protobuf::TextFormat::ParseFromString(text, &stored) &&
+      !MemberRoleOf(stored.role()).empty()) {
+    return stored;
+  }
+  return absl::DataLossError(file + " is damaged; invite this name again");
+}
+
+absl::Status WriteInvitation(const AuthorityFolder& folder,
+                             const std::string& name,
+                             const v1::StoredInvitation& stored) {
+  std::string text;
+  PARLEY_CHECK(google::protobuf::TextFormat::PrintToString(stored, &text));
+  return folder.writer().Replace(name + kInvitationEnding, text);
+}
+
+absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
+    const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(const auto files, ListFolderEntries(path));
+  std::map<std::string, v1::StoredInvitation> all;
+  for (const std::string& file : files) {
+    if (!file.ends_with(kInvitationEnding)) continue;
+    const std::string name(absl::StripSuffix(file, kInvitationEnding));
+    if (auto stored = ReadInvitation(path, name); stored.ok()) {
+      all[name] = *std::move(stored);
+    } else {
+      LogWarning(stored.status().message());
+    }
+  }
+  return all;
+}
+
+InvitationState StateOfInvitation(const AuthorityFolder& folder,
+                                  const std::string& name,
+                                  const v1::StoredInvitation& stored) {
+  const bool is_fleet = stored.max_devices() > 0;
+  if (LatestWithdrawal(folder, name, is_fleet) > stored.after_revocation()) {
+    return InvitationState::kWithdrawn;
+  }
+  if (is_fleet ? stored.devices() >= stored.max_devices()
+               : !stored.used_by().empty()) {
+    return InvitationState::kUsed;
+  }
+  return folder.now() < absl::FromUnixSeconds(stored.expires())
+             ? InvitationState::kOpen
+             : InvitationState::kExpired;
+}
+
+std::string DeviceName(const std::string& fleet,
+                       const std::string& fingerprint) {
+  return absl::StrCat(
+      fleet, "-",
+      absl::StripPrefix(fingerprint, "sha256:").substr(0, kDeviceDigits));
+}
+
+std::string FleetOfDevice(const std::string& name) {
+  const size_t dash = name.find_last_not_of("0123456789abcdef");
+  return dash != name.npos && name[dash] == '-' &&
+                 name.size() == dash + 1 + kDeviceDigits
+             ? name.substr(0, dash)
+             : "";
+}
+
+}  // namespace parley

@@ -1,0 +1,263 @@
+#!/usr/bin/python3
+"""Revoking, backing up, restoring and moving, and a fleet's invitation (docs/upkeep.md).
+
+usage: consortium_upkeep_test.py BIN_DIR
+"""
+
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from consortium import ConsortiumCase  # noqa: E402
+from manual import TOP, Page  # noqa: E402
+from ports import reserve_port  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
+
+RELEASED = TOP / "tests/released/0.4.0"
+TRAINING = """model { logistic {} features: 1 } data { columns: "x" } cohort { min: 1 }
+local { gd {} step_size { initial: 0.01 } } stop { rounds: 300 } checkpoints { every: 1 }
+"""
+
+
+class ConsortiumUpkeepTest(ConsortiumCase):
+    bin = pathlib.Path(sys.argv.pop(1)).resolve()
+
+    def setUp(self):
+        super().setUp()
+        (self.folder / "run.textproto").write_text(TRAINING)
+        (self.folder / "rows.csv").write_text(
+            "x,y\n" + "".join(f"{i / 60},{int(i % 7 < i / 9)}\n" for i in range(60)))
+
+    def serve_at(self, *addresses, more=""):
+        flags = "".join(f" --address {address}" for address in addresses)
+        return self.start(f"parley serve hub{flags} --http 127.0.0.1:0 {more}", "live at")
+
+    def states(self):
+        rows = map(json.loads, self.call("parley members hub --json").splitlines())
+        return {row["name"]: row["state"] for row in rows}
+
+    def addresses(self, member):
+        return re.findall(r"(?m)^server (\S+)", (self.folder / member / "member.kit").read_text())
+
+    def contents(self, *patterns):
+        return {path: path.read_bytes() for pattern in patterns
+                for path in self.folder.glob(pattern) if path.is_file()}
+
+    def until(self, condition, what):
+        wait_until(condition, what, logs=self.folder)
+
+    def adopt_release_04(self, address):
+        recorded = json.loads((RELEASED / "expected.json").read_text())
+        for name in ("hub", "north", "south", "alice"):
+            shutil.copytree(RELEASED / name, self.folder / name)
+        for name in ("north.csv", "south.csv", "west.csv", "linear.textproto"):
+            shutil.copy(RELEASED / name, self.folder)
+        (self.folder / "hub/tokens").chmod(0o600)
+        for path in self.contents("**/*.textproto", "**/endpoint.json", "**/*.kit"):
+            path.write_text(path.read_text().replace(recorded["folder"], str(self.folder))
+                            .replace(recorded["address"], address))
+        self.env["PARLEY_HOME"] = str(self.folder / "alice")
+
+    def test_a_consortium_lives_through_its_years(self):
+        old, new = f"127.0.0.1:{self.port}", f"localhost:{self.http}"
+        page = Page("docs/upkeep.md")
+
+        def from_manual(start):
+            return page.block(start).commands()[0].replace("old.example:7070", old).replace(
+                "new.example:7070", new)
+
+        def train():
+            said = self.call("parley submit linear.textproto --watch")
+            name = re.search(r"linear-\d+", said)[0]
+            self.until((self.folder / f"north/results/{name}.index.json").exists, "the result")
+            return name
+
+        # The folders of 0.4 are upgraded and backed up, with a fit that waits for a third site.
+        self.adopt_release_04(old)
+        hub = self.serve_at()
+        self.start("parley join north", "page")
+        south = self.start("parley join south", "page")
+        self.call(from_manual("parley backup"))
+        subprocess.run(["sha256sum", "--quiet", "-c", "SHA256SUMS"], check=True,
+                       cwd=self.folder / "backups/monday")
+        self.call("parley stop hub --run fit-1")
+        self.assertEqual(train(), "linear-2")
+        results = self.contents("north/results/*")
+
+        # Two members join, and one is revoked.
+        self.call(f"parley join {self.invite('east')} --data csv:west.csv,target=sick --no-start")
+        self.call(f"parley join {self.invite('carol --role analyst')} --dir carol")
+        self.assertIn("coordinator has confirmed it", self.call(from_manual("parley certs revoke")))
+        self.assertEqual(south.wait(120), 1)
+        self.assertEqual(self.states(), {
+            "127.0.0.1": "admitted", "alice": "admitted", "bob": "invited", "carol": "admitted",
+            "east": "never started", "gone": "revoked", "north": "admitted", "south": "revoked",
+            "west": "invited"})
+
+        # The coordinator announces a new address. Only east misses that.
+        self.stop(hub)
+        hub = self.start(from_manual("parley serve"), "live at")
+        self.call("parley ls")
+        self.call("parley ls --kit carol/member.kit")
+        self.until(lambda: new in self.addresses("north"), "the new address")
+
+        # Its disk is lost, and it is restored at the new address alone.
+        hub.kill()
+        hub.wait()
+        shutil.rmtree(self.folder / "hub")
+        self.assertIn("parley restore", self.call("parley serve backups/monday", code=1))
+        self.assertIn("those of south", self.call(from_manual("parley restore").replace(
+            "member.crl", "north/member.crl").replace(" hub", " trial")))
+        told = self.call("parley restore backups/monday hub")
+        for fact in ("ADMITTED AGAIN", "fit-1", "bob, west", old):
+            self.assertIn(fact, told)
+        self.assertIn("no record", self.call("parley certs revoke carol --dir hub"))
+        self.serve_at(new)
+        self.until(lambda: self.audit("recovered"), "the list that north holds")
+        self.assertIn("south", self.audit("recovered")[0]["reason"])
+        for name in ("south", "carol"):
+            self.assertIn("revoked", self.call(f"parley join {name} --address {new}", code=1))
+        self.assertRegex(self.call("parley ls"), r"fit-1 +stopped")
+        self.until(lambda: self.addresses("north") == [new], "the end of the old address")
+
+        # A running site is repointed, and the coordinator learns of it again.
+        self.start("parley join east", "no connection")
+        self.call(from_manual("parley join"))
+        self.assertIn("east sha256:", self.call("parley pin east"))
+        self.assertGreater(int(train().split("-")[1]), 1000)
+        self.assertEqual({path: path.read_bytes() for path in results}, results)
+
+        # Certificates renew themselves at the new address, under a new authority.
+        self.call("parley certs renew ca --dir hub")
+        self.call("parley certs renew east --valid 20s --dir hub")
+        self.call("parley join east --no-start")
+        renewals = len(self.audit("renewed"))
+        train()
+        self.until(lambda: len(self.audit("renewed")) > renewals, "a renewal")
+
+    def test_backups_of_a_busy_coordinator_resume_to_the_same_model(self):
+        hub = self.serve()
+        site = self.site(f"parley join {self.invite('north')} --data csv:rows.csv,target=y")
+        self.call("parley submit run.textproto --to hub")
+        run, taken = self.folder / "hub/runs/run-1", 0
+        while taken == 0 or not (run / "status.json").exists():
+            self.call(f"parley backup hub backup-{taken}")
+            taken += 1
+        model = (run / "model.safetensors").read_bytes()[-8:]
+        self.stop(site)
+        for backup in (f"backup-{taken // 3}", f"backup-{2 * taken // 3}"):
+            self.stop(hub)
+            self.assertIn("not empty", self.call(f"parley restore {backup} hub", code=1))
+            shutil.rmtree(self.folder / "hub")
+            self.call(f"parley restore {backup} hub --resume")
+            hub = self.serve()
+            site = self.start("parley join north", "page")
+            wait_for_text(run / "status.json", "finished")
+            self.assertEqual((run / "model.safetensors").read_bytes()[-8:], model)
+            self.assertEqual((run / "metrics.jsonl").read_text().count("\n"), 300)
+            self.assertEqual(list(run.glob("*damaged*")), [])
+            self.stop(site)
+
+        self.assertIn("outside", self.call("parley backup hub hub/data/copy", code=1))
+        for file, why in (("certs/crl.pem", "crl.pem is damaged"), ("SHA256SUMS", "complete")):
+            path = self.folder / "backup-0" / file
+            path.write_text("".join(path.read_text().splitlines(True)[:-1]))
+            self.assertIn(why, self.call("parley restore backup-0 other", code=1))
+            self.assertFalse((self.folder / "other").exists())
+
+    def test_a_refused_command_changes_nothing(self):
+        hub = self.serve()
+        line = self.invite("north")
+        site = self.site(f"parley join {line} --data csv:north.csv")
+        files = ("hub/*.textproto", "hub/certs/*", "north/*")
+        before = self.contents(*files)
+        for command in ("join north", "join north --data csv:south.csv",
+                        f"serve hub --address localhost:{reserve_port()} --listen auto"):
+            self.assertIn("already running", self.call(f"parley {command}", code=1))
+        self.assertIn("already running", self.call(
+            "parley-client --kit north/member.kit --state north --http 127.0.0.1:0", code=1))
+        self.stop(site)
+        for command in ("join north -- --bogus", "join north --data csv:absent.csv",
+                        f"join north --address 127.0.0.1:{reserve_port()}",
+                        f"join {line} --dir new --no-start", "certs revoke north ca --dir hub"):
+            self.call(f"parley {command}", code=1)
+        self.call("parley certs add a a --dir hub", code=2)
+        self.stop(hub)
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            port = taken.getsockname()[1]
+            for folder in ("hub", "new"):
+                serve = f"parley serve {folder} --address localhost:{port} --listen auto"
+                self.assertIn("cannot listen", self.call(serve, code=1))
+                for flags in ("--bogus", "--at-once 0", f"--policy {self.folder}/rows.csv"):
+                    self.call(f"{serve} -- {flags}", code=2)
+        self.assertEqual(self.contents(*files), before)
+        self.assertFalse((self.folder / "new").exists())
+
+    @unittest.skipUnless(os.geteuid() == 0, "needs root")
+    def test_root_leaves_the_files_to_their_owner(self):
+        hub = self.serve()
+        self.call(f"parley join {self.invite('alice --role analyst')} --dir alice")
+        with (self.folder / "hub/tokens").open("a") as tokens:
+            tokens.write(f"user=bob {'b' * 20}\nuser=bobby {'c' * 20}\n")
+        (self.folder / "restored").mkdir()
+        subprocess.run("chown -R 65534 hub alice restored".split(), cwd=self.folder, check=True)
+        self.addCleanup(os.umask, os.umask(0o077))
+        for command in ("invite bob --dir hub", "certs revoke bob --dir hub", "join alice",
+                        "certs renew ca hub.example --dir hub", "backup hub copy",
+                        "restore copy restored"):
+            self.call(f"parley {command}")
+        for path in self.contents("hub/certs/**/*", "hub/tokens", "alice/*", "restored/**/*"):
+            self.assertEqual(path.stat().st_uid, 65534, path)
+        self.assertEqual(re.findall(r"user=(\w+)", (self.folder / "hub/tokens").read_text()),
+                         ["bobby"])
+        hub.send_signal(signal.SIGSTOP)
+        self.assertIn("may not be in force", self.call("parley certs revoke alice --dir hub", 1))
+
+    def test_members_learn_the_address_of_a_standby(self):
+        one, two = f"127.0.0.1:{self.port}", f"localhost:{self.http}"
+        leader = self.serve_at(one, more="-- --standby")
+        self.call(f"parley join {self.invite('alice --role analyst')}")
+        self.start(f"parley serve hub --address {two}", "standing by")
+        self.site(f"parley join {self.invite('north')} --data csv:north.csv")
+        self.call("parley ls")
+        line = self.invite("south")
+        leader.kill()
+        wait_for_text(self.folder / "2.log", "live at")
+        self.site(f"parley join {line} --data csv:south.csv")
+        self.call('parley fit "died ~ age" --family binomial --clients 2')
+        self.assertEqual(self.addresses("south"), [two, one])
+        self.assertIn("the running", self.call("parley certs revoke south --dir hub"))
+
+    def test_a_fleet_joins_with_one_invitation(self):
+        self.serve()
+        page = Page("docs/fleet-enrolment.md")
+        invite = page.block("parley invite").commands()[0].replace("100000", "3")
+        self.env["PARLEY_INVITATION"] = self.call(invite).splitlines()[0]
+        self.assertIn("open invitation", self.call(invite, code=1))
+        self.call("parley submit run.textproto --to hub --set stop.rounds=1 "
+                  "--set cohort.check_in_seconds=1 --set cohort.max=2 --set cohort.min=2")
+        join = page.block("parley join").commands()[0]
+        first = self.start(join.replace("device", "d1"), "waiting")
+        self.call(join.replace("device", "d2"))
+        self.assertEqual(first.wait(120), 0)
+        wait_for_text(self.folder / "hub/runs/run-1/status.json", "finished")
+        self.call(join.replace("device", "d1"))
+        self.assertRegex(self.call("parley members hub"), r"meter +fleet +invited, 2 of 3 joined")
+
+        self.call("parley certs revoke meter --dir hub")
+        self.assertIn("withdrawn", self.call(join, code=1))
+        self.assertEqual(self.call("parley pin d1").count("meter-"), 2)
+        self.call("parley certs revoke 'meter-*' --dir hub")
+        self.assertIn("revoked", self.call("parley pin d1", code=1))
+
+
+if __name__ == "__main__":
+    unittest.main()
