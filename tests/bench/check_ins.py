@@ -15,7 +15,8 @@ import time
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, SETTINGS = 0, 1, 4
-REQUEST = {":method": "POST", ":scheme": "https", ":path": "/parley.v1.Coordinator/Session",
+SESSION = "Coordinator/Session"
+REQUEST = {":method": "POST", ":scheme": "https", ":path": "",
            ":authority": "127.0.0.1", "content-type": "application/grpc", "te": "trailers"}
 # The list is as long as that of parley-client.
 FEATURES = ["check_in", *(f"an.option.of.a_run_file.{i}" for i in range(60))]
@@ -31,30 +32,34 @@ def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
 
 
-def request_of(name: str) -> bytes:
-    """Returns a connection's first bytes, which end with its Register (coordinator.proto)."""
-    message = field(3, b"\x08\x01" + field(2, name.encode()) + b"\x19" + struct.pack("<Q", 1)
-                    + field(5, b"\x01\x02\x03") + field(7, b"\x01\x02")
-                    + b"".join(field(6, feature.encode()) for feature in FEATURES))
+def call(port: int, context: ssl.SSLContext, method: str, message: bytes,
+         server_name: str | None = None) -> bytes:
+    """Returns the beginning of the first reply, on a new connection."""
     headers = b"".join(bytes([0, len(key)]) + key.encode() + bytes([len(value)]) + value.encode()
-                       for key, value in REQUEST.items())
-    return (PREFACE + frame(SETTINGS, 0, 0, b"") + frame(HEADERS, 4, 1, headers)
-            + frame(DATA, 0, 1, struct.pack(">BI", 0, len(message)) + message))
-
-
-def check_in(port: int, name: str, context: ssl.SSLContext) -> float:
-    """Returns the seconds until the coordinator's answer."""
-    begun = time.monotonic()
+                       for key, value in {**REQUEST, ":path": f"/parley.v1.{method}"}.items())
+    request = PREFACE + frame(SETTINGS, 0, 0, b"") + frame(HEADERS, 4, 1, headers) + frame(
+        DATA, int(method != SESSION), 1, struct.pack(">BI", 0, len(message)) + message)
     with socket.create_connection(("127.0.0.1", port), 20) as plain:
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        with context.wrap_socket(plain) as tls, tls.makefile("rb") as reply:
-            tls.sendall(request_of(name))
+        with (context.wrap_socket(plain, server_hostname=server_name) as tls,
+              tls.makefile("rb") as reply):
+            tls.sendall(request)
             while True:
                 head = reply.read(9)
                 payload = reply.read(int.from_bytes(head[:3], "big"))
                 if head[3] == DATA:
-                    assert b"next round" in payload, payload
-                    return time.monotonic() - begun
+                    return payload
+
+
+def check_in(port: int, name: str, context: ssl.SSLContext) -> float:
+    """Returns the seconds until the coordinator's answer to a Register (coordinator.proto)."""
+    begun = time.monotonic()
+    message = field(3, b"\x08\x01" + field(2, name.encode()) + b"\x19" + struct.pack("<Q", 1)
+                    + field(5, b"\x01\x02\x03") + field(7, b"\x01\x02")
+                    + b"".join(field(6, feature.encode()) for feature in FEATURES))
+    reply = call(port, context, SESSION, message)
+    assert b"next round" in reply, reply
+    return time.monotonic() - begun
 
 
 def credentials_of(certificate: pathlib.Path, key: pathlib.Path) -> ssl.SSLContext:
