@@ -70,6 +70,7 @@ nav:
       - slow-links.md
       - gossip.md
       - fleets.md
+      - fleet-enrolment.md
       - privacy.md
       - secure-sum.md
       - differential-privacy.md
@@ -83,6 +84,7 @@ nav:
       - security.md
       - certificates.md
       - monitoring.md
+      - upkeep.md
       - service.md
       - containers.md
       - standby.md
