@@ -61,7 +61,7 @@ function drawStudy(plan) {
               terms(plan.leaves), node("div", "actions", button("Withdraw", withdraw)));
 }
 
-const fetchFile = (name) => call("GET", `/api/file?${new URLSearchParams({name})}`);
+const fetchFile = (name) => call("GET", `api/file?${new URLSearchParams({name})}`);
 
 // `files` are [name, title]. They are only saved: a report must not open in this page's origin.
 function downloadButtons(files) {
@@ -187,7 +187,7 @@ async function refresh() {
   let site = null, problems;
   try {
     // Wrong tokens count as guesses, so the page never repeats one.
-    if (sessionStorage.getItem("token")) site = await (await call("GET", "/api/site")).json();
+    if (sessionStorage.getItem("token")) site = await (await call("GET", "api/site")).json();
     problems = site?.problems;
   } catch (error) {
     problems = [error.message];
@@ -233,7 +233,7 @@ function confirmAction({question, consequence, action, route, query}) {
   byId("decision-form").onsubmit = async (event) => {
     event.preventDefault();
     try {
-      await call("POST", `/api/${route}?${new URLSearchParams({...query, by: byId("by").value})}`);
+      await call("POST", `api/${route}?${new URLSearchParams({...query, by: byId("by").value})}`);
       byId("decision").close();
     } catch (error) {
       byId("refusal").textContent = error.message;
@@ -246,7 +246,7 @@ function confirmAction({question, consequence, action, route, query}) {
 // Moves the link's token out of the address bar.
 function takeToken() {
   if (/^#[0-9a-f]+$/.test(location.hash)) sessionStorage.setItem("token", location.hash.slice(1));
-  history.replaceState(null, "", "/");
+  history.replaceState(null, "", location.pathname);
 }
 
 async function poll() {

@@ -537,7 +537,9 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
     }
   }
   if (what == "/run/") {
-    response.set_content(page_, "text/html; charset=utf-8");
+    // The page's links are relative, so that it works under a proxy's sub-path.
+    response.set_content(absl::StrReplaceAll(page_, {{"=\"./", "=\"../"}}),
+                         "text/html; charset=utf-8");
   } else if (what == "/run//events") {
     SendEvents(run->run(), request, response);
   } else if (what == "/api/runs/") {
@@ -601,6 +603,8 @@ void HttpServer::Impl::SendEvents(std::string run, const Request& request,
                                   Response& response) {
   const std::shared_ptr<void> place = TakePlace(response);
   if (place == nullptr) return;
+  // Otherwise nginx holds the events back until its buffer is full.
+  response.set_header("X-Accel-Buffering", "no");
   response.set_chunked_content_provider(
       "text/event-stream",
       [place, viewer = std::make_shared<Viewer>(this, std::move(run),

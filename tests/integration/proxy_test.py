@@ -12,6 +12,8 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "browser"))
+from chromium import Chromium, require_chromium  # noqa: E402
 from guards import PATIENCE, tls_flags  # noqa: E402
 from manual import Page  # noqa: E402
 from proxies import HOST, SiteTest  # noqa: E402
@@ -86,7 +88,7 @@ class ProxyTest(SiteTest):
     def test_terminating_tls_hides_certificates_and_blocks_administration(self) -> None:
         self.write("certs/coordinator.bundle",
                    self.read(f"certs/{HOST}.pem") + self.read(f"certs/{HOST}.key"))
-        checks, ports = self.run_through(BLOCKS[2:], self.coordinator())
+        checks, ports = self.run_through(BLOCKS[2:4], self.coordinator())
         for results, port in zip(checks, ports):
             self.assertRegex(results["access"], "^warning.*does not see the certificate")
             stopped = subprocess.run(
@@ -95,6 +97,35 @@ class ProxyTest(SiteTest):
             self.assertIn("HTTP 403", stopped.stderr)
             self.check(f"--server {HOST}:{port} --tls-ca certs/ca.pem")
             self.assertIn("FAILED", self.output)
+
+    def test_the_pages_work_under_a_sub_path(self) -> None:
+        require_chromium()
+        backend = self.queue("--http 127.0.0.1:0")
+        self.check_call("parley submit run.textproto --to runs")
+        self.write("site", "approval {}")
+        self.start("north.log", f"parley-client --server 127.0.0.1:{backend} --data part:0 "
+                                "--site site --state north --http 127.0.0.1:0")
+        self.wait_until((self.cwd / "north/page-link").exists)
+        site, token = self.read("north/page-link").strip().split("/#")
+        locations = BLOCKS[4].text.replace("127.0.0.1:8080", self.read("runs/http-address").strip())
+        locations += BLOCKS[5].text.replace("http://127.0.0.1:8081", site)
+        port = self.proxy("nginx", f"server {{ listen 443; {locations} }}", backend)
+        with Chromium(self.cwd / "home") as browser:
+            page = browser.open(f"http://127.0.0.1:{port}/parley?check")
+            link = "document.querySelector('a[href^=\"/parley/run/run-1\"]')"
+            page.wait_for(link)
+            run = browser.open(page.evaluate(f"{link}.href"))
+            run.wait_for("JSON.parse(document.documentElement.dataset.live).state")
+            run.wait_for("document.querySelector('header a').pathname === '/parley/'")
+
+            own = browser.open(f"http://127.0.0.1:{port}/site/#{token}")
+            own.wait_for("document.querySelector('.request button')")
+            own.evaluate("""document.querySelector('.request button').click();
+                document.getElementById('by').value = 'Ann';
+                document.getElementById('confirm').click()""")
+            own.wait_for("!document.querySelector('.request')")
+            self.assertEqual(own.evaluate("location.pathname"), "/site/")
+            self.assertEqual(page.errors + run.errors + own.errors, [])
 
     def test_a_refusal_is_shown_at_the_coordinator_until_it_is_repaired(self) -> None:
         backend = self.coordinator()

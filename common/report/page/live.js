@@ -7,7 +7,9 @@
 //   status: the run's RunStatus, whenever it changes;
 //   sites: ListSitesReply, to both pages, every second or less often.
 
-const ONE_RUN = location.pathname.startsWith("/run/");
+// The path of the first page, which a reverse proxy may have moved.
+const ROOT_PATH = new URL(".", document.currentScript.src).pathname;
+const ONE_RUN = location.pathname.startsWith(`${ROOT_PATH}run/`);
 
 const stateName = (status) => status.state.toLowerCase();
 const hasEnded = (status) => ["finished", "stopped", "failed"].includes(stateName(status));
@@ -61,7 +63,7 @@ const runsTable = (section) => new SiteTable(section,
 
 const dateText = (time) => Number(time) > 0 ? utcText(time) : "";
 
-const linkTo = (status) => `/run/${encodeURIComponent(status.run)}${location.search}`;
+const linkTo = (status) => `${ROOT_PATH}run/${encodeURIComponent(status.run)}${location.search}`;
 
 const studyTables = new Map();  // By the study's name.
 
@@ -224,7 +226,7 @@ function tell() {
 }
 
 function connect() {
-  const source = new EventSource(ONE_RUN ? `${location.pathname}/events` : "/events");
+  const source = new EventSource(ONE_RUN ? `${location.pathname}/events` : `${ROOT_PATH}events`);
   const on = (name, take) => source.addEventListener(name, (event) => {
     if (name === "report" || name === "rounds") byId("connection").textContent = "";
     take(parseData(event.data));
@@ -282,7 +284,7 @@ byId("warnings").before(...notices);
 byId("notes").after(siteSection);
 for (const id of ["against", "log-x", "theme", "details"]) byId(id).hidden = true;
 if (ONE_RUN) {
-  byId("title").before(element("a", {textContent: "‹ all sites and runs", href: `/${location.search}`}));
+  byId("title").before(element("a", {textContent: "‹ all sites and runs", href: ROOT_PATH + location.search}));
   byId("reason").after(dates, downloads);
 }
 document.addEventListener("visibilitychange", () => {

@@ -213,8 +213,8 @@ TEST_F(HttpServerTest, AnswersEachRoute) {
   Commit(1);
   for (const auto& [path, type, text] :
        std::vector<std::tuple<std::string, std::string, std::string>>{
-           {"/", "text/html", "<script src=\"/live.js\""},
-           {"/run/mine", "text/html", "<script src=\"/live.js\""},
+           {"/", "text/html", "<script src=\"./live.js\""},
+           {"/run/mine", "text/html", "<script src=\"../live.js\""},
            {"/style.css", "text/css", "--page"},
            {"/chart.js", "text/javascript", "Chart.js"},
            {"/live.js", "text/javascript", "EventSource"},
