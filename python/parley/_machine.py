@@ -27,8 +27,7 @@ LEAVE_TIMEOUT = 0.5
 JOIN_TIMEOUT = 1.0
 MAX_DELAY_LATER = 15.0  # once there was no coordinator for a minute
 MAX_EXCEPT_RUNS = 100
-# A coordinator of an earlier term is left for the next; where for so long no later
-# one answers its run was taken up from a copy of its folder.
+# As JoinedRun::kStaleTimeout in client/session/machine/joined_run.h, which has the rule.
 DEPOSED_TIME = 60.0
 REPORT_EVERY = 10.0
 
@@ -172,6 +171,12 @@ class Machine(JobMachine):
                       "version")
             self._run, self._term, self._link = message.run, message.term, Link.UP
             return self._leave(reason, Refused(reason))
+        if (message.term, registered.token) in self._deposed:
+            return self._lose_link(f"the coordinator at {server} is stale: a newer one has taken "
+                                   "over the run; restart it if it should lead again",
+                                   try_next=True)
+        if message.run == self._run and message.term > self._term and self._registered:
+            self._deposed.add((self._term, self._registered.token))
         if message.run == self._run and message.term < self._term:
             deposed = (f"the coordinator at {server} is out of date: this client has already "
                        "been connected to a more recently started coordinator of the same run")

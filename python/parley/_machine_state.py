@@ -45,6 +45,8 @@ class MachineState:
         self._adopted = False
         self._run = ""
         self._term = 0
+        # The terms and tokens of the coordinator processes that were left for a later term.
+        self._deposed: set[tuple[int, bytes]] = set()
         self._deposed_since = math.inf  # one of an earlier term answers
         self._notice = ""
         self._declines = False  # leaves this run only

@@ -486,6 +486,19 @@ def test_a_coordinator_of_an_earlier_term_is_taken_where_it_stays():
     assert world.driver.take("open_job")  # a minute after the first answer
 
 
+@pytest.mark.parametrize("token, is_restored", [(b"t", False), (b"another", True)])
+def test_a_deposed_process_is_refused_for_good(world, token, is_restored):
+    world.lose()
+    world.pass_time(5)
+    world.join(term=2)
+    world.lose()
+    for later in range(16, 300, 16):
+        world.pass_time(later)
+        world.hear(registered=p.Registered(protocol_version=1, token=token))
+        world.task()
+    assert bool(world.driver.take("open_job")) == is_restored
+
+
 def test_goes_on_to_the_next_run():
     world = World()
     world.join(more_runs=True)

@@ -22,12 +22,18 @@ absl::Status JoinedRun::CheckProtocol(const v1::ServerMessage& message,
 
 absl::Status JoinedRun::CheckTerm(const v1::ServerMessage& message,
                                   const std::string& server) {
+  if (deposed_.contains({message.term(), message.registered().token()})) {
+    return absl::UnavailableError(
+        absl::StrCat("the coordinator at ", server,
+                     " is stale: a newer one has taken over the run; restart "
+                     "it if it should lead again"));
+  }
   if (message.run() != name() || message.term() >= term()) {
     return absl::OkStatus();
   }
-  const std::string stale =
-      absl::StrCat("the coordinator at ", server,
-                   " is stale: a newer one has taken over the run");
+  const std::string stale = absl::StrCat(
+      "the coordinator at ", server, " is stale or was restored: it has term ",
+      message.term(), ", but this client has seen term ", term());
   stale_since_ = std::min(stale_since_, step_->now());
   if (step_->now() < stale_since_ + kStaleTimeout) {
     return absl::UnavailableError(stale);
@@ -53,6 +59,9 @@ JoinedRun::Change JoinedRun::Join(v1::ServerMessage message,
                         : message.run() != name()  ? Change::kRun
                         : message.term() != term() ? Change::kTerm
                                                    : Change::kNone;
+  if (message.run() == name() && message.term() > term()) {
+    deposed_.emplace(term(), registered().token());
+  }
   message_ = std::move(message);
   stale_since_ = absl::InfiniteFuture();
   std::string text = absl::StrCat("joined run ", name(), " at ", server, " as ",

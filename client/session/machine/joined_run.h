@@ -3,7 +3,9 @@
 #define PARLEY_CLIENT_SESSION_MACHINE_JOINED_RUN_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "client/session/machine/step_context.h"
@@ -14,8 +16,10 @@ namespace parley::session_internal {
 // down. A `message` must be a Registered from the coordinator at `server`.
 class JoinedRun {
  public:
-  // A coordinator of an earlier term is accepted if no later one has responded
-  // for this long: the run was then resumed from a copy of its folder.
+  // A coordinator process that the client has left for a later term is never
+  // accepted again. Another one of an earlier term is accepted if no later one
+  // has responded for this long: its folder was then restored or recreated,
+  // since a deposed coordinator exits within seconds.
   static constexpr absl::Duration kStaleTimeout = absl::Minutes(1);
 
   enum class TrainerState { kNone, kMaking, kReady };
@@ -55,6 +59,9 @@ class JoinedRun {
   StepContext* const step_;
   const v1::Register* const client_;
   v1::ServerMessage message_;  // The latest registration.
+  // The terms and tokens of the processes that were left for a later term. A
+  // process always gives this client the same token, and no other process does.
+  std::set<std::pair<uint64_t, std::string>> deposed_;
   absl::Time stale_since_ = absl::InfiniteFuture();
   uint64_t trainer_ = 0;
   TrainerState trainer_state_ = TrainerState::kNone;

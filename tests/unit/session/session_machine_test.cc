@@ -282,6 +282,36 @@ TEST_F(SessionMachineTest, ACoordinatorOfAnEarlierTermIsTakenWhereItStays) {
   EXPECT_THAT(Task(1), testing::Not(IsEmpty()));
 }
 
+TEST_F(SessionMachineTest,
+       ADeposedProcessIsRefusedForGoodButARestoredOneIsNot) {
+  const auto redial = [this] {
+    while (Wake() != Words{"dial a:1", "register"}) {
+    }
+  };
+  const auto is_refused = [this](const v1::ServerMessage& message) {
+    return Receive(message) == Words{"hang up"};
+  };
+  Start();
+  const v1::ServerMessage deposed = Registered();
+  Receive(deposed);
+  Lose();
+  redial();
+  term_ = 2;
+  Receive(Registered());
+  Lose();
+  term_ = 1;
+  for (const absl::Time end = now_ + absl::Minutes(5); now_ < end;) {
+    redial();
+    ASSERT_TRUE(is_refused(deposed));
+  }
+  const v1::ServerMessage restored = Registered();  // It has another token.
+  const absl::Time end = now_ + absl::Minutes(2);
+  for (redial(); is_refused(restored); redial()) ASSERT_LT(now_, end);
+  Lose();
+  redial();
+  EXPECT_TRUE(is_refused(deposed));
+}
+
 TEST_F(SessionMachineTest, DialThatCannotWorkIsFinal) {
   Start();
   EXPECT_THAT(Step(session_event::Closed{
