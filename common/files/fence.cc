@@ -22,6 +22,10 @@
 namespace parley {
 namespace {
 
+// These are in kTermsFolder.
+constexpr char kCandidatesFile[] = "/candidates";
+constexpr char kRemainsSuffix[] = ".deleted";
+
 std::atomic<const Fence*> current_fence = nullptr;
 
 std::string NormalFolderPath(const std::string& path) {
@@ -59,7 +63,28 @@ absl::Status DeleteTerm(const std::string& path) {
     std::filesystem::remove_all(path, error);
     if (!error) return absl::OkStatus();
   }
-  return absl::ErrnoToStatus(error.value(), "cannot delete " + path);
+  // NFS keeps a deleted file that is open on this machine as .nfsXXXX, which
+  // cannot be deleted. Renaming the folder ends its owner's paths just as well.
+  const std::string remains = path + kRemainsSuffix;
+  if (rename(path.c_str(), remains.c_str()) != 0 && errno != ENOENT) {
+    return absl::ErrnoToStatus(error.value(), "cannot delete " + path);
+  }
+  LogWarning("cannot delete ", path, ": ", error.message(), "; it is kept as ",
+             remains, " until a later takeover");
+  return absl::OkStatus();
+}
+
+// Deletes as much as possible of the folders that DeleteTerm has renamed.
+absl::Status DeleteRemains(const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(const auto entries, EntriesOf(folder + kTermsFolder));
+  for (const std::filesystem::path& entry : entries) {
+    if (entry.extension() != kRemainsSuffix) continue;
+    PARLEY_ASSIGN_OR_RETURN(const auto files, EntriesOf(entry));
+    std::error_code ignored;
+    for (const auto& file : files) std::filesystem::remove_all(file, ignored);
+    std::filesystem::remove(entry, ignored);
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -91,6 +116,7 @@ absl::StatusOr<std::unique_ptr<Fence>> Fence::Create(
     if (earlier == term) break;
     PARLEY_RETURN_IF_ERROR(DeleteTerm(FolderOfTerm(folder, earlier)));
   }
+  PARLEY_RETURN_IF_ERROR(DeleteRemains(folder));
   return absl::WrapUnique(new Fence(folder, term, std::move(on_lost)));
 }
 
@@ -146,5 +172,36 @@ absl::Status Fence::Check() const {
 }
 
 std::string Fence::NewPath() const { return absl::StrCat(own_, "/", ++paths_); }
+
+absl::StatusOr<std::unique_ptr<Candidacy>> Candidacy::Create(
+    const std::string& folder) {
+  PARLEY_RETURN_IF_ERROR(MakeFolders(folder + kTermsFolder));
+  const std::string path = folder + kTermsFolder + kCandidatesFile;
+  const int fd = open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
+  if (fd < 0) return FileError("write", path);
+  auto candidacy = absl::WrapUnique(new Candidacy(fd));
+  // Unlike a flock, this lock can be tested without taking it.
+  struct flock lock = {};
+  lock.l_type = F_RDLCK;
+  if (fcntl(fd, F_OFD_SETLK, &lock) != 0) {
+    LogWarning(FileError("lock", path).message(),
+               "; commands that name the folder will not wait for a takeover");
+  }
+  return candidacy;
+}
+
+bool Candidacy::ExistsIn(const std::string& folder) {
+  const std::string path = folder + kTermsFolder + kCandidatesFile;
+  const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  if (fd < 0) return false;
+  struct flock lock = {};
+  lock.l_type = F_WRLCK;
+  const bool held =
+      fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+  close(fd);
+  return held;
+}
+
+Candidacy::~Candidacy() { close(fd_); }
 
 }  // namespace parley

@@ -68,6 +68,24 @@ class Fence {
   mutable std::atomic<int64_t> paths_ = 0;
 };
 
+// Shows, while it exists, that this process leads in a folder or is ready to.
+// Commands then know that it is worth waiting for a leader.
+class Candidacy {
+ public:
+  static absl::StatusOr<std::unique_ptr<Candidacy>> Create(
+      const std::string& folder);
+  static bool ExistsIn(const std::string& folder);
+
+  ~Candidacy();
+  Candidacy(const Candidacy&) = delete;
+  Candidacy& operator=(const Candidacy&) = delete;
+
+ private:
+  explicit Candidacy(int fd) : fd_(fd) {}
+
+  const int fd_;
+};
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_FILES_FENCE_H_

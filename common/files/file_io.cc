@@ -430,8 +430,9 @@ absl::Status FileAppender::Append(absl::string_view bytes) {
 }
 
 absl::Status FileAppender::Sync() {
-  return TheDisk().Sync(fd_) == 0 ? absl::OkStatus()
-                                  : FileError("write", path_);
+  if (TheDisk().Sync(fd_) != 0) return FileError("write", path_);
+  // On NFS, a successor's copy may lack what had not been synced before.
+  return fence_ != nullptr ? fence_->Check() : absl::OkStatus();
 }
 
 absl::StatusOr<std::string> ReadWhole(const std::string& path) {

@@ -77,6 +77,24 @@ TEST_F(FenceTest, ADeposedOwnerChangesNothing) {
   EXPECT_EQ(Fence::Around(folder_ + "-other/a"), nullptr);
 }
 
+TEST_F(FenceTest, ASyncFailsAfterATakeover) {
+  ASSERT_OK(Begin(1));
+  const auto journal = FileAppender::Open(Path("journal"));
+  ASSERT_OK((*journal)->Append("record"));
+  ASSERT_OK((*journal)->Sync());
+  Depose();
+  EXPECT_TRUE(absl::IsAborted((*journal)->Sync()));
+}
+
+TEST_F(FenceTest, ACandidacyShowsUntilTheLastOneEnds) {
+  ASSERT_OK_AND_ASSIGN(auto first, Candidacy::Create(folder_));
+  ASSERT_OK_AND_ASSIGN(auto second, Candidacy::Create(folder_));
+  first.reset();
+  EXPECT_TRUE(Candidacy::ExistsIn(folder_));
+  second.reset();
+  EXPECT_FALSE(Candidacy::ExistsIn(folder_));
+}
+
 TEST_F(FenceTest, AnEarlierDescriptorLeadsNowhere) {
   ASSERT_OK(MakeFolders(Path("run")));
   const auto earlier = FileAppender::Open(Path("run/journal"));
