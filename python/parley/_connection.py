@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import grpc
@@ -20,6 +20,7 @@ from ._run_state import RunState
 _log = logging.getLogger("parley")
 
 PATIENCE = 120.0  # Seconds for which the coordinator of a watched run may be absent.
+TAKEOVER_PATIENCE = 30.0  # Seconds for which a call waits if none of several addresses responds.
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 1.0
 _NO_RESPONSE = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
@@ -37,10 +38,26 @@ class Connection:
 
     @contextlib.contextmanager
     def calls(self) -> Iterator[Calls]:
+        """Yield the coordinator's calls, for a request that must not be repeated."""
+        if self._link:  # The coordinator may have been replaced since the last call.
+            self.query(self._probe)
+        with self._calls() as calls:
+            yield calls
+
+    def query(self, ask: Callable[[Calls], Any]) -> Any:
+        """Return the result of `ask`, which is repeated if the coordinator has been lost."""
+        if len(self._addresses) > 1:
+            self._open(wait=True)
+        if self._link:
+            with contextlib.suppress(Unreachable), self._calls() as calls:
+                return ask(calls)
+        with self._calls() as calls:
+            return ask(calls)
+
+    @contextlib.contextmanager
+    def _calls(self, wait: bool = True) -> Iterator[Calls]:
         """Yield the coordinator's calls, and turn their errors into those of Coordinator."""
-        if self._closed:
-            raise ValueError("the connection to the coordinator is closed")
-        address, calls = self._link = self._link or self._connect()
+        address, calls = self._open(wait)
         try:
             yield calls
         except grpc.RpcError as error:
@@ -54,7 +71,7 @@ class Connection:
         lost_at: float | None = None
         while True:
             try:
-                for status in self._stream(last.run if last else run):
+                for status in self._stream(last.run if last else run, first=last is None):
                     if last and lost_at is not None and _is_another_run(last, status):
                         raise LookupError("the coordinator was replaced by one that has another "
                                           f"run named {last.run}")
@@ -83,13 +100,36 @@ class Connection:
         if link := self._link:
             link[1].channel.close()
 
-    def _stream(self, run: str) -> Iterator[Any]:
-        with self.calls() as calls:
+    def _stream(self, run: str, first: bool) -> Iterator[Any]:
+        with self.calls() if first else self._calls(wait=False) as calls:
             call = calls.watch(_proto.StatusRequest(run=run))
             try:
                 yield from call
             finally:
                 call.cancel()
+
+    def _probe(self, calls: Calls) -> None:
+        try:
+            calls.get_status(_proto.StatusRequest(), timeout=self._timeout)
+        except grpc.RpcError as error:
+            if error.code() in _NO_RESPONSE:  # A refusal is a response too.
+                raise
+
+    def _open(self, wait: bool) -> tuple[str, Calls]:
+        deadline = None
+        while not self._closed:
+            try:
+                link = self._link = self._link or self._connect()
+                return link
+            except Unreachable as error:  # There are several addresses.
+                if wait and deadline is None:
+                    deadline = time.monotonic() + TAKEOVER_PATIENCE
+                    _log.warning("waiting up to %g s for a standby to take over: %s",
+                                 TAKEOVER_PATIENCE, error)
+                if deadline is None or time.monotonic() >= deadline:
+                    raise
+            time.sleep(_LONGEST_PAUSE)
+        raise ValueError("the connection to the coordinator is closed")
 
     def _connect(self) -> tuple[str, Calls]:
         errors = []
@@ -99,13 +139,11 @@ class Connection:
             calls = Calls(dial(address, self._credentials))
             try:
                 if len(self._addresses) > 1:
-                    calls.get_status(_proto.StatusRequest(), timeout=self._timeout)
+                    self._probe(calls)
+                return address, calls
             except grpc.RpcError as error:
-                if error.code() in _NO_RESPONSE:  # A refusal is a response too.
-                    errors.append(str(_exception(address, error)))
-                    calls.channel.close()
-                    continue
-            return address, calls
+                errors.append(str(_exception(address, error)))
+                calls.channel.close()
         raise Unreachable("; ".join(errors))
 
 

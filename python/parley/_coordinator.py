@@ -12,7 +12,7 @@ import grpc
 
 from . import _files, _proto
 from ._connection import Connection
-from ._dial import Path, Tls, check_address
+from ._dial import Calls, Path, Tls, check_address
 from ._kit import Kit, joined_kit
 from ._run_file import RunFile, run_text
 from ._run_state import RunState
@@ -161,7 +161,8 @@ class Coordinator:
     to the oldest active run, or else the next queued run, or else the last run that ended.
 
     Methods raise Unreachable if the coordinator does not respond, LookupError if it has no
-    run of that name, and PermissionError if the caller is not authorized.
+    run of that name, and PermissionError if the caller is not authorized. If the kit has
+    several addresses, they first wait up to 30 seconds for a standby to take over.
     """
 
     def __init__(self, address: str | Sequence[str], credentials: Any, timeout: float) -> None:
@@ -217,14 +218,14 @@ class Coordinator:
         If `tags` is given, only runs that have all of these tags are returned. The `clients`
         attribute of each status is empty.
         """
-        with self._connection.calls() as calls:
-            reply = calls.list_runs(_proto.ListRunsRequest(), timeout=self._timeout)
+        reply = self._connection.query(
+            lambda calls: calls.list_runs(_proto.ListRunsRequest(), timeout=self._timeout))
         return [_status(run) for run in reply.run if set(tags) <= set(run.tags)]
 
     def status(self, run: str = "") -> RunStatus:
         """Return the current status of a run."""
-        with self._connection.calls() as calls:
-            return _status(calls.get_status(_proto.StatusRequest(run=run), timeout=self._timeout))
+        return _status(self._connection.query(
+            lambda calls: calls.get_status(_proto.StatusRequest(run=run), timeout=self._timeout)))
 
     def watch(self, run: str = "") -> Iterator[RunStatus]:
         """Yield a run's current status, then each change, until the run ends.
@@ -251,13 +252,14 @@ class Coordinator:
         name = status.run
 
         def fetch(kind: int) -> bytes:
-            # However large the file is.
-            with self._connection.calls() as calls:
+            def download(calls: Calls) -> bytes:  # However large the file is.
                 call = calls.read_file(_proto.ReadFileRequest(run=name, file=kind))
                 try:
                     return b"".join(piece.data for piece in call)
                 finally:
                     call.cancel()
+
+            return bytes(self._connection.query(download))
 
         try:
             metrics = fetch(_proto.RUN_FILE_METRICS).decode(errors="replace")

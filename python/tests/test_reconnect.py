@@ -15,12 +15,36 @@ from parley import _connection
 TLS = ("--tls-ca=certs/ca.pem", "--tls-cert=certs/localhost.pem", "--tls-key=certs/localhost.key")
 
 
-def test_a_watch_moves_to_the_next_address_of_the_kit(tmp_path, monkeypatch):
+@pytest.fixture
+def ports(tmp_path, monkeypatch):
+    """Returns the two ports in certs/ann.kit."""
     monkeypatch.chdir(tmp_path)
     first, second = reserve_port(), reserve_port()
     for words in ("init", "add localhost --role coordinator", "add ann --role researcher",
                   f"kit ann --server localhost:{first} --server localhost:{second}"):
         subprocess.run([f"{BIN}/parley", "certs", *words.split()], check=True, capture_output=True)
+    return first, second
+
+
+def test_every_call_follows_a_takeover(ports, caplog):
+    calls = (lambda: coordinator.submit(CUSTOM, name="a"), lambda: coordinator.status("a-1"),
+             lambda: coordinator.runs(), lambda: coordinator.run("a-1"),
+             lambda: next(coordinator.watch("a-1")), lambda: coordinator.submit(CUSTOM, name="b"),
+             lambda: coordinator.stop("b-1"), lambda: coordinator.remove("b-1"))
+    with futures.ThreadPoolExecutor() as pool, parley.connect(kit="certs/ann.kit") as coordinator:
+        early = pool.submit(coordinator.runs)
+        wait_until(lambda: "standby" in caplog.text or early.done())
+        for i, call in enumerate(calls):
+            with Server(BIN, None, "runs", *TLS, listen=f"127.0.0.1:{ports[i % 2]}") as server:
+                assert early.result(120) == []
+                call()
+                server.process.terminate()
+                server.wait()
+
+
+def test_a_watch_moves_to_the_next_address_of_the_kit(ports, monkeypatch):
+    monkeypatch.setattr(_connection, "TAKEOVER_PATIENCE", 0)
+    first, second = ports
     with parley.connect(kit="certs/ann.kit") as coordinator:
         with Server(BIN, None, "runs", *TLS, listen=f"127.0.0.1:{second}"):
             run = coordinator.submit(CUSTOM)

@@ -15,6 +15,7 @@ add_library(parley_cli_run STATIC
   consortium/consortium_folder.cc
   coordinator/await_run.cc
   coordinator/coordinator_connection.cc
+  coordinator/event_printer.cc
   local/fellow.cc
   local/flower_app.cc
   local/local_run.cc
@@ -35,7 +36,6 @@ target_link_libraries(parley-run PRIVATE parley_cli_run)
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
   coordinator/admin_target.cc
-  coordinator/event_printer.cc
   site/approve_command.cc
   analysis/ask_sites.cc
   consortium/certs_command.cc

@@ -36,9 +36,11 @@ class AwaitRunTest : public testing::Test {
   std::vector<RunEvent::Kind> events_;
 };
 
-TEST_F(AwaitRunTest, FailsAtOnceIfNoAddressHasEverResponded) {
+TEST_F(AwaitRunTest, WaitsOnlyForATakeoverIfNoAddressHasEverResponded) {
   const auto last =
-      Await({Address("first"), {}, {Address("first"), Address("second")}});
+      Await({.name = Address("first"),
+             .kit_addresses = {Address("first"), Address("second")},
+             .takeover_patience = absl::Milliseconds(1)});
   EXPECT_THAT(last, StatusIs(absl::StatusCode::kUnavailable, "/first"));
   EXPECT_THAT(last, StatusIs(absl::StatusCode::kUnavailable, "/second"));
   EXPECT_THAT(events_, testing::IsEmpty());

@@ -54,7 +54,7 @@ void AddSecurityFlags(Flags& flags, Security* security) {
 absl::StatusOr<AdminTarget> TargetOrKit(const std::string& named,
                                         const Security& security,
                                         const EventPrinter& events) {
-  AdminTarget target = {named, security};
+  AdminTarget target = {.name = named, .security = security, .events = events};
   if (!named.empty() && IsPresent(named + kServeSettings)) {
     target.name += kServeQueue;
   }

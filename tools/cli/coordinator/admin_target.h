@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "common/base/flags.h"
 #include "common/rpc/tls/credentials.h"
 #include "tools/cli/coordinator/event_printer.h"
@@ -32,6 +33,10 @@ struct AdminTarget {
   // Copies share this count, so that a command passes a dead address only once.
   std::shared_ptr<std::atomic<size_t>> failovers =
       std::make_shared<std::atomic<size_t>>(0);
+  // This is twice the default time until a silent leader is replaced.
+  // python/parley/_connection.py has the same limit.
+  absl::Duration takeover_patience = absl::Seconds(30);
+  EventPrinter events = {};  // Reports a wait for a takeover.
 };
 
 // Adds --run, for coordinators with several.

@@ -77,6 +77,7 @@ class RunFollower {
 
   // Returns why the stream has ended, which matters only unless done_.
   absl::Status Watch() {
+    if (may_retry_) PARLEY_RETURN_IF_ERROR(coordinator_->TryConnect());
     PARLEY_ASSIGN_OR_RETURN(const std::string run,
                             coordinator_->ResolveRun(last_.run()));
     absl::Status error = absl::UnavailableError("it closed the connection");

@@ -10,7 +10,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "common/base/shell_word.h"
+#include "common/files/fence.h"
 #include "common/files/file_io.h"
 #include "server/host/endpoint.h"
 #include "server/host/queue_folder.h"
@@ -21,6 +23,8 @@
 
 namespace parley {
 namespace {
+
+constexpr absl::Duration kTakeoverPause = absl::Milliseconds(500);
 
 bool HasUsableSocket(const std::string& folder) {
   return access(absl::StrCat(folder, "/", kAdminSocket).c_str(), W_OK) == 0;
@@ -153,7 +157,43 @@ void CoordinatorConnection::Close() {
   if (socket_folder_ >= 0) close(std::exchange(socket_folder_, -1));
 }
 
+absl::Status CoordinatorConnection::ReadFile(
+    const std::string& run, v1::RunFile file, uint64_t offset,
+    absl::FunctionRef<absl::Status(absl::string_view)> take) {
+  bool begun = false;
+  const auto note = [&](absl::string_view bytes) {
+    begun = true;
+    return take(bytes);
+  };
+  absl::Status status = Call(&AdminClient::ReadFile, run, file, offset, note);
+  if (begun || !lost_in_call_ || !MayHaveStandby()) return status;
+  return Call(&AdminClient::ReadFile, run, file, offset, take);
+}
+
+bool CoordinatorConnection::MayHaveStandby() const {
+  if (target_.kit_addresses.size() > 1) return true;
+  const std::string queue = QueuedIn(target_.name).queue;
+  return Candidacy::ExistsIn(queue.empty() ? target_.name : queue);
+}
+
 absl::Status CoordinatorConnection::Connect() {
+  absl::Status status = TryConnect();
+  const absl::Time deadline = absl::Now() + target_.takeover_patience;
+  for (bool first = true;
+       IsUnreachable(status) && MayHaveStandby() && absl::Now() < deadline;
+       first = false) {
+    if (first) {
+      target_.events.Warning(absl::StrCat(
+          "waiting up to ", absl::FormatDuration(target_.takeover_patience),
+          " for a standby to take over: ", status.message()));
+    }
+    absl::SleepFor(kTakeoverPause);
+    status = TryConnect();
+  }
+  return status;
+}
+
+absl::Status CoordinatorConnection::TryConnect() {
   if (client_ != nullptr) return absl::OkStatus();
   Close();
   if (target_.kit_addresses.size() > 1) return ConnectToKit();
@@ -177,12 +217,8 @@ absl::Status CoordinatorConnection::Connect() {
 absl::Status CoordinatorConnection::ConnectToKit() {
   std::vector<std::string> errors;
   while (errors.size() < target_.kit_addresses.size()) {
-    absl::Status status = ConnectTo(target_.current(), target_.security);
-    if (status.ok()) {
-      status = client_->GetStatus().status();
-      // A refusal is a response too.
-      if (!IsUnreachable(status)) return absl::OkStatus();
-    }
+    const absl::Status status = ConnectTo(target_.current(), target_.security);
+    if (status.ok()) return absl::OkStatus();
     errors.emplace_back(status.message());
     ++*target_.failovers;
   }
@@ -194,12 +230,19 @@ absl::Status CoordinatorConnection::ConnectTo(const std::string& address,
                                               const Security& security) {
   PARLEY_ASSIGN_OR_RETURN(
       client_, AdminClient::Create(address, {.security = security}, timeout_));
-  return absl::OkStatus();
+  if (!MayHaveStandby()) return absl::OkStatus();
+  // A call that cannot be repeated must not go to a leader that is paused.
+  absl::Status status = client_->GetStatus().status();
+  // A refusal is a response too.
+  if (!IsUnreachable(status)) return absl::OkStatus();
+  Close();
+  return status;
 }
 
 void CoordinatorConnection::NoteOutcome(const absl::Status& outcome) {
   has_responded_ = has_responded_ || outcome.ok();
-  if (IsUnreachable(outcome)) Disconnect();
+  lost_in_call_ = IsUnreachable(outcome);
+  if (lost_in_call_) Disconnect();
 }
 
 }  // namespace parley

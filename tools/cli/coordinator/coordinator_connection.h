@@ -36,7 +36,8 @@ absl::StatusOr<CoordinatorLocation> LocateCoordinator(
 // Looks for the coordinator at the first call, and again after a call that did
 // not reach it, so that it finds one that has restarted or taken over. It uses
 // the first of a kit's addresses that responds, and a folder's socket if no
-// certificates are given. Thread-compatible.
+// certificates are given. If none responds, but the kit has several addresses
+// or the folder has a standby, it waits for a takeover. Thread-compatible.
 class CoordinatorConnection {
  public:
   // `timeout` is as for AdminClient.
@@ -48,21 +49,31 @@ class CoordinatorConnection {
   ~CoordinatorConnection() { Close(); }
 
   // Invokes `method` with an AdminClient and `arguments`, as in
-  // Call(&AdminClient::Stop, run, reason). It is never repeated, since it may
-  // have had its effect. Also fails as LocateCoordinator and Dial do.
+  // Call(&AdminClient::Stop, run, reason). If the coordinator is lost
+  // meanwhile, a query is repeated at its successor. Other calls are not, since
+  // they may have had their effect. Also fails as LocateCoordinator and Dial
+  // do.
   template <typename Method, typename... Arguments>
   std::invoke_result_t<Method, AdminClient&, Arguments...> Call(
       Method method, Arguments&&... arguments) {
-    PARLEY_RETURN_IF_ERROR(Connect());
-    auto result =
-        std::invoke(method, *client_, std::forward<Arguments>(arguments)...);
-    if constexpr (std::is_same_v<decltype(result), absl::Status>) {
-      NoteOutcome(result);
-    } else {
-      NoteOutcome(result.status());
+    auto result = CallOnce(method, arguments...);
+    if constexpr (std::is_same_v<Method, decltype(&AdminClient::GetStatus)> ||
+                  std::is_same_v<Method, decltype(&AdminClient::ListRuns)> ||
+                  std::is_same_v<Method, decltype(&AdminClient::ListSites)>) {
+      if (lost_in_call_ && MayHaveStandby())
+        return CallOnce(method, arguments...);
     }
     return result;
   }
+
+  // As AdminClient::ReadFile. It is repeated like a query, unless bytes have
+  // arrived, because the successor's file may differ.
+  absl::Status ReadFile(
+      const std::string& run, v1::RunFile file, uint64_t offset,
+      absl::FunctionRef<absl::Status(absl::string_view)> take);
+
+  // Looks for the coordinator once, for a caller that does its own waiting.
+  absl::Status TryConnect();
 
   // Returns `run`, or if that is empty, the run in the target's folder. An
   // empty result leaves the choice to the coordinator. Fails as Call does.
@@ -77,6 +88,21 @@ class CoordinatorConnection {
   bool has_responded() const { return has_responded_; }
 
  private:
+  template <typename Method, typename... Arguments>
+  std::invoke_result_t<Method, AdminClient&, Arguments&...> CallOnce(
+      Method method, Arguments&... arguments) {
+    lost_in_call_ = false;
+    PARLEY_RETURN_IF_ERROR(Connect());
+    auto result = std::invoke(method, *client_, arguments...);
+    if constexpr (std::is_same_v<decltype(result), absl::Status>) {
+      NoteOutcome(result);
+    } else {
+      NoteOutcome(result.status());
+    }
+    return result;
+  }
+
+  bool MayHaveStandby() const;
   void Close();
   absl::Status Connect();
   absl::Status ConnectToKit();
@@ -89,6 +115,7 @@ class CoordinatorConnection {
   int socket_folder_ = -1;               // The descriptor that client_ uses.
   std::string folder_run_;
   bool has_responded_ = false;
+  bool lost_in_call_ = false;  // The last call was sent, but not answered.
 };
 
 }  // namespace parley

@@ -96,8 +96,8 @@ class QueuedSites final : public SiteRunner {
 
   absl::StatusOr<std::string> Fetch(const std::string& run, v1::RunFile file) {
     std::string text;
-    PARLEY_RETURN_IF_ERROR(coordinator_.Call(
-        &AdminClient::ReadFile, run, file, 0, [&text](absl::string_view piece) {
+    PARLEY_RETURN_IF_ERROR(
+        coordinator_.ReadFile(run, file, 0, [&text](absl::string_view piece) {
           absl::StrAppend(&text, piece);
           return absl::OkStatus();
         }));

@@ -13,6 +13,7 @@
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
+#include "common/files/fence.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_removal.h"
 #include "server/store/recorded_run.h"
@@ -80,7 +81,7 @@ absl::StatusOr<uint64_t> RemoveFrom(const AdminTarget& target,
   std::unique_ptr<QueueFolder> queue;  // Keeps a coordinator from starting.
   if (!std::filesystem::is_regular_file(parent / kQueueFile, error)) {
     PARLEY_RETURN_IF_ERROR(CheckMadeForRun(parent / name));
-  } else if (IsRunning(target.name)) {
+  } else if (IsRunning(target.name) || Candidacy::ExistsIn(target.name)) {
     return AskToRemove(target, name);
   } else {
     PARLEY_ASSIGN_OR_RETURN(queue, QueueFolder::Open(target.name));

@@ -37,7 +37,7 @@ absl::Status RunFiles::Read(
     v1::RunFile file, uint64_t offset,
     absl::FunctionRef<absl::Status(absl::string_view)> take) {
   if (coordinator_ != nullptr) {
-    return coordinator_->Call(&AdminClient::ReadFile, run_, file, offset, take);
+    return coordinator_->ReadFile(run_, file, offset, take);
   }
   PARLEY_ASSIGN_OR_RETURN(const auto reader,
                           RunFileReader::Open(folder_, file, offset));
