@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -23,15 +24,32 @@ class Election {
   // means that the next call may succeed.
   virtual absl::StatusOr<std::string> Campaign() = 0;
 
-  // How often the leader must call Campaign, and for how long it may continue
-  // to lead while the calls fail.
-  virtual absl::Duration renew_every() const = 0;
+  // A leader that has not called Campaign for this long is replaced.
+  virtual absl::Duration duration() const = 0;
+  // For how long after its last successful call the leader may continue.
   virtual absl::Duration renew_within() const = 0;
+  // How often the leader must call Campaign. As in client-go, it is 2 s of 15.
+  absl::Duration renew_every() const { return duration() * 2 / 15; }
 };
 
-// The leader is the process that holds a flock on a file in the folder.
+// A candidate's view of the record that the leader renews. Clocks may differ,
+// so a record expires when it has not changed for long by the candidate's own.
+class ObservedRecord {
+ public:
+  absl::Duration UnchangedFor(const std::string& record, absl::Time now) {
+    if (std::exchange(record_, record) != record) since_ = now;
+    return now - since_;
+  }
+
+ private:
+  std::string record_;
+  absl::Time since_;
+};
+
+// The leader is the process that holds a flock on a file in the folder, and
+// keeps changing that file. Otherwise a candidate replaces the file.
 absl::StatusOr<std::unique_ptr<Election>> MakeLockElection(
-    const std::string& folder);
+    const std::string& folder, absl::Duration duration = absl::Seconds(15));
 
 struct LeaseOptions {
   std::string name;

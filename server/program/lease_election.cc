@@ -1,6 +1,8 @@
 // Kubernetes has no official C++ client, so this file speaks to the API server
 // itself: GET, POST and PUT of one Lease of coordination.k8s.io/v1.
 
+#include "server/program/lease_election.h"
+
 #include <httplib.h>
 #include <unistd.h>
 
@@ -18,7 +20,6 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
-#include "server/program/election.h"
 
 namespace parley {
 namespace {
@@ -38,41 +39,84 @@ absl::StatusOr<std::string> ReadAccountFile(const std::string& path) {
   return std::string(absl::StripAsciiWhitespace(text));
 }
 
-class LeaseElection final : public Election {
+class HttpsLeaseApi final : public LeaseApi {
  public:
-  LeaseElection(LeaseOptions options, const std::string& host, int port,
+  HttpsLeaseApi(LeaseOptions options, const std::string& host, int port,
                 const std::string& name_space)
       : options_(std::move(options)),
         leases_(absl::StrCat("/apis/coordination.k8s.io/v1/namespaces/",
                              name_space, "/leases")),
-        lease_(absl::StrCat(leases_, "/", options_.name)),
         server_(host, port) {
-    char machine[256] = "";
-    gethostname(machine, sizeof(machine) - 1);
-    // A container that is restarted has the same name and process ID.
-    identity_ = absl::StrCat(machine, "_", getpid(), "_",
-                             absl::ToUnixMicros(absl::Now()));
-    const auto timeout = absl::ToChronoMilliseconds(options_.duration / 5);
-    server_.set_connection_timeout(timeout);
-    server_.set_read_timeout(timeout);
-    server_.set_write_timeout(timeout);
     server_.set_ca_cert_path((options_.account + "/ca.crt").c_str());
     server_.enable_server_certificate_verification(true);
   }
 
+  absl::StatusOr<LeaseReply> Send(const std::string& method,
+                                  const std::string& body,
+                                  absl::Duration timeout) override {
+    // The kubelet replaces the token from time to time.
+    PARLEY_ASSIGN_OR_RETURN(const std::string token,
+                            ReadAccountFile(options_.account + "/token"));
+    httplib::Request request;
+    request.method = method;
+    request.path = method == "POST" ? leases_ : leases_ + "/" + options_.name;
+    request.set_header("Authorization", "Bearer " + token);
+    if (!body.empty()) request.set_header("Content-Type", "application/json");
+    request.body = body;
+    server_.set_connection_timeout(absl::ToChronoMilliseconds(timeout));
+    server_.set_read_timeout(absl::ToChronoMilliseconds(timeout));
+    server_.set_write_timeout(absl::ToChronoMilliseconds(timeout));
+    // Those limits apply to each system call, and this one to their sum.
+    const absl::Time deadline = Now() + timeout;
+    const TimerId timer = clock_->RunAt(deadline, [this] { server_.stop(); });
+    const httplib::Result response = server_.send(request);
+    clock_->Cancel(timer);
+    if (!response) {
+      return absl::UnavailableError(Now() < deadline
+                                        ? httplib::to_string(response.error())
+                                        : "no reply within " +
+                                              absl::FormatDuration(timeout));
+    }
+    return LeaseReply{response->status, response->body,
+                      response->get_header_value("Retry-After")};
+  }
+
+  absl::Time Now() override { return clock_->Now(); }
+
+ private:
+  const LeaseOptions options_;
+  const std::string leases_;  // The path of the collection.
+  httplib::SSLClient server_;
+  const std::unique_ptr<Clock> clock_ = MakeRealClock();
+};
+
+class LeaseElection final : public Election {
+ public:
+  LeaseElection(LeaseOptions options, std::string identity,
+                std::unique_ptr<LeaseApi> api)
+      : options_(std::move(options)),
+        identity_(std::move(identity)),
+        api_(std::move(api)) {}
+
   // Releasing the Lease spares the standby the wait for its expiry.
   ~LeaseElection() override {
     if (!held_) return;
-    const absl::StatusOr<Json> lease = Call("GET", lease_);
+    const absl::StatusOr<Json> lease = Call("GET");
     if (lease.ok() && HolderOf(*lease) == identity_) {
-      Call("PUT", lease_, Updated(*lease, "")).IgnoreError();
+      Call("PUT", Updated(*lease, "")).IgnoreError();
     }
   }
   LeaseElection(const LeaseElection&) = delete;
   LeaseElection& operator=(const LeaseElection&) = delete;
 
   absl::StatusOr<std::string> Campaign() override {
-    absl::StatusOr<Json> lease = Call("GET", lease_);
+    // A leader need not read the Lease, unless it has changed.
+    if (const Json own = std::exchange(written_, Json());
+        !MemberOf(MemberOf(own, "metadata"), "resourceVersion").is_null() &&
+        Claim("PUT", own).ok()) {
+      return "";
+    }
+    absl::StatusOr<Json> lease = Call("GET");
     const bool exists = !absl::IsNotFound(lease.status());
     if (!exists) {
       lease = Json::Object().Set("metadata",
@@ -84,19 +128,12 @@ class LeaseElection final : public Election {
       return absl::StrCat(Printable(holder), ", which holds the Lease ",
                           options_.name);
     }
-    // The metadata has the resourceVersion, so only one candidate succeeds.
-    PARLEY_RETURN_IF_ERROR(Call(exists ? "PUT" : "POST",
-                                exists ? lease_ : leases_,
-                                Updated(*lease, identity_))
-                               .status());
-    held_ = true;
+    PARLEY_RETURN_IF_ERROR(Claim(exists ? "PUT" : "POST", *lease));
     return "";
   }
 
-  // These have the proportions of client-go's defaults: 15, 10 and 2 s.
-  absl::Duration renew_every() const override {
-    return options_.duration * 2 / 15;
-  }
+  absl::Duration duration() const override { return options_.duration; }
+  // As in client-go, it is 10 s of 15.
   absl::Duration renew_within() const override {
     return options_.duration * 2 / 3;
   }
@@ -106,16 +143,18 @@ class LeaseElection final : public Election {
     return TextOf(MemberOf(MemberOf(lease, "spec"), "holderIdentity"));
   }
 
-  // Clocks may differ, so this looks at how long the record has not changed.
   bool HasExpired(const Json& lease) {
     const Json spec = MemberOf(lease, "spec");
-    const absl::Time now = clock_->Now();
-    if (std::exchange(observed_, spec.ToString()) != spec.ToString()) {
-      observed_at_ = now;
-    }
     const auto seconds = MemberOf(spec, "leaseDurationSeconds").AsInt64();
-    return now >= observed_at_ +
-                      (seconds ? absl::Seconds(*seconds) : options_.duration);
+    return observed_.UnchangedFor(spec.ToString(), api_->Now()) >=
+           (seconds ? absl::Seconds(*seconds) : options_.duration);
+  }
+
+  // The metadata has the resourceVersion, so only one candidate succeeds.
+  absl::Status Claim(const char* method, const Json& lease) {
+    PARLEY_ASSIGN_OR_RETURN(written_, Call(method, Updated(lease, identity_)));
+    held_ = true;
+    return absl::OkStatus();
   }
 
   Json Updated(const Json& lease, const std::string& holder) const {
@@ -138,50 +177,55 @@ class LeaseElection final : public Election {
         .Set("spec", std::move(spec));
   }
 
-  absl::StatusOr<Json> Call(const char* method, const std::string& path,
-                            const Json& body = Json()) {
-    // The kubelet replaces the token from time to time.
-    PARLEY_ASSIGN_OR_RETURN(const std::string token,
-                            ReadAccountFile(options_.account + "/token"));
-    httplib::Request request;
-    request.method = method;
-    request.path = path;
-    request.set_header("Authorization", "Bearer " + token);
-    if (!body.is_null()) {
-      request.set_header("Content-Type", "application/json");
-      request.body = body.ToString();
-    }
-    const httplib::Result response = server_.send(request);
-    const std::string failure =
-        absl::StrCat("the Kubernetes API server did not carry out ", method,
-                     " ", path, ": ");
-    if (!response) {
-      return absl::UnavailableError(failure +
-                                    httplib::to_string(response.error()));
-    }
+  absl::StatusOr<Json> Call(const char* method, const Json& body = Json()) {
+    if (api_->Now() < retry_at_) return absl::UnavailableError(failure_);
+    // One request that hangs leaves time for another.
+    const absl::Duration timeout =
+        std::max(renew_within() / 2, absl::Seconds(1));
+    const absl::StatusOr<LeaseReply> response =
+        api_->Send(method, body.is_null() ? "" : body.ToString(), timeout);
+    failure_ = absl::StrCat("the Kubernetes API server did not carry out ",
+                            method, " of the Lease ", options_.name, ": ",
+                            response.status().message());
+    if (!response.ok()) return absl::UnavailableError(failure_);
     const Json reply = Json::Parse(response->body).value_or(Json());
     const int code = response->status;
     if (code / 100 == 2 && reply.is_object()) return reply;
-    const std::string text =
-        absl::StrCat(failure, "status ", code, " ",
-                     Printable(TextOf(MemberOf(reply, "message"))));
-    if (code == 404 && body.is_null()) return absl::NotFoundError(text);
-    return code == 403 || code == 422 ? absl::FailedPreconditionError(text)
-                                      : absl::UnavailableError(text);
+    absl::StrAppend(&failure_, "status ", code, " ",
+                    Printable(TextOf(MemberOf(reply, "message"))));
+    if (int seconds = 0; (code == 429 || code >= 500) &&
+                         absl::SimpleAtoi(response->retry_after, &seconds)) {
+      // In client-go, the wait ends with the request's timeout, and the next
+      // attempt follows one period later.
+      retry_at_ = api_->Now() +
+                  std::min(absl::Seconds(seconds), timeout + renew_every());
+    }
+    if (code == 404 && body.is_null()) return absl::NotFoundError(failure_);
+    // Only an invalid Lease is final. An API server that is starting may answer
+    // with 403 until it has read the roles.
+    return code == 422 ? absl::FailedPreconditionError(failure_)
+                       : absl::UnavailableError(failure_);
   }
 
   const LeaseOptions options_;
-  const std::string leases_;  // The paths of the collection and of the Lease.
-  const std::string lease_;
-  const std::unique_ptr<Clock> clock_ = MakeRealClock();
-  httplib::SSLClient server_;
-  std::string identity_;
+  const std::string identity_;
+  const std::unique_ptr<LeaseApi> api_;
   bool held_ = false;
-  std::string observed_;
-  absl::Time observed_at_;
+  Json written_;  // The Lease, if the last campaign has succeeded.
+  ObservedRecord observed_;
+  // Until `retry_at_`, calls send nothing and repeat `failure_`.
+  absl::Time retry_at_ = absl::InfinitePast();
+  std::string failure_;
 };
 
 }  // namespace
+
+std::unique_ptr<Election> MakeLeaseElection(LeaseOptions options,
+                                            std::string identity,
+                                            std::unique_ptr<LeaseApi> api) {
+  return std::make_unique<LeaseElection>(std::move(options),
+                                         std::move(identity), std::move(api));
+}
 
 absl::StatusOr<std::unique_ptr<Election>> MakeLeaseElection(
     LeaseOptions options) {
@@ -201,8 +245,14 @@ absl::StatusOr<std::unique_ptr<Election>> MakeLeaseElection(
                      "(automountServiceAccountToken): ",
                      name_space.status().message()));
   }
-  return std::make_unique<LeaseElection>(std::move(options), host, port,
-                                         *name_space);
+  auto api = std::make_unique<HttpsLeaseApi>(options, host, port, *name_space);
+  char machine[256] = "";
+  gethostname(machine, sizeof(machine) - 1);
+  // A container that is restarted has the same name and process ID.
+  return MakeLeaseElection(std::move(options),
+                           absl::StrCat(machine, "_", getpid(), "_",
+                                        absl::ToUnixMicros(absl::Now())),
+                           std::move(api));
 }
 
 }  // namespace parley

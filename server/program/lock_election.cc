@@ -1,10 +1,14 @@
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <tuple>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "common/base/clock.h"
 #include "common/base/status_macros.h"
 #include "common/files/fence.h"
 #include "common/files/file_io.h"
@@ -15,35 +19,78 @@ namespace {
 
 class LockElection final : public Election {
  public:
-  LockElection(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}
-  ~LockElection() override { close(fd_); }
+  LockElection(std::string path, absl::Duration duration)
+      : path_(std::move(path)), duration_(duration) {}
+  ~LockElection() override { Close(); }
   LockElection(const LockElection&) = delete;
   LockElection& operator=(const LockElection&) = delete;
 
   absl::StatusOr<std::string> Campaign() override {
-    if (flock(fd_, LOCK_EX | LOCK_NB) == 0) return "";
+    if (!HasCurrentFile()) {
+      Close();
+      // NFS forwards a lock to its server only if the file is open for writing.
+      fd_ = open(path_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+      if (fd_ < 0) return FileError("write", path_);
+    }
+    if (flock(fd_, LOCK_EX | LOCK_NB) == 0) return Renew();
     if (errno != EWOULDBLOCK) return FileError("lock", path_);
+    // A leader of Parley 0.4 leaves the file empty, and never expires.
+    const std::string record = ReadWhole(path_).value_or("");
+    if (observed_.UnchangedFor(record, clock_->Now()) >= duration_ &&
+        !record.empty() && HasCurrentFile() && unlink(path_.c_str()) != 0 &&
+        errno != ENOENT) {
+      return FileError("remove", path_);
+    }
     return "the process that has locked " + path_;
   }
 
-  absl::Duration renew_every() const override { return absl::Seconds(2); }
-  absl::Duration renew_within() const override { return absl::ZeroDuration(); }
+  absl::Duration duration() const override { return duration_; }
+  // The folder is the only arbiter, so the Fence tells a leader when to exit.
+  absl::Duration renew_within() const override {
+    return absl::InfiniteDuration();
+  }
 
  private:
+  bool HasCurrentFile() const {
+    struct stat own = {}, current = {};
+    return fd_ >= 0 && fstat(fd_, &own) == 0 &&
+           stat(path_.c_str(), &current) == 0 && own.st_ino == current.st_ino;
+  }
+
+  absl::StatusOr<std::string> Renew() {
+    held_ = true;
+    const std::string record =
+        absl::StrCat(absl::ToUnixNanos(clock_->Now()), "\n");
+    // Closing a descriptor makes NFS send the data. Unlike fsync, it does not
+    // wait for a local disk that is busy with a checkpoint.
+    if (pwrite(fd_, record.data(), record.size(), 0) < 0 ||
+        close(fcntl(fd_, F_DUPFD_CLOEXEC, 0)) != 0) {
+      return FileError("write", path_);
+    }
+    return "";
+  }
+
+  void Close() {
+    // The next leader may be of Parley 0.4.
+    if (std::exchange(held_, false)) std::ignore = ftruncate(fd_, 0);
+    if (fd_ >= 0) close(std::exchange(fd_, -1));
+  }
+
   const std::string path_;
-  const int fd_;
+  const absl::Duration duration_;
+  const std::unique_ptr<Clock> clock_ = MakeRealClock();
+  int fd_ = -1;
+  bool held_ = false;
+  ObservedRecord observed_;
 };
 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Election>> MakeLockElection(
-    const std::string& folder) {
+    const std::string& folder, absl::Duration duration) {
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder + kTermsFolder));
-  const std::string path = folder + kTermsFolder + "/lock";
-  // NFS forwards a lock to its server only if the file is open for writing.
-  const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
-  if (fd < 0) return FileError("write", path);
-  return std::make_unique<LockElection>(path, fd);
+  return std::make_unique<LockElection>(folder + kTermsFolder + "/lock",
+                                        duration);
 }
 
 }  // namespace parley

@@ -274,8 +274,9 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   if (settings.standby) {
     PARLEY_ASSIGN_OR_RETURN(auto election, settings.MakeElection());
     PARLEY_ASSIGN_OR_RETURN(
-        leadership, Leadership::Await(settings.folder, std::move(election),
-                                      signals, &manager));
+        leadership,
+        Leadership::Await(settings.folder, std::move(election), signals,
+                          &manager, {settings.rpc.address, settings.http}));
     if (leadership == nullptr) return ServerExit{};
     PARLEY_RETURN_IF_ERROR(CheckNoNewGuards(settings));
     PARLEY_RETURN_IF_ERROR(RenewOwnCertificate(settings));
@@ -283,6 +284,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   PARLEY_RETURN_IF_ERROR(Listener::Open(settings.listen, 0).status());
   std::optional<v1::RunConfig> config;
   std::string written;
+  Watchdog* const watchdog = leadership ? leadership->watchdog() : nullptr;
   if (run) {
     PARLEY_ASSIGN_OR_RETURN(
         ResumedRun resumed,
@@ -292,6 +294,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
     absl::StatusOr<DataFacts> facts;
     manager.TellStatus("reading the data");
     PrepareUnlessStopped(signals, "reading the data", kExitStopped, [&] {
+      const Watchdog::Scope scope(watchdog, Watchdog::kLong, "reading data");
       const absl::Status matched = HasBegun(settings.folder)
                                        ? absl::OkStatus()
                                        : MatchStartModel(&*config);
@@ -301,8 +304,10 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
     StateFacts(*facts, &*config);
   }
   const std::unique_ptr<Clock> clock = MakeRealClock();
-  ThreadPool control(1), setup(1);
-  ThreadPool work(static_cast<int>(settings.threads));
+  WatchedPool control(1, watchdog, Watchdog::kBrief, "the event loop");
+  WatchedPool setup(1, watchdog, Watchdog::kLong, "the queue");
+  WatchedPool work(static_cast<int>(settings.threads), watchdog,
+                   Watchdog::kLong, "a run's work");
   std::atomic<bool> over = false;
   v1::RunStatus end;  // once over
   RunHostOptions options;
@@ -349,6 +354,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
         [&] {
           absl::Status hosted;
           PrepareUnlessStopped(signals, "loading the run", kExitStopped, [&] {
+            const Watchdog::Scope scope(watchdog, Watchdog::kLong, "loading");
             hosted = host->Host(*config, settings.folder, settings.resume);
           });
           return hosted;
@@ -434,6 +440,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
       });
     }
   });
+  if (leadership != nullptr) leadership->OnStopping();
   if (live.server != nullptr) live.server->Shutdown();
   server->Shutdown(kGrace);
   if (admin.ok()) (*admin)->Shutdown(kGrace);

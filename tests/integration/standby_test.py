@@ -57,6 +57,11 @@ PHASES = {
 }
 
 
+def stop_at(steps, how):
+    return {"LD_PRELOAD": str(SiteCase.bin / "stop-at.so"), "STOP_AT": ",".join(steps),
+            "STOP_SIGNAL": str(int(how)), "ASAN_OPTIONS": "verify_asan_link_order=0"}
+
+
 class StandbyTest(SiteCase):
     def setUp(self):
         super().setUp()
@@ -111,9 +116,7 @@ class StandbyTest(SiteCase):
         sites = self.sites(self.addresses)
         deposed = None
         for phase in phases:
-            leader = self.coordinator(
-                *flags, LD_PRELOAD=str(self.bin / "stop-at.so"), STOP_AT=",".join(PHASES[phase]),
-                STOP_SIGNAL=str(int(how)), ASAN_OPTIONS="verify_asan_link_order=0")
+            leader = self.coordinator(*flags, **stop_at(PHASES[phase], how))
             stop = wait_until(lambda: os.waitid(os.P_PID, leader.pid, os.WSTOPPED | os.WEXITED
                                                 | os.WNOWAIT | os.WNOHANG), phase, logs=self.folder)
             self.assertEqual(stop.si_status, how, f"{phase}: {leader.log.read_text()}")
@@ -241,8 +244,102 @@ class StandbyTest(SiteCase):
         third = self.coordinator("--queue", seconds=3)
         wait_for_text(third.log, "leading in")
         self.leases.failure = 403
-        self.assertEqual([third.wait(100), self.coordinator("--queue").wait(100)], [1, 1])
+        fourth = self.coordinator("--queue")
+        wait_for_text(fourth.log, "status 403")
+        self.assertEqual(third.wait(100), 1)
         self.assertIn("no longer leads", third.log.read_text())
+        self.leases.give_to("")
+        self.leases.failure = 0
+        wait_for_text(fourth.log, "is listening")
+
+    def test_a_leader_exits_while_its_renewal_hangs(self):
+        self.use_leases()
+        # The renewal hangs when it logs the failure.
+        leader = self.coordinator("--queue", seconds=3, **stop_at(["write=.log"] * 3, 0))
+        wait_for_text(leader.log, "is listening")
+        self.leases.failure = 500
+        self.assertEqual(leader.wait(100), 1)
+        self.assertIn("could not renew", leader.log.read_text())
+
+    def test_a_leader_exits_if_one_thread_hangs(self):
+        self.write("run.textproto", RUN)
+        leaders = {}
+        for i, step in enumerate(("write=lock", SAVED, "write=audit", "rename=sites.jsonl")):
+            home = self.folder / str(i)
+            home.mkdir()
+            leases, address = LeaseServer(home), f"127.0.0.1:{reserve_port()}"
+            self.addCleanup(leases.server_close)
+            self.addCleanup(leases.shutdown)
+            # The first write of the lock precedes the term.
+            variables = stop_at([step, step] if i == 0 else [step], 0) | leases.environment
+            leaders[home / "log"] = self.start(
+                "env", *map("=".join, variables.items()), self.bin / "parley-server", "--standby",
+                "--run=run.textproto", *ENDLESS, f"--dir={i}/run", f"--log={i}/log",
+                f"--audit={i}/audit", f"--listen={address}", *leases.flags("leader", 3),
+                *(["--set=data.partition.parts=4"] if step != SAVED else []))
+            self.sites([address], f"{i}/state")
+        for log, leader in leaders.items():
+            self.assertEqual(leader.wait(100), 1)
+            self.assertIn("has hung", log.read_text())
+
+    def test_a_paused_leader_loses_its_ports(self):
+        self.use_leases()
+        self.addresses[1] = self.addresses[0]
+        leader, standby = self.leader_and_standby("--queue", f"--http=127.0.0.1:{reserve_port()}")
+        suspend(leader)
+        self.leases.give_to("")
+        wait_for_text(standby.log, "live at")
+        self.assertEqual(leader.wait(100), -signal.SIGKILL)
+
+    def test_an_open_file_on_nfs_does_not_prevent_a_takeover(self):
+        terms = self.shared / ".terms"
+        (terms / "1").mkdir(parents=True)
+        for name in ("1", ".nfs0001", "2"):
+            (terms / "1" / name).touch()
+        leader = self.coordinator("--queue", **stop_at([], 0))
+        wait_for_text(leader.log, "is listening")
+        self.assertEqual(list(terms.glob("1*/*")), [terms / "1.deleted/.nfs0001"])
+        leader.kill()
+        wait_for_text(self.coordinator("--queue").log, "is listening")
+        self.assertEqual(list(terms.glob("1*")), [])
+
+    def commands_wait_for_the_standby(self, interrupt):
+        self.use_leases()
+        for words in ("init", "add 127.0.0.1 --role=coordinator", "add ann --role=researcher",
+                      "kit ann --server={} --server={}".format(*self.addresses)):
+            self.parley("certs", *words.split())
+        leader, _ = self.leader_and_standby(
+            "--queue", "--tls-ca=certs/ca.pem", "--tls-cert=certs/127.0.0.1.pem",
+            "--tls-key=certs/127.0.0.1.key")
+        kit = "--kit=certs/ann.kit"
+        self.write("run", RUN)
+        for _ in range(5):
+            self.parley("submit", "run", kit)
+        for run in ("shared-4", "shared-5"):
+            self.parley("stop", kit, "--run", run)
+            wait_until((self.shared / run / "status.json").exists)
+        wait_until((self.shared / "shared-1/log").exists)
+        interrupt(leader)
+        commands = []
+        for line in (f"ls {kit}", f"sites {kit}", f"logs {kit} --run=shared-1", f"submit run {kit}",
+                     f"stop {kit} --run=shared-2", f"rm {kit} --run=shared-4", "sites shared",
+                     "submit run --to=shared", "stop shared/shared-3", "rm shared --run=shared-5"):
+            log = self.folder / f"command{len(commands)}.log"
+            commands.append((log, self.start("sh", "-c", f'exec "$0" {line} 2>{log.name}',
+                                             self.bin / "parley")))
+        for log, _ in commands:
+            wait_for_text(log, "for a standby")
+        self.leases.give_to("")
+        for log, command in commands:
+            self.assertEqual(command.wait(100), 0, log.read_text())
+        self.assertEqual(sorted(run.name for run in self.shared.glob("shared-*")),
+                         [f"shared-{i}" for i in (1, 2, 3, 6, 7)])
+
+    def test_commands_outlast_a_killed_leader(self):
+        self.commands_wait_for_the_standby(lambda leader: (leader.kill(), leader.wait()))
+
+    def test_commands_outlast_a_paused_leader(self):
+        self.commands_wait_for_the_standby(suspend)
 
     def test_wrong_flags_are_refused(self):
         for words, reason in (("--standby --queue", "--dir"),

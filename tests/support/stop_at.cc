@@ -3,7 +3,10 @@
 //
 // STOP_AT lists steps, separated by commas. Each is CALL=TEXT, and is passed by
 // the next such call whose path, or for sendmsg whose data, contains TEXT. The
-// last one raises the signal with the number in STOP_SIGNAL.
+// last one raises the signal with the number in STOP_SIGNAL. If that is 0, only
+// the calling thread hangs.
+//
+// As on NFS, a file whose name begins with .nfs cannot be deleted.
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -13,6 +16,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <string>
@@ -33,8 +37,11 @@ void Pass(std::string_view call, std::string_view subject) {
   }
   const char* const rest = text + std::min(step.size() + 1, steps.size());
   if (next_step.compare_exchange_strong(text, rest) && *rest == '\0') {
-    raise(
-        static_cast<int>(std::strtol(std::getenv("STOP_SIGNAL"), nullptr, 10)));
+    const auto signal = std::strtol(std::getenv("STOP_SIGNAL"), nullptr, 10);
+    if (signal == 0) {
+      for (;;) pause();
+    }
+    raise(static_cast<int>(signal));
   }
 }
 
@@ -48,6 +55,19 @@ int rename(const char* from, const char* to) noexcept {
   Pass("remove=", from);
   return static_cast<int>(
       syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0));
+}
+
+int unlinkat(int folder, const char* path, int flags) noexcept {
+  if (std::string_view(path).find(".nfs") != std::string_view::npos) {
+    errno = EBUSY;
+    return -1;
+  }
+  return static_cast<int>(syscall(SYS_unlinkat, folder, path, flags));
+}
+
+int remove(const char* path) noexcept {
+  const int result = unlinkat(AT_FDCWD, path, 0);
+  return result != 0 && errno == EISDIR ? rmdir(path) : result;
 }
 
 ssize_t write(int fd, const void* data, size_t bytes) {
