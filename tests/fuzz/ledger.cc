@@ -1,15 +1,21 @@
-// A privacy ledger's records, as bytes and as entries with the right checksums.
+// A privacy ledger: its file, a link to it, its records, and entries as if they
+// had the right checksums.
 #include "client/state/ledger.h"
 
 #include <cstdint>
 
 #include "common/base/log.h"
+#include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {
 
 PARLEY_FUZZ(ledger) {
-  LedgerAccounts accounts;
+  const MemoryFile file(input);
+  ReadLedgerLink(file.path()).IgnoreError();
+  const absl::StatusOr<LedgerAccounts> whole = Ledger::Read(file.path());
+  PARLEY_CHECK(whole.ok() || absl::IsDataLoss(whole.status()));
+  LedgerAccounts accounts = whole.value_or(LedgerAccounts());
   const auto apply = [&accounts](absl::string_view record) {
     return ApplyLedgerRecord(record, accounts);
   };
@@ -17,6 +23,7 @@ PARLEY_FUZZ(ledger) {
   const absl::Status read = ReadLedgerRecords(input, offset, apply);
   PARLEY_CHECK(offset <= 48 + input.size() &&
                (read.ok() || absl::IsDataLoss(read)));
+  apply(input).IgnoreError();
   // Here a byte gives the length of each entry.
   for (absl::string_view rest = input.substr(0, 2000); !rest.empty();) {
     const auto entry = rest.substr(1, static_cast<uint8_t>(rest[0]));

@@ -42,8 +42,18 @@ def npz() -> Iterable[bytes]:
         yield file.getvalue()
 
 
+def lease() -> Iterable[bytes]:
+    """A Lease that is created and renewed, one that expires, and refusals."""
+    held = (b'200 - {"metadata": {"name": "lease", "resourceVersion": "7"}, "spec": {'
+            b'"holderIdentity": "%s", "leaseDurationSeconds": 15, "leaseTransitions": 2, '
+            b'"acquireTime": "2026-01-01T00:00:00.000000Z"}}')
+    yield b"\n".join([b"404 - {}", held % b"me", held % b"me", b"409 - {}", held % b"me"])
+    yield held % b"other"
+    yield b'429 3 {"message": "too many requests"}\n403 - {}\n503 1 <html>\n422 - {}'
+
+
 def ledger() -> Iterable[bytes]:
-    """The entry of a first update: after its length, and as a record of the file."""
+    """The entry of a first update: after its length, and as a record. Then released ledgers."""
     def number(field: int, value: float) -> bytes:
         return struct.pack("<Bd", field << 3 | 1, value)
 
@@ -59,6 +69,10 @@ def ledger() -> Iterable[bytes]:
              + message(3, message(1, plan) + b"\x10\x04") + message(4, b"\x10\x02"))
     yield bytes([len(entry)]) + entry
     yield block(48, struct.pack("<Q", len(entry))) + block(64, entry)
+    for whole in files(RELEASED.parent, "*/state/private/south/south.ledger"):
+        yield whole
+        yield whole[64:64 + struct.unpack_from("<Q", whole, 48)[0]]  # Its first entry.
+    yield b"a" * 32 + b" /etc/parley/site.ledger\n"  # A link to a ledger.
 
 
 def site_record() -> Iterable[bytes]:
@@ -186,6 +200,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
                      rb'{"a": [1, -2.5e-3, true, null, "\ud83d\ude00\n"], "b": {}}'],
     "kit": lambda: [KIT, KIT + KIT_END + b"key separate\nrenew automatically\n",
                     KIT + KIT_END + b"<tls-key>\nMIIB\n</tls-key>\n"],
+    "lease": lease,
     "ledger": ledger,
     "libsvm": lambda: [b"+1 1:0.5 3:-2 # first\n-1 qid:1 2:1e-3\n",
                        b"# Column indices are zero-based\n0 0:1 7:2\n3 1:4\n"],
