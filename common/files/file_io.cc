@@ -208,12 +208,24 @@ int64_t FolderLock::TermOfOwner(const std::string& folder) {
   return absl::SimpleAtoi(owner.second, &term) ? term : 0;
 }
 
+std::string FolderLock::Holder(const std::string& folder) {
+  for (const std::string& path : {folder, folder + kLockFile}) {
+    const int fd = open(path.c_str(), kReading);
+    if (fd < 0) break;
+    const bool locked =
+        flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    close(fd);
+    if (locked) return OwnerOf(folder);
+  }
+  return "";
+}
+
 absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
     const std::string& folder) {
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
   auto lock = absl::WrapUnique(new FolderLock);
-  const auto take = [&](int fd, const std::string& path) {
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0) return absl::OkStatus();
+  const auto take = [&](int fd, const std::string& path, int kind = LOCK_EX) {
+    if (flock(fd, kind | LOCK_NB) == 0) return absl::OkStatus();
     if (errno != EWOULDBLOCK) return FileError("lock", path);
     return absl::FailedPreconditionError(OwnerOf(folder));
   };
@@ -225,8 +237,8 @@ absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
   const Fence* const fence = Fence::Around(folder);
   const std::string path = folder + kLockFile;
   // A paused owner keeps the folder's own lock, but its file can be replaced.
-  if (const absl::Status own = take(lock->folder_, folder); fence == nullptr) {
-    PARLEY_RETURN_IF_ERROR(own);
+  if (fence == nullptr) {
+    PARLEY_RETURN_IF_ERROR(take(lock->folder_, folder));
   } else if (const int64_t term = TermOfOwner(folder);
              term > 0 && term < fence->term()) {
     PARLEY_RETURN_IF_ERROR(RemoveFile(path));
@@ -234,7 +246,9 @@ absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
   lock->file_ = TheDisk().Open(path, O_RDWR | O_CREAT);
   if (lock->file_ < 0) return FileError("write", path);
   if (fence != nullptr) PARLEY_RETURN_IF_ERROR(fence->Check());
-  PARLEY_RETURN_IF_ERROR(take(lock->file_, path));
+  // Under a fence, the lock is exclusive only once the file states the term.
+  PARLEY_RETURN_IF_ERROR(
+      take(lock->file_, path, fence == nullptr ? LOCK_EX : LOCK_SH));
   char host[256] = "";
   gethostname(host, sizeof(host) - 1);
   const std::string owner = absl::StrCat(
@@ -244,6 +258,16 @@ absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
   if (ftruncate(lock->file_, 0) == 0) {
     (void)WriteFully(lock->file_, path, owner);
   }
+  if (fence == nullptr) return lock;
+  const absl::Status exclusive = take(lock->file_, path);
+  if (absl::IsFailedPrecondition(exclusive) &&
+      take(lock->file_, path, LOCK_SH).ok()) {
+    // A predecessor was paused before it got this far.
+    PARLEY_RETURN_IF_ERROR(RemoveFile(path));
+    return Take(folder);
+  }
+  PARLEY_RETURN_IF_ERROR(exclusive);
+  take(lock->folder_, folder).IgnoreError();
   return lock;
 }
 

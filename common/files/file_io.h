@@ -36,7 +36,7 @@ class Disk {
   virtual int Rename(const std::string& from, const std::string& to);
 };
 
-// Of tests alone. Borrowed; null: the machine's own again.
+// Borrowed; null: the machine's own again.
 void SetDisk(Disk* disk);
 
 // What errno says: "cannot WHAT PATH: ...".
@@ -96,6 +96,10 @@ class FolderLock {
   // Returns the term of the Fence under which the folder was last locked, or 0.
   // A later term overrides such a lock, whose owner may be paused for good.
   static int64_t TermOfOwner(const std::string& folder);
+  // Describes the process that has locked the folder, or returns an empty
+  // string. A caller that is paused in here does not hinder the owner of a
+  // Fence.
+  static std::string Holder(const std::string& folder);
 
  private:
   FolderLock() = default;

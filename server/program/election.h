@@ -49,7 +49,7 @@ class ObservedRecord {
 // The leader is the process that holds a flock on a file in the folder, and
 // keeps changing that file. Otherwise a candidate replaces the file.
 absl::StatusOr<std::unique_ptr<Election>> MakeLockElection(
-    const std::string& folder, absl::Duration duration = absl::Seconds(15));
+    const std::string& folder, absl::Duration duration);
 
 struct LeaseOptions {
   std::string name;

@@ -111,7 +111,7 @@ void FreeAddresses(const std::string& folder, const Fence& fence,
                    const std::vector<std::string>& addresses) {
   const auto are_free = [&] {
     return std::ranges::all_of(addresses, [](const std::string& address) {
-      return address.empty() || Listener::Open(address, 0).ok();
+      return address.empty() || Listener::Open({address}, 0).ok();
     });
   };
   if (are_free()) return;
@@ -190,10 +190,9 @@ absl::StatusOr<std::string> Leadership::TryToLead() {
   if (!leader.ok() || !leader->empty()) return leader;
   // A coordinator without --standby has no Fence, so it has to exit first.
   if (FolderLock::TermOfOwner(folder_) == 0) {
-    const absl::Status locked = FolderLock::Take(folder_).status();
-    if (absl::IsFailedPrecondition(locked))
-      return std::string(locked.message());
-    PARLEY_RETURN_IF_ERROR(locked);
+    if (std::string holder = FolderLock::Holder(folder_); !holder.empty()) {
+      return holder;
+    }
   }
   PARLEY_ASSIGN_OR_RETURN(fence_, Fence::Create(folder_, latest + 1, [] {
                             StepDown("another one has taken over its folder");

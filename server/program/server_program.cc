@@ -273,10 +273,11 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   std::unique_ptr<Leadership> leadership;
   if (settings.standby) {
     PARLEY_ASSIGN_OR_RETURN(auto election, settings.MakeElection());
+    std::vector<std::string> addresses = settings.listen;
+    addresses.push_back(settings.http);
     PARLEY_ASSIGN_OR_RETURN(
-        leadership,
-        Leadership::Await(settings.folder, std::move(election), signals,
-                          &manager, {settings.rpc.address, settings.http}));
+        leadership, Leadership::Await(settings.folder, std::move(election),
+                                      signals, &manager, addresses));
     if (leadership == nullptr) return ServerExit{};
     PARLEY_RETURN_IF_ERROR(CheckNoNewGuards(settings));
     PARLEY_RETURN_IF_ERROR(RenewOwnCertificate(settings));

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/time.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/http/host_names.h"
@@ -20,10 +21,10 @@ constexpr char kDefaultListen[] = "127.0.0.1:7070";
 
 absl::Status CheckStandby(const ServerSettings& settings) {
   const char* problem = nullptr;
-  if (settings.lease.empty() &&
-      (settings.lease_seconds || !settings.lease_account.empty())) {
-    problem = "--lease-seconds and --lease-account require --lease";
+  if (settings.lease.empty() && !settings.lease_account.empty()) {
+    problem = "--lease-account requires --lease";
   } else if (!settings.standby) {
+    if (settings.lease_seconds) problem = "--lease-seconds requires --standby";
     if (!settings.lease.empty()) problem = "--lease requires --standby";
   } else if (settings.folder.empty()) {
     problem = "--standby requires --dir, the folder that coordinators share";
@@ -85,10 +86,9 @@ void ServerSettings::AddTo(Flags* flags) {
              "--dir, and --queue or --run. Implies --resume.");
   flags->Add("lease", &lease, "NAME",
              "Elect the leader by this Kubernetes Lease instead of a file\n"
-             "lock, so that a leader that hangs is replaced too. Requires\n"
-             "--standby.");
+             "lock. Requires --standby.");
   flags->Add("lease-seconds", &lease_seconds, "N",
-             "Time after which a Lease that is not renewed expires.\n"
+             "Time after which a silent leader is replaced.\n"
              "Default: 15.");
   flags->Add("lease-account", &lease_account, "DIR",
              "Folder with the ca.crt, namespace and token of a service\n"
@@ -255,10 +255,11 @@ absl::Status ServerSettings::TakeUpEndpoint() {
 }
 
 absl::StatusOr<std::unique_ptr<Election>> ServerSettings::MakeElection() const {
-  if (lease.empty()) return MakeLockElection(folder);
+  const absl::Duration duration = absl::Seconds(lease_seconds.value_or(15));
+  if (lease.empty()) return MakeLockElection(folder, duration);
   return MakeLeaseElection(
       {.name = lease,
-       .duration = absl::Seconds(lease_seconds.value_or(15)),
+       .duration = duration,
        .account = lease_account.empty()
                       ? "/var/run/secrets/kubernetes.io/serviceaccount"
                       : lease_account});

@@ -190,8 +190,8 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "gossip": lambda: tapes(1),
     "http": lambda: REQUESTS,
     "idx": lambda: [idx()],
-    "invitation": lambda: [b"parley://north@%s/site/%s/%s" % (address, b"a" * 64, b"0" * 32)
-                           for address in (b"hub.example:7070", b"[::1]:1")],
+    "invitation": lambda: [b"parley://north@%s/%s/%s" % (middle, b"a" * 64, b"0" * 32)
+                           for middle in (b"hub.example:7070/site", b"[::1]:1,b:2/device")],
     "journal": lambda: files(RELEASED, "*/journal"),
     "fit": lambda: [b'{"format": 1, "model": "cox", "rows": 9, "terms": [{"name": "age", '
                     b'"coefficient": 0.5, "standard_error": 2, "covariance": [4]}]}', *tapes(6)],

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/rpc/address.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/renewal_time.h"
@@ -59,7 +61,8 @@ absl::StatusOr<AdminTarget> TargetOrKit(const std::string& named,
     target.name += kServeQueue;
   }
   TlsFiles& tls = target.security.tls;
-  if (tls.empty() && !security.allow_insecure) {
+  const bool has_joined = tls.empty() && !security.allow_insecure;
+  if (has_joined) {
     tls.kit = JoinedKitFor(target.name);
   }
   if (tls.kit.empty()) return target;
@@ -69,13 +72,21 @@ absl::StatusOr<AdminTarget> TargetOrKit(const std::string& named,
         "contains those files");
   }
   PARLEY_ASSIGN_OR_RETURN(const auto keys, LatestKeys(tls));
-  if (IsRenewalDue(keys->cert, absl::Now())) {
-    if (const absl::Status renewed = RefreshKit(tls); !renewed.ok()) {
-      events.Warning(
-          absl::StrCat("cannot renew the certificate: ", renewed.message()));
-    }
+  // Each command learns the coordinator's addresses, but waits only for a
+  // renewal.
+  const bool is_due = IsRenewalDue(keys->cert, absl::Now());
+  RefreshOptions refresh = {.timeout = absl::Seconds(is_due ? 30 : 3)};
+  if (!has_joined && !IsPresent(target.name) &&
+      CheckAddress(target.name).ok()) {
+    refresh.addresses = {target.name};
   }
-  if (!target.name.empty()) return target;
+  if (const absl::Status renewed = RefreshKit(tls, refresh);
+      is_due && !renewed.ok()) {
+    events.Warning(
+        absl::StrCat("cannot renew the certificate: ", renewed.message()));
+  }
+  // Any address of the coordinator that this user has joined stands for all.
+  if (!target.name.empty() && !has_joined) return target;
   PARLEY_ASSIGN_OR_RETURN(Kit kit, ReadKit(tls.kit));
   if (kit.servers.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(

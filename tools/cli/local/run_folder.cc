@@ -1,7 +1,6 @@
 #include "tools/cli/local/run_folder.h"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -32,20 +31,6 @@ namespace parley {
 namespace {
 
 namespace fs = std::filesystem;
-
-// True while a coordinator holds the lock of the folder. One that has taken
-// over from a paused coordinator holds only that of the file.
-bool IsLocked(const std::string& folder) {
-  for (const std::string& path : {folder, folder + "/lock"}) {
-    const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0) return false;
-    const bool locked =
-        flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
-    close(fd);
-    if (locked) return true;
-  }
-  return false;
-}
 
 // A coordinator that has written its last word may still be saying goodbye.
 std::string StateOf(const std::string& folder, const RecordedRun& run) {
@@ -80,7 +65,7 @@ std::optional<RunSummary> UnstartedRun(const std::string& folder) {
     run.planned = status->rounds();
   } else if (!outline.ok()) {
     return std::nullopt;
-  } else if (IsLocked(folder)) {
+  } else if (!FolderLock::Holder(folder).empty()) {
     run.state = "running";
   } else {
     run.state = "failed";
@@ -115,7 +100,8 @@ bool IsRunning(const std::string& folder) {
   // A coordinator has the lock before it writes its address: without one nobody
   // is asked for a lock, who might just be starting.
   const std::string address = absl::StrCat(folder, "/", kAddressFile);
-  return access(address.c_str(), F_OK) == 0 && IsLocked(folder);
+  return access(address.c_str(), F_OK) == 0 &&
+         !FolderLock::Holder(folder).empty();
 }
 
 absl::StatusOr<RecordedRun> ReadRunInFolder(const std::string& folder) {
