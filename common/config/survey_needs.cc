@@ -32,11 +32,14 @@ bool NeedsSurvey(const v1::RunConfig& config) {
   const v1::Model& model = config.model();
   if (NeedsRowCount(config)) return true;
   if (config.data().has_train() || model.has_custom()) return false;
-  if (config.data().has_prepare()) {
-    return config.data().prepare().prepared().empty();
-  }
-  return !model.has_features() ||
-         (!model.has_classes() && TargetKindOf(model) == TargetKind::kClass);
+  const bool lacks_classes =
+      !model.has_classes() && TargetKindOf(model) == TargetKind::kClass;
+  if (!config.data().has_prepare())
+    return !model.has_features() || lacks_classes;
+  // ProbeData prepares the declared columns of a fleet.
+  return config.data().prepare().prepared().empty() &&
+         (!ChecksIn(config) || HasUndeclaredColumns(config.data()) ||
+          lacks_classes);
 }
 
 bool NeedsRowCount(const v1::RunConfig& config) {

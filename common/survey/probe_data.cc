@@ -21,6 +21,7 @@
 #include "common/setup/sources.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
+#include "common/survey/survey_result.h"
 
 namespace parley {
 namespace {
@@ -94,6 +95,20 @@ absl::Status CheckPositiveClass(const DataFacts& facts,
                              : OrderClasses(*stated.mutable_model());
 }
 
+// Prepares columns that are all declared, as a survey would.
+absl::Status PrepareWithoutSurvey(v1::RunConfig* config) {
+  v1::DataSummary names;
+  for (const std::string& column : ColumnsToRead(config->data())) {
+    names.add_column()->set_name(column);
+  }
+  PARLEY_RETURN_IF_ERROR(
+      StateColumns({{"the run file", names}}, config, nullptr).status());
+  const int64_t features = MakerOf(*config)->features();
+  PARLEY_RETURN_IF_ERROR(CheckFacts(*config, features, 0));
+  config->mutable_model()->set_features(features);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
@@ -109,6 +124,16 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
     const auto& prepared = config.data().prepare().prepared();
     facts.prepared = {prepared.begin(), prepared.end()};
     if (config.privacy().has_dp()) facts.surveyed_dp = config.privacy().dp();
+    return facts;
+  }
+  if (FitsToSums(given) && !given.model().has_custom() && !NeedsSurvey(given)) {
+    v1::RunConfig config = given;
+    PARLEY_RETURN_IF_ERROR(PrepareWithoutSurvey(&config));
+    PARLEY_ASSIGN_OR_RETURN(DataFacts facts, ProbeData(config));
+    const v1::Data& data = config.data();
+    facts.columns = {data.columns().begin(), data.columns().end()};
+    facts.prepared = {data.prepare().prepared().begin(),
+                      data.prepare().prepared().end()};
     return facts;
   }
   const v1::RunConfig& config = given;

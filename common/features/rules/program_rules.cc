@@ -35,8 +35,15 @@ void CheckFleet(const v1::RunConfig& config, Complaints& complaints) {
   if (NeedsSurvey(config)) {
     complaints.Incompatible(
         kPath, "a survey",
-        "its clients must all be connected at once; set model.features, "
-        "model.classes and any privacy.dp.rows, and remove data.prepare");
+        absl::StrCat(
+            "its clients must all be connected at once; ",
+            NeedsColumnStatistics(config)
+                ? "give each column in data.prepare.column a range (low and "
+                  "high) or categories, and remove data.prepare.auto"
+            : NeedsRowCount(config) ? "set privacy.dp.rows"
+            : config.data().has_prepare()
+                ? "set model.class_names or model.classes"
+                : "set model.features and model.classes"));
   }
   if (config.privacy().has_secure_sum() && config.checkpoints().every() != 1) {
     complaints.Conflict("checkpoints.every",
