@@ -65,6 +65,7 @@ void SessionStream::OnReadDone(bool ok) {
       // A device that is not selected needs no second connection.
       const bool may_transfer = !message.has_goodbye() &&
                                 !message.has_pulse() &&
+                                !message.notice().has_finished_fleet() &&
                                 message.notice().check_in_ms() == 0;
       if (ticket_request_ && may_transfer && SendingBandwidth() == nullptr) {
         if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);

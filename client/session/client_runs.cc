@@ -1,5 +1,6 @@
 #include "client/session/client_runs.h"
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <set>
@@ -11,7 +12,6 @@
 #include "common/base/lifetime.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
-#include "common/config/run_queries.h"
 #include "common/wire/check_in.h"
 #include "common/wire/protocol.h"
 
@@ -51,10 +51,12 @@ class ClientRuns::Impl {
     options.on_joined = [this, id, run, may_check_in](const v1::Registered& r) {
       const std::string& name = r.config().name();
       const bool more = r.more_runs() && !options_.once;
-      const bool alone = may_check_in && ChecksIn(r.config());
+      const absl::Duration longest = absl::Seconds(
+          may_check_in ? r.config().cohort().check_in_seconds() : 0);
       if (more) *run = name;
-      sequence_.Post(
-          [this, id, name, more, alone] { OnJoined(id, name, more, alone); });
+      sequence_.Post([this, id, name, more, longest] {
+        OnJoined(id, name, more, longest);
+      });
     };
     options.pace = pace_;
     options.on_away = [this](const CheckInPace& pace) {
@@ -124,14 +126,20 @@ class ClientRuns::Impl {
     TellWaiting();
   }
 
+  // `longest` is as in CheckInPace, and zero unless the client is a device.
   void OnJoined(uint64_t id, const std::string& run, bool more_runs,
-                bool alone) {
+                absl::Duration longest) {
     const auto part = parts_.find(id);
     if (part == parts_.end()) return;
     std::erase(declined_, run);  // it was taken up again
     part->second.run = run;
     part->second.more_runs = more_runs;
-    if (waiting_ != id || !more_runs || alone) return;
+    if (longest > absl::ZeroDuration()) {
+      if (pace_.longest == absl::ZeroDuration())
+        pace_.longest = std::max(longest, absl::Seconds(1));
+      return;
+    }
+    if (waiting_ != id || !more_runs) return;
     pace_ = {};
     waiting_ = 0;
     OpenNext();

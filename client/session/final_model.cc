@@ -1,5 +1,6 @@
 #include "client/session/final_model.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -9,6 +10,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "client/session/model_file.h"
 #include "client/session/site_results.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -58,9 +60,10 @@ absl::Status ReadResultFile(
   return absl::Status(cancelled);
 }
 
+// Also downloads the graph of an exported model if `exported` is empty.
 absl::Status DownloadFinalModel(CoordinatorTransport& transport,
-                                const std::string& run,
-                                const ParameterSpec& spec,
+                                const SessionDriverOptions& options,
+                                const std::string& run, uint64_t model_bytes,
                                 const std::string& path,
                                 const std::string& exported,
                                 const std::function<bool()>& goes_on) {
@@ -71,14 +74,23 @@ absl::Status DownloadFinalModel(CoordinatorTransport& transport,
   const absl::Cleanup remove = [&] { std::filesystem::remove(part, error); };
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileAppender::Open(part));
   PARLEY_RETURN_IF_ERROR(file->Cut(0));
-  const uint64_t max_bytes =
-      kMaxModelHeaderBytes + spec.elements() * SizeOf(spec.dtype());
+  const uint64_t max_bytes = kMaxModelHeaderBytes + model_bytes;
   PARLEY_RETURN_IF_ERROR(ReadResultFile(
       transport, run, v1::RUN_FILE_FINAL_MODEL, max_bytes, goes_on,
       [&](absl::string_view bytes) { return file->Append(bytes); }));
-  PARLEY_RETURN_IF_ERROR(ReadFileNotes(part).status());
+  PARLEY_ASSIGN_OR_RETURN(const FileNotes notes, ReadFileNotes(part));
+  std::shared_ptr<const ModelFile> graph;
+  if (auto config = ModelOfNotes(notes);
+      exported.empty() && config.ok() && config->model().has_exported()) {
+    config->set_name(run);
+    PARLEY_ASSIGN_OR_RETURN(
+        graph, FetchModelFile(
+                   transport, *config,
+                   {options.state_folder, options.max_model_bytes, goes_on}));
+  }
   PARLEY_RETURN_IF_ERROR(file->Sync());
-  PARLEY_RETURN_IF_ERROR(PrepareModelFile(path, exported));
+  PARLEY_RETURN_IF_ERROR(
+      PrepareModelFile(path, graph ? graph->path() : exported));
   std::filesystem::rename(part, path, error);
   if (error) return FileError("write", path);
   return SyncFolder(std::filesystem::absolute(path, error).parent_path());
@@ -135,8 +147,9 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
                            : "this client did not see the run finish, or "
                              "its coordinator is an older version")};
   }
-  const absl::Status status = DownloadFinalModel(transport, config.name(), spec,
-                                                 path, exported, goes_on);
+  const absl::Status status = DownloadFinalModel(
+      transport, options, config.name(), spec.elements() * SizeOf(spec.dtype()),
+      path, exported, goes_on);
   if (status.ok()) {
     FileNotes notes = ReadFileNotes(path).value_or(FileNotes());
     return {.text = absl::StrCat("saved the final model to ", path,
@@ -148,6 +161,29 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
   return {LogLevel::kWarning,
           absl::StrCat(missing, Printable(status.message())),
           !asked.empty() && !run.more_runs() && !absl::IsCancelled(status)};
+}
+
+FinalModelOutcome ReceiveFleetModel(CoordinatorTransport& transport,
+                                    const SessionDriverOptions& options,
+                                    const std::string& run, absl::Time end,
+                                    bool personal,
+                                    const std::function<bool()>& goes_on) {
+  const std::string path = FinalModelPath(personal ? "" : options.save_model,
+                                          options.state_folder, run);
+  struct stat file = {};
+  if (path.empty() || (stat(path.c_str(), &file) == 0 && file.st_size > 0 &&
+                       absl::TimeFromTimespec(file.st_mtim) >= end)) {
+    return {};
+  }
+  const absl::Status status = DownloadFinalModel(
+      transport, options, run, options.max_model_bytes, path, "", goes_on);
+  if (status.ok()) {
+    return {.text = absl::StrCat("saved the final model of run ", run, " to ",
+                                 path)};
+  }
+  return {LogLevel::kWarning,
+          absl::StrCat("cannot save the final model of run ", run, " to ", path,
+                       ": ", Printable(status.message()))};
 }
 
 FinalModelOutcome ReceiveResults(CoordinatorTransport& transport,

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/time/time.h"
 #include "client/session/coordinator_transport.h"
 #include "client/session/session_driver.h"
 #include "common/base/log.h"
@@ -41,6 +42,14 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
                                     const v1::Registered& run,
                                     const ParameterSpec& spec,
                                     const std::string& exported,
+                                    const std::function<bool()>& goes_on);
+
+// Downloads the model of a fleet's run that finished at `end`, unless its file
+// has been written since then. `personal` is as in FinishedFleet.
+FinalModelOutcome ReceiveFleetModel(CoordinatorTransport& transport,
+                                    const SessionDriverOptions& options,
+                                    const std::string& run, absl::Time end,
+                                    bool personal,
                                     const std::function<bool()>& goes_on);
 
 // Downloads a run's report in the same way, and saves it with its tables.

@@ -151,6 +151,7 @@ class SessionDriver::Impl {
     kPort,
     kRows,
     kResults,
+    kFleetModel,
     kFinalModel
   };
   struct WorkItem {
@@ -216,7 +217,23 @@ class SessionDriver::Impl {
       Log(level, text);
     }
   }
+  void FetchFleetModel(const std::string& run, const v1::FinishedFleet& fleet) {
+    if (!options_.saves_final_model) return;
+    fetches_model_ = true;
+    const absl::Time end = absl::Now() - absl::Milliseconds(fleet.age_ms());
+    RunWork(Kind::kFleetModel,
+            [this, run, end, personal = fleet.personal()]() -> Closure {
+              const FinalModelOutcome outcome =
+                  ReceiveFleetModel(*seams_.transport, options_, run, end,
+                                    personal, [this] { return !stopped_; });
+              return [this, outcome] {
+                if (!outcome.text.empty()) Say(outcome.level, outcome.text);
+                FinishIfQuiet();
+              };
+            });
+  }
   void Perform(session_effect::FetchResults& e) {
+    if (e.fleet) return FetchFleetModel(e.run, *e.fleet);
     if (!served_ || served_->name() != e.run || !options_.save_model.empty() ||
         served_->has_gossip() || ChecksIn(*served_)) {
       return;
@@ -238,10 +255,10 @@ class SessionDriver::Impl {
       if (item.kind == Kind::kPeer) peer_ = Peer::kNone;
     }
     std::erase_if(backlog_, [](const WorkItem& item) {
-      return item.kind != Kind::kResults;
+      return item.kind != Kind::kResults && item.kind != Kind::kFleetModel;
     });
     if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
-    if (!served_) return connection_.reset();
+    if (!served_ && !fetches_model_) return connection_.reset();
     // This follows the results, so the connection stays open for them too.
     RunWork(Kind::kFinalModel,
             [this, offer = e.final_model, bench = bench_]() -> Closure {
@@ -741,6 +758,7 @@ class SessionDriver::Impl {
   std::atomic<bool> stopped_ = false;     // Set by Stop and Leave.
   std::optional<v1::Registered> joined_;  // With `saves_final_model`.
   std::optional<v1::RunConfig> served_;   // Likewise, but also of a survey.
+  bool fetches_model_ = false;  // Of a fleet's run that it has not joined.
   std::unique_ptr<Connection> connection_;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;

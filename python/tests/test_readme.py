@@ -1,6 +1,6 @@
 """The README's code, in its order and as it stands there, but for the coordinator's
 address, and that its client waits until it was seen. Also the PyTorch examples of the
-top-level README.md and of docs/first-pytorch-run.md."""
+top-level README.md and of docs/first-pytorch-run.md, and the device of docs/fleets.md."""
 
 import re
 import subprocess
@@ -42,6 +42,21 @@ def test_a_model_of_ones_own_and_a_run_file(capsys):
     exec(CONFIG, names)
     assert names["run"].config.aggregation.adam.step_size == 0.1
     assert len(names["run"].metrics[-1]["asked"]) == 2
+
+
+def test_a_device_checks_in_and_leaves(serve, tmp_path):
+    [code] = BLOCK.findall((TOP / "docs" / "fleets.md").read_text())
+    server = serve("""model { custom { name: "m" spec { tensors { name: "w" shape: 3 } } } }
+                      cohort { check_in_seconds: 3600 max: 1 } stop { rounds: 2 }""")
+    code = code.replace("localhost:7070", server.address)
+    for rows in (0, 20):
+        np.savez("rows.npz", x=np.ones((rows, 3)), y=np.ones(rows))
+        exec(code, {})
+    assert (tmp_path / "state" / "check-in.json").exists()
+    while not (tmp_path / "state" / "results").exists():  # At first, it is not due.
+        exec(code, {})
+    assert server.wait() == 0 and len(server.rounds()) == 2
+    assert parley.load_parameters("state/results/run.safetensors")["w"].min() > 0
 
 
 def test_other_machines(serve, tmp_path):

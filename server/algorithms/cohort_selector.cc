@@ -153,14 +153,23 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
 std::optional<step::Wait> CohortSelector::AwaitDevices(int64_t round) const {
   const int32_t min =
       std::max(cohort_.min(), context_.requirements.min_clients);
-  if (context_.pool.size() >= min) return std::nullopt;
+  if (context_.pool.size() >= min || context_.fleet->repeats_sum) {
+    return std::nullopt;
+  }
+  const size_t barred = context_.fleet->barred.size();
   const int64_t have = context_.pool.size() + context_.fleet->waiting;
   const auto missing = static_cast<int32_t>(std::max<int64_t>(min - have, 1));
   return step::Wait{
-      .reason = absl::StrCat("waiting for ", missing, " more device",
-                             missing == 1 ? "" : "s",
-                             WantedText(context_.options.config), " (", have,
-                             " of ", min, " checked in)"),
+      .reason = absl::StrCat(
+          "waiting for ", missing, " more device", missing == 1 ? "" : "s",
+          WantedText(context_.options.config), " (", have, " of ", min,
+          " checked in)",
+          barred == 0
+              ? ""
+              : absl::StrCat(
+                    "; ", barred,
+                    " others were in a secure sum of this model, and can take "
+                    "part only if all of that sum's devices repeat it")),
       .awaited = missing,
       .started = round > 1};
 }

@@ -59,23 +59,6 @@ void PrivateRounds::RecordEpsilon(Round& round) {
   round.record.set_epsilon(budget_.Epsilon());
 }
 
-bool PrivateRounds::FleetIsSpent() const {
-  if (!context_.fleet) return false;
-  const DeviceTable& devices = context_.fleet->devices;
-  const v1::Cohort& cohort = context_.options.config.cohort();
-  // The remaining devices may never be available at the same time.
-  if (2 * devices.exhausted() > devices.size() &&
-      context_.out.now - std::max(context_.gone_at, context_.begun_at) >
-          absl::Hours(24) + 2 * absl::Seconds(cohort.check_in_seconds())) {
-    return true;
-  }
-  return devices.exhausted() > 0 &&
-         devices.size() - devices.exhausted() + context_.pool.size() <
-             cohort.min() &&
-         context_.out.now - context_.begun_at >
-             devices.grown_at() + 2 * absl::Seconds(cohort.check_in_seconds());
-}
-
 // Counts the client's lost answers in its latest record.
 void PrivateRounds::Exhaust(const std::string& client, Round& round) {
   v1::Checkpoint known;
@@ -85,6 +68,7 @@ void PrivateRounds::Exhaust(const std::string& client, Round& round) {
   use.set_updates(budget_.plan().updates);
   if (IsDevice(client)) {
     context_.fleet->devices.RaiseRounds(client, use.updates());
+    context_.fleet->devices.Deselect(client);
   } else {
     budget_.Observe(client, use);
   }

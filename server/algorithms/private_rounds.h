@@ -32,10 +32,6 @@ class PrivateRounds {
   // Returns whether a client has refused this round for lack of budget, which
   // happens if an earlier answer of that client was lost.
   bool WasRefused(int64_t round) const { return refused_in_ == round; }
-  // Returns whether the known devices have too little budget for a round, and
-  // all others have had the time to check in twice; or whether most have no
-  // budget, and the rest have not filled a round for a day.
-  bool FleetIsSpent() const;
 
  private:
   void Exhaust(const std::string& client, Round& round);

@@ -13,15 +13,6 @@
 #include "server/strategies/builtin_strategies.h"
 
 namespace parley {
-namespace {
-
-std::string NoBudgetFor(int64_t round, const PrivacyBudget& budget) {
-  return absl::StrCat("too few clients have privacy budget left for round ",
-                      round, " (updates per client: ", budget.plan().updates,
-                      ")");
-}
-
-}  // namespace
 
 TrainingProgram::TrainingProgram(RoundContext* context)
     : context_(*context),
@@ -83,9 +74,6 @@ std::optional<ProgramStep> TrainingProgram::SelectCohort(
                         std::cmp_greater_equal(context_.registry.size() + spent,
                                                config_.cohort().min());
   if (auto wait = selector_.Gate(round); wait && !complete) {
-    if (privacy_ && privacy_->FleetIsSpent()) {
-      return step::End{v1::FINISHED, NoBudgetFor(round, privacy_->budget())};
-    }
     // The gate waits for a client that can train if all are exhausted.
     if (selector_.HasTrainers() || !BudgetIsSpent()) return *std::move(wait);
   }
@@ -97,7 +85,8 @@ std::optional<ProgramStep> TrainingProgram::SelectCohort(
                    (!selector_.Repeats(round) &&
                     (!again || privacy_->budget().plan().shares_noise)));
   if (retires && BudgetIsSpent()) {
-    return step::End{v1::FINISHED, NoBudgetFor(round, privacy_->budget())};
+    return step::End{v1::FINISHED,
+                     NoBudgetFor(round, privacy_->budget().plan().updates)};
   }
   selector_.Select(round, phase, retires ? privacy_->RetireExhausted() : 0);
   return std::nullopt;
@@ -189,7 +178,8 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
   if (round.number < config_.stop().rounds() && BudgetIsSpent() &&
       std::cmp_greater_equal(context_.registry.size(),
                              config_.cohort().min())) {
-    round.finished = NoBudgetFor(round.number + 1, privacy_->budget());
+    round.finished =
+        NoBudgetFor(round.number + 1, privacy_->budget().plan().updates);
   }
   if (round.skipped) return step::Commit{};
   const v1::Aggregation& aggregation = config_.aggregation();

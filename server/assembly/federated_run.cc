@@ -31,6 +31,7 @@
 #include "server/round/personal_start.h"
 #include "server/round/run_model.h"
 #include "server/selection/selection.h"
+#include "server/store/recorded_run.h"
 #include "server/store/resumed_run.h"
 #include "server/store/sealed_sum_file.h"
 
@@ -261,6 +262,11 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
   if (checkpoint != nullptr) {
     PARLEY_RETURN_IF_ERROR(driver.model->Restore(*checkpoint));
     machine.checkpoint = checkpoint->head();
+  }
+  if (driver.store != nullptr && options.resume && ChecksIn(config) &&
+      config.privacy().has_dp()) {
+    PARLEY_ASSIGN_OR_RETURN(machine.seen_devices,
+                            ReadSeenDevices(options.folder));
   }
   if (driver.store != nullptr && driver.sums != nullptr) {
     machine.sealed = ReadSealedSums(options.folder);

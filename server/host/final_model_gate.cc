@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/features/rules/wanted_clients.h"
 #include "common/files/file_io.h"
 #include "common/report/description_file.h"
 #include "server/run/run_files.h"
@@ -17,7 +18,7 @@ absl::Status FinalModelGate::NoFinalModel() {
 }
 
 absl::Status FinalModelGate::Check(const std::string& folder,
-                                   const std::string* site) {
+                                   const std::string* site, v1::RunFile file) {
   const auto text = ReadWhole(absl::StrCat(folder, "/", kStatusFile));
   const auto status = text.ok() ? ReadStatusJson(*text) : text.status();
   if (!status.ok() || status->state() != v1::FINISHED) {
@@ -29,7 +30,11 @@ absl::Status FinalModelGate::Check(const std::string& folder,
     PARLEY_RETURN_IF_ERROR(ReadRun(folder));
     key_ = folder + *text;
   }
-  if (!sites_.contains(*site)) {
+  // Clients choose their own labels, so only the name can exclude one.
+  const bool is_member = file == v1::RUN_FILE_FINAL_MODEL &&
+                         cohort_.check_in_seconds() > 0 &&
+                         CheckWanted(cohort_, *site, cohort_.label()).ok();
+  if (!is_member && !sites_.contains(*site)) {
     return absl::PermissionDeniedError(absl::StrCat(
         "the final model is for the sites that took part in a round of the "
         "run, and ",
@@ -43,6 +48,7 @@ absl::Status FinalModelGate::Check(const std::string& folder,
 
 absl::Status FinalModelGate::ReadRun(const std::string& folder) {
   sites_.clear();
+  cohort_.Clear();
   withheld_ = true;  // Unless the journal has the run's configuration.
   v1::JournalRecord record;
   const auto take = [&](absl::string_view bytes) {
@@ -50,6 +56,7 @@ absl::Status FinalModelGate::ReadRun(const std::string& folder) {
       return;
     }
     if (record.has_run_opened()) {
+      cohort_ = CohortWithinStudy(record.run_opened().config());
       withheld_ =
           record.run_opened().config().checkpoints().withhold_final_model();
     }

@@ -6,6 +6,8 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
+#include "parley/v1/admin.pb.h"
+#include "parley/v1/run.pb.h"
 
 namespace parley {
 
@@ -15,8 +17,10 @@ class FinalModelGate {
   // Returns OK if the run in `folder` has finished and does not withhold its
   // model, and if one of its rounds asked `site` or, without rounds, it
   // describes that site. If `site` is null, the caller may read any model, and
-  // the run only has to be finished.
-  absl::Status Check(const std::string& folder, const std::string* site);
+  // the run only has to be finished. A fleet's model, but not its results, is
+  // also for every other name that the run's cohort allows.
+  absl::Status Check(const std::string& folder, const std::string* site,
+                     v1::RunFile file = v1::RUN_FILE_SITE_RESULTS);
   // The error for a run that is missing or has not finished.
   static absl::Status NoFinalModel();
 
@@ -27,6 +31,7 @@ class FinalModelGate {
   // its folder and its final status, which changes if it is resumed.
   std::string key_;
   bool withheld_ = false;
+  v1::Cohort cohort_;
   absl::flat_hash_set<std::string> sites_;
 };
 

@@ -44,17 +44,6 @@ absl::StatusOr<v1::RunStatus> ReadOutcome(const fs::path& folder) {
   return ReadStatusJson(text);
 }
 
-// Returns as much of the folder's run file as can be parsed, without opening
-// the files that it names.
-v1::RunConfig ParseRunFile(const fs::path& folder) {
-  google::protobuf::TextFormat::Parser parser;
-  parser.AllowUnknownField(true);
-  v1::RunConfig config;
-  (void)parser.ParseFromString(ReadWhole(folder / kRunFile).value_or(""),
-                               &config);
-  return config;
-}
-
 bool IsInside(const std::string& path, const fs::path& folder) {
   std::error_code error;
   for (fs::path at = fs::weakly_canonical(path, error); at.has_relative_path();
@@ -153,6 +142,15 @@ absl::StatusOr<std::vector<v1::RunStatus>> LatestOutcomes(
 }
 
 }  // namespace
+
+v1::RunConfig ParseRunFile(const fs::path& folder) {
+  google::protobuf::TextFormat::Parser parser;
+  parser.AllowUnknownField(true);
+  v1::RunConfig config;
+  (void)parser.ParseFromString(ReadWhole(folder / kRunFile).value_or(""),
+                               &config);
+  return config;
+}
 
 absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
   if (std::error_code error; !fs::exists(fs::path(folder) / kRunFile, error)) {

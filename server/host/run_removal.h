@@ -5,6 +5,7 @@
 #define PARLEY_SERVER_HOST_RUN_REMOVAL_H_
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,10 @@ struct RemovedRun {
   // it.
   std::string summary;
 };
+
+// Returns as much of the folder's run file as can be parsed, without opening
+// the files that it names.
+v1::RunConfig ParseRunFile(const std::filesystem::path& folder);
 
 // Returns what RunViewer needs to know about the run in `folder`, or NotFound.
 absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder);

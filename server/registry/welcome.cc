@@ -24,6 +24,9 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
   registry.unfit_patience = config.limits().has_unfit_seconds()
                                 ? absl::Seconds(config.limits().unfit_seconds())
                                 : absl::Hours(24);
+  // Suitable devices need this long to check in.
+  registry.unfit_patience +=
+      2 * absl::Seconds(config.cohort().check_in_seconds());
   if (config.data().has_train()) {
     registry.parts = config.data().partition().parts();
   }

@@ -177,6 +177,17 @@ void CohortPhase::Pump() {
       tasks().complete() >= enough_ || policy().optional || policy().impatient;
   idle_since_ = may_end && Idle() ? std::min(idle_since_, context().out.now)
                                   : absl::InfiniteFuture();
+  if (idle_since_ != absl::InfiniteFuture() && AwaitsOnlyDeparted()) {
+    idle_since_ = absl::InfinitePast();
+  }
+}
+
+bool CohortPhase::AwaitsOnlyDeparted() const {
+  if (!context().fleet || policy().threshold == 0) return false;
+  for (size_t i = 0; i < tasks().size(); ++i) {
+    if (tasks()[i].state != State::kComplete && !tasks()[i].left) return false;
+  }
+  return tasks().complete() < quorum_;
 }
 
 absl::Time CohortPhase::NextTimer() const {

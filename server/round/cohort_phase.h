@@ -46,6 +46,9 @@ class CohortPhase final : public Phase {
   bool CloseFirstFailed(size_t end);
   void Finish(absl::string_view reason, bool count, v1::RoundCommitted& record);
   void WarnOfMissing();
+  // Whether a fleet's secure sum lacks only devices that have left the run.
+  // Nobody can replace them within the phase, so waiting is of no use.
+  bool AwaitsOnlyDeparted() const;
   bool Suffices() const;  // The responses so far, once patience has run out.
   bool OutOfPatience() const { return context().out.now >= continues_at(); }
 

@@ -22,6 +22,8 @@ std::string Percent(double fraction) {
 }  // namespace
 
 bool Phase::Hopeless() const {
+  // The devices that failed have left, and others may do better.
+  if (context_.fleet && context_.pool.size() == 0) return false;
   if (tasks_.complete() > 0 ||
       tasks_.failures() <
           kMaxFailures * std::max<int64_t>(1, context_.pool.size())) {

@@ -17,8 +17,10 @@ namespace {
 
 std::optional<Fleet> TakeFleet(RoundMachineOptions& options) {
   if (!ChecksIn(options.config) || !options.script.empty()) return std::nullopt;
-  const std::string saved = std::move(*options.checkpoint.mutable_devices());
-  return Fleet(saved);
+  Fleet fleet(
+      DeviceTable(options.checkpoint, std::exchange(options.seen_devices, {})));
+  std::string().swap(*options.checkpoint.mutable_devices());
+  return fleet;
 }
 
 }  // namespace
@@ -89,6 +91,11 @@ std::string HowToStartAnew(const RoundContext& context, int64_t round) {
           ? absl::StrCat(" --set cohort.min_to_continue=", min)
           : "",
       from_model ? " --set " + ShellWord("start.run=" + folder) : "");
+}
+
+std::string NoBudgetFor(int64_t round, int64_t updates_per_client) {
+  return absl::StrCat("too few clients have privacy budget left for round ",
+                      round, " (updates per client: ", updates_per_client, ")");
 }
 
 bool SameTask(const v1::TaskId& a, const v1::TaskId& b) {

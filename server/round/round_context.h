@@ -39,14 +39,17 @@ inline constexpr absl::Duration kReturnTime = absl::Seconds(20);
 
 // What the programs need to know about devices (see CheckInDesk).
 struct Fleet {
-  explicit Fleet(absl::string_view saved) : devices(saved) {}
+  explicit Fleet(DeviceTable table) : devices(std::move(table)) {}
 
   DeviceTable devices;
   int32_t waiting = 0;
   uint64_t check_ins = 0;
-  // They are in a secure sum of this round that has been given up, and must not
-  // be in the next attempt.
+  absl::Time round_ended_at = absl::InfinitePast();
+  // They are in a secure sum of the current model, and so are kept out of the
+  // pool unless that very sum can be repeated.
   std::set<std::string> barred;
+  bool repeats_sum = false;  // All clients of such a sum are present.
+  int64_t stranded = 0;      // Those with budget whose sum cannot be repeated.
 };
 
 // Owned by the machine; outlives its parts.
@@ -95,6 +98,9 @@ std::string ContinuesIn(absl::Duration left, bool proceeds = true);
 // its model is, and the command that resumes it or starts a new run from it.
 std::string HowToResume(const RoundContext& context, int64_t round);
 std::string HowToStartAnew(const RoundContext& context, int64_t round);
+
+// Returns the reason why a run with privacy.dp finishes before this round.
+std::string NoBudgetFor(int64_t round, int64_t updates_per_client);
 
 bool SameTask(const v1::TaskId& a, const v1::TaskId& b);
 

@@ -361,6 +361,7 @@ void RoundFlow::Commit() {
   }
   context_.out.Add(std::move(report));
   committed_ = round_.number;
+  if (context_.fleet) context_.fleet->devices.OnRoundCommitted();
 
   if (std::optional<step::End> end = end_ ? end_ : StopCondition()) {
     return EndRun(*std::move(end), /*checkpoint=*/!repeat);
@@ -427,8 +428,7 @@ void RoundFlow::WriteCheckpoint(bool last) {
   unsaved_since_ = absl::InfiniteFuture();
   effect::WriteCheckpoint checkpoint{committed_, last};
   program_.Save(checkpoint.head);
-  if (context_.fleet)
-    checkpoint.head.set_devices(context_.fleet->devices.Save());
+  if (context_.fleet) context_.fleet->devices.Save(checkpoint.head);
   context_.out.Add(std::move(checkpoint));
 }
 

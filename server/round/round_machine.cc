@@ -92,9 +92,14 @@ class RoundMachine::Impl {
         reporter_(&context_, &flow_),
         stall_(&context_, &flow_) {
     if (!context_.fleet) return;
-    desk_.emplace(&context_, &reception_, &flow_,
-                  CheckInDesk::Host{std::bind_front(&Impl::OnRegister, this),
-                                    std::bind_front(&Impl::Forget, this)});
+    desk_.emplace(
+        &context_, &reception_, &flow_,
+        CheckInDesk::Host{
+            std::bind_front(&Impl::OnRegister, this),
+            std::bind_front(&Impl::Forget, this),
+            [this](const std::string& name, absl::string_view reason) {
+              RemoveClient(name, reason, /*lost=*/false);
+            }});
     context_.prepare_round = [this] { return desk_->PrepareRound(); };
   }
 
@@ -213,13 +218,16 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   reception_.Expire([this](const std::string& name, const std::string& reason) {
     RemoveClient(name, reason, /*lost=*/true);
   });
+  if (desk_) desk_->DismissFailing();
   Misfits& misfits = context_.registry.misfits();
   // Whoever is about to come back may fit.
   const bool expects = flow_.wait() != nullptr &&
                        flow_.wait()->expects_return &&
                        out_.now < flow_.wait()->until;
-  const int32_t waiting = context_.fleet ? context_.fleet->waiting : 0;
-  misfits.Look(context_.registry.size() + waiting + (expects ? 1 : 0),
+  const std::optional<Fleet>& fleet = context_.fleet;
+  const int64_t devices =
+      fleet ? fleet->devices.size() - fleet->devices.unfit() : 0;
+  misfits.Look(context_.registry.size() + devices + (expects ? 1 : 0),
                out_.now);
   if (out_.now >= misfits.gives_up_at()) {
     flow_.Stop({v1::FAILED, misfits.Text()});
@@ -263,6 +271,7 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
     return OnRegister(e.session, *session, hello);
   }
   if (ended_ && !message.has_leave()) return;
+  if (client->is_device) desk_->OnMessage(*client, message);
   const auto owns = [&](const v1::TaskId& task) {
     const bool own = task.client() == client->name &&
                      task.run() == out_.run() && task.term() == out_.term();
@@ -469,6 +478,14 @@ void RoundMachine::Impl::On(event::RunWritten& e) {
           context_.options.config.cohort().check_in_seconds() + 1);
       desk_ && all_return <= linger.time) {
     linger = {all_return, /*anybody=*/true};
+  }
+  if (desk_ && goodbye.run_over()) {
+    linger.fleet = FinishedFleetOf(context_.options.config);
+  }
+  if (linger.fleet && linger.time > absl::ZeroDuration() && !linger.anybody) {
+    out_.Say(
+        "devices that are away do not get the final model, because this "
+        "coordinator exits; one with a queue would keep offering it");
   }
   linger.model_bytes = context_.options.spec.bytes();
   reception_.Close(std::move(goodbye), linger);

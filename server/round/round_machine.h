@@ -53,6 +53,7 @@ struct RoundMachineOptions {
   absl::Duration linger;
   v1::Checkpoint checkpoint;  // The head of the one that the run resumes from.
   std::vector<v1::SealedSum> sealed;  // The secure sums in the run's folder.
+  std::vector<uint64_t> seen_devices;  // As in JournalRecord.device_seen.
   std::string submitted_by;           // As in RunStatus.
   // A survey has had cohort.min clients, so the run counts as started.
   bool started = false;

@@ -14,6 +14,7 @@ namespace parley {
 
 // A run is stalled if it has started, and waits for clients that refuse it or
 // keep failing, or for the very sites that an exact fit or a survey began with.
+// A fleet's run is also stalled if a secure sum bars some of its devices.
 // Not thread-safe.
 class StallWatch {
  public:
@@ -22,12 +23,19 @@ class StallWatch {
       : context_(*context), flow_(*flow) {}
 
   // Returns why the run fails, once one round has been stalled for
-  // limits.unfit_seconds, or for minutes if training has diverged. Call it
-  // after every event.
+  // limits.unfit_seconds, or for minutes if training has diverged. Also
+  // finishes a fleet's run whose budget is spent. Call it after every event.
   std::optional<step::End> Look();
 
  private:
+  // Returns whether the run cannot continue unless a client arrives or
+  // recovers.
+  bool Waits() const;
   bool Stalled() const;
+  // Returns how many known clients of a fleet, present or not, could train in
+  // this round if none were barred.
+  int64_t CountUsable() const;
+  bool FleetIsSpent() const;
   // Returns whether the clients fail because of the model, which will not
   // change.
   bool Diverged() const;

@@ -450,8 +450,8 @@ absl::Status AdminService::AdmitReader(const Caller& caller,
       !viewer.Sees(*members) || SeesOnlyProgress(*access_, caller);
   absl::Status status;
   if (IsResultForSites(file)) {
-    status =
-        files_.final_models.Check(folder, is_site ? &caller.name : nullptr);
+    status = files_.final_models.Check(folder, is_site ? &caller.name : nullptr,
+                                       file);
   } else if (is_site && !IsNeededToTrain(file)) {
     status = absl::PermissionDeniedError(
         "this file is only for the analysts of the run's study");

@@ -1,6 +1,8 @@
 #include "server/run/farewell.h"
 
 #include "absl/strings/match.h"
+#include "common/config/run_queries.h"
+#include "common/features/client_state.h"
 
 namespace parley {
 namespace {
@@ -27,6 +29,28 @@ v1::Goodbye FarewellOf(v1::RunState state, const std::string& reason,
     goodbye.set_retry_for_ms(absl::ToInt64Milliseconds(kResumeWithin));
   }
   return goodbye;
+}
+
+std::optional<v1::FinishedFleet> FinishedFleetOf(const v1::RunConfig& config) {
+  if (!ChecksIn(config) || config.checkpoints().withhold_final_model() ||
+      HasPersonalLayers(config)) {
+    return std::nullopt;
+  }
+  v1::FinishedFleet fleet;
+  fleet.set_personal(HasPersonalModels(config));
+  return fleet;
+}
+
+v1::ServerMessage OfferFinalModel(const std::string& run,
+                                  const v1::FinishedFleet& fleet,
+                                  absl::Duration age) {
+  v1::ServerMessage message;
+  message.set_run(run);
+  v1::Notice& notice = *message.mutable_notice();
+  notice.set_text("run " + run + " has finished");
+  *notice.mutable_finished_fleet() = fleet;
+  notice.mutable_finished_fleet()->set_age_ms(absl::ToInt64Milliseconds(age));
+  return message;
 }
 
 }  // namespace parley

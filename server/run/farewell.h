@@ -2,6 +2,7 @@
 #ifndef PARLEY_SERVER_RUN_FAREWELL_H_
 #define PARLEY_SERVER_RUN_FAREWELL_H_
 
+#include <optional>
 #include <string>
 
 #include "absl/time/time.h"
@@ -26,6 +27,15 @@ inline constexpr char kFailureForSites[] =
 // The Goodbye has only the part of `reason` that every site may learn.
 v1::Goodbye FarewellOf(v1::RunState state, const std::string& reason,
                        bool resumes);
+
+// Returns the offer that the run makes to all its members once it has finished,
+// or nothing if it has no devices or no model for them.
+std::optional<v1::FinishedFleet> FinishedFleetOf(const v1::RunConfig& config);
+
+// Returns the Notice with that offer.
+v1::ServerMessage OfferFinalModel(const std::string& run,
+                                  const v1::FinishedFleet& fleet,
+                                  absl::Duration age);
 
 }  // namespace parley
 

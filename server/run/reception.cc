@@ -10,6 +10,7 @@
 #include "common/wire/final_model.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
+#include "server/run/farewell.h"
 
 namespace parley {
 namespace {
@@ -58,6 +59,12 @@ void Reception::Open(event::SessionOpened& e) {
   const absl::Status why = SessionTable::CrowdedOut();
   out_->Goodbye(*crowded_out, why.message(), false, true);
   End(*crowded_out, why);
+}
+
+void Reception::Identify(Session& session, const v1::Register& hello) {
+  sessions_.Register(session, hello.name());
+  session.wants_final_model =
+      absl::c_linear_search(hello.features(), kFinalModelFeature);
 }
 
 void Reception::Forget(SessionId id) {
@@ -348,6 +355,7 @@ absl::Time Reception::NextTimer() const {
 void Reception::Close(v1::Goodbye goodbye, Linger linger) {
   holds_back_ = true;
   closed_ = std::move(goodbye);
+  fleet_ = linger.fleet;
   if (linger.time > absl::ZeroDuration()) {
     deliver_until_ =
         out_->now + kDeliveryTime +
@@ -363,6 +371,9 @@ void Reception::Dismiss(SessionId id, bool wants_final_model) {
   v1::Goodbye goodbye = *closed_;
   if (!wants_final_model) goodbye.clear_final_model();
   goodbye.set_results(goodbye.final_model() == v1::Goodbye::OFFERED);
+  if (fleet_ && wants_final_model) {
+    out_->Send(id, OfferFinalModel(out_->run(), *fleet_, absl::ZeroDuration()));
+  }
   out_->Goodbye(id, goodbye);
   if (goodbye.final_model() == v1::Goodbye::OFFERED &&
       out_->now < deliver_until_) {
@@ -375,7 +386,8 @@ void Reception::Dismiss(SessionId id, bool wants_final_model) {
 void Reception::DismissAll() {
   for (const auto& [id, session] : sessions_.all()) {
     const Client* const client = registry_->Find(session.client);
-    Dismiss(id, client != nullptr && client->wants_final_model);
+    Dismiss(id, client != nullptr ? client->wants_final_model
+                                  : session.wants_final_model);
   }
   sessions_.Clear();
   undecided_.clear();

@@ -27,6 +27,7 @@ struct Linger {
   absl::Duration time;
   bool anybody = false;  // Wait even for clients that never registered.
   int64_t model_bytes = 0;  // Of the final model that they may download.
+  std::optional<v1::FinishedFleet> fleet = {};  // Offers it to every client.
 };
 
 // What an offer says about a run besides its welcome.
@@ -55,9 +56,7 @@ class Reception {
   // Returns null if there is no such session.
   Session* Find(SessionId id) { return sessions_.Find(id); }
   // Keeps a session from timing out although its client is not registered.
-  void Identify(Session& session, const std::string& client) {
-    sessions_.Register(session, client);
-  }
+  void Identify(Session& session, const v1::Register& hello);
 
   struct Heard {
     Session* session = nullptr;  // Null if the message needs no more handling.
@@ -145,6 +144,7 @@ class Reception {
   bool holds_back_ = false;
   std::optional<v1::Goodbye> closed_;  // Set by Close.
   absl::Time linger_until_ = absl::InfinitePast();
+  std::optional<v1::FinishedFleet> fleet_;  // Set by Close.
   std::set<std::string> awaited_;  // Set by Close.
   absl::Time deliver_until_ = absl::InfinitePast();
   std::set<SessionId> downloading_;  // They are not in `sessions_`.

@@ -20,6 +20,7 @@ struct Session {
   // The client's incarnation, if it has received an offer; otherwise 0.
   uint64_t offered_to = 0;
   int strikes = 0;
+  bool wants_final_model = false;  // Set only for a device that has checked in.
 
   // A token bucket: the messages that it may send, as of `budget_at`.
   double budget = 0;

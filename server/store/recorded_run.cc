@@ -55,6 +55,7 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
         run.membership = record.membership();
         break;
       case v1::JournalRecord::kPartGiven:
+      case v1::JournalRecord::kDeviceSeen:
       case v1::JournalRecord::kSurveyed:
         break;
       case v1::JournalRecord::KIND_NOT_SET:
@@ -134,6 +135,21 @@ std::map<std::string, int32_t> PartHolders::parts() const {
     if (holder_of_.at(part) == client) parts[client] = part;
   }
   return parts;
+}
+
+absl::StatusOr<std::vector<uint64_t>> ReadSeenDevices(
+    const std::string& folder) {
+  std::vector<uint64_t> seen;
+  v1::JournalRecord record;
+  const auto take = [&](absl::string_view bytes) {
+    if (KindOf(bytes) == v1::JournalRecord::kDeviceSeen &&
+        record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+      seen.push_back(record.device_seen());
+    }
+  };
+  PARLEY_RETURN_IF_ERROR(
+      ScanJournal(absl::StrCat(folder, "/", kJournalFile), take).status());
+  return seen;
 }
 
 absl::StatusOr<EarlierRounds> ReadEarlierRounds(const std::string& folder,

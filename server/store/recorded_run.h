@@ -72,6 +72,10 @@ struct EarlierRounds {
   std::map<std::string, int32_t> parts;  // as PartHolders has them
 };
 
+// Returns the device_seen records of a run's folder. Fails like ScanJournal.
+absl::StatusOr<std::vector<uint64_t>> ReadSeenDevices(
+    const std::string& folder);
+
 // Of a run's folder: `opened` are those after round `after`. As ScanJournal.
 absl::StatusOr<EarlierRounds> ReadEarlierRounds(const std::string& folder,
                                                 int64_t after);

@@ -155,6 +155,15 @@ class FinalModelTest(unittest.TestCase):
         (self.folder / "picture.onnx").unlink()
         self.assertEqual(self.parley("predict", "mine.safetensors", "arrays:rows.npz"), expected)
 
+        # A device that never took part has to fetch the graph too.
+        self.serve(f'model {{ exported {{ path: "{TESTS}/exported/picture.onnx" }} }}' + TRAINING,
+                   "--set=cohort.check_in_seconds=19", "--set=cohort.max=1", "--set=stop.rounds=1")
+        for name in ("early", "late"):
+            device = self.site(name, "--once", "--state", name, data="arrays:rows.npz")
+            self.assertEqual(device.wait(), 0)
+        self.assertEqual(self.parley("predict", "late/results/run.safetensors", "arrays:rows.npz"),
+                         self.parley("predict", "hub", "arrays:rows.npz"))
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -118,6 +118,101 @@ class FleetTest(SiteCase):
         self.assertEqual(server.wait(), 0)
         self.assertLess(server.rounds()[-1]["train_loss"], 0.1)
 
+    def test_declared_columns_need_no_survey(self):
+        page = (pathlib.Path(__file__).resolve().parents[2] / "docs/fleets.md").read_text()
+        text = page.split("# declared.textproto")[1].split("```")[0]
+        sets = ["--set=cohort.max=2", "--set=cohort.check_in_seconds=0.2"]
+        self.write("empty.csv", "age,ward,sick\n")
+        for resume, rounds in (([], 2), (["--resume"], 3)):
+            server = self.host(text, *sets, *resume, f"--set=stop.rounds={rounds}")
+            devices = [self.client("north")]
+            self.assertEqual(self.client("empty", "--once").wait(100), 1)
+            devices.append(self.client("south"))
+            self.assertEqual([server.wait()] + [one.wait(100) for one in devices], [0] * 3)
+            self.assertEqual(len(server.rounds()), rounds)
+        self.assertEqual(self.parley("predict", "north/results/run.safetensors", "west.csv"),
+                         self.parley("predict", "run", "west.csv"))
+        self.assertIn("(low and high)", self.parley(
+            "explain", "run.textproto", "--set=data.prepare.auto={}", code=2))
+
+    def test_a_device_of_a_queue_returns_once_it_has_rows(self):
+        self.serve()
+        self.write("new.csv", "age,sick\n")
+        run = self.submit("fleet.textproto", """
+            model { logistic {} features: 1 } data { columns: "age" } stop { rounds: 1 }
+            local { gd {} step_size { initial: 0.1 } } cohort { check_in_seconds: 0.2 max: 1 }""")
+        self.client("new")
+        wait_for_text(self.folder / "new.log", "no rows")
+        self.write("new.csv", "age,sick\n1,0\n2,1\n")
+        self.finish(run)
+
+    def test_a_late_device_gets_the_model_of_a_single_run(self):
+        server = self.host(RUN, "--set=cohort.max=1", "--set=stop.rounds=1",
+                           "--set=cohort.check_in_seconds=19")
+        for i in range(2):
+            self.assertEqual(self.device(i, "--once").wait(100), 0)
+            self.assertEqual((self.folder / f"device{i}/results/run.safetensors").read_bytes(),
+                             (server.folder / "model.safetensors").read_bytes())
+
+    def test_a_queue_gives_the_model_to_devices_that_took_no_part(self):
+        for words in ("init", "add localhost --role coordinator", "add device0 device1 device9",
+                      "add alice --role researcher"):
+            self.parley("certs", *words.split())
+
+        def key(name):
+            return (f"--tls-ca={self.folder}/certs/ca.pem",
+                    f"--tls-cert={self.folder}/certs/{name}.pem",
+                    f"--tls-key={self.folder}/certs/{name}.key")
+
+        def serve():
+            self.address = "127.0.0.1:0"
+            server = self.serve(*key("localhost"))
+            self.address = self.address.replace("127.0.0.1", "localhost")
+            return server
+
+        def check_in(i):
+            (self.folder / f"device{i}/check-in.json").unlink(missing_ok=True)
+            self.assertEqual(self.device(i, "--once", *key(f"device{i}")).wait(100), 0)
+            return list(self.folder.glob(f"device{i}/results/*"))
+
+        def train(name, extra=""):
+            text = RUN.replace("max: 3", 'max: 1 clients: ["device0", "device1"]')
+            run = self.submit(name, text.replace("rounds: 6", "rounds: 1") + extra)
+            device = self.device(0, *key("device0"))
+            self.finish(run)
+            device.kill()
+            return run
+
+        def refusal(name, run):
+            return self.parley("predict", self.address, "north.csv", "--run", run, *key(name),
+                               code=1)
+
+        self.credentials = key("alice")
+        server = serve()
+        run = train("closed", "checkpoints { withhold_final_model: true }")
+        self.assertEqual(check_in(1), [])
+        self.assertIn("withhold_final_model", refusal("device1", run))
+        run = train("open")
+        server.__exit__()
+        serve()
+        [saved] = check_in(1)
+        self.assertEqual(saved.read_bytes(),
+                         (self.folder / "runs" / run / "model.safetensors").read_bytes())
+        # It stops downloading what it has.
+        wait_until(lambda: saved.stat().st_mtime_ns == check_in(1)[0].stat().st_mtime_ns)
+        self.assertEqual(check_in(9), [])
+        self.assertIn("took part in none", refusal("device9", run))
+
+    def test_two_devices_with_one_name_are_reported(self):
+        self.host(RUN)
+        first = self.device(0, "--once")
+        wait_for_text(self.folder / "device0.log", "waiting")
+        self.start(self.bin / "parley-client", "--once", "--server", self.address,
+                   "--name=device0", "--state=copy", "--log=copy.log")
+        self.assertEqual(first.wait(100), 0)
+        wait_for_text(self.folder / "device0.log", "same name")
+        wait_for_text(self.folder / "server.log", "same name, 'device0'")
+
     def test_parley_run_ends_its_devices(self):
         self.write("run.textproto", RUN + "personal { ditto {} }")
         self.parley("run", "run.textproto", "--dir", "run", "--set", "data.held_out=0.2")

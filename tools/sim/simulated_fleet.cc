@@ -83,6 +83,7 @@ void SimulatedFleet::CheckIn(int64_t device) {
   SessionDriverOptions options;
   options.incarnation = ++incarnations_;
   options.once = true;
+  options.pace = {.longest = longest_};  // As if it had kept its state.
   options.only_features = features_;
   options.on_away = [&present](const CheckInPace& pace) {
     present.absence = pace.absence;

@@ -200,9 +200,11 @@ struct Say {
   LogLevel level;
   std::string text;
 };
-// The coordinator offers the report of a run that has finished.
+// The coordinator offers the report of a run that has finished, or with
+// `fleet`, the final model of a run that this session has not joined.
 struct FetchResults {
   std::string run;
+  std::optional<v1::FinishedFleet> fleet = {};
 };
 // The session's last effect.
 struct Exit {

@@ -250,6 +250,15 @@ void SessionMachine::OnNotice(std::string text) {
 
 void SessionMachine::OnCoordinatorNotice(const v1::ServerMessage& message) {
   const v1::Notice& notice = message.notice();
+  if (notice.has_finished_fleet()) {
+    // The model of the session's own run follows its Goodbye.
+    if (!message.run().empty() && message.run() != run_.name()) {
+      step_.Emit(
+          session_effect::FetchResults{message.run(), notice.finished_fleet()});
+      fetches_model_ = true;
+    }
+    return;
+  }
   if (!notice.results_of().empty()) {
     step_.Emit(session_effect::FetchResults{notice.results_of()});
   }
@@ -257,6 +266,8 @@ void SessionMachine::OnCoordinatorNotice(const v1::ServerMessage& message) {
     if (check_in_.OnNotice(notice)) tasks_.Cancel();  // Its round is over.
     // A queue has no run for the device.
     if (message.run().empty() && !check_in_.wants_to_stay()) {
+      // By its return, it may have rows or the run may have been resumed.
+      request_.ForgetRefusals();
       check_in_.BackOff();
       return GoAway(notice.text());
     }
@@ -279,7 +290,12 @@ void SessionMachine::OnGoodbye(const std::string& run,
     // A description ends in its survey, before the client has joined it.
     const std::string& served =
         run_.name().empty() ? survey_.run() : run_.name();
-    if (!run.empty() && run != served) return Exit(absl::OkStatus());
+    if (!run.empty() && run != served) {
+      // The open connection keeps the coordinator waiting for the download.
+      return fetches_model_ && served.empty()
+                 ? link_.Exit(absl::OkStatus(), goodbye.final_model())
+                 : Exit(absl::OkStatus());
+    }
     if (goodbye.results()) step_.Emit(session_effect::FetchResults{served});
     tasks_.Cancel();
     return link_.Exit(absl::OkStatus(), goodbye.final_model());

@@ -119,6 +119,7 @@ class SessionMachine {
   session_internal::StepContext step_;
   session_internal::JoinRequest request_;
   session_internal::CheckIn check_in_;
+  bool fetches_model_ = false;  // It has received a Notice.finished_fleet.
   session_internal::JoinedRun run_;
   session_internal::CoordinatorLink link_;
   session_internal::RunOffer offer_;

@@ -36,6 +36,7 @@ class SecureProgram final : public RoundProgram {
 
   ProgramStep Begin(Round& round) override {
     if (summing_) return Follow(round, sum_.Continue(round));
+    sum_.UpdateBarred(round);
     return Plan(round, program_->Begin(round), /*begins=*/true);
   }
 
@@ -50,6 +51,7 @@ class SecureProgram final : public RoundProgram {
   }
 
   ProgramStep AfterUpdate(Round& round) override {
+    sum_.UpdateBarred(round);
     return Plan(round, program_->AfterUpdate(round));
   }
 

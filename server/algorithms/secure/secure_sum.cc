@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/features/dp_plan.h"
 #include "common/features/pooled_answer.h"
 #include "common/privacy/sum_names.h"
 #include "common/wire/failure.h"
@@ -44,6 +45,16 @@ SecureSum::SecureSum(RoundContext* context)
   const bool skips =
       context->options.config.cohort().too_few() == v1::Cohort::SKIP;
   for (const v1::SealedSum& sum : stored_) {
+    for (const v1::SealedSum::Earlier& earlier : sum.earlier()) {
+      bindings_.push_front(
+          {sum.purpose(),
+           sum.subject(),
+           earlier.round(),
+           {earlier.survivors().begin(), earlier.survivors().end()},
+           earlier.scales(),
+           earlier.may_void(),
+           /*opened=*/false});
+    }
     Bind(sum, !skips && sum.round() <= context->options.committed_rounds);
   }
 }
@@ -52,9 +63,20 @@ void SecureSum::Bind(const v1::SealedSum& sum, bool opened) {
   const bool may_void = absl::c_any_of(sum.tally().entries(), [](auto& entry) {
     return entry.name() == kVoidEntry;
   });
-  if (bindings_.size() == kKeptBindings) bindings_.pop_back();
+  std::vector<std::string> survivors = SurvivorsOf(sum);
+  std::erase_if(bindings_, [&](const Binding& old) {
+    return old.purpose == sum.purpose() && old.model_hash == sum.subject() &&
+           old.survivors == survivors;
+  });
+  // A fleet must not forget any sum of the model that it is still training.
+  while (bindings_.size() >= kKeptBindings &&
+         !(context_.fleet &&
+           (sum.round() <= context_.options.committed_rounds + 1 ||
+            bindings_.back().model_hash == sum.subject()))) {
+    bindings_.pop_back();
+  }
   bindings_.push_front({sum.purpose(), sum.subject(), sum.round(),
-                        SurvivorsOf(sum), sum.scales(), may_void, opened});
+                        std::move(survivors), sum.scales(), may_void, opened});
 }
 
 SecureSum::Binding* SecureSum::FindBinding(const Round& round) {
@@ -104,7 +126,28 @@ SecureSum::Step SecureSum::Continue(Round& round) {
   if (reopens_) return Reopen(round);
   members_ = request_.members;
   outcomes_.Clear();
-  const Binding* const bound = FindBinding(round);
+  const Binding* bound = FindBinding(round);
+  if (context_.fleet && !request_.phase->policy.optional) {
+    barred_purpose_ = request_.purpose;
+    barred_model_ = round.model_hash;
+    bound = ChooseBinding(round);
+    if (bound == nullptr && absl::c_any_of(members_, [this](const auto& name) {
+          return context_.fleet->barred.contains(name);
+        })) {
+      return StartWithOthers();
+    }
+    // The barred devices would grow in number with each further round.
+    const int64_t opened =
+        absl::c_count_if(bindings_, [this](const Binding& sum) {
+          return sum.opened && sum.purpose == barred_purpose_ &&
+                 sum.model_hash == barred_model_;
+        });
+    converged_ = request_.purpose != kRangePurpose &&
+                 std::cmp_greater_equal(opened, kKeptBindings);
+    if (converged_) {
+      return GiveUp(round, "with ever new devices", /*may_resume=*/false);
+    }
+  }
   exact_ = bound != nullptr || round.recorded != nullptr;
   if (bound != nullptr) {
     members_ = bound->survivors;
@@ -128,6 +171,7 @@ SecureSum::Step SecureSum::Continue(Round& round) {
     failed.awaited = kMinSumClients - CountOf(members_);
     return failed;
   }
+  if (bound != nullptr && bound->round == round.number) ChargeRepeat();
   ++attempts_;
   // Clients may have gone since the program chose them.
   const PhasePolicy& wanted = request_.phase->policy;
@@ -191,7 +235,6 @@ std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
     return std::nullopt;
   }
   if (request_.phase->policy.optional) return Fail(/*retry=*/false);
-  if (context_.fleet) return StartWithOthers(round);
   const absl::Time now = context_.out.now;
   // StallWatch limits the wait of a survey.
   const bool waits = round.recorded != nullptr || round.number == 0 ||
@@ -215,21 +258,82 @@ std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
       until);
 }
 
-// Two sums of one model reveal nothing more than each of them does if they have
-// no client in common, and a fleet has enough others.
-SecureSum::Step SecureSum::StartWithOthers(const Round& round) {
-  context_.out.Warn(absl::StrCat(request_.phase->title,
-                                 ": devices of the secure sum have left, so it "
-                                 "starts again with other devices only"));
+// A repeat has new shared noise, and a device that has restarted without its
+// state would not count the first sum.
+void SecureSum::ChargeRepeat() {
+  if (!context_.fleet || request_.phase->policy.optional ||
+      !SharesNoise(context_.options.config))
+    return;
+  DeviceTable& devices = context_.fleet->devices;
   for (const std::string& name : members_) {
-    context_.fleet->barred.insert(name);
-    context_.pool.Remove(name);
+    Client& client = *context_.registry.Find(name);
+    if (!client.is_device) continue;
+    devices.RaiseRounds(name, devices.RoundsOf(name) + 1);
+    client.reported_updates = 0;  // Its next report must not count it again.
   }
-  std::erase_if(bindings_, [&](const Binding& binding) {
-    return binding.purpose == request_.purpose &&
-           binding.model_hash == round.model_hash;
-  });
-  converged_ = false;
+}
+
+void SecureSum::Unbar(const std::string& name) {
+  if (context_.fleet->barred.erase(name) > 0 &&
+      context_.registry.Find(name) != nullptr) {
+    context_.pool.Add(name);
+  }
+}
+
+void SecureSum::UpdateBarred(const Round& round) {
+  if (!context_.fleet) return;
+  if (std::exchange(barred_model_, round.model_hash) != round.model_hash) {
+    for (const std::string& name : std::set(context_.fleet->barred))
+      Unbar(name);
+  }
+  ChooseBinding(round);
+}
+
+// Two sums of one model reveal nothing more than each of them does if they have
+// no client in common.
+const SecureSum::Binding* SecureSum::ChooseBinding(const Round& round) {
+  Fleet& fleet = *context_.fleet;
+  const auto refuses = [&](const std::string& name) {
+    if (SharesNoise(context_.options.config) &&
+        fleet.devices.IsExhausted(name)) {
+      return true;
+    }
+    return attempted_.first == round.number &&
+           (refusals_.contains(name) || failing_.contains(name));
+  };
+  const Binding* chosen = nullptr;
+  fleet.stranded = 0;
+  for (const Binding& binding : bindings_) {
+    if (binding.purpose != barred_purpose_ ||
+        binding.model_hash != round.model_hash) {
+      continue;
+    }
+    const std::vector<std::string>& names = binding.survivors;
+    const bool refused = absl::c_any_of(names, refuses);
+    if (chosen == nullptr && !refused &&
+        Attendance(names, CountOf(names), context_.registry).suffices()) {
+      chosen = &binding;
+      for (const std::string& name : names) Unbar(name);
+      continue;
+    }
+    for (const std::string& name : names) {
+      fleet.barred.insert(name);
+      context_.pool.Remove(name);
+      if (!refused) continue;
+      fleet.devices.Deselect(name);
+      if (!fleet.devices.IsExhausted(name)) ++fleet.stranded;
+    }
+  }
+  fleet.repeats_sum = chosen != nullptr;
+  return chosen;
+}
+
+SecureSum::Step SecureSum::StartWithOthers() {
+  ++attempts_;
+  context_.out.Warn(absl::StrCat(
+      request_.phase->title,
+      ": devices of the secure sum have left, so it starts again with other "
+      "devices only, or with the same ones if all of them return first"));
   return Fail(/*retry=*/true);
 }
 
@@ -385,6 +489,8 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
       refusals_[name] = reason;
       if (!conflicts_.contains(name)) continue;
       const v1::Cause& conflict = conflicts_[name];
+      // A device's rows may well change, and other devices can take over.
+      if (context_.fleet && exact_) continue;
       // Clients remember more of the earlier models than `bindings_` does.
       converged_ = round.number > 0 && conflict.round() != round.number &&
                    conflict.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS;
@@ -443,6 +549,18 @@ SecureSum::Step SecureSum::Seal(Round& round) {
         ": the secure sum leaves out metrics that only some clients report"));
   }
   Bind(sum, /*opened=*/false);
+  for (const Binding& other : bindings_) {
+    if (&other == &bindings_.front() || other.purpose != sum.purpose() ||
+        other.model_hash != sum.subject()) {
+      continue;
+    }
+    v1::SealedSum::Earlier& earlier = *sum.add_earlier();
+    earlier.set_round(other.round);
+    earlier.mutable_survivors()->Assign(other.survivors.begin(),
+                                        other.survivors.end());
+    *earlier.mutable_scales() = other.scales;
+    earlier.set_may_void(other.may_void);
+  }
   opening_.emplace(sum);
   resumed_ = false;
   // If everybody takes part, the next sum probably has the same clients.

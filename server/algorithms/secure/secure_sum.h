@@ -22,7 +22,8 @@
 namespace parley {
 
 // Once a sum's survivors are decided, it is stored, and no other set of clients
-// is ever summed for the same purpose and model. Not thread-safe.
+// is ever summed for the same purpose and model. A fleet may sum another set
+// if it has no client in common with any earlier one. Not thread-safe.
 class SecureSum {
  public:
   using Scales = google::protobuf::RepeatedPtrField<v1::SumScale>;
@@ -63,6 +64,10 @@ class SecureSum {
   // Returns whether all of these clients can make a sum void.
   bool CanVoid(const std::vector<std::string>& clients) const;
 
+  // Keeps the clients of a fleet out of the pool while they cannot be summed.
+  // Call it before a cohort is chosen, and after the model has been updated.
+  void UpdateBarred(const Round& round);
+
   // Each returns the next step: the first, and the ones after step::Wait, after
   // a phase, and after the driver has stored or opened the sum.
   Step Start(Round& round, Request request);
@@ -84,6 +89,7 @@ class SecureSum {
   };
 
   void Bind(const v1::SealedSum& sum, bool opened);
+  // Returns the latest binding of the request's purpose and the round's model.
   Binding* FindBinding(const Round& round);
   // Returns the step to take if the sum lacks one of its `members_`.
   std::optional<Step> AwaitMembers(const Round& round);
@@ -94,7 +100,12 @@ class SecureSum {
   step::End GiveUp(const Round& round, absl::string_view why,
                    bool may_resume) const;
   void LeaveOutFailing();
-  Step StartWithOthers(const Round& round);
+  // Returns a fleet's sum of this model whose clients can all repeat it, or
+  // null. Bars the clients of its other sums.
+  const Binding* ChooseBinding(const Round& round);
+  void ChargeRepeat();
+  void Unbar(const std::string& name);
+  Step StartWithOthers();
   // Returns a phase in which `members` answer without their data.
   step::RunPhase PhaseOf(Round& round, Stage stage,
                          std::vector<std::string> members);
@@ -112,6 +123,10 @@ class SecureSum {
   KeyExchange exchange_;
   std::vector<v1::SealedSum> stored_;  // By an earlier coordinator.
   std::deque<Binding> bindings_;       // The latest few.
+
+  // The sums that Fleet::barred is about.
+  std::string barred_purpose_;
+  uint64_t barred_model_ = 0;
 
   Request request_ = {};
   absl::Duration time_limit_;

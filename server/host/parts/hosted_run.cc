@@ -2,7 +2,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/features/rules/wanted_clients.h"
+#include "server/host/run_removal.h"
 #include "server/host/run_times.h"
+#include "server/run/farewell.h"
 #include "server/run/run_files.h"
 
 namespace parley {
@@ -35,6 +37,12 @@ class HeldSink final : public ChunkSink {
   const std::unique_ptr<ChunkSink> sink_;
 };
 
+void SetAudience(const v1::RunConfig& config, HostedRun& run) {
+  run.cohort = CohortWithinStudy(config);
+  run.dataset = config.data().dataset();
+  run.fleet = FinishedFleetOf(config);
+}
+
 }  // namespace
 
 RunPtr HostedRun::Queued(v1::RunConfig config, std::string folder, bool resume,
@@ -52,8 +60,7 @@ RunPtr HostedRun::Queued(v1::RunConfig config, std::string folder, bool resume,
   run->status.set_submitted_by(submitted_by);
   run->status.set_submit_time(ReadSubmitTime(run->folder));
   SetStudy(config, &run->status);
-  run->cohort = CohortWithinStudy(config);
-  run->dataset = config.data().dataset();
+  SetAudience(config, *run);
   run->config = std::move(config);
   return run;
 }
@@ -67,6 +74,7 @@ RunPtr HostedRun::Ended(v1::RunStatus status) {
   run->status.set_submit_time(ReadSubmitTime(run->folder));
   run->status.set_end_time(ReadEndTime(run->folder));
   run->status.clear_eta_seconds();
+  SetAudience(ParseRunFile(run->folder), *run);
   return run;
 }
 

@@ -6,7 +6,10 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "common/base/printable.h"
+#include "common/wire/check_in.h"
+#include "common/wire/final_model.h"
 #include "server/access/run_viewer.h"
 #include "server/registry/registry.h"
 #include "server/run/dismissal.h"
@@ -69,7 +72,9 @@ bool SessionRouter::Receive(SessionId id, v1::ClientMessage message,
   if (it == routes_.end()) {
     const Guest* const guest =
         lobby_.Receive(id, std::move(message), options_->clock->Now(), out);
-    if (guest != nullptr && !Place(id, out)) SendNotice(id, out);
+    if (guest == nullptr) return true;
+    OfferLatestModel(*guest, out);
+    if (!Place(id, out)) SendNotice(id, out);
     return true;
   }
   Route& route = it->second;
@@ -246,6 +251,28 @@ void SessionRouter::SendNotice(SessionId id, Answers* out) const {
                     " that this client has joined or left");
   }
   lobby_.Notify(id, text, out);
+}
+
+void SessionRouter::OfferLatestModel(const Guest& guest, Answers* out) const {
+  const v1::Register& client = guest.hello.register_();
+  if (!IsDevice(client) ||
+      !absl::c_linear_search(client.features(), kFinalModelFeature)) {
+    return;
+  }
+  const HostedRun* last = nullptr;
+  for (auto it = runs_->all().rbegin(); it != runs_->all().rend(); ++it) {
+    const HostedRun& run = **it;
+    if (run.stage == RunStage::kEnded && run.status.state() == v1::FINISHED &&
+        (last == nullptr || run.status.end_time() > last->status.end_time()) &&
+        CheckAsked(run.cohort, run.dataset, client).ok()) {
+      last = &run;
+    }
+  }
+  if (last == nullptr || !last->fleet) return;
+  // The end is known only to the second, and is in calendar time.
+  const absl::Time end = absl::FromUnixSeconds(last->status.end_time() + 1);
+  out->Send(guest.sink,
+            OfferFinalModel(last->name, *last->fleet, absl::Now() - end));
 }
 
 RunPtr SessionRouter::RunFor(const Guest& guest) {

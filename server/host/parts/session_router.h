@@ -81,6 +81,9 @@ class SessionRouter {
   void Enter(SessionId id, Guest guest, const RunPtr& run);
   // Tells a guest in the lobby what it is waiting for.
   void SendNotice(SessionId id, Answers* out) const;
+  // Offers the model of the last run that has finished and that asked for the
+  // guest, if that was a fleet's run.
+  void OfferLatestModel(const Guest& guest, Answers* out) const;
   // Returns the run for a guest that names none, or null.
   RunPtr RunFor(const Guest& guest);
   // Returns whether the run accepts the guest. If it does not, its driver may

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -29,6 +30,9 @@ class CheckInDesk {
   struct Host {
     std::function<void(SessionId, Session&, const v1::Register&)> admit;
     std::function<void(const std::string& name)> remove;
+    // Removes a client that may have an open task.
+    std::function<void(const std::string& name, absl::string_view reason)>
+        expel;
   };
 
   // Borrows the pointers. `context` must have a fleet.
@@ -42,6 +46,13 @@ class CheckInDesk {
   // Call it if a session closes or sends a message, which ends a device's wait.
   // Returns whether the session was waiting.
   bool EndWait(SessionId id);
+
+  // Call it with each message of a registered device, before handling it.
+  void OnMessage(const Client& device, const v1::ClientMessage& message);
+
+  // Sends away the devices that keep failing, so that others replace them. Call
+  // it before the flow advances.
+  void DismissFailing();
 
   void OnCheckpointed(int64_t round) { checkpointed_ = round; }
 
@@ -59,6 +70,10 @@ class CheckInDesk {
   void Release();
   bool IsAtWork(const Client& client) const;
   void Select(int64_t count);
+  bool Admit(const WaitingRoom::Device& device);
+  void MarkUnfit(const std::string& name);
+  void CheckForTwin(const v1::Register& hello, const Session& session);
+  const char* RefusalOf(const v1::Register& hello) const;
   void Dismiss(SessionId id, absl::string_view reason, absl::Duration absence);
   void SendNotice(SessionId id);
 
@@ -73,6 +88,8 @@ class CheckInDesk {
   ReturnSchedule schedule_;
   // The devices that may register at once, each with its round.
   std::map<std::string, int64_t> selected_;
+  std::set<std::string> silent_;  // Those of them that have sent no answer.
+  std::set<std::string> twins_;   // The names that have been reported.
   int64_t round_;  // The devices of earlier rounds have been released.
   int64_t checkpointed_;
   double rounding_ = 0.5;  // Of the devices' share of this round's cohort.

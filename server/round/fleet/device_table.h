@@ -8,8 +8,11 @@
 #include <string>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "absl/types/span.h"
+#include "parley/v1/journal.pb.h"
 
 namespace parley {
 
@@ -22,13 +25,31 @@ class DeviceTable {
   // This many records fit into the head of a checkpoint.
   static constexpr int64_t kMaxDevices = 4'000'000;
 
-  // `saved` is empty, or the result of Save.
-  explicit DeviceTable(absl::string_view saved);
+  // Continues from a checkpoint's head, which may be empty. `seen` has the
+  // journal's device_seen records.
+  explicit DeviceTable(const v1::Checkpoint& head,
+                       absl::Span<const uint64_t> seen = {});
 
   // Records a check-in, and returns the time since the device's previous one.
   // Returns nothing if the device is new and the table is full.
   std::optional<absl::Duration> CheckIn(absl::string_view name,
                                         absl::Duration now);
+
+  // Records when the device has been told to return.
+  void SetDue(absl::string_view name, absl::Duration due);
+  // Returns that time, or zero if the device has checked in since.
+  absl::Duration DueOf(absl::string_view name) const;
+
+  // Charges the device for the open round, unless it is selected already.
+  void Select(absl::string_view name);
+  bool IsSelected(absl::string_view name) const;
+  void Deselect(absl::string_view name);
+  void OnRoundCommitted() { selected_.clear(); }
+  // Records that the device was unable to train. With `refund`, the open round
+  // is taken off its count.
+  void MarkUnfit(absl::string_view name, bool refund, absl::Duration now);
+  // Returns RoundsOf plus the refunded rounds.
+  int64_t SelectionsOf(absl::string_view name) const;
 
   // The number of rounds for which the device has been selected.
   int64_t RoundsOf(absl::string_view name) const;
@@ -46,22 +67,33 @@ class DeviceTable {
   }
 
   int64_t size() const { return static_cast<int64_t>(records_.size()); }
-  int64_t exhausted() const { return exhausted_; }
+  int64_t limit() const { return limit_; }
+  // The exhausted devices, other than those of the open round.
+  int64_t CountSpent() const;
+  // The devices with budget that could not train when they were last selected.
+  int64_t unfit() const { return static_cast<int64_t>(unfit_.size()); }
+  // Whether a restart may have lost devices that were never selected.
+  bool has_gaps() const { return has_gaps_; }
   int64_t most_rounds() const { return most_rounds_; }
-  // When a new device last checked in.
+  // When a new device last checked in, or first turned out to be unfit.
   absl::Duration grown_at() const { return grown_at_; }
 
-  // Returns the records of the devices that have been selected.
-  std::string Save() const;
+  // Saves the records of the devices that have been selected.
+  void Save(v1::Checkpoint& head) const;
 
  private:
   struct Record {
     uint32_t rounds = 0;
     uint32_t state_round = 0;
     float seen_seconds = 0;
+    float due_seconds = 0;
   };
 
   absl::flat_hash_map<uint64_t, Record> records_;
+  absl::flat_hash_set<uint64_t> selected_;
+  absl::flat_hash_set<uint64_t> unfit_;
+  absl::flat_hash_map<uint64_t, uint32_t> refunds_;
+  bool has_gaps_ = false;
   int64_t limit_ = std::numeric_limits<uint32_t>::max();
   int64_t exhausted_ = 0;
   int64_t most_rounds_ = 0;

@@ -32,6 +32,11 @@ WaitingRoom::Device WaitingRoom::TakeFirst() {
   return first;
 }
 
+const WaitingRoom::Device* WaitingRoom::Find(const std::string& name) const {
+  const auto it = sessions_.find(name);
+  return it == sessions_.end() ? nullptr : &devices_.at(claims_.at(it->second));
+}
+
 bool WaitingRoom::Remove(SessionId session) {
   const auto claim = claims_.extract(session);
   if (claim.empty()) return false;

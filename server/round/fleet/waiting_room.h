@@ -38,6 +38,9 @@ class WaitingRoom {
   // Removes the device with the strongest claim. The room must not be empty.
   Device TakeFirst();
 
+  // Returns null if no device of this name is waiting.
+  const Device* Find(const std::string& name) const;
+
   // Returns false if the session was not in the room.
   bool Remove(SessionId session);
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/wire/check_in.h"
+#include "common/wire/checksum.h"
 #include "server/round/fleet/device_table.h"
 #include "server/round/fleet/return_schedule.h"
 #include "server/round/fleet/waiting_room.h"
@@ -23,7 +24,8 @@ using ::testing::Le;
 using ::testing::UnorderedElementsAre;
 
 TEST(DeviceTable, SavesOnlyTheDevicesThatWereSelected) {
-  DeviceTable table("");
+  v1::Checkpoint head;
+  DeviceTable table(head);
   EXPECT_EQ(table.CheckIn("a", absl::Seconds(5)), absl::Seconds(5));
   EXPECT_EQ(table.CheckIn("a", absl::Seconds(7)), absl::Seconds(2));
   table.CheckIn("b", absl::Seconds(8));
@@ -32,14 +34,45 @@ TEST(DeviceTable, SavesOnlyTheDevicesThatWereSelected) {
   EXPECT_TRUE(table.SetStateRound("b", 9));
   EXPECT_FALSE(table.SetStateRound("site", 9));
 
-  DeviceTable restored(table.Save() + "torn");
+  table.Save(head);
+  *head.mutable_devices() += "torn";
+  DeviceTable restored(head);
+  EXPECT_TRUE(restored.has_gaps());  // As in a folder of Parley 0.4.
   EXPECT_EQ(restored.size(), 1);
   EXPECT_EQ(restored.StateRoundOf("b"), 9);
   EXPECT_EQ(restored.most_rounds(), 2);
   restored.Limit(2);
   EXPECT_TRUE(restored.IsExhausted("b"));
   EXPECT_FALSE(restored.IsExhausted("a"));
-  EXPECT_EQ(restored.exhausted(), 1);
+  EXPECT_EQ(restored.CountSpent(), 1);
+}
+
+TEST(DeviceTable, ARestartKeepsAbsentDevicesAndChargesNoRoundTwice) {
+  v1::Checkpoint head;
+  DeviceTable table(head);
+  table.Select("a");
+  table.Save(head);
+  DeviceTable restored(head, {Checksum("a"), Checksum("absent")});
+  restored.Select("a");
+  restored.Limit(1);
+  EXPECT_EQ(restored.RoundsOf("a"), 1);
+  EXPECT_EQ(restored.size(), 2);
+  EXPECT_FALSE(restored.has_gaps());
+  EXPECT_EQ(restored.CountSpent(), 0);
+  restored.OnRoundCommitted();
+  EXPECT_EQ(restored.CountSpent(), 1);
+}
+
+TEST(DeviceTable, ARefundRestoresTheBudgetButNotThePriority) {
+  DeviceTable table(v1::Checkpoint{});
+  table.Limit(1);
+  for (const bool refund : {true, false}) {
+    table.Select("a");
+    table.MarkUnfit("a", refund, absl::Seconds(1));
+    EXPECT_EQ(table.unfit(), refund);
+    EXPECT_EQ(table.CountSpent(), !refund);
+  }
+  EXPECT_EQ(table.SelectionsOf("a"), 2);
 }
 
 TEST(ReturnSchedule, SpreadsABurstAndStillFillsEachRound) {
@@ -168,6 +201,91 @@ TEST(Fleet, ADeviceThatStopsWaitingIsNotSelected) {
   EXPECT_EQ(world.client("b").session, 0);
   CheckIn(world, {"c"});
   EXPECT_FALSE(world.client("c").welcome);
+}
+
+// Checks in as a new process, and leaves if it is selected.
+void CheckInWithoutRows(RoundWorld& world, const std::string& name) {
+  world.client(name) = {.incarnation = world.client(name).incarnation + 1};
+  CheckIn(world, {name});
+  if (!world.client(name).welcome) return;
+  v1::ClientMessage message;
+  message.mutable_leave()->set_unfit(true);
+  message.mutable_leave()->set_reason("no rows");
+  world.Say(name, message);
+}
+
+TEST(Fleet, ADeviceWithoutRowsDoesNotProlongARoundByReturning) {
+  v1::RunConfig config = FleetRun();
+  config.mutable_cohort()->clear_too_few();
+  RoundWorld world(config);
+  CheckIn(world, {"a"});
+  CheckInWithoutRows(world, "empty");
+  world.Answer("a");
+  for (int i = 0; i < 3; ++i) {
+    CheckInWithoutRows(world, "empty");
+    world.Advance(absl::Seconds(25), {"a"});
+  }
+  EXPECT_EQ(world.reports.size(), 1);
+}
+
+TEST(Fleet, ADeviceWithoutRowsDoesNotEndARunWhoseOtherDevicesAreAway) {
+  v1::RunConfig config = FleetRun(1);
+  config.mutable_limits()->set_unfit_seconds(60);
+  RoundWorld world(config);
+  CheckIn(world, {"a"});
+  world.Answer("a");
+  CheckInWithoutRows(world, "empty");
+  world.Advance(absl::Hours(3));
+  ASSERT_FALSE(world.end);
+  CheckIn(world, {"a"});
+  world.Answer("a");
+  EXPECT_EQ(world.reports.size(), 2);
+}
+
+TEST(Fleet, ARunWithOnlyDevicesWithoutRowsFailsWithTheirReason) {
+  v1::RunConfig config = FleetRun(1);
+  config.mutable_limits()->set_unfit_seconds(60);
+  RoundWorld world(config);
+  for (int i = 0; i < 5; ++i) {
+    ASSERT_FALSE(world.end);  // Others have twice check_in_seconds to come.
+    CheckInWithoutRows(world, "empty");
+    world.Advance(absl::Seconds(300));
+  }
+  ASSERT_TRUE(world.end);
+  EXPECT_THAT(world.end->reason, HasSubstr("no rows"));
+}
+
+TEST(Fleet, AWaitingDeviceReplacesOneThatKeepsFailing) {
+  v1::RunConfig config = FleetRun(1);
+  config.clear_data();
+  RoundWorld world(config);
+  CheckIn(world, {"failing", "a"});
+  for (int attempt = 0; attempt < 8; ++attempt) {
+    world.Advance(absl::Seconds(31), {"failing"});
+    world.Fail("failing", "no rows");
+  }
+  ASSERT_FALSE(world.end);
+  world.Answer("a");
+  EXPECT_THAT(world.folded[0], ElementsAre("a"));
+}
+
+TEST(Fleet, ReportsANameThatReturnsBeforeItIsDue) {
+  v1::RunConfig config = FleetRun(1);
+  config.mutable_cohort()->set_check_in_seconds(10);
+  for (const bool punctual : {true, false}) {
+    RoundWorld world(config);
+    CheckIn(world, {"a"});
+    world.Answer("a");
+    if (punctual) {
+      world.Advance(
+          absl::Milliseconds(world.client("a").goodbye->return_after_ms()));
+    }
+    v1::Register hello = world.Hello("a");
+    hello.add_features(kCheckInFeature);
+    hello.set_returning(true);
+    world.Join("a", hello);
+    EXPECT_EQ(world.Said("same name, 'a'"), !punctual);
+  }
 }
 
 TEST(Fleet, AnOlderClientStaysConnected) {

@@ -155,12 +155,50 @@ TEST_F(FleetRunTest, OtherDevicesReplaceASecureSumThatCannotBeOpened) {
   // Round 2 is stored but not saved, and its devices have forgotten their keys.
   std::filesystem::remove(folder_ + "/checkpoint-00000002");
   options_.resume = true;
+  options_.devices.availability = 0.2;  // They do not all return.
   Run("privacy { secure_sum {} }", {"stop.rounds=3"});
   ASSERT_EQ(reports_.size(), 4);
   EXPECT_EQ(reports_[2].round, 2);
   for (const std::string& name : reports_[2].counted) {
     EXPECT_EQ(std::ranges::count(reports_[1].counted, name), 0);
   }
+}
+
+TEST_F(FleetRunTest, TheSameDevicesRepeatASecureSumIfThereAreTooFewOthers) {
+  options_.devices = {};
+  options_.folder = folder_;
+  const std::vector<std::string> sets = {"data.partition.parts=13",
+                                         "stop.rounds=2"};
+  Run("privacy { secure_sum {} }", sets);
+  // Each restart loses round 2, and there are devices for only two sums.
+  options_.resume = true;
+  for (int restart = 0; restart < 4; ++restart) {
+    std::filesystem::remove(folder_ + "/checkpoint-00000002");
+    Run("privacy { secure_sum {} }", sets);
+  }
+  ASSERT_EQ(reports_.size(), 6);
+  std::map<std::string, std::vector<std::string>> sum_of;
+  for (size_t i = 1; i < reports_.size(); ++i) {
+    std::vector<std::string>& sum = reports_[i].counted;
+    std::ranges::sort(sum);
+    for (const std::string& name : sum) {
+      EXPECT_EQ(sum_of.try_emplace(name, sum).first->second, sum);
+    }
+  }
+}
+
+TEST_F(FleetRunTest, AResumedRunKnowsTheDevicesThatWereNeverSelected) {
+  constexpr char kPrivate[] =
+      "privacy { dp { unit: CLIENT epsilon: 5 rounds_per_client: 1 } }";
+  options_.devices = {1, 0, absl::Seconds(20)};
+  options_.folder = folder_;
+  Run(kPrivate,
+      {"cohort.check_in_seconds=10", "cohort.max=1", "stop.wall_seconds=50"});
+  options_.resume = true;
+  options_.devices.availability = 0.01;
+  EXPECT_EQ(Run(kPrivate, {"cohort.check_in_seconds=10", "cohort.max=1"})
+                .status.round(),
+            12);
 }
 
 TEST_F(FleetRunTest, AFleetThatNeverGathersEndsTheSimulation) {
