@@ -19,13 +19,19 @@ target_link_libraries(play-schedules PRIVATE parley_virtual_time parley_server_h
 # ./check plays the first seeds, and ./check --long continues from there.
 set(plain 200)
 set(private 150)
+set(fleet 72)
 if(PARLEY_SANITIZE_OPTIMIZATION STREQUAL -O0)  # There, a schedule takes about a second.
   set(plain 60)
   set(private 30)
+  set(fleet 12)
 endif()
 add_test(NAME faults.schedules COMMAND play-schedules --schedules ${plain})
 add_test(NAME faults.private_schedules COMMAND play-schedules --private --schedules ${private})
+add_test(NAME faults.fleet_schedules COMMAND play-schedules --fleet --schedules ${fleet})
+add_test(NAME faults.private_fleet_schedules
+  COMMAND play-schedules --fleet --private --schedules ${fleet})
 set_tests_properties(faults.schedules faults.private_schedules
+  faults.fleet_schedules faults.private_fleet_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
 add_test(NAME faults.many_schedules COMMAND play-schedules --seed 201 --schedules 800)
 set_tests_properties(faults.many_schedules PROPERTIES TIMEOUT 1200 PROCESSORS 2)

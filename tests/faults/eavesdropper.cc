@@ -290,7 +290,7 @@ std::string Eavesdropper::NoiseOf(const VirtualPort& port,
                       absl::StrJoin(names, " "));
 }
 
-absl::Status Eavesdropper::CheckOpenedSums(bool repeatable) const {
+absl::Status Eavesdropper::CheckOpenedSums(bool repeatable, bool fleet) const {
   // The run, the purpose, and the model or question.
   using Subject = std::tuple<std::string, std::string, uint64_t, std::string>;
   std::map<Subject, std::vector<const HeardSum*>> opened;
@@ -300,6 +300,15 @@ absl::Status Eavesdropper::CheckOpenedSums(bool repeatable) const {
         opened[{sum.task.task().run(), sum.task.secure().mask().purpose(),
                 sum.task.model_hash(), sum.task.question()}];
     for (const HeardSum* other : earlier) {
+      const auto is_common = [other](const std::string& name) {
+        return other->survivors.contains(name);
+      };
+      if (fleet && absl::c_none_of(sum.survivors, is_common)) continue;
+      // Devices may have the budget for a repeat, which has new shared noise.
+      if (fleet && sum.survivors == other->survivors &&
+          sum.terms.begin()->second.answer.has_privacy_use()) {
+        continue;
+      }
       PARLEY_RETURN_IF_ERROR(CheckSameSum(*other, sum, repeatable));
     }
     earlier.push_back(&sum);

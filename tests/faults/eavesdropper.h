@@ -64,8 +64,9 @@ class Eavesdropper {
   // have different survivors or, within one round, different results. Only
   // a client that has lost its state may change a result, through SCAFFOLD or
   // new noise: it has also lost its record of the first sum, and so cannot
-  // refuse the second.
-  absl::Status CheckOpenedSums(bool repeatable) const;
+  // refuse the second. In a `fleet`, sums without a common survivor are
+  // allowed.
+  absl::Status CheckOpenedSums(bool repeatable, bool fleet = false) const;
 
   bool IsMasked(const VirtualPort& port, const v1::TaskId& task) const {
     return TaskOf(port, task)->has_secure();

@@ -59,6 +59,7 @@ struct Post {
   std::string name = {};
   bool lies = false;
   bool closed = false;  // nobody starts it again
+  CheckInPace pace = {};  // As in the check-in.json of a device.
 };
 
 struct ClientProcess {
@@ -92,7 +93,7 @@ class Farm final : private NetworkTap {
     std::filesystem::create_directory(Folder());
     disk_.SetWatcher([this](const std::string& path) { OnWrite(path); });
     StartCoordinator();
-    for (int i = 0; i < plan_.clients; ++i) {
+    for (int i = 0; i < plan_.clients + plan_.empty; ++i) {
       posts_.push_back(MakePost(i, absl::StrCat("machine-", i)));
       StartClient(posts_.back().get());
     }
@@ -178,6 +179,7 @@ class Farm final : private NetworkTap {
     CoordinatorProcess* const killed = std::exchange(coordinator_, nullptr);
     const std::string folder = Folder();
     ++starts_;
+    told_.clear();  // The next one may repeat a round.
     if (power_failure) {
       disk_.CopySynced(folder, Folder());
     } else {
@@ -241,6 +243,11 @@ class Farm final : private NetworkTap {
     options.name = post->name;
     options.incarnation = clients_.size();
     if (plan_.state_folders) options.state_folder = post->folder;
+    if (plan_.once) {
+      options.once = true;
+      options.pace = post->pace;
+      options.on_away = [post](const CheckInPace& pace) { post->pace = pace; };
+    }
     if (plan_.ledgers) {
       options.site.set_max_epsilon(kSiteEpsilon);
       options.site.set_delta(kSiteDelta);
@@ -270,6 +277,9 @@ class Farm final : private NetworkTap {
             const v1::RunConfig& config, std::optional<int32_t>)
             -> absl::StatusOr<std::unique_ptr<Trainer>> {
           charges_.OnRun(config);
+          if (post->client >= plan_.clients) {
+            return absl::InvalidArgumentError("the file has no rows");
+          }
           if (config.model().has_trees()) {
             return MakeFarmTreeTrainer(&world_, post->client, config);
           }
@@ -289,7 +299,8 @@ class Farm final : private NetworkTap {
       if (post->process != started) return;  // it was killed
       LogInfo(post->machine.name(), " ends: ", status.message());
       post->process = nullptr;
-      In(kRestart, [this, post] { StartClient(post); });
+      In(std::max(kRestart, post->pace.absence),
+         [this, post] { StartClient(post); });
     });
   }
 
@@ -404,6 +415,10 @@ class Farm final : private NetworkTap {
     const auto says = [&status](const char* text) {
       return absl::StrContains(status.detail(), text);
     };
+    // All devices return, so a fleet gives up only if they cannot repeat a sum.
+    if (schedule_.fleet &&
+        (!says("unfit_seconds") || (plan_.repeatable && !run.noised)))
+      return false;
     // A run whose own budget is spent finishes, unless a sum is still sealed.
     if (says("unfit_seconds") && says("run's privacy budget")) return false;
     return !run.waits && says("parley-server --") &&
@@ -581,7 +596,8 @@ class Farm final : private NetworkTap {
   }
 
   absl::Status CheckRuns() {
-    PARLEY_RETURN_IF_ERROR(eavesdropper_.CheckOpenedSums(plan_.repeatable));
+    PARLEY_RETURN_IF_ERROR(
+        eavesdropper_.CheckOpenedSums(plan_.repeatable, schedule_.fleet));
     for (const auto& [name, status] : Runs()) {
       const FarmRun& run = *accepted_[name];
       if (status.state() != v1::FINISHED) {
@@ -610,7 +626,8 @@ class Farm final : private NetworkTap {
         PARLEY_RETURN_IF_ERROR(charges_.CheckEpsilon(status));
       }
     }
-    if (undisturbed_ != nullptr &&
+    // The farm keeps every process, and devices start many.
+    if (undisturbed_ != nullptr && !schedule_.fleet &&
         record_.peak_bytes > 4 * undisturbed_->peak_bytes) {
       return absl::InternalError(absl::StrCat("it took ", record_.peak_bytes,
                                               " bytes of memory, undisturbed ",

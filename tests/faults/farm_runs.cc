@@ -26,6 +26,17 @@ std::string ReadAll(const std::string& path) {
 
 FarmPlan PlanOf(const Schedule& schedule, bool undisturbed) {
   FarmPlan plan;
+  if (schedule.fleet) {
+    const auto runs = schedule.privacy ? absl::MakeConstSpan(kPrivateFleetRuns)
+                                       : absl::MakeConstSpan(kFleetRuns);
+    const FarmRun& run = runs[schedule.seed % runs.size()];
+    const uint64_t variant = schedule.seed / runs.size();
+    plan = {{&run}, run.clients, variant % 3 != 0, run.noised};
+    plan.repeatable = run.name != std::string("changing");
+    plan.once = variant % 3 == 1;
+    plan.empty = static_cast<int>(variant % 2) * 2;
+    return plan;
+  }
   if (!schedule.privacy) {
     for (size_t i = 0; i < (undisturbed ? std::size(kFarmRuns) : 3); ++i) {
       plan.runs.push_back(

@@ -138,6 +138,73 @@ inline constexpr FarmRun kPrivateRuns[] = {
      3, true, 5, 5},
 };
 
+inline constexpr FarmRun kFleetRuns[] = {
+    {"fleet",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 3 }
+        evaluation { held_out: true } stop { rounds: 5 })",
+     5, false, 2, 5},
+    {"single",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 1 }
+        checkpoints { every: 2 } stop { rounds: 7 })",
+     7, false, 1, 3},
+    {"buffered",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 3 }
+        aggregation { fed_buff { size: 2 } } stop { rounds: 9 })",
+     9, false, 2, 5},
+    {"compressed",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 2 over_selection: 0.5 }
+        wire { compress { ratio: 2 } } stop { rounds: 7 })",
+     7, false, 1, 5},
+};
+
+// Some have too few devices for two sums without a common device.
+inline constexpr FarmRun kPrivateFleetRuns[] = {
+    {"small",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 4 }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 7},
+    {"changing",  // Devices have other rows after each restart.
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 3 } limits { unfit_seconds: 600 }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 7},
+    {"large",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 3 }
+        evaluation { held_out: true }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 8},
+    {"void",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 4 }
+        round_values { name: 'growth' initial: 1 factor: 1e12 }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 5},
+    {"skipping",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 3 too_few: SKIP }
+        privacy { secure_sum {} } stop { rounds: 3 })",
+     3, false, 0, 7},
+    {"noised",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 2 }
+        privacy { dp { epsilon: 3 unit: CLIENT rounds_per_client: 1 } }
+        limits { unfit_seconds: 600 } stop { rounds: 3 })",
+     3, false, 1, 7, true},
+    {"sharing",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { check_in_seconds: 20 max: 3 }
+        privacy { secure_sum {}
+                  dp { epsilon: 3 unit: CLIENT rounds_per_client: 2 } }
+        limits { unfit_seconds: 600 } stop { rounds: 2 })",
+     2, false, 3, 7, true},
+};
+
 // What a schedule plays, besides its faults.
 struct FarmPlan {
   std::vector<const FarmRun*> runs;
@@ -146,6 +213,8 @@ struct FarmPlan {
   bool ledgers = false;
   // A client that is down for over a minute is replaced by another site.
   bool replaces_sites = false;
+  bool once = false;  // Devices exit after each check-in.
+  int empty = 0;      // So many further devices have no rows.
   bool repeatable =
       true;  // Otherwise each process trains a little differently.
 };

@@ -64,14 +64,15 @@ class Player {
   }
 
   // All seeds from `first` on in `jobs` processes. The first that fails.
-  std::optional<uint64_t> PlaySeeds(uint64_t first, uint64_t count, int jobs) {
+  std::optional<uint64_t> PlaySeeds(uint64_t first, uint64_t count, int jobs,
+                                    bool fleet) {
     std::vector<pid_t> players;
     for (int job = 0; job < jobs; ++job) {
       const pid_t child = fork();
       if (child == 0) {
         for (uint64_t i = job; i < count; i += jobs) {
           board_->playing[job] = first + i;
-          PlayHere(DrawSchedule(first + i, privacy_));
+          PlayHere(DrawSchedule(first + i, privacy_, fleet));
         }
         std::_Exit(EXIT_SUCCESS);
       }
@@ -141,7 +142,7 @@ int Main(int argc, char** argv) {
   int64_t schedules = 1000, seed = 1;
   int64_t jobs =
       std::clamp<int64_t>(std::thread::hardware_concurrency(), 1, kMaxJobs);
-  bool privacy = false;
+  bool privacy = false, fleet = false;
   std::string log = "/dev/null", replay;
   Flags flags(
       {.program = "play-schedules",
@@ -156,6 +157,7 @@ int Main(int argc, char** argv) {
   flags.Add("seed", &seed, "N", "Of the first one. Default: 1.");
   flags.Add("private", &privacy, "",
             "Plays runs with secure sums and differential privacy.");
+  flags.Add("fleet", &fleet, "", "Plays runs whose clients are devices.");
   flags.Add("jobs", &jobs, "N", "Processes at once. Default: one a core.");
   flags.Add("replay", &replay, "SCHEDULE", "Plays this one alone, as printed.");
   flags.Add("log", &log, "FILE", "What the farm logs. Default: nowhere.");
@@ -195,9 +197,9 @@ int Main(int argc, char** argv) {
     return good ? EXIT_SUCCESS : EXIT_FAILURE;
   }
   const std::optional<uint64_t> failed =
-      player.PlaySeeds(seed, schedules, static_cast<int>(jobs));
+      player.PlaySeeds(seed, schedules, static_cast<int>(jobs), fleet);
   if (!failed) {
-    if (privacy && !PrintLosses(*board) && schedules >= 1000) {
+    if (privacy && !fleet && !PrintLosses(*board) && schedules >= 1000) {
       std::printf("fails: the schedules have spared a step\n");
       return EXIT_FAILURE;
     }
@@ -209,7 +211,7 @@ int Main(int argc, char** argv) {
               board->message);
   std::fflush(stdout);
   const Schedule shortest =
-      Shorten(DrawSchedule(*failed, privacy),
+      Shorten(DrawSchedule(*failed, privacy, fleet),
               [&player](const Schedule& s) { return !player.Play(s); });
   player.Play(shortest);
   std::printf("the shortest that fails: %s\n%s\n", board->message,

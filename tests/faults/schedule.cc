@@ -42,6 +42,7 @@ constexpr struct {
                        {"evaluate", 10}, {"checkpoint", 20}};
 
 constexpr absl::string_view kPrivate = "private ";
+constexpr absl::string_view kFleet = "fleet ";
 
 Fault DrawFault(Rng& rng, double last) {
   Fault fault;
@@ -99,9 +100,10 @@ std::optional<Fault> ParseFault(absl::string_view text) {
 
 const char* NameOf(SumStep step) { return kSteps[static_cast<int>(step)].name; }
 
-Schedule DrawSchedule(uint64_t seed, bool privacy) {
+Schedule DrawSchedule(uint64_t seed, bool privacy, bool fleet) {
   Rng rng(seed, "schedule");
-  Schedule schedule{.seed = seed, .faults = {}, .privacy = privacy};
+  Schedule schedule{
+      .seed = seed, .faults = {}, .privacy = privacy, .fleet = fleet};
   // Private runs are shorter, and a fault at a random time would rarely hit the
   // short steps of a secure sum.
   for (auto left = privacy ? rng.Below(3) : 1 + rng.Below(8); left > 0;
@@ -113,12 +115,22 @@ Schedule DrawSchedule(uint64_t seed, bool privacy) {
   for (auto left = privacy ? 1 + rng.Below(4) : 0; left > 0; --left) {
     DrawBurst(rng, static_cast<SumStep>(rng.Below(kSumSteps)), schedule.faults);
   }
+  // Devices lose power together, so that their sum cannot be opened.
+  for (auto left = fleet && privacy ? rng.Below(3) : 0; left > 0; --left) {
+    const Trigger trigger = {SumStep::kUnmask, static_cast<int>(rng.Below(30))};
+    for (int device = 0; device < 3; ++device) {
+      schedule.faults.push_back({0, FaultKind::kRebootClient, device,
+                                 kLengths[rng.Below(std::size(kLengths))],
+                                 trigger});
+    }
+  }
   return schedule;
 }
 
 std::string ToString(const Schedule& schedule) {
   std::string text =
-      absl::StrCat(schedule.privacy ? kPrivate : "", schedule.seed, ":");
+      absl::StrCat(schedule.fleet ? kFleet : "",
+                   schedule.privacy ? kPrivate : "", schedule.seed, ":");
   for (const Fault& fault : schedule.faults) {
     text += &fault == schedule.faults.data() ? " " : ", ";
     if (fault.trigger) {
@@ -134,6 +146,7 @@ std::string ToString(const Schedule& schedule) {
 
 std::optional<Schedule> ParseSchedule(absl::string_view text) {
   Schedule schedule;
+  schedule.fleet = absl::ConsumePrefix(&text, kFleet);
   schedule.privacy = absl::ConsumePrefix(&text, kPrivate);
   const std::vector<absl::string_view> parts =
       absl::StrSplit(text, absl::MaxSplits(':', 1));

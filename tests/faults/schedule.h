@@ -79,12 +79,13 @@ struct Schedule {
   uint64_t seed = 0;  // of all else that is drawn
   std::vector<Fault> faults;
   bool privacy = false;  // The runs have secure sums or differential privacy.
+  bool fleet = false;    // The clients are devices.
 };
 
-Schedule DrawSchedule(uint64_t seed, bool privacy);
+Schedule DrawSchedule(uint64_t seed, bool privacy, bool fleet);
 
-// "[private ]SEED: AT KIND NUMBER SECONDS, ...", in the order of Fault. With a
-// trigger, AT is "STEP/COUNT/AT".
+// "[fleet ][private ]SEED: AT KIND NUMBER SECONDS, ...", in the order of Fault.
+// With a trigger, AT is "STEP/COUNT/AT".
 std::string ToString(const Schedule& schedule);
 // Null where the text is none.
 std::optional<Schedule> ParseSchedule(absl::string_view text);
