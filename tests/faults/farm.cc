@@ -58,7 +58,7 @@ struct Post {
   std::string folder = {};                  // of its current process
   std::string name = {};
   bool lies = false;
-  bool closed = false;  // nobody starts it again
+  bool closed = false;    // nobody starts it again
   CheckInPace pace = {};  // As in the check-in.json of a device.
 };
 

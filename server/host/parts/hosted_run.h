@@ -54,7 +54,7 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
   bool resume = false;
   std::string submitted_by;  // As in RunStatus.
   v1::Cohort cohort;
-  std::string dataset;  // Its data.dataset.
+  std::string dataset;                     // Its data.dataset.
   std::optional<v1::FinishedFleet> fleet;  // As FinishedFleetOf.
 
   v1::RunConfig config;  // Until its driver takes it. On the setup sequence.

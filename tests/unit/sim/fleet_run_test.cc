@@ -164,19 +164,20 @@ TEST_F(FleetRunTest, OtherDevicesReplaceASecureSumThatCannotBeOpened) {
   }
 }
 
-TEST_F(FleetRunTest, TheSameDevicesRepeatASecureSumIfThereAreTooFewOthers) {
+TEST_F(FleetRunTest, SumsOfOneModelHaveAllDevicesInCommonOrNone) {
   options_.devices = {};
   options_.folder = folder_;
-  const std::vector<std::string> sets = {"data.partition.parts=13",
+  const std::vector<std::string> sets = {"data.partition.parts=20",
                                          "stop.rounds=2"};
   Run("privacy { secure_sum {} }", sets);
-  // Each restart loses round 2, and there are devices for only two sums.
+  // Each restart loses round 2, and there are devices for only three sums.
   options_.resume = true;
-  for (int restart = 0; restart < 4; ++restart) {
+  for (const double availability : {0.5, 0.9, 0.4, 1.0, 0.6, 0.8}) {
+    options_.devices.availability = availability;  // It changes their order.
     std::filesystem::remove(folder_ + "/checkpoint-00000002");
     Run("privacy { secure_sum {} }", sets);
   }
-  ASSERT_EQ(reports_.size(), 6);
+  ASSERT_EQ(reports_.size(), 8);
   std::map<std::string, std::vector<std::string>> sum_of;
   for (size_t i = 1; i < reports_.size(); ++i) {
     std::vector<std::string>& sum = reports_[i].counted;
