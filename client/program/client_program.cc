@@ -210,8 +210,9 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
     return RefreshKit(
         tls, {.addresses = settings.given_servers, .stopping = stopping});
   });
-  // The coordinator may have moved, or have been restored.
-  settings.session.on_connected = [&certificates] { certificates.Wake(); };
+  if (ReadKit(tls.kit).value_or(Kit()).renews) {
+    settings.session.refresh_kit = [&certificates] { certificates.Wake(); };
+  }
   if (settings.given_servers.empty() && !tls.kit.empty()) {
     settings.session.current_servers = [&tls] {
       return ReadKit(tls.kit).value_or(Kit()).servers;

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 #include <system_error>
 
 #include "absl/cleanup/cleanup.h"
@@ -89,8 +90,13 @@ absl::Status DownloadFinalModel(CoordinatorTransport& transport,
                    {options.state_folder, options.max_model_bytes, goes_on}));
   }
   PARLEY_RETURN_IF_ERROR(file->Sync());
-  PARLEY_RETURN_IF_ERROR(
-      PrepareModelFile(path, graph ? graph->path() : exported));
+  const std::string graph_file = graph ? graph->path() : exported;
+  if (path != options.save_model) {
+    PARLEY_RETURN_IF_ERROR(KeepEarlierResult(path, std::ifstream(part)));
+    PARLEY_RETURN_IF_ERROR(
+        KeepEarlierResult(path + ".onnx", std::ifstream(graph_file)));
+  }
+  PARLEY_RETURN_IF_ERROR(PrepareModelFile(path, graph_file));
   std::filesystem::rename(part, path, error);
   if (error) return FileError("write", path);
   return SyncFolder(std::filesystem::absolute(path, error).parent_path());

@@ -99,8 +99,11 @@ class SessionDriver::Impl {
     Listener(Impl* impl, uint64_t connection)
         : impl_(impl), connection_(connection) {}
     void OnMessage(v1::ServerMessage message) override {
-      if (first_ && impl_->options_.on_connected)
-        impl_->options_.on_connected();
+      if ((first_ || message.has_kit_outdated()) &&
+          impl_->options_.refresh_kit) {
+        impl_->options_.refresh_kit();
+      }
+      if (message.has_kit_outdated()) return;
       // The first message has the run's settings, which are slow to measure.
       // Leaving one message out still bounds the queue.
       const size_t bytes =

@@ -126,8 +126,10 @@ struct SessionDriverOptions {
   CheckInPace pace;  // From an earlier session.
   // Called on the session's sequence each time that the device goes away.
   std::function<void(const CheckInPace&)> on_away;
-  // Called on any thread if a new connection has reached a coordinator.
-  std::function<void()> on_connected;
+  // Called on any thread if the coordinator asks for it, and if a new
+  // connection has
+  // reached a coordinator, which may have moved or been restored.
+  std::function<void()> refresh_kit;
   // Asked before each connection. Unless the result is empty, it replaces
   // `servers`.
   std::function<std::vector<std::string>()> current_servers;

@@ -138,6 +138,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   hello.add_features(kVoidSumsFeature);
   hello.add_features(kCheckInFeature);
   hello.add_features(kPulseFeature);
+  if (options.refresh_kit) hello.add_features(kKitOutdatedFeature);
   hello.add_features(kContentSplitFeature);
   hello.set_once(options.once);
   result.pace = options.pace;

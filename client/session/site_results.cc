@@ -1,7 +1,11 @@
 #include "client/session/site_results.h"
 
+#include <algorithm>
 #include <filesystem>
+#include <fstream>
+#include <iterator>
 #include <map>
+#include <sstream>
 #include <system_error>
 #include <utility>
 
@@ -61,6 +65,26 @@ std::string ResultsStem(const std::string& state_folder, std::string run) {
   return ResultsFolder(state_folder) + "/" + run;
 }
 
+absl::Status KeepEarlierResult(const std::string& path,
+                               std::istream&& contents) {
+  using Bytes = std::istreambuf_iterator<char>;
+  std::ifstream earlier(path, std::ios::binary);
+  if (!earlier ||
+      std::equal(Bytes(earlier), Bytes(), Bytes(contents), Bytes())) {
+    return absl::OkStatus();
+  }
+  const std::filesystem::path file = path;
+  for (int n = 1;; ++n) {
+    const auto folder = file.parent_path() / "replaced" / std::to_string(n);
+    if (std::error_code ignored;
+        std::filesystem::exists(folder / file.filename(), ignored)) {
+      continue;
+    }
+    PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
+    return RenameFile(path, folder / file.filename());
+  }
+}
+
 absl::Status SaveResults(const std::string& state_folder,
                          const v1::RunConfig& config, absl::string_view json) {
   PARLEY_ASSIGN_OR_RETURN(const auto files, ResultFiles(json));
@@ -69,14 +93,11 @@ absl::Status SaveResults(const std::string& state_folder,
   Json names = Json::Array();
   for (const char* const ending : kResultEndings) {
     const std::filesystem::path path = stem + ending;
-    if (files.contains(ending)) {
-      PARLEY_RETURN_IF_ERROR(ReplaceFile(path, files.at(ending)));
-      names.Add(path.filename().string());
-      continue;
-    }
-    std::error_code error;  // An earlier run of this name may have left it.
-    std::filesystem::remove(path, error);
-    if (error) return FileError("delete", path);
+    const std::string text = files.contains(ending) ? files.at(ending) : "";
+    PARLEY_RETURN_IF_ERROR(KeepEarlierResult(path, std::istringstream(text)));
+    if (text.empty()) continue;
+    PARLEY_RETURN_IF_ERROR(ReplaceFile(path, text));
+    names.Add(path.filename().string());
   }
   Json index = Json::Object();
   index.Set("run", Printable(config.name()))

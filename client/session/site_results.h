@@ -3,6 +3,7 @@
 #define PARLEY_CLIENT_SESSION_SITE_RESULTS_H_
 
 #include <array>
+#include <istream>
 #include <string>
 
 #include "absl/status/status.h"
@@ -21,6 +22,12 @@ inline constexpr char kResultIndexEnding[] = ".index.json";
 std::string ResultsFolder(const std::string& state_folder);
 // Returns a path in that folder, whatever characters `run` has.
 std::string ResultsStem(const std::string& state_folder, std::string run);
+
+// A restored or recreated coordinator may use a run's name again. Unless the
+// file at `path` is missing or has these contents, moves it to the subfolder
+// "replaced/N".
+absl::Status KeepEarlierResult(const std::string& path,
+                               std::istream&& contents);
 
 // Writes a run's files from its RUN_FILE_SITE_RESULTS. The coordinator supplies
 // only data; the report's markup and scripts are this program's. Returns

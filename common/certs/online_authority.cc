@@ -21,8 +21,6 @@
 namespace parley {
 namespace {
 
-constexpr char kAddressesFile[] = "addresses.textproto";
-
 absl::StatusOr<v1::CoordinatorAddresses> ReadAddresses(
     const std::string& path) {
   const std::string file = absl::StrCat(path, "/", kAddressesFile);

@@ -17,6 +17,8 @@
 
 namespace parley {
 
+inline constexpr char kAddressesFile[] = "addresses.textproto";
+
 // Stores the addresses that members are told to use. Those that it replaces,
 // and the `earlier` ones, are announced as former addresses.
 absl::Status AnnounceAddresses(const AuthorityFolder& folder,

@@ -46,6 +46,8 @@ inline constexpr char kPeerModelsFeature[] = "peer_models";
 inline constexpr char kPartChangeFeature[] = "part_change";
 // The client understands Pulse.
 inline constexpr char kPulseFeature[] = "pulse";
+// The client understands KitOutdated.
+inline constexpr char kKitOutdatedFeature[] = "kit_outdated";
 // The client knows data.held_out_by_content. Other clients are not sent it.
 inline constexpr char kContentSplitFeature[] = "content_split";
 

@@ -95,20 +95,31 @@ void Access::SetPolicy(Policy policy) {
   ReviewOpenCalls();
 }
 
+std::vector<std::shared_ptr<OpenCall>> Access::OpenCalls() {
+  std::vector<std::shared_ptr<OpenCall>> calls;
+  MutexLock lock(mu_);
+  for (const auto& open : open_) {
+    if (auto call = open.lock()) calls.push_back(std::move(call));
+  }
+  return calls;
+}
+
+void Access::MarkKitsOutdated() {
+  for (const auto& call : OpenCalls()) call->kit_outdated_ = true;
+}
+
 void Access::ReviewOpenCalls() {
   const Rules current = rules();
-  std::vector<std::shared_ptr<OpenCall>> calls;
-  {
-    MutexLock lock(mu_);
-    for (const auto& open : open_) {
-      if (auto call = open.lock()) calls.push_back(std::move(call));
-    }
-  }
-  for (const auto& call : calls) {
+  int refreshes = 50;  // Each costs a TLS handshake.
+  for (const auto& call : OpenCalls()) {
     const Caller& caller = call->caller();
     const absl::Status allowed =
         current.Check(caller, RoleOf(caller.certificate), call->action());
     if (!allowed.ok()) End(*call, allowed);
+    if (refreshes > 0 && call->kit_outdated_.exchange(false)) {
+      --refreshes;
+      call->OnKitOutdated();
+    }
   }
 }
 

@@ -51,13 +51,16 @@ class OpenCall {
   virtual void Expel(const absl::Status& why) = 0;
   // Like Expel, but the caller is expected to reconnect.
   virtual void Interrupt(const absl::Status& why) { Expel(why); }
+  // Asks the caller to refresh its kit, if it can.
+  virtual void OnKitOutdated() {}
 
  private:
   friend class Access;
 
   const Caller caller_;
   const Action action_;
-  std::atomic<bool> ended_ = false;  // by Access
+  std::atomic<bool> ended_ = false;         // by Access
+  std::atomic<bool> kit_outdated_ = false;  // Likewise.
 };
 
 // Without a policy, a caller whose certificate chain verifies may do what the
@@ -101,6 +104,9 @@ class Access {
   // renewed files.
   void ReviewOpenCalls();
 
+  // Makes the next reviews tell the open calls that their kits are outdated.
+  void MarkKitsOutdated();
+
   // Tracks an admitted call, and expels it once it is no longer allowed.
   void Follow(const std::shared_ptr<OpenCall>& call);
 
@@ -125,6 +131,7 @@ class Access {
                        Action action) const;
   };
   Rules rules();
+  std::vector<std::shared_ptr<OpenCall>> OpenCalls();
   std::string RoleOf(const std::string& certificate);
   void End(OpenCall& call, const absl::Status& why);
 

@@ -149,18 +149,22 @@ absl::Status RenewOwnCertificate(const ServerSettings& settings) {
       SubjectOf(ParseCertificates(keys->cert)[0].get()).name, absl::Now());
 }
 
-// Returns a function that enforces the current revocations and tells `parley
-// certs revoke` so. It is null without --authority.
-absl::StatusOr<std::function<void()>> RevocationConfirmer(
+// Returns a function that enforces the current revocations, tells `parley certs
+// revoke` so, and tells the sites of changes. It is null without --authority.
+absl::StatusOr<std::function<void()>> AuthorityFollower(
     const ServerSettings& settings, Access* access) {
   if (settings.authority.empty()) return std::function<void()>();
   PARLEY_ASSIGN_OR_RETURN(
       const std::shared_ptr<RevocationReceipt> receipt,
       RevocationReceipt::Create(settings.authority, settings.folder));
-  return [receipt, access, tls = settings.rpc.security.tls,
+  return [receipt, access,
+          addresses = ChangingFile(settings.authority + "/" + kAddressesFile),
+          tls = settings.rpc.security.tls,
           confirmed = std::shared_ptr<const KeyMaterial>()]() mutable {
+    if (addresses.HasChanged()) access->MarkKitsOutdated();
     const auto keys = LatestKeys(tls);
     if (!keys.ok() || *keys == confirmed) return;
+    access->MarkKitsOutdated();
     access->ReviewOpenCalls();
     if (receipt->Confirm((*keys)->crl).ok()) confirmed = *keys;
   };
@@ -378,9 +382,9 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
                        &sites, settings.authority, settings.standby));
   const std::string address = AddressOf(settings.rpc.address, server->port());
   PARLEY_RETURN_IF_ERROR(settings.TellEndpoint(address));
-  PARLEY_ASSIGN_OR_RETURN(auto confirm_revocations,
-                          RevocationConfirmer(settings, access.access()));
-  const AccessWatch access_watch(&access, std::move(confirm_revocations));
+  PARLEY_ASSIGN_OR_RETURN(auto follow_authority,
+                          AuthorityFollower(settings, access.access()));
+  const AccessWatch access_watch(&access, std::move(follow_authority));
   const CertificateWatch certificates(
       settings.rpc.security.tls,
       [&](const std::atomic<bool>*) { return RenewOwnCertificate(settings); });

@@ -148,6 +148,13 @@ void SessionReactor::Expel(const absl::Status& why) {
   Advance();
 }
 
+void SessionReactor::OnKitOutdated() {
+  if (!refreshes_kit_) return;
+  v1::ServerMessage message;
+  message.mutable_kit_outdated();
+  Enqueue({EncodeSessionMessage(std::move(message), nullptr), /*ahead=*/false});
+}
+
 void SessionReactor::Enqueue(Waiting message) {
   const size_t bytes = message.bytes.Length();
   bool too_slow = false;
@@ -245,6 +252,8 @@ void SessionReactor::OnReadDone(bool ok) {
   if (message.has_register_()) {
     pulses_ &=
         absl::c_linear_search(message.register_().features(), kPulseFeature);
+    refreshes_kit_ = absl::c_linear_search(message.register_().features(),
+                                           kKitOutdatedFeature);
   }
   if (pulses_ && (message.has_register_() || message.has_heartbeat() ||
                   message.has_progress())) {

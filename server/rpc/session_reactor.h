@@ -6,6 +6,7 @@
 #include <grpcpp/support/byte_buffer.h>
 #include <grpcpp/support/server_callback.h>
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -67,6 +68,8 @@ class SessionReactor final
     call_end_.Cancel();
   }
 
+  void OnKitOutdated() override;
+
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override;
   void OnDone() override;
@@ -112,6 +115,7 @@ class SessionReactor final
   bool pulses_ = false;   // Only the reactions use it, one after another.
   grpc::ByteBuffer in_;   // being read
   grpc::ByteBuffer out_;  // being written
+  std::atomic<bool> refreshes_kit_ = false;
 
   Mutex mu_;
   std::deque<Waiting> queue_ GUARDED_BY(mu_);

@@ -23,7 +23,7 @@ from waiting import wait_for_text, wait_until  # noqa: E402
 
 RELEASED = TOP / "tests/released/0.4.0"
 TRAINING = """model { logistic {} features: 1 } data { columns: "x" } cohort { min: 1 }
-local { gd {} step_size { initial: 0.01 } } stop { rounds: 300 } checkpoints { every: 1 }
+local { gd {} step_size { initial: 0.01 } } stop { rounds: 100 } checkpoints { every: 1 }
 """
 
 
@@ -97,6 +97,8 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call(f"parley join {self.invite('carol --role analyst')} --dir carol")
         self.assertIn("coordinator has confirmed it", self.call(from_manual("parley certs revoke")))
         self.assertEqual(south.wait(120), 1)
+        wait_for_text(self.folder / "north/member.crl",
+                      (self.folder / "hub/certs/crl.pem").read_text())
         self.assertEqual(self.states(), {
             "127.0.0.1": "admitted", "alice": "admitted", "bob": "invited", "carol": "admitted",
             "east": "never started", "gone": "revoked", "north": "admitted", "south": "revoked",
@@ -138,9 +140,8 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         # Certificates renew themselves at the new address, under a new authority.
         self.call("parley certs renew ca --dir hub")
         self.call("parley certs renew east --valid 20s --dir hub")
-        self.call("parley join east --no-start")
         renewals = len(self.audit("renewed"))
-        train()
+        self.call("parley certs revoke bob --dir hub")
         self.until(lambda: len(self.audit("renewed")) > renewals, "a renewal")
 
     def test_backups_of_a_busy_coordinator_resume_to_the_same_model(self):
@@ -152,6 +153,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             self.call(f"parley backup hub backup-{taken}")
             taken += 1
         model = (run / "model.safetensors").read_bytes()[-8:]
+        self.until((self.folder / "north/results/run-1.safetensors").exists, "the final model")
         self.stop(site)
         for backup in (f"backup-{taken // 3}", f"backup-{2 * taken // 3}"):
             self.stop(hub)
@@ -162,9 +164,18 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             site = self.start("parley join north", "page")
             wait_for_text(run / "status.json", "finished")
             self.assertEqual((run / "model.safetensors").read_bytes()[-8:], model)
-            self.assertEqual((run / "metrics.jsonl").read_text().count("\n"), 300)
+            self.assertEqual((run / "metrics.jsonl").read_text().count("\n"), 100)
             self.assertEqual(list(run.glob("*damaged*")), [])
             self.stop(site)
+
+        # A coordinator that uses the name again does not destroy the site's result.
+        self.stop(hub)
+        shutil.rmtree(self.folder / "hub/runs")
+        self.serve()
+        self.site("parley join north")
+        self.call("parley submit run.textproto --to hub --set stop.rounds=1")
+        self.until(lambda: any(kept.endswith(model) for kept in self.contents(
+            "north/results/replaced/*/run-1.safetensors").values()), "the earlier model")
 
         self.assertIn("outside", self.call("parley backup hub hub/data/copy", code=1))
         for file, why in (("certs/crl.pem", "crl.pem is damaged"), ("SHA256SUMS", "complete")):
@@ -225,12 +236,13 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         one, two = f"127.0.0.1:{self.port}", f"localhost:{self.http}"
         leader = self.serve_at(one, more="-- --standby")
         self.call(f"parley join {self.invite('alice --role analyst')}")
-        self.start(f"parley serve hub --address {two}", "standing by")
         self.site(f"parley join {self.invite('north')} --data csv:north.csv")
+        self.start(f"parley serve hub --address {two}", "standing by")
+        self.until(lambda: self.addresses("north") == [one, two], "the standby's address")
         self.call("parley ls")
         line = self.invite("south")
         leader.kill()
-        wait_for_text(self.folder / "2.log", "live at")
+        wait_for_text(self.folder / "3.log", "live at")
         self.site(f"parley join {line} --data csv:south.csv")
         self.call('parley fit "died ~ age" --family binomial --clients 2')
         self.assertEqual(self.addresses("south"), [two, one])

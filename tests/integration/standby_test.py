@@ -346,7 +346,7 @@ class StandbyTest(SiteCase):
                               ("--standby --dir x", "--queue or --run"),
                               ("--queue --lease x", "requires --standby"),
                               ("--standby --queue --dir x --lease a/b", "lower-case"),
-                              ("--standby --queue --dir x --lease-seconds 5", "require --lease")):
+                              ("--queue --dir x --lease-seconds 5", "requires --standby")):
             self.assertIn(reason, self.parley(*words.split(), program="parley-server", code=2))
 
 

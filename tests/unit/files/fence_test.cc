@@ -1,6 +1,8 @@
 #include "common/files/fence.h"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -103,6 +105,18 @@ TEST_F(FenceTest, AnEarlierDescriptorLeadsNowhere) {
   ASSERT_OK(fence_->DetachFiles({"journal"}, "status.json"));
   ASSERT_OK((*earlier)->Append("late"));
   EXPECT_EQ(Text("run/journal"), "kept");
+}
+
+TEST_F(FenceTest, PredecessorThatHasNotStatedItsTermIsNoObstacle) {
+  ASSERT_OK(Begin(2));
+  const int paused =
+      open(Path("lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  ASSERT_EQ(flock(paused, LOCK_SH), 0);
+  EXPECT_EQ(FolderLock::Holder(folder_), "");
+  const auto successor = FolderLock::Take(folder_);
+  EXPECT_OK(successor);
+  EXPECT_TRUE(FolderLock::Holder(folder_).ends_with("term 2"));
+  close(paused);
 }
 
 TEST_F(FenceTest, OnlyALaterTermOverridesALock) {
