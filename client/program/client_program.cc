@@ -193,16 +193,17 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
         std::bind_front(CountScriptsUnits, settings.bridge.get());
   }
   // A device refreshes its kit once a day, as that needs another connection.
-  std::atomic<bool> is_device = settings.session.once;
-  if (!is_device) {
-    settings.session.on_away = [&is_device](const CheckInPace&) {
-      is_device = true;
+  std::atomic<int64_t> device_until = settings.session.once ? INT64_MAX : 0;
+  if (!settings.session.once) {
+    settings.session.on_away = [&device_until](const CheckInPace& pace) {
+      device_until = absl::ToUnixSeconds(absl::Now() + 2 * pace.longest);
     };
   }
-  auto wants_refresh = [&is_device, name = settings.session.name,
+  auto wants_refresh = [&device_until, name = settings.session.name,
                         asked = absl::Now()]() mutable {
     const absl::Time earlier = std::exchange(asked, absl::Now());
-    return !is_device || IsNewDay(name, earlier, asked);
+    return absl::ToUnixSeconds(asked) > device_until ||
+           IsNewDay(name, earlier, asked);
   };
   const TlsFiles& tls = settings.dial.security.tls;
   CertificateWatch certificates(tls, [&](const std::atomic<bool>* stopping) {

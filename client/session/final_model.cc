@@ -174,8 +174,12 @@ FinalModelOutcome ReceiveFleetModel(CoordinatorTransport& transport,
                                     const std::string& run, absl::Time end,
                                     bool personal,
                                     const std::function<bool()>& goes_on) {
-  const std::string path = FinalModelPath(personal ? "" : options.save_model,
-                                          options.state_folder, run);
+  // A site may keep the model of one of its own runs in that file.
+  const bool is_taken =
+      !options.once && access(options.save_model.c_str(), F_OK) == 0;
+  const std::string path =
+      FinalModelPath(personal || is_taken ? "" : options.save_model,
+                     options.state_folder, run);
   struct stat file = {};
   if (path.empty() || (stat(path.c_str(), &file) == 0 && file.st_size > 0 &&
                        absl::TimeFromTimespec(file.st_mtim) >= end)) {

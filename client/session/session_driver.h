@@ -127,8 +127,8 @@ struct SessionDriverOptions {
   // Called on the session's sequence each time that the device goes away.
   std::function<void(const CheckInPace&)> on_away;
   // Called on any thread if the coordinator asks for it, and if a new
-  // connection has
-  // reached a coordinator, which may have moved or been restored.
+  // connection has reached a coordinator, which may have moved or been
+  // restored.
   std::function<void()> refresh_kit;
   // Asked before each connection. Unless the result is empty, it replaces
   // `servers`.

@@ -13,6 +13,8 @@
 
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/tls/public_key.h"
 
@@ -22,6 +24,7 @@ namespace {
 constexpr char kAuthorityFile[] = "ca.pem";
 constexpr char kAuthorityKeys[] = "ca.key";
 constexpr char kRevocationsFile[] = "crl.pem";
+constexpr char kAdoptedFolder[] = "adopted/";
 constexpr int kSmallFolder = 200;  // In certificates.
 
 // Whatever PEM objects of one kind a text has, by PEM_read_bio_X509 and such.
@@ -34,6 +37,25 @@ std::vector<Ptr> ReadAll(const std::string& pem, Read read) {
   }
   ERR_clear_error();
   return all;
+}
+
+// Returns `parse(text)`. Each call site remembers its latest result, because
+// parsing the authority's files would be most of the work of an enrolment.
+template <typename Parse>
+auto ParseOnce(const std::string& text, Parse parse) {
+  using Result = decltype(parse(text));
+  struct Cache {
+    Mutex mu;
+    std::string text GUARDED_BY(mu);
+    std::shared_ptr<const Result> result GUARDED_BY(mu);
+  };
+  static Cache& cache = *new Cache;  // Threads may outlive main.
+  MutexLock lock(cache.mu);
+  if (cache.result == nullptr || cache.text != text) {
+    cache.text = text;
+    cache.result = std::make_shared<const Result>(parse(text));
+  }
+  return cache.result;
 }
 
 std::string Day(absl::Time time) {
@@ -119,7 +141,13 @@ absl::StatusOr<std::unique_ptr<AuthorityFolder>> AuthorityFolder::Open(
 absl::Status AuthorityFolder::Load() {
   PARLEY_ASSIGN_OR_RETURN(const std::string authorities,
                           ReadWhole(Path(kAuthorityFile)));
-  authorities_ = ReadAll<CertificatePtr>(authorities, PEM_read_bio_X509);
+  const auto certificates = ParseOnce(authorities, [](const std::string& text) {
+    return ReadAll<CertificatePtr>(text, PEM_read_bio_X509);
+  });
+  for (const CertificatePtr& authority : *certificates) {
+    X509_up_ref(authority.get());
+    authorities_.emplace_back(authority.get());
+  }
   if (authorities_.empty()) {
     return absl::InvalidArgumentError(
         absl::StrCat(Path(kAuthorityFile), ": no PEM certificate found"));
@@ -128,15 +156,17 @@ absl::Status AuthorityFolder::Load() {
   const auto lists = ReadWhole(Path(kRevocationsFile));
   if (absl::IsNotFound(lists.status())) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(lists.status());
-  absl::StatusOr<RevocationLists> parsed = RevocationLists::Parse(*lists);
-  if (!parsed.ok()) {
+  const auto parsed = ParseOnce(*lists, [](const std::string& text) {
+    return RevocationLists::Parse(text);
+  });
+  if (!parsed->ok()) {
     // The next one would let in whom this one has shut out.
     return absl::DataLossError(
         absl::StrCat(Path(kRevocationsFile),
                      " is damaged or truncated; restore it from a copy, such "
                      "as a coordinator's --tls-crl file"));
   }
-  lists_ = *std::move(parsed);
+  lists_ = (*parsed)->Share();
   return absl::OkStatus();
 }
 
@@ -191,8 +221,10 @@ absl::StatusOr<bool> AuthorityFolder::HoldsKey(const std::string& name) const {
 absl::StatusOr<std::vector<Signer>> AuthorityFolder::Signers() const {
   PARLEY_ASSIGN_OR_RETURN(const std::string pem,
                           ReadWhole(Path(kAuthorityKeys)));
-  const std::vector<KeyPtr> keys =
-      ReadAll<KeyPtr>(pem, PEM_read_bio_PrivateKey);
+  const auto parsed = ParseOnce(pem, [](const std::string& text) {
+    return ReadAll<KeyPtr>(text, PEM_read_bio_PrivateKey);
+  });
+  const std::vector<KeyPtr>& keys = *parsed;
   std::vector<Signer> signers;
   for (const CertificatePtr& authority : authorities_) {
     const auto key =
@@ -484,8 +516,10 @@ absl::Status AuthorityFolder::Revoke(const std::vector<std::string>& names) {
     for (const Issued* one : issued_->OfName(name)) {
       if (!one->entry.revoked) revoked.push_back(one);
     }
+    // Others may have issued certificates while Open waited for the lock.
     by_name[SerialOfName(name)] =
-        std::max(now_, lists_.LatestRevocationOf(name) + absl::Seconds(1));
+        std::max({now_, absl::Now(),
+                  lists_.LatestRevocationOf(name) + absl::Seconds(1)});
   }
   PARLEY_RETURN_IF_ERROR(status());
   PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
@@ -495,11 +529,12 @@ absl::Status AuthorityFolder::Revoke(const std::vector<std::string>& names) {
 absl::StatusOr<CertificateEntry> AuthorityFolder::Adopt(X509* certificate) {
   const CertificateEntry entry = EntryOfCertificate(certificate, lists_);
   PARLEY_RETURN_IF_ERROR(CheckKeyIsFree(entry.subject.name, entry.fingerprint));
+  PARLEY_RETURN_IF_ERROR(writer_->Replace(kAdoptedFolder + entry.serial, ""));
   PARLEY_RETURN_IF_ERROR(issued_->Add(certificate));
   return Reissue(entry, {}, KeyPtr(X509_get_pubkey(certificate)));
 }
 
-absl::StatusOr<bool> AuthorityFolder::MergeRevocations(
+absl::StatusOr<Revocations> AuthorityFolder::AssumeRevocations(
     const RevocationLists& others) {
   Revocations missing;
   bool has_own = false;
@@ -519,24 +554,39 @@ absl::StatusOr<bool> AuthorityFolder::MergeRevocations(
     return absl::InvalidArgumentError(
         "the revocation list is not signed by this consortium's authority");
   }
-  if (missing.empty()) return false;
+  if (missing.empty()) return missing;
   PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
-  PARLEY_RETURN_IF_ERROR(WriteRevocations(signers, {}, missing));
-  return true;
+  PARLEY_RETURN_IF_ERROR(SignRevocations(signers, {}, missing).status());
+  return missing;
 }
 
-absl::Status AuthorityFolder::RevokeKeys(std::set<std::string> fingerprints) {
-  IssuedCertificates::Found all = issued_->All();
-  PARLEY_RETURN_IF_ERROR(status());
-  for (const Issued* one : all) {
-    if (one->entry.revoked) fingerprints.insert(one->entry.fingerprint);
+absl::StatusOr<std::set<std::string>> AuthorityFolder::CommitRevocations(
+    absl::Time since,
+    absl::FunctionRef<bool(const CertificateEntry&)> was_uninvited) {
+  IssuedCertificates::Found revoked;
+  std::set<std::string> names;
+  for (const Issued* one : issued_->Since(since)) {
+    const IssuedCertificates::Found same =
+        issued_->OfKey(one->entry.fingerprint);
+    const auto is_revoked = [](const Issued* other) {
+      return other->entry.revoked.has_value();
+    };
+    // An adopted certificate came from an invitation that this folder has never
+    // had.
+    const auto is_uninvited = [&](const Issued* other) {
+      return was_uninvited(other->entry) &&
+             !ReadWhole(Path(kAdoptedFolder + other->entry.serial)).ok();
+    };
+    if (!is_revoked(one) && (std::ranges::any_of(same, is_revoked) ||
+                             std::ranges::all_of(same, is_uninvited))) {
+      revoked.push_back(one);
+      names.insert(one->entry.subject.name);
+    }
   }
-  std::erase_if(all, [&](const Issued* one) {
-    return one->entry.revoked || !fingerprints.contains(one->entry.fingerprint);
-  });
-  if (all.empty()) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(status());
   PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
-  return WriteRevocations(signers, all);
+  PARLEY_RETURN_IF_ERROR(WriteRevocations(signers, revoked));
+  return names;
 }
 
 bool AuthorityFolder::HasServer(const std::string& host) const {
@@ -556,6 +606,14 @@ bool AuthorityFolder::KnowsHost(const std::string& name) const {
 }
 
 absl::Status AuthorityFolder::WriteRevocations(
+    const std::vector<Signer>& signers,
+    const IssuedCertificates::Found& revoked, const Revocations& further) {
+  PARLEY_ASSIGN_OR_RETURN(const std::string text,
+                          SignRevocations(signers, revoked, further));
+  return writer_->Replace(kRevocationsFile, text);
+}
+
+absl::StatusOr<std::string> AuthorityFolder::SignRevocations(
     const std::vector<Signer>& signers,
     const IssuedCertificates::Found& revoked, const Revocations& further) {
   std::string text;
@@ -581,10 +639,10 @@ absl::Status AuthorityFolder::WriteRevocations(
                             MakeRevocationList(signer, earlier, entries, now_));
     absl::StrAppend(&text, ToPem(list.get()));
   }
-  PARLEY_RETURN_IF_ERROR(writer_->Replace(kRevocationsFile, text));
+
   PARLEY_ASSIGN_OR_RETURN(lists_, RevocationLists::Parse(text));
   if (issued_) issued_->Reset();
-  return absl::OkStatus();
+  return text;
 }
 
 }  // namespace parley

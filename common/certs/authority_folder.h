@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -46,6 +47,7 @@ struct Renewal {
 //                       the site made the key and sent a request
 //   NAME.invitation     see stored_invitations.h
 //   issued/SERIAL.pem   all certificates that can still be revoked
+//   adopted/SERIAL      marks a certificate that was recovered from its member
 //   index/              see issued_certificates.h
 //
 // Each file is replaced atomically, a key before its certificate. A reader may
@@ -117,19 +119,21 @@ class AuthorityFolder {
       std::optional<absl::Duration> lifetime);
 
   // Revokes all certificates that these names have had so far, including those
-  // of
-  // which the folder has no record. A name may be "PREFIX-*".
+  // of which the folder has no record. A name may be "PREFIX-*".
   absl::Status Revoke(const std::vector<std::string>& names);
 
-  // These two recover what was lost by restoring a backup. Adopt records and
-  // renews a certificate that the caller has verified.
+  // Records and renews a verified certificate that a restore has lost.
   absl::StatusOr<CertificateEntry> Adopt(X509* certificate);
-  // Adds the entries of those lists that this authority has signed, and returns
-  // whether any was new. Returns InvalidArgument if it has signed none of them.
-  absl::StatusOr<bool> MergeRevocations(const RevocationLists& others);
-  // Revokes the certificates for these keys, and those that were renewed from a
-  // revoked one.
-  absl::Status RevokeKeys(std::set<std::string> fingerprints);
+  // Adds the entries of `others` to lists(), in memory, and returns the new
+  // ones.
+  // Only lists that this authority has signed count; InvalidArgument means
+  // none.
+  absl::StatusOr<Revocations> AssumeRevocations(const RevocationLists& others);
+  // Saves them. Of the certificates issued `since`, it also revokes those for a
+  // revoked key or a key that enrolled uninvited, and returns their names.
+  absl::StatusOr<std::set<std::string>> CommitRevocations(
+      absl::Time since,
+      absl::FunctionRef<bool(const CertificateEntry&)> was_uninvited);
 
   // Returns whether a server certificate is valid for `host`.
   bool HasServer(const std::string& host) const;
@@ -159,6 +163,10 @@ class AuthorityFolder {
   absl::Status WriteRevocations(const std::vector<Signer>& signers,
                                 const IssuedCertificates::Found& revoked,
                                 const Revocations& further = {});
+  // The same, but only updates `lists_` and returns their text.
+  absl::StatusOr<std::string> SignRevocations(
+      const std::vector<Signer>& signers,
+      const IssuedCertificates::Found& revoked, const Revocations& further);
 
   const std::string path_;
   const absl::Time now_;

@@ -105,14 +105,15 @@ absl::Status AuthorityWriter::GiveToOwner(int fd, mode_t mode,
 }
 
 absl::Status AuthorityWriter::MakeSubfolder(const std::string& path) const {
-  if (mkdir(path.c_str(), 0755) != 0) {
+  const mode_t mode = path == own_ ? 0700 : 0755;
+  if (mkdir(path.c_str(), mode) != 0) {
     return errno == EEXIST ? absl::OkStatus()
                            : FileError("create the folder", path);
   }
   const int fd = open(path.c_str(), O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (fd < 0) return FileError("open", path);
   const absl::Cleanup closer = [fd] { close(fd); };
-  PARLEY_RETURN_IF_ERROR(GiveToOwner(fd, 0755, path));
+  PARLEY_RETURN_IF_ERROR(GiveToOwner(fd, mode, path));
   return path == own_ ? absl::OkStatus() : SyncFolder(folder_);
 }
 
@@ -133,14 +134,13 @@ absl::Status AuthorityWriter::Replace(const std::string& file,
   const std::filesystem::path path = folder_ + "/" + file;
   PARLEY_RETURN_IF_ERROR(MakeSubfolder(path.parent_path()));
   const std::string part = own_ + "/" + MakeSecret();
-  const int fd =
-      open(part.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  const int fd = TheDisk().Open(part, O_WRONLY | O_CREAT | O_EXCL);
   if (fd < 0) return FileError("write", path);
   const absl::Cleanup closer = [fd] { close(fd); };
   PARLEY_RETURN_IF_ERROR(
       GiveToOwner(fd, file.ends_with(".key") ? 0600 : 0644, path));
   PARLEY_RETURN_IF_ERROR(WriteFully(fd, path, text));
-  if (fsync(fd) != 0 || rename(part.c_str(), path.c_str()) != 0) {
+  if (TheDisk().Sync(fd) != 0 || TheDisk().Rename(part, path) != 0) {
     return FileError("write", path);
   }
   return SyncFolder(path.parent_path());
@@ -149,7 +149,7 @@ absl::Status AuthorityWriter::Replace(const std::string& file,
 absl::Status AuthorityWriter::Remove(const std::string& file) const {
   PARLEY_RETURN_IF_ERROR(writable_);
   const std::filesystem::path path = folder_ + "/" + file;
-  if (rename(path.c_str(), (own_ + "/removed").c_str()) == 0) {
+  if (TheDisk().Rename(path, own_ + "/removed") == 0) {
     return SyncFolder(path.parent_path());
   }
   return errno == ENOENT ? KeepAlive() : FileError("remove", path);

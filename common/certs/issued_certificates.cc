@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
@@ -62,7 +63,7 @@ CertificateEntry EntryOfCertificate(X509* certificate,
       SubjectOf(certificate), SerialOf(X509_get0_serialNumber(certificate)),
       PeriodOf(certificate),
       by_serial ? by_serial : lists.RevocationDateByName(certificate, nullptr),
-      KeyFingerprint(X509_get0_pubkey(certificate))};
+      FingerprintOfCertificate(certificate)};
 }
 
 bool HasCertificateIndex(const std::string& folder) {
@@ -124,6 +125,24 @@ IssuedCertificates::Found IssuedCertificates::All() {
   Found found;
   for (const auto& [digest, one] : by_digest_) found.push_back(&one);
   return LatestLast(std::move(found));
+}
+
+IssuedCertificates::Found IssuedCertificates::Since(absl::Time time) {
+  const auto names = ListFolderEntries(folder_ + "issued");
+  status_.Update(names.status());
+  // A serial number begins with its time. The margin is for corrections of the
+  // clock.
+  const std::string first = absl::StrFormat(
+      "%014X",
+      absl::ToUnixMicros(std::max(time - absl::Hours(24), absl::UnixEpoch())));
+  for (const std::string& name : names.value_or(std::vector<std::string>())) {
+    if (name >= first && name.ends_with(".pem")) Read("issued/" + name);
+  }
+  Found found;
+  for (const auto& [digest, one] : by_digest_) {
+    if (one.entry.period.begin + kBackdate >= time) found.push_back(&one);
+  }
+  return found;
 }
 
 IssuedCertificates::Found IssuedCertificates::Lookup(const std::string& key) {

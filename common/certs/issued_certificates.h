@@ -68,6 +68,8 @@ class IssuedCertificates {
   Found OfKey(const std::string& fingerprint);
   // Returns those that a client may accept for the server `host`.
   Found OfHost(const std::string& host);
+  // Returns those that Parley has issued since then.
+  Found Since(absl::Time time);
   Found All();
   const absl::Status& status() const { return status_; }
 

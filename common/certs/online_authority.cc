@@ -5,16 +5,20 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdint>
+#include <map>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/log.h"
+#include "common/base/mutex.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/certs/request.h"
 #include "common/files/file_io.h"
+#include "common/rpc/tls/certificate_name.h"
 #include "common/rpc/tls/public_key.h"
 #include "common/rpc/tls/trust_store.h"
 
@@ -32,6 +36,12 @@ absl::StatusOr<v1::CoordinatorAddresses> ReadAddresses(
     return addresses;
   }
   return absl::DataLossError(file + " is damaged; delete it and restart");
+}
+
+// A coordinator's threads queue here instead of polling the folder's lock.
+Mutex& IssuingMutex() {
+  static Mutex* const mu = new Mutex;
+  return *mu;
 }
 
 absl::Status InvitationRefused(absl::string_view why) {
@@ -99,53 +109,60 @@ absl::Status AnnounceAddresses(const AuthorityFolder& folder,
 absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
                                                const std::string& lists) {
   PARLEY_ASSIGN_OR_RETURN(const auto parsed, RevocationLists::Parse(lists));
-  Revocations lost;
-  for (const CrlPtr& list : parsed.all()) {
-    lost.merge(folder.lists().Missing(list.get()));
-  }
-  PARLEY_ASSIGN_OR_RETURN(const bool merged, folder.MergeRevocations(parsed));
-  if (!merged) return "";
+  PARLEY_ASSIGN_OR_RETURN(const Revocations lost,
+                          folder.AssumeRevocations(parsed));
+  if (lost.empty()) return "";
+  absl::Time since = absl::InfiniteFuture();
+  for (const auto& [serial, date] : lost) since = std::min(since, date);
 
   // A withdrawn invitation may have been used since the restore.
-  PARLEY_ASSIGN_OR_RETURN(const auto invitations,
-                          ReadInvitations(folder.path()));
-  std::set<std::string> keys, names;
-  for (const CertificateEntry& entry : folder.Certificates()) {
+  PARLEY_ASSIGN_OR_RETURN(auto invitations, ReadInvitations(folder.path()));
+  std::map<std::string, absl::Time> withdrawn;
+  for (auto& [name, stored] : invitations) {
+    const int64_t date =
+        LatestWithdrawal(folder, name, stored.max_devices() > 0);
+    if (date <= stored.after_revocation()) continue;
+    if (date >= stored.created()) {
+      withdrawn[name] = absl::FromUnixSeconds(date);
+    } else {
+      stored.set_after_revocation(date);
+      PARLEY_RETURN_IF_ERROR(WriteInvitation(folder, name, stored));
+    }
+  }
+  const auto was_uninvited = [&](const CertificateEntry& entry) {
     const std::string& name = entry.subject.name;
-    const std::string devices = FleetOfDevice(name) + "-*";
-    if (lost.contains(SerialOfName(name)) || lost.contains(entry.serial)) {
-      names.insert(name);
-    }
-    const auto fleet = invitations.find(FleetOfDevice(name));
-    if (fleet != invitations.end() && lost.contains(SerialOfName(devices)) &&
-        absl::ToUnixSeconds(folder.lists().LatestRevocationOf(devices)) >
-            fleet->second.after_revocation()) {
-      names.insert(devices);
-      keys.insert(entry.fingerprint);
+    const auto date = withdrawn.find(
+        invitations[name].used_by() == entry.fingerprint ? name
+                                                         : FleetOfDevice(name));
+    return date != withdrawn.end() &&
+           entry.period.begin + kBackdate > date->second;
+  };
+  PARLEY_ASSIGN_OR_RETURN(auto names,
+                          folder.CommitRevocations(since, was_uninvited));
+  for (const auto& [name, date] : withdrawn) {
+    for (const std::string& form : {name, name + "-*"}) {
+      if (lost.contains(SerialOfName(form))) names.insert(form);
     }
   }
-  for (const auto& [name, stored] : invitations) {
-    if (StateOfInvitation(folder, name, stored) !=
-        InvitationState::kWithdrawn) {
-      continue;
-    }
-    keys.insert(stored.used_by());
-    if (lost.contains(SerialOfName(name))) names.insert(name);
-  }
-  PARLEY_RETURN_IF_ERROR(folder.RevokeKeys(std::move(keys)));
   return absl::StrCat("recovered revocations that this folder had lost",
                       names.empty() ? "" : ", including those of ",
                       Printable(absl::StrJoin(names, ", "), 1000));
+}
+
+absl::Status CheckSecret(const std::string& path,
+                         const v1::EnrolRequest& request, absl::Time now) {
+  return MatchInvitation(path, request, now).status();
 }
 
 absl::StatusOr<Granted> EnrolMember(const std::string& path,
                                     const v1::EnrolRequest& request,
                                     absl::Time now) {
   // A stranger's request is not parsed, and does not lock the folder.
-  PARLEY_RETURN_IF_ERROR(MatchInvitation(path, request, now).status());
+  PARLEY_RETURN_IF_ERROR(CheckSecret(path, request, now));
   PARLEY_ASSIGN_OR_RETURN(CertificateRequest parsed,
                           ParseCertificateRequest(request.request()));
   const std::string key = KeyFingerprint(parsed.key.get());
+  MutexLock turn(IssuingMutex());
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
       AuthorityFolder::Open(path, AuthorityFolder::kServe, now));
@@ -174,8 +191,8 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
     return Grant(path, name, std::nullopt);
   }
   // AlreadyExists would make a device return at once with a new key.
-  if (is_fleet && absl::ToUnixSeconds(folder->lists().LatestRevocationOf(
-                      name)) > stored.after_revocation()) {
+  if (is_fleet && folder->lists().LatestRevocationOf(
+                      name, /*is_member=*/false) != absl::UnixEpoch()) {
     return absl::PermissionDeniedError("the device " + name + " was revoked");
   }
   if (!CheckInvitable(*folder, name, stored.role()).ok()) {
@@ -203,7 +220,7 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
 absl::StatusOr<Granted> RefreshMember(const std::string& path,
                                       const std::string& certificate,
                                       absl::Time now) {
-  const std::vector<CertificatePtr> chain = ParseCertificates(certificate);
+  const std::vector<CertificatePtr> chain = ParsePeerChain(certificate);
   const CertificateEntry shown = chain.empty()
                                      ? CertificateEntry()
                                      : EntryOfCertificate(chain[0].get(), {});
@@ -217,9 +234,11 @@ absl::StatusOr<Granted> RefreshMember(const std::string& path,
   if (auto granted = Grant(path, name, std::nullopt);
       granted.ok() &&
       granted->credentials.certificate().starts_with(ToPem(chain[0].get())) &&
-      !IsRenewalDue(certificate, now)) {
+      !IsRenewalDue(chain[0].get(), now)) {
     return granted;
   }
+
+  MutexLock turn(IssuingMutex());
 
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,

@@ -28,7 +28,7 @@ absl::Status AnnounceAddresses(const AuthorityFolder& folder,
 // Takes back the revocations in the PEM `lists` that a restore has lost, and
 // also revokes what those members have obtained since. Returns a sentence about
 // them, which is empty if none was lost, or the errors of
-// AuthorityFolder::MergeRevocations.
+// AuthorityFolder::AssumeRevocations.
 absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
                                                const std::string& lists);
 
@@ -40,6 +40,10 @@ struct Granted {
 };
 
 // The functions below take the folder's path, and lock it while they write.
+
+// Returns PermissionDenied unless the request has the secret of an invitation.
+absl::Status CheckSecret(const std::string& path,
+                         const v1::EnrolRequest& request, absl::Time now);
 
 // Implements Enrolment.Enrol. The key that has used an invitation may repeat
 // the call, since the reply can get lost.

@@ -42,7 +42,8 @@ IntegerPtr NewNumber() {
   const auto now = static_cast<uint64_t>(absl::ToUnixMicros(absl::Now()));
   for (int i = 0; i < 8; ++i) bytes[i] = now >> (56 - 8 * i) & 0xff;
   if (RAND_bytes(bytes.data() + 8, 8) != 1) return nullptr;
-  const NumberPtr number(BN_bin2bn(bytes.data(), bytes.size(), nullptr));
+  const NumberPtr number(BN_bin2bn(&bytes[bytes.size() - kOwnSerialBytes],
+                                   kOwnSerialBytes, nullptr));
   return IntegerPtr(BN_to_ASN1_INTEGER(number.get(), nullptr));
 }
 

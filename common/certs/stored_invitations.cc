@@ -17,15 +17,14 @@ namespace {
 constexpr char kInvitationEnding[] = ".invitation";
 constexpr size_t kDeviceDigits = 16;
 
-// For a fleet, revoking "NAME-*" counts too.
+}  // namespace
+
 int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,
                          bool is_fleet) {
   return absl::ToUnixSeconds(std::max(
       folder.lists().LatestRevocationOf(name),
       folder.lists().LatestRevocationOf(is_fleet ? name + "-" : name)));
 }
-
-}  // namespace
 
 absl::Status CheckInvitable(const AuthorityFolder& folder,
                             const std::string& name, const std::string& role) {
@@ -89,6 +88,7 @@ absl::StatusOr<Invitation> Invite(const AuthorityFolder& folder,
   stored.set_certificate_seconds(absl::ToInt64Seconds(terms.lifetime));
   stored.set_after_revocation(
       LatestWithdrawal(folder, name, invitation.is_fleet));
+  stored.set_created(absl::ToUnixSeconds(folder.now()));
   stored.set_max_devices(terms.devices);
   PARLEY_RETURN_IF_ERROR(WriteInvitation(folder, name, stored));
   return invitation;

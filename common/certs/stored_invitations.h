@@ -51,6 +51,11 @@ absl::Status WriteInvitation(const AuthorityFolder& folder,
 absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
     const std::string& path);
 
+// Returns the seconds since 1970, or 0. For a fleet, revoking "NAME-*" counts
+// too.
+int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,
+                         bool is_fleet);
+
 enum class InvitationState { kOpen, kUsed, kExpired, kWithdrawn };
 InvitationState StateOfInvitation(const AuthorityFolder& folder,
                                   const std::string& name,

@@ -36,14 +36,10 @@ std::string NormalFolderPath(const std::string& path) {
 // A folder that does not exist has no entries.
 absl::StatusOr<std::vector<std::filesystem::path>> EntriesOf(
     const std::string& folder) {
-  std::vector<std::filesystem::path> entries;
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(folder, error), end;
-       !error && it != end; it.increment(error)) {
-    entries.push_back(it->path());
-  }
-  if (!error || error == std::errc::no_such_file_or_directory) return entries;
-  return absl::ErrnoToStatus(error.value(), "cannot read " + folder);
+  PARLEY_ASSIGN_OR_RETURN(const auto names, ListFolderEntries(folder));
+  std::vector<std::filesystem::path> entries(names.size(), folder);
+  for (size_t i = 0; i < names.size(); ++i) entries[i] /= names[i];
+  return entries;
 }
 
 absl::StatusOr<std::set<int64_t>> TermsIn(const std::string& folder) {

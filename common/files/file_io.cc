@@ -35,12 +35,6 @@ constexpr char kDiskFull[] = "parley/disk-full";  // a status's payload
 
 std::atomic<Disk*> other_disk = nullptr;
 
-Disk& TheDisk() {
-  static Disk machines;
-  Disk* const other = other_disk;
-  return other != nullptr ? *other : machines;
-}
-
 std::string FolderOf(const std::string& path) {
   return std::filesystem::path(path).parent_path();
 }
@@ -68,6 +62,12 @@ int Disk::Sync(int fd) { return fsync(fd); }
 
 int Disk::Rename(const std::string& from, const std::string& to) {
   return rename(from.c_str(), to.c_str());
+}
+
+Disk& TheDisk() {
+  static Disk machines;
+  Disk* const other = other_disk;
+  return other != nullptr ? *other : machines;
 }
 
 void SetDisk(Disk* disk) { other_disk = disk; }

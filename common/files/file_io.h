@@ -38,6 +38,7 @@ class Disk {
 
 // Borrowed; null: the machine's own again.
 void SetDisk(Disk* disk);
+Disk& TheDisk();
 
 // What errno says: "cannot WHAT PATH: ...".
 absl::Status FileError(absl::string_view what, const std::string& path);

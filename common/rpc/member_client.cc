@@ -217,13 +217,13 @@ absl::Status RefreshKit(const TlsFiles& files, const RefreshOptions& options) {
         "join`"));
   }
   v1::RefreshRequest request;
-  v1::MemberCredentials reply, answer;
+  v1::MemberCredentials reply, received;
   const auto refresh = [&](auto& stub, auto* context, auto done) {
-    stub.async()->Refresh(context, &request, &answer, done);
+    stub.async()->Refresh(context, &request, &received, done);
   };
   PARLEY_ASSIGN_OR_RETURN(const std::string address,
                           CallMembers(files, kit, options, refresh));
-  reply = answer;
+  reply = received;
   request.set_revocations(ListsBeyond(reply.revocations(), files.kit));
   if (!request.revocations().empty()) {
     const absl::Status returned =
@@ -231,7 +231,7 @@ absl::Status RefreshKit(const TlsFiles& files, const RefreshOptions& options) {
                     {.addresses = {address}, .stopping = options.stopping},
                     refresh)
             .status();
-    if (returned.ok()) reply = answer;
+    if (returned.ok()) reply = received;
     LogWarning("the coordinator had lost revocations, as after a restore; ",
                returned.ok()
                    ? "this member has sent them back"

@@ -4,10 +4,12 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <string>
 #include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/time.h"
 #include "common/base/clock.h"
 #include "common/base/status_macros.h"
 #include "common/files/fence.h"
@@ -19,8 +21,10 @@ namespace {
 
 class LockElection final : public Election {
  public:
-  LockElection(std::string path, absl::Duration duration)
-      : path_(std::move(path)), duration_(duration) {}
+  LockElection(const std::string& folder, absl::Duration duration)
+      : folder_(folder),
+        path_(folder + kTermsFolder + "/lock"),
+        duration_(duration) {}
   ~LockElection() override { Close(); }
   LockElection(const LockElection&) = delete;
   LockElection& operator=(const LockElection&) = delete;
@@ -34,11 +38,13 @@ class LockElection final : public Election {
     }
     if (flock(fd_, LOCK_EX | LOCK_NB) == 0) return Renew();
     if (errno != EWOULDBLOCK) return FileError("lock", path_);
-    // A leader of Parley 0.4 leaves the file empty, and never expires.
+    // A leader of Parley 0.4 leaves the file empty, and stays while it has the
+    // folder.
     const std::string record = ReadWhole(path_).value_or("");
-    if (observed_.UnchangedFor(record, clock_->Now()) >= duration_ &&
-        !record.empty() && HasCurrentFile() && unlink(path_.c_str()) != 0 &&
-        errno != ENOENT) {
+    if (observed_.UnchangedFor("record " + record, clock_->Now()) >=
+            duration_ &&
+        (!record.empty() || FolderLock::Holder(folder_).empty()) &&
+        HasCurrentFile() && unlink(path_.c_str()) != 0 && errno != ENOENT) {
       return FileError("remove", path_);
     }
     return "the process that has locked " + path_;
@@ -76,7 +82,7 @@ class LockElection final : public Election {
     if (fd_ >= 0) close(std::exchange(fd_, -1));
   }
 
-  const std::string path_;
+  const std::string folder_, path_;
   const absl::Duration duration_;
   const std::unique_ptr<Clock> clock_ = MakeRealClock();
   int fd_ = -1;
@@ -89,8 +95,7 @@ class LockElection final : public Election {
 absl::StatusOr<std::unique_ptr<Election>> MakeLockElection(
     const std::string& folder, absl::Duration duration) {
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder + kTermsFolder));
-  return std::make_unique<LockElection>(folder + kTermsFolder + "/lock",
-                                        duration);
+  return std::make_unique<LockElection>(folder, duration);
 }
 
 }  // namespace parley

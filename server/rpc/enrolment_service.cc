@@ -1,8 +1,10 @@
 #include "server/rpc/enrolment_service.h"
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "absl/time/time.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -66,14 +68,18 @@ grpc::Status EnrolmentService::Enrol(grpc::ServerContext* context,
                                      v1::MemberCredentials* reply) {
   const Caller caller = {.address = AddressOfPeer(context->peer())};
   const std::string host = SplitAddress(caller.address).host;
-  MutexLock lock(mu_);
-  const absl::Time now = absl::Now();
-  absl::StatusOr<Granted> granted = absl::ResourceExhaustedError(
+  absl::Status invited = absl::ResourceExhaustedError(
       "too many enrolments from this address were refused; try again in a "
       "minute");
-  if (limit_.WaitOf(host, now) == absl::ZeroDuration()) {
-    granted = EnrolMember(authority_, *request, now);
-    if (!granted.ok()) limit_.AddWrong(host, now);
+  const absl::Time now = absl::Now();
+  if (MutexLock lock(mu_); limit_.WaitOf(host, now) == absl::ZeroDuration()) {
+    invited = CheckSecret(authority_, *request, now);
+    if (!invited.ok()) limit_.AddWrong(host, now);
+  }
+  absl::StatusOr<Granted> granted =
+      invited.ok() ? EnrolMember(authority_, *request, now) : invited;
+  if (MutexLock lock(mu_); invited.ok() && !granted.ok()) {
+    limit_.AddWrong(host, now);
   }
   return AnswerWithGrant(
       std::move(granted), *access_, caller, "enrolled",
@@ -96,7 +102,12 @@ grpc::Status MembersService::Refresh(grpc::ServerContext* context,
       PARLEY_ASSIGN_OR_RETURN(
           const std::string recovered,
           RecoverRevocations(*folder, request->revocations()));
-      if (!recovered.empty()) ReportRecovery(*access_, caller, recovered);
+      if (!recovered.empty()) {
+        ReportRecovery(
+            *access_, caller,
+            recovered +
+                "; remove any password that they have for the live page");
+      }
     }
     return RefreshMember(authority_, caller.certificate, absl::Now());
   };

@@ -26,7 +26,7 @@ class EnrolmentService final : public v1::Enrolment::Service {
  private:
   const std::string authority_;
   Access* const access_;
-  Mutex mu_;  // Held for a whole call, so that parallel guesses count too.
+  Mutex mu_;  // Held during a guess, so that parallel guesses count too.
   GuessLimit limit_ GUARDED_BY(mu_);
 };
 

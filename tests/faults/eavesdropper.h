@@ -61,11 +61,10 @@ class Eavesdropper {
                        const ChunkView& chunk);
 
   // Returns an error if two sums of one model and purpose can be opened that
-  // have different survivors or, within one round, different results. Only
-  // a client that has lost its state may change a result, through SCAFFOLD or
-  // new noise: it has also lost its record of the first sum, and so cannot
-  // refuse the second. In a `fleet`, sums without a common survivor are
-  // allowed.
+  // have different survivors or, within one round, different results. Only a
+  // client that has lost its state may change a result, through SCAFFOLD or new
+  // noise: it has also lost its record of the first sum, and so cannot refuse
+  // the second. In a `fleet`, sums without a common survivor are allowed.
   absl::Status CheckOpenedSums(bool repeatable, bool fleet = false) const;
 
   bool IsMasked(const VirtualPort& port, const v1::TaskId& task) const {

@@ -77,7 +77,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         def train():
             said = self.call("parley submit linear.textproto --watch")
             name = re.search(r"linear-\d+", said)[0]
-            self.until((self.folder / f"north/results/{name}.index.json").exists, "the result")
+            self.until((self.folder / f"north/results/{name}.safetensors").exists, "the result")
             return name
 
         # The folders of 0.4 are upgraded and backed up, with a fit that waits for a third site.
@@ -177,6 +177,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.until(lambda: any(kept.endswith(model) for kept in self.contents(
             "north/results/replaced/*/run-1.safetensors").values()), "the earlier model")
 
+        self.assertIn("a backup", self.call("parley certs revoke north --dir backup-0", code=1))
         self.assertIn("outside", self.call("parley backup hub hub/data/copy", code=1))
         for file, why in (("certs/crl.pem", "crl.pem is damaged"), ("SHA256SUMS", "complete")):
             path = self.folder / "backup-0" / file
@@ -207,6 +208,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             for folder in ("hub", "new"):
                 serve = f"parley serve {folder} --address localhost:{port} --listen auto"
                 self.assertIn("cannot listen", self.call(serve, code=1))
+                if folder == "hub":
+                    self.call(f"{serve} -- --insecure", code=2)
+                self.assertIn("ease", self.call(f"{serve} -- --standby --lease x", code=1))
                 for flags in ("--bogus", "--at-once 0", f"--policy {self.folder}/rows.csv"):
                     self.call(f"{serve} -- {flags}", code=2)
         self.assertEqual(self.contents(*files), before)

@@ -24,16 +24,26 @@ std::string NamedCurveOf(const EVP_PKEY* key) {
   return name;
 }
 
-}  // namespace
-
-std::string KeyFingerprint(const EVP_PKEY* key) {
+template <typename Key>
+std::string FingerprintBy(int (*encode)(const Key*, unsigned char**),
+                          const Key* key) {
   unsigned char* der = nullptr;
-  const int size = key == nullptr ? 0 : i2d_PUBKEY(key, &der);
+  const int size = key == nullptr ? 0 : encode(key, &der);
   if (size <= 0) return "";
   const std::string digest = Sha256Hex(
       {reinterpret_cast<const char*>(der), static_cast<size_t>(size)});
   OPENSSL_free(der);
   return "sha256:" + digest;
+}
+
+}  // namespace
+
+std::string KeyFingerprint(const EVP_PKEY* key) {
+  return FingerprintBy(i2d_PUBKEY, key);
+}
+
+std::string FingerprintOfCertificate(const X509* certificate) {
+  return FingerprintBy(i2d_X509_PUBKEY, X509_get_X509_PUBKEY(certificate));
 }
 
 std::string Sha256Hex(absl::string_view text) {

@@ -24,6 +24,9 @@ absl::Status CheckKeyType(const EVP_PKEY* key);
 // certificate for `key`, and otherwise an empty string.
 std::string KeyTypeWarning(const EVP_PKEY* key);
 
+// The KeyFingerprint of its key, without encoding that again.
+std::string FingerprintOfCertificate(const X509* certificate);
+
 std::string Sha256Hex(absl::string_view text);
 
 }  // namespace parley

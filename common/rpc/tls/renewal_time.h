@@ -12,15 +12,19 @@ namespace parley {
 
 // New certificates are backdated, for machines whose clocks are behind.
 inline constexpr absl::Duration kBackdate = absl::Minutes(5);
+// The length of a serial number tells them from other programs' certificates.
+inline constexpr int kOwnSerialBytes = 15;
 
-// Returns whether the first certificate in `pem` has passed half of its
-// lifetime, which is earlier than any warning of its expiry.
+// Returns whether the certificate has passed half of its lifetime, which is
+// earlier than any warning of its expiry.
+inline bool IsRenewalDue(const X509* certificate, absl::Time now) {
+  const absl::Time issued =
+      TimeOf(X509_get0_notBefore(certificate)) + kBackdate;
+  return now - issued > TimeOf(X509_get0_notAfter(certificate)) - now;
+}
 inline bool IsRenewalDue(absl::string_view pem, absl::Time now) {
   const std::vector<CertificatePtr> chain = ParseCertificates(pem);
-  if (chain.empty()) return false;
-  const absl::Time issued =
-      TimeOf(X509_get0_notBefore(chain[0].get())) + kBackdate;
-  return now - issued > TimeOf(X509_get0_notAfter(chain[0].get())) - now;
+  return !chain.empty() && IsRenewalDue(chain[0].get(), now);
 }
 
 }  // namespace parley

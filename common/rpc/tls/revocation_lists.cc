@@ -90,6 +90,15 @@ absl::StatusOr<RevocationLists> RevocationLists::Parse(absl::string_view pem) {
   return parsed;
 }
 
+RevocationLists RevocationLists::Share() const {
+  RevocationLists shared;
+  for (const CrlPtr& list : lists_) {
+    X509_CRL_up_ref(list.get());
+    shared.lists_.emplace_back(list.get());
+  }
+  return shared;
+}
+
 int RevocationLists::CountEntries() const {
   int count = 0;
   for (const CrlPtr& list : lists_) {
@@ -126,9 +135,10 @@ std::optional<absl::Time> RevocationLists::RevocationDateByName(
   const absl::Time date = LatestRevocationOf(
       NameInCertificate(certificate),
       (X509_get_extended_key_usage(certificate) & XKU_SSL_CLIENT) != 0, issuer);
-  // Parley backdates its own certificates, whose serial numbers have 15 bytes.
+
   absl::Time issued = TimeOf(X509_get0_notBefore(certificate));
-  if (ASN1_STRING_length(X509_get0_serialNumber(certificate)) == 15)
+  if (ASN1_STRING_length(X509_get0_serialNumber(certificate)) ==
+      kOwnSerialBytes)
     issued += kBackdate;
   if (date == absl::UnixEpoch() || issued > date) return std::nullopt;
   return date;

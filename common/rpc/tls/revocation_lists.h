@@ -33,6 +33,8 @@ Revocations RevocationsIn(X509_CRL* list);
 class RevocationLists {
  public:
   RevocationLists() = default;
+  // The result shares the parsed lists.
+  RevocationLists Share() const;
 
   // Returns InvalidArgument if `pem` has no list, or a damaged one.
   static absl::StatusOr<RevocationLists> Parse(absl::string_view pem);

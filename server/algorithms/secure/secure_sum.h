@@ -22,8 +22,8 @@
 namespace parley {
 
 // Once a sum's survivors are decided, it is stored, and no other set of clients
-// is ever summed for the same purpose and model. A fleet may sum another set
-// if it has no client in common with any earlier one. Not thread-safe.
+// is ever summed for the same purpose and model. A fleet may sum another set if
+// it has no client in common with any earlier one. Not thread-safe.
 class SecureSum {
  public:
   using Scales = google::protobuf::RepeatedPtrField<v1::SumScale>;

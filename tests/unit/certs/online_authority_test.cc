@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/clock.h"
@@ -52,11 +53,11 @@ class OnlineAuthorityTest : public testing::Test {
         .credentials.certificate();
   }
 
-  v1::EnrolRequest FleetOf(int devices) const {
+  v1::EnrolRequest FleetOf(int devices, int day = 0) const {
     v1::EnrolRequest request;
     request.set_name("meter");
     request.set_secret(
-        Invite(*FolderOn(0), "meter",
+        Invite(*FolderOn(day), "meter",
                {"client", {"hub:1"}, Day(900), kCertificateLifetime, devices})
             .value()
             .secret);
@@ -173,6 +174,9 @@ TEST_F(OnlineAuthorityTest, FleetInvitationCountsEachKeyOnce) {
   ASSERT_TRUE(FolderOn(400)->Revoke({name}).ok());
   EXPECT_TRUE(absl::IsPermissionDenied(Enrol(fleet, key_, 800).status()));
   EXPECT_FALSE(Enrol(fleet, other_key_, 900).ok());
+  EXPECT_TRUE(FolderOn(801)->Revoke({"meter"}).ok());
+  EXPECT_TRUE(
+      absl::IsPermissionDenied(Enrol(FleetOf(2, 801), key_, 801).status()));
 }
 
 TEST_F(OnlineAuthorityTest, EnrolmentAndRenewalReadNoOtherCertificate) {
@@ -227,6 +231,33 @@ TEST_F(OnlineAuthorityTest,
   EXPECT_FALSE(Admits(site, 2));
   EXPECT_FALSE(Admits(device, 2));
   EXPECT_FALSE(Enrol(fleet, *MakeKey(), 2).ok());
+}
+
+TEST_F(OnlineAuthorityTest, RecoveredWithdrawalSparesThoseWhoWereInvited) {
+  const v1::EnrolRequest leaked = FleetOf(9);
+  const auto device = [&](const v1::EnrolRequest& line,
+                          int day) -> std::string {
+    return Enrol(line, *MakeKey(), day)->credentials.certificate();
+  };
+  std::vector<std::string> honest = {device(leaked, 0)};
+  BackUp();
+  ASSERT_TRUE(FolderOn(1)->Revoke({"meter", "north"}).ok());
+  honest.push_back(device(FleetOf(9, 2), 2));
+  const std::string lists = Restore();
+  for (std::string& one : honest) {
+    one = RefreshMember(path_, one, Day(200))->credentials.certificate();
+  }
+  honest.push_back(CertificateFor(key_.get(), 200));
+  const std::string invented = device(leaked, 200);
+  ASSERT_TRUE(RecoverRevocations(*FolderOn(201), lists).ok());
+  EXPECT_FALSE(Admits(invented, 201));
+  for (const std::string& one : honest) EXPECT_TRUE(Admits(one, 201));
+}
+
+TEST_F(OnlineAuthorityTest, RevocationCoversEnrolmentsDuringItsWaitForTheLock) {
+  const std::string device = Enrol(FleetOf(1), key_)->credentials.certificate();
+  ASSERT_TRUE(FolderOn(-1)->Revoke({"meter-*"}).ok());
+  EXPECT_FALSE(Admits(device, 0));
 }
 
 TEST_F(OnlineAuthorityTest, MemberCannotRevokeAnotherWithItsOwnList) {

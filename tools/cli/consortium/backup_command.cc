@@ -88,12 +88,11 @@ class HubBackup {
   }
 
   absl::Status CopyTree(const std::string& folder) {
-    const bool is_active_run = folder.starts_with("runs/") &&
-                               IsPresent(hub_ + folder + kRunFile) &&
-                               !IsPresent(hub_ + folder + kStatusFile);
-    if (is_active_run) PARLEY_RETURN_IF_ERROR(CopyAtOneMoment(folder));
+    const bool is_run =
+        folder.starts_with("runs/") && IsPresent(hub_ + folder + kRunFile);
+    if (is_run) PARLEY_RETURN_IF_ERROR(CopyAtOneMoment(folder));
     PARLEY_ASSIGN_OR_RETURN(const Entries entries, List(folder));
-    // The queue's file comes first, so that it lacks no run that is unfinished.
+
     for (const auto& [file, info] : entries) {
       if (S_ISDIR(info.st_mode)) continue;
       if (!S_ISREG(info.st_mode) || absl::StrContains(file, '\n')) {
@@ -104,7 +103,7 @@ class HubBackup {
         }
         absl::PrintF("not included: %s, which is not a plain file\n",
                      Printable(file));
-      } else if (!is_active_run) {
+      } else if (!is_run) {
         PARLEY_RETURN_IF_ERROR(CopyIfChanged(file, info));
       }
     }

@@ -3,10 +3,12 @@
 #define PARLEY_TOOLS_CLI_CONSORTIUM_CERTS_H_
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "common/base/flags.h"
@@ -20,6 +22,14 @@ inline constexpr int kMostCertificates = 100000;
 
 // Adds --dir and sets *folder to its default, "certs".
 void AddAuthorityFlag(Flags& flags, std::string* folder);
+
+// Opens the authority of --dir for writing, unless it is part of a backup.
+absl::StatusOr<std::unique_ptr<AuthorityFolder>> EditAuthority(
+    const std::string& folder);
+
+// Removes the live page's personal passwords of those who were revoked `since`.
+absl::Status RemovePagePasswords(const AuthorityFolder& folder,
+                                 absl::Time since);
 
 // --days and --valid.
 struct LifetimeFlags {

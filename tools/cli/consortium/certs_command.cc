@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -27,6 +28,16 @@ void AddAuthorityFlag(Flags& flags, std::string* folder) {
   flags.Add("dir", folder, "DIR",
             "Folder of the certificate authority, or of `parley serve`.\n"
             "Default: certs.");
+}
+
+absl::StatusOr<std::unique_ptr<AuthorityFolder>> EditAuthority(
+    const std::string& folder) {
+  const std::string path = AuthorityIn(folder);
+  if (IsPresent(path + "/.." + kBackupTime)) {
+    return absl::FailedPreconditionError(
+        path + " is part of a backup, which must not change; restore it first");
+  }
+  return AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
 }
 
 std::string MinuteOf(absl::Time time) {
@@ -166,8 +177,7 @@ int CertsAdd(int argc, const char* const* argv) {
     return flags.UsageError(absl::InvalidArgumentError(
         "--san cannot be used with more than one NAME"));
   }
-  const auto folder = AuthorityFolder::Open(
-      AuthorityIn(path), AuthorityFolder::kWrite, absl::Now());
+  const auto folder = EditAuthority(path);
   if (!folder.ok()) return Complain(folder.status());
   std::set<std::string> seen;
   // All of them or none.
@@ -275,8 +285,7 @@ int CertsRenew(int argc, const char* const* argv) {
         "--role and --san require exactly one NAME"));
   }
   const absl::Time now = absl::Now();
-  const auto folder =
-      AuthorityFolder::Open(AuthorityIn(path), AuthorityFolder::kWrite, now);
+  const auto folder = EditAuthority(path);
   if (!folder.ok()) return Complain(folder.status());
   if (all) {
     // First, or the others would end with it.

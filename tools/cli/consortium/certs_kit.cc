@@ -137,8 +137,7 @@ int CertsKit(int argc, const char* const* argv) {
         "--out cannot be used with more than one NAME"));
   }
   // So that nobody renews the certificate between its file and the key's.
-  const auto folder = AuthorityFolder::Open(
-      AuthorityIn(path), AuthorityFolder::kWrite, absl::Now());
+  const auto folder = EditAuthority(path);
   if (!folder.ok()) return Complain(folder.status());
   for (const std::string& name : names) {
     const absl::Status written =

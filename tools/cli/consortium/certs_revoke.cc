@@ -13,6 +13,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
+#include "absl/time/time.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/certs/revocation_receipt.h"
@@ -38,7 +39,17 @@ absl::StatusOr<std::string> DescribeRevocation(const AuthorityFolder& folder,
         "\"", name, "\" is neither a member's name nor of the form PREFIX-*"));
   }
   if (name.ends_with("-*")) {
-    return "revoked all members and invitations that match " + name;
+    PARLEY_ASSIGN_OR_RETURN(const auto files, ListFolderEntries(folder.path()));
+    const auto matches =
+        std::ranges::count_if(files, [&](const std::string& file) {
+          return file.starts_with(name.substr(0, name.size() - 1)) &&
+                 file.ends_with(".pem");
+        });
+    return absl::StrCat(
+        "revoked all members and invitations that match ", name,
+        ", for programs of Parley 0.5 or later; this folder knows ", matches,
+        matches == 0 ? " such members, so check the spelling"
+                     : " such members");
   }
   const auto invitation = ReadInvitation(folder.path(), name);
   if (invitation.ok() && invitation->max_devices() > 0) {
@@ -59,47 +70,23 @@ absl::StatusOr<std::string> DescribeRevocation(const AuthorityFolder& folder,
 
 absl::StatusOr<std::vector<std::string>> RevokeNames(
     const std::string& path, const std::vector<std::string>& names) {
-  PARLEY_ASSIGN_OR_RETURN(
-      const auto folder,
-      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now()));
+  PARLEY_ASSIGN_OR_RETURN(const auto folder, EditAuthority(path));
   std::vector<std::string> done;
   for (const std::string& name : names) {
     PARLEY_ASSIGN_OR_RETURN(done.emplace_back(),
                             DescribeRevocation(*folder, name));
   }
   PARLEY_RETURN_IF_ERROR(folder->Revoke(names));
+  PARLEY_RETURN_IF_ERROR(
+      RemovePagePasswords(*folder, folder->now() - absl::Seconds(1)));
   return done;
 }
 
-// A personal password would still open the live page.
-absl::Status RemovePagePasswords(const std::string& path,
-                                 const std::vector<std::string>& names) {
-  if (!IsPresent(path)) return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
-  std::vector<absl::string_view> lines = absl::StrSplit(text, '\n');
-  const size_t removed = std::erase_if(lines, [&](absl::string_view line) {
-    const std::string user = UserOfToken(absl::StripAsciiWhitespace(line));
-    return std::ranges::any_of(names, [&](const std::string& name) {
-      return name.ends_with("-*")
-                 ? user.starts_with(name.substr(0, name.size() - 1))
-                 : user == name;
-    });
-  });
-  if (removed == 0) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, absl::StrJoin(lines, "\n")));
-  absl::PrintF("removed the personal password from %s\n", path);
-  return absl::OkStatus();
-}
-
 // Returns the number of running coordinators, all of which enforce the list.
-absl::StatusOr<int> EnforceRevocations(const std::string& authority,
-                                       const std::vector<std::string>& names) {
+absl::StatusOr<int> AwaitConfirmation(const std::string& authority) {
   const std::string hub = FullPath(authority + "/..");
-  const bool is_served = IsPresent(hub + kServeSettings);
-  if (is_served) {
-    PARLEY_RETURN_IF_ERROR(RemovePagePasswords(hub + kServeTokens, names));
-  }
-  const bool is_running = is_served && IsRunning(hub + kServeQueue);
+  const bool is_running =
+      IsPresent(hub + kServeSettings) && IsRunning(hub + kServeQueue);
   PARLEY_ASSIGN_OR_RETURN(
       const int confirmed,
       RevocationReceipt::AwaitAll(authority, absl::Seconds(15)));
@@ -110,6 +97,25 @@ absl::StatusOr<int> EnforceRevocations(const std::string& authority,
 }
 
 }  // namespace
+
+absl::Status RemovePagePasswords(const AuthorityFolder& folder,
+                                 absl::Time since) {
+  const std::string hub = FullPath(folder.Path("..")),
+                    path = hub + kServeTokens;
+  if (!IsPresent(hub + kServeSettings) || !IsPresent(path)) {
+    return absl::OkStatus();
+  }
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
+  std::vector<absl::string_view> lines = absl::StrSplit(text, '\n');
+  const size_t removed = std::erase_if(lines, [&](absl::string_view line) {
+    return folder.lists().LatestRevocationOf(
+               UserOfToken(absl::StripAsciiWhitespace(line))) >= since;
+  });
+  if (removed == 0) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, absl::StrJoin(lines, "\n")));
+  absl::PrintF("removed revoked members' passwords from %s\n", path);
+  return absl::OkStatus();
+}
 
 int CertsRevoke(int argc, const char* const* argv) {
   std::string path;
@@ -131,8 +137,7 @@ int CertsRevoke(int argc, const char* const* argv) {
   path = AuthorityIn(path);
   const auto done = RevokeNames(path, flags.arguments());
   if (!done.ok()) return Complain(done.status());
-  const absl::StatusOr<int> confirmed =
-      EnforceRevocations(path, flags.arguments());
+  const absl::StatusOr<int> confirmed = AwaitConfirmation(path);
   if (!confirmed.ok()) {
     return Complain(absl::UnavailableError(absl::StrCat(
         "the revocation is saved but may not be in force, because ",

@@ -165,8 +165,7 @@ int CertsSign(int argc, const char* const* argv) {
         "--name, --fingerprint and --san require exactly one FILE"));
   }
   if (!usage.ok()) return flags.UsageError(usage);
-  const auto folder = AuthorityFolder::Open(
-      AuthorityIn(path), AuthorityFolder::kWrite, absl::Now());
+  const auto folder = EditAuthority(path);
   if (!folder.ok()) return Complain(folder.status());
   int code = kExitOk;
   for (const std::string& file : flags.arguments()) {

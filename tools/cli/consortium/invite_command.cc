@@ -47,10 +47,7 @@ absl::Status InviteAll(const std::string& path,
     PARLEY_ASSIGN_OR_RETURN(terms.addresses,
                             InvitedAddresses(path, terms.devices > 0));
   }
-  PARLEY_ASSIGN_OR_RETURN(
-      const auto folder,
-      AuthorityFolder::Open(AuthorityIn(path), AuthorityFolder::kWrite,
-                            absl::Now()));
+  PARLEY_ASSIGN_OR_RETURN(const auto folder, EditAuthority(path));
   for (const std::string& address : terms.addresses) {
     PARLEY_RETURN_IF_ERROR(CheckAddress(address));
     if (folder->HasServer(SplitAddress(address).host)) continue;

@@ -251,8 +251,12 @@ absl::Status CheckPerson(const std::string& folder, const Kit& kit) {
 // `settings` are saved with the invitation's mark.
 absl::Status EnrolInFolder(const JoinRequest& request,
                            v1::JoinSettings& settings) {
-  const Invitation& invitation = *request.invitation;
+  Invitation invitation = *request.invitation;
   const std::string& folder = request.folder;
+  // The coordinator may have moved since a fleet's line was printed.
+  const Kit kit = ReadKit(folder + kMemberKit).value_or(Kit());
+  invitation.addresses.insert(invitation.addresses.end(), kit.servers.begin(),
+                              kit.servers.end());
   PARLEY_RETURN_IF_ERROR(EnrolWith(invitation, folder + kMemberKit));
   settings.set_invitation_sha256(Sha256Hex(invitation.secret));
   settings.set_device(invitation.is_fleet);

@@ -128,7 +128,8 @@ absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
                       absl::StrJoin(runs, ", "), ".\n");
 }
 
-absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request) {
+absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request,
+                                             absl::Time time) {
   PARLEY_ASSIGN_OR_RETURN(
       const auto folder,
       AuthorityFolder::Open(request.hub + kServeAuthority,
@@ -148,6 +149,7 @@ absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request) {
     absl::StrAppend(&notes, "  ", file, ": ",
                     recovered->empty() ? "nothing new" : *recovered, "\n");
   }
+  PARLEY_RETURN_IF_ERROR(RemovePagePasswords(*folder, time));
   notes +=
       "- Members that joined later stay admitted, and are listed again once "
       "they connect. Later invitations no longer work.\n";
@@ -171,7 +173,8 @@ absl::Status RestoreHub(const RestoreRequest& request) {
   PARLEY_ASSIGN_OR_RETURN(const absl::Time time,
                           CopyVerified(request.backup, *copy));
   PARLEY_ASSIGN_OR_RETURN(const auto settings, ReadServeSettings(request.hub));
-  PARLEY_ASSIGN_OR_RETURN(const std::string members, RestoreAuthority(request));
+  PARLEY_ASSIGN_OR_RETURN(const std::string members,
+                          RestoreAuthority(request, time));
   PARLEY_ASSIGN_OR_RETURN(const std::string runs,
                           RestoreQueue(request, absl::Now() - time));
   if (const std::string path = request.hub + kServeAudit; IsPresent(path)) {

@@ -54,10 +54,10 @@ void WarnOfUnservedAddresses(const v1::ServeSettings& settings,
              (!IsLoopback(own) || IsLoopback(address));
     };
     if (std::ranges::any_of(listen, serves)) continue;
-    LogWarning("--listen ", absl::StrJoin(listen, ", "), " does not cover ",
-               address,
-               "; unless a proxy or a standby serves that address, repeat "
-               "--listen, or give --listen=auto");
+    LogWarning("this coordinator does not listen for ", address,
+               ", but only on ", absl::StrJoin(listen, ", "),
+               "; unless a proxy or a standby serves that address, make its "
+               "port available and start with --listen=auto");
   }
 }
 

@@ -1,5 +1,6 @@
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -25,6 +26,7 @@
 #include "common/http/login.h"
 #include "common/rpc/address.h"
 #include "common/rpc/listener.h"
+#include "common/rpc/tls/key_material.h"
 #include "parley/v1/enrolment.pb.h"
 #include "server/access/policy.h"
 #include "server/host/endpoint.h"
@@ -77,10 +79,7 @@ FellowFlags ServerFlagsFor(const std::string& folder,
   const std::string name = SplitAddress(settings.address(0)).host;
   FellowFlags flags(settings.server_flags());
   if (!flags.Has("--listen")) {
-    for (const std::string& address :
-         settings.listen().empty() ? DefaultListen(settings)
-                                   : std::vector(settings.listen().begin(),
-                                                 settings.listen().end())) {
+    for (const std::string& address : settings.listen()) {
       flags.Add("--listen", address);
     }
   }
@@ -141,6 +140,20 @@ absl::Status CheckServerStarts(const std::string& folder,
       }
     }
   }
+  const auto given_file = [&](const std::string& flag) -> std::string {
+    return given.ValuesOf(flag).empty()
+               ? ""
+               : std::filesystem::path(folder) / given.ValuesOf(flag)[0];
+  };
+  PARLEY_RETURN_IF_ERROR(
+      LatestKeys({given_file("--tls-ca"), given_file("--tls-cert"),
+                  given_file("--tls-key"), given_file("--tls-crl")})
+          .status());
+  PARLEY_RETURN_IF_ERROR(server.TakeUpEndpoint());
+  server.lease_account = given_file("--lease-account");
+  if (!server.lease.empty()) {
+    PARLEY_RETURN_IF_ERROR(server.MakeElection().status());
+  }
   WarnOfUnservedAddresses(settings, server.listen);
   if (server.standby)
     return absl::OkStatus();  // The leader may have the ports.
@@ -150,6 +163,46 @@ absl::Status CheckServerStarts(const std::string& folder,
   }
   if (!server.http.empty()) server.listen.push_back(server.http);
   return Listener::Open(server.listen, 0).status();
+}
+
+// Returns the settings of this process, with its addresses to listen on. Leaves
+// in `settings` what the folder is to remember for all coordinators that share
+// it.
+v1::ServeSettings SplitOwnSettings(const std::string& folder,
+                                   const v1::ServeSettings& earlier,
+                                   v1::ServeSettings& settings) {
+  const FellowFlags given(settings.server_flags());
+  v1::ServeSettings own = settings;
+  const bool stands_by =
+      given.Has("--standby") && IsRunning(folder + kServeQueue);
+  if (own.listen().empty()) {
+    std::vector<std::string> listen = DefaultListen(own);
+    // Parley 0.4 left further ports to a proxy, which may still have them.
+    if (!stands_by && std::ranges::equal(own.address(), earlier.address())) {
+      listen.erase(std::remove_if(listen.begin() + 1, listen.end(),
+                                  [](const std::string& address) {
+                                    return !Listener::Open({address}, 0).ok();
+                                  }),
+                   listen.end());
+    }
+    own.mutable_listen()->Assign(listen.begin(), listen.end());
+  }
+  const auto is_known = [&](const std::string& address) {
+    return absl::c_linear_search(earlier.address(), address);
+  };
+  // One of several coordinators does not withdraw the addresses of the others.
+  if (stands_by || (given.Has("--standby") && own.address().size() == 1 &&
+                    is_known(own.address(0)))) {
+    *settings.mutable_address() = earlier.address();
+    for (const std::string& address : own.address()) {
+      if (!is_known(address)) settings.add_address(address);
+    }
+  }
+  if (stands_by) {
+    *settings.mutable_listen() = earlier.listen();
+    settings.set_http(earlier.http());
+  }
+  return own;
 }
 
 absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
@@ -165,20 +218,8 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
         authority, "/ca.key is missing; restore that folder from a backup"));
   }
   const FellowFlags given(settings.server_flags());
-  std::vector<std::string> own_listen;
-  if (given.Has("--standby") && IsRunning(folder + kServeQueue)) {
-    // A standby adds its addresses, and does not withdraw the leader's.
-    if (settings.listen().empty() && !given.Has("--listen"))
-      own_listen = DefaultListen(settings);
-    const auto own =
-        std::exchange(*settings.mutable_address(), earlier.address());
-    for (const std::string& address : own) {
-      if (!absl::c_linear_search(earlier.address(), address)) {
-        settings.add_address(address);
-      }
-    }
-  }
-  PARLEY_RETURN_IF_ERROR(CheckServerStarts(folder, settings));
+  v1::ServeSettings own = SplitOwnSettings(folder, earlier, settings);
+  PARLEY_RETURN_IF_ERROR(CheckServerStarts(folder, own));
   PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
   if (!given.Has("--standby")) {
     PARLEY_RETURN_IF_ERROR(
@@ -205,8 +246,9 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
         "To show a study's runs, add a line \"user=ANALYST PASSWORD\" there.\n",
         tokens);
   }
-  settings.mutable_listen()->Add(own_listen.begin(), own_listen.end());
-  return ServerFlagsFor(folder, settings).Become("parley-server", folder);
+  *own.mutable_address() = settings.address();
+  *own.mutable_server_flags() = settings.server_flags();
+  return ServerFlagsFor(folder, own).Become("parley-server", folder);
 }
 
 }  // namespace

@@ -50,8 +50,8 @@ void AddSecurityFlags(Flags& flags, Security* security);
 // such as an unreadable kit.
 //
 // If no TLS flag is given, and no other coordinator, the result has the kit
-// with which this user has joined. A kit from `parley join` is
-// refreshed. The folder of `parley serve` stands for its queue.
+// with which this user has joined. A kit from `parley join` is refreshed. The
+// folder of `parley serve` stands for its queue.
 absl::StatusOr<AdminTarget> TargetOrKit(const std::string& named,
                                         const Security& security,
                                         const EventPrinter& events = {});
