@@ -146,6 +146,23 @@ absl::Status AuthorityWriter::Replace(const std::string& file,
   return SyncFolder(path.parent_path());
 }
 
+absl::Status AuthorityWriter::Append(const std::string& file,
+                                     absl::string_view text) const {
+  PARLEY_RETURN_IF_ERROR(writable_);
+  PARLEY_RETURN_IF_ERROR(KeepAlive());
+  const std::string path = folder_ + "/" + file;
+  const int fd = TheDisk().Open(path, O_WRONLY | O_APPEND | O_NOFOLLOW);
+  if (fd < 0 && errno == ENOENT) return Replace(file, text);
+  if (fd < 0 && errno == EACCES) {  // It may be another user's.
+    PARLEY_ASSIGN_OR_RETURN(const std::string before, ReadWhole(path));
+    return Replace(file, absl::StrCat(before, text));
+  }
+  if (fd < 0) return FileError("write", path);
+  const absl::Cleanup closer = [fd] { close(fd); };
+  PARLEY_RETURN_IF_ERROR(WriteFully(fd, path, text));
+  return TheDisk().Sync(fd) == 0 ? absl::OkStatus() : FileError("write", path);
+}
+
 absl::Status AuthorityWriter::Remove(const std::string& file) const {
   PARLEY_RETURN_IF_ERROR(writable_);
   const std::filesystem::path path = folder_ + "/" + file;

@@ -37,6 +37,9 @@ class AuthorityWriter {
   // a file that ends in ".key" private. Remove accepts a missing file.
   absl::Status Replace(const std::string& file, absl::string_view text) const;
   absl::Status Remove(const std::string& file) const;
+  // This is faster than Replace, but not atomic, and a writer that has lost its
+  // lock may complete it. Use it only if surplus text does no harm.
+  absl::Status Append(const std::string& file, absl::string_view text) const;
 
   // Call this during long work. Returns Aborted if the lock has been broken.
   absl::Status KeepAlive() const;

@@ -28,7 +28,7 @@ constexpr char kIndexComplete[] = "index/complete";
 // Returns the key's file in the index, and the start of its lines there.
 std::pair<std::string, std::string> PlaceInIndex(const std::string& key) {
   const std::string hash = Sha256Hex(key);
-  return {"index/" + hash.substr(0, 3), hash.substr(3, 12) + " "};
+  return {"index/" + hash.substr(0, 2), hash.substr(2, 12) + " "};
 }
 
 absl::StatusOr<std::string> ReadOrEmpty(const std::string& path) {
@@ -147,7 +147,7 @@ IssuedCertificates::Found IssuedCertificates::Since(absl::Time time) {
 
 IssuedCertificates::Found IssuedCertificates::Lookup(const std::string& key) {
   if (!uses_index_) ReadAll();
-  if (has_all_) return by_key_[key];
+  if (has_all_ || !keys_read_.insert(key).second) return by_key_[key];
   const auto [file, start] = PlaceInIndex(key);
   const absl::StatusOr<std::string> text = ReadOrEmpty(folder_ + file);
   status_.Update(text.status());
@@ -229,11 +229,12 @@ absl::Status IssuedCertificates::Index(const Found& certificates) const {
   for (const auto& [file, lines] : lines_by_file) {
     PARLEY_ASSIGN_OR_RETURN(const std::string before,
                             ReadOrEmpty(folder_ + file));
-    std::string text = before;
+    // A crash may have left a part of a line.
+    std::string text = before.empty() || before.ends_with("\n") ? "" : "\n";
     for (const std::string& line : lines) {
       if (!absl::StrContains(before, line)) text += line;
     }
-    if (text != before) PARLEY_RETURN_IF_ERROR(writer_->Replace(file, text));
+    if (!text.empty()) PARLEY_RETURN_IF_ERROR(writer_->Append(file, text));
   }
   return absl::OkStatus();
 }
@@ -259,6 +260,7 @@ absl::Status IssuedCertificates::Add(X509* certificate) {
 void IssuedCertificates::Reset() {
   has_all_ = false;
   files_read_.clear();
+  keys_read_.clear();
   by_key_.clear();
   by_digest_.clear();
 }

@@ -95,7 +95,7 @@ class IssuedCertificates {
   bool uses_index_;
   bool has_all_ = false;
   absl::Status status_;
-  std::set<std::string> files_read_;
+  std::set<std::string> files_read_, keys_read_;
   std::map<std::string, Issued> by_digest_;  // Of the PEM text.
   std::map<std::string, Found> by_key_;
 };

@@ -204,9 +204,9 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
 
   // This comes first, so that no crash lets too many keys use the invitation.
   if (!repeats) {
-    is_fleet ? stored.set_devices(stored.devices() + 1)
-             : stored.set_used_by(key);
-    PARLEY_RETURN_IF_ERROR(WriteInvitation(*folder, request.name(), stored));
+    stored.set_used_by(key);
+    PARLEY_RETURN_IF_ERROR(is_fleet ? CountDevice(*folder, request.name())
+                                    : WriteInvitation(*folder, name, stored));
   }
   PARLEY_ASSIGN_OR_RETURN(
       CertificateEntry issued,

@@ -15,6 +15,7 @@ namespace parley {
 namespace {
 
 constexpr char kInvitationEnding[] = ".invitation";
+constexpr char kCountEnding[] = ".count";
 constexpr size_t kDeviceDigits = 16;
 
 }  // namespace
@@ -91,6 +92,9 @@ absl::StatusOr<Invitation> Invite(const AuthorityFolder& folder,
   stored.set_created(absl::ToUnixSeconds(folder.now()));
   stored.set_max_devices(terms.devices);
   PARLEY_RETURN_IF_ERROR(WriteInvitation(folder, name, stored));
+  if (invitation.is_fleet) {
+    PARLEY_RETURN_IF_ERROR(folder.writer().Replace(name + kCountEnding, ""));
+  }
   return invitation;
 }
 
@@ -102,6 +106,11 @@ absl::StatusOr<v1::StoredInvitation> ReadInvitation(const std::string& path,
   v1::StoredInvitation stored;
   if (google::protobuf::TextFormat::ParseFromString(text, &stored) &&
       !MemberRoleOf(stored.role()).empty()) {
+    if (stored.max_devices() == 0) return stored;
+    PARLEY_ASSIGN_OR_RETURN(
+        const auto count,
+        FileReader::Open(absl::StrCat(path, "/", name, kCountEnding)));
+    stored.set_devices(static_cast<int64_t>(count->size()));
     return stored;
   }
   return absl::DataLossError(file + " is damaged; invite this name again");
@@ -129,6 +138,11 @@ absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
     }
   }
   return all;
+}
+
+absl::Status CountDevice(const AuthorityFolder& folder,
+                         const std::string& name) {
+  return folder.writer().Append(name + kCountEnding, ".");
 }
 
 InvitationState StateOfInvitation(const AuthorityFolder& folder,

@@ -47,6 +47,10 @@ absl::StatusOr<v1::StoredInvitation> ReadInvitation(const std::string& path,
 absl::Status WriteInvitation(const AuthorityFolder& folder,
                              const std::string& name,
                              const v1::StoredInvitation& stored);
+// Counts a device by adding a byte to NAME.count, from which ReadInvitation
+// takes the field `devices`.
+absl::Status CountDevice(const AuthorityFolder& folder,
+                         const std::string& name);
 // Returns them by name, and warns of those that cannot be read.
 absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
     const std::string& path);

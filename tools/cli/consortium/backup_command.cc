@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <tuple>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -114,7 +115,8 @@ class HubBackup {
   }
 
   absl::Status CopyIfChanged(const std::string& file, const struct stat& info) {
-    const std::pair version(info.st_ino, absl::TimeFromTimespec(info.st_ctim));
+    const std::tuple version(info.st_ino, info.st_size,
+                             absl::TimeFromTimespec(info.st_ctim));
     if (std::exchange(versions_[file], version) == version) {
       return absl::OkStatus();
     }
@@ -158,7 +160,7 @@ class HubBackup {
   const std::string hub_;
   const FolderCopy* const copy_;
   std::unique_ptr<AuthorityWriter> authority_;
-  std::map<std::string, std::pair<ino_t, absl::Time>> versions_;
+  std::map<std::string, std::tuple<ino_t, off_t, absl::Time>> versions_;
   std::map<std::string, std::string> checksums_;
 };
 
