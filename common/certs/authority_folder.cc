@@ -154,17 +154,21 @@ absl::Status AuthorityFolder::Load() {
   }
   // Not there before the first revocation, where openssl made the authority.
   const auto lists = ReadWhole(Path(kRevocationsFile));
-  if (absl::IsNotFound(lists.status())) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(lists.status());
-  const auto parsed = ParseOnce(*lists, [](const std::string& text) {
-    return RevocationLists::Parse(text);
-  });
+  const bool is_parleys =
+      X509_NAME_get_index_by_NID(X509_get_subject_name(authorities_[0].get()),
+                                 NID_dnQualifier, -1) >= 0;
+  if (!absl::IsNotFound(lists.status())) PARLEY_RETURN_IF_ERROR(lists.status());
+  if (!lists.ok() && !is_parleys) return absl::OkStatus();
+  const auto parsed = ParseOnce(
+      lists.value_or(""),
+      [](const std::string& text) { return RevocationLists::Parse(text); });
   if (!parsed->ok()) {
     // The next one would let in whom this one has shut out.
     return absl::DataLossError(
         absl::StrCat(Path(kRevocationsFile),
-                     " is damaged or truncated; restore it from a copy, such "
-                     "as a coordinator's --tls-crl file"));
+                     lists.ok() ? " is damaged or truncated" : " is missing",
+                     "; restore it from a copy, such as a member's member.crl "
+                     "or a coordinator's --tls-crl file"));
   }
   lists_ = (*parsed)->Share();
   return absl::OkStatus();
@@ -515,6 +519,15 @@ absl::Status AuthorityFolder::Revoke(const std::vector<std::string>& names) {
     // Other programs and earlier releases know only the serial numbers.
     for (const Issued* one : issued_->OfName(name)) {
       if (!one->entry.revoked) revoked.push_back(one);
+    }
+    if (name.ends_with("-*") && !HasIssuedMoreThan(path_, kSmallFolder)) {
+      for (const Issued* one : issued_->All()) {
+        if (!one->entry.revoked && !one->only_for_servers &&
+            one->entry.subject.name.starts_with(
+                name.substr(0, name.size() - 1))) {
+          revoked.push_back(one);
+        }
+      }
     }
     // Others may have issued certificates while Open waited for the lock.
     by_name[SerialOfName(name)] =

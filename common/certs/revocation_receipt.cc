@@ -58,6 +58,7 @@ absl::StatusOr<std::unique_ptr<RevocationReceipt>> RevocationReceipt::Create(
   if (fd < 0) return FileError("write", path);
   auto receipt = absl::WrapUnique(new RevocationReceipt(path, folder, fd));
   if (flock(fd, LOCK_EX) != 0) return FileError("lock", path);
+  receipt->Confirm("").IgnoreError();  // This only states the folder.
   return receipt;
 }
 

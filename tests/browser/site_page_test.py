@@ -204,7 +204,8 @@ class SitePageTest(SiteCase):
         for flags, code, fact in (
                 (("--http", "0.0.0.0:0", "--state", "north"), 2, "loopback"),
                 (("--http", "127.0.0.1:0"), 2, "--state"),
-                (("--http", link.netloc, "--state", "north"), 1, link.netloc)):
+                (("--http", "127.0.0.1:0", "--state", "north"), 1, "already running"),
+                (("--http", link.netloc, "--state", "other"), 1, link.netloc)):
             self.assertIn(fact, self.parley("--server", self.address, *flags, code=code,
                                             program="parley-client"))
         self.assertIn(link.fragment, (self.folder / "north" / "page-token").read_text())

@@ -215,6 +215,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
                     self.call(f"{serve} -- {flags}", code=2)
         self.assertEqual(self.contents(*files), before)
         self.assertFalse((self.folder / "new").exists())
+        (self.folder / "hub/certs/crl.pem").unlink()
+        for command in ("certs revoke north --dir hub", "backup hub new"):
+            self.assertIn("crl.pem is missing", self.call(f"parley {command}", code=1))
 
     @unittest.skipUnless(os.geteuid() == 0, "needs root")
     def test_root_leaves_the_files_to_their_owner(self):
@@ -266,13 +269,17 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertEqual(first.wait(120), 0)
         wait_for_text(self.folder / "hub/runs/run-1/status.json", "finished")
         self.call(join.replace("device", "d1"))
-        self.assertRegex(self.call("parley members hub"), r"meter +fleet +invited, 2 of 3 joined")
+        self.assertRegex(self.call("parley members hub"), r"meter +fleet +invited, 2 of 3 used; 2 ")
 
         self.call("parley certs revoke meter --dir hub")
         self.assertIn("withdrawn", self.call(join, code=1))
         self.assertEqual(self.call("parley pin d1").count("meter-"), 2)
         self.call("parley certs revoke 'meter-*' --dir hub")
         self.assertIn("revoked", self.call("parley pin d1", code=1))
+        certs = self.folder / "hub/certs"
+        self.assertIn("certificate revoked", subprocess.run(
+            ["openssl", "verify", "-crl_check", "-CAfile", "ca.pem", "-CRLfile", "crl.pem",
+             next(certs.glob("meter-*.pem"))], cwd=certs, capture_output=True, text=True).stderr)
 
 
 if __name__ == "__main__":

@@ -270,8 +270,7 @@ class StandbyTest(SiteCase):
             leases, address = LeaseServer(home), f"127.0.0.1:{reserve_port()}"
             self.addCleanup(leases.server_close)
             self.addCleanup(leases.shutdown)
-            # The first write of the lock precedes the term.
-            variables = stop_at([step, step] if i == 0 else [step], 0) | leases.environment
+            variables = stop_at([step], 0) | leases.environment
             leaders[home / "log"] = self.start(
                 "env", *map("=".join, variables.items()), self.bin / "parley-server", "--standby",
                 "--run=run.textproto", *ENDLESS, f"--dir={i}/run", f"--log={i}/log",

@@ -144,6 +144,8 @@ class LyingCoordinatorTest : public testing::TestWithParam<const char*> {
         *r.mutable_spec() = SpecToProto(spec_);
         r.set_spec_hash(spec_.Hash());
         r.set_run_id(42);
+        // After a lie about a later term, only a new process is accepted.
+        r.set_token(std::to_string(round_));
         break;
       }
       case 1:

@@ -185,6 +185,11 @@ absl::Status BackUp(const std::string& hub, const std::string& destination) {
   }
   PARLEY_RETURN_IF_ERROR(
       FileReader::Open(hub + kServeAuthority + "/ca.key").status());
+  // A backup of a damaged authority could not be restored.
+  PARLEY_RETURN_IF_ERROR(AuthorityFolder::Open(AuthorityIn(hub),
+                                               AuthorityFolder::kRead,
+                                               absl::Now())
+                             .status());
   for (const char* const part : {"", kServeAuthority, kServeQueue, "/data"}) {
     if (LiesInFolder(destination, hub + part)) {
       return absl::FailedPreconditionError("the backup must be outside " + hub +

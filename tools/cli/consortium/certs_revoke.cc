@@ -62,6 +62,12 @@ absl::StatusOr<std::string> DescribeRevocation(const AuthorityFolder& folder,
     return absl::StrCat("withdrew the invitation of ", name,
                         ", and revoked any certificate in that name");
   }
+  if (known && known->subject.role == "coordinator") {
+    return absl::StrCat(
+        "revoked ", name,
+        "; warning: a coordinator that uses this certificate loses its sites "
+        "until it has a new one, which a restart of `parley serve` issues");
+  }
   if (known || invitation.ok()) return "revoked " + name;
   return absl::StrCat(
       "warning: this folder has no record of ", name,

@@ -124,9 +124,10 @@ int InviteCommand(int argc, const char* const* argv) {
   const std::optional<absl::Duration> wait =
       expiry.Read().value_or(std::nullopt);
   if (!wait) {
-    return flags.UsageError(absl::InvalidArgumentError(absl::StrCat(
-        "--expires: expected a duration such as 30m, 12h or 7d, got \"",
-        expiry.valid, "\"")));
+    return flags.UsageError(absl::InvalidArgumentError(
+        absl::StrCat("--expires: expected a duration such as 30m, 12h or 7d, "
+                     "up to 36500d, got \"",
+                     expiry.valid, "\"")));
   }
   terms.expires = absl::Now() + *wait;
   terms.role = MemberRoleOf(role);

@@ -28,7 +28,8 @@ struct MemberRow {
   std::string role, state;
   absl::Time expires;
   int64_t last_contact = 0;
-  int64_t devices = 0, max_devices = 0;
+  int64_t uses = 0, max_uses = 0;  // Of a fleet's latest invitation.
+  int64_t devices = 0;             // All that have ever joined the fleet.
 };
 
 MemberRow RowOfInvitation(const v1::StoredInvitation& stored,
@@ -40,8 +41,8 @@ MemberRow RowOfInvitation(const v1::StoredInvitation& stored,
                    : state == InvitationState::kUsed    ? "invitation used"
                                                      : "invitation withdrawn",
           .expires = absl::FromUnixSeconds(stored.expires()),
-          .devices = stored.devices(),
-          .max_devices = stored.max_devices()};
+          .uses = stored.devices(),
+          .max_uses = stored.max_devices()};
 }
 
 MemberRow RowOfCertificate(const CertificateEntry& entry, int64_t last_contact,
@@ -68,7 +69,7 @@ absl::StatusOr<std::map<std::string, MemberRow>> ListMembers(
                           ReadInvitations(folder->path()));
   const auto sites = ReadWhole(absl::StrCat(hub, kServeQueue, "/", kSitesFile));
   if (!absl::IsNotFound(sites.status())) PARLEY_RETURN_IF_ERROR(sites.status());
-  std::map<std::string, int64_t> contacts;
+  std::map<std::string, int64_t> contacts, devices;
   for (const v1::SiteStatus& site : ParseSites(sites.value_or("")).sites) {
     contacts[site.name()] = site.last_contact();
   }
@@ -78,8 +79,9 @@ absl::StatusOr<std::map<std::string, MemberRow>> ListMembers(
   for (const std::string& file : files) {
     const std::string name(absl::StripSuffix(file, ".pem"));
     const auto fleet = invitations.find(FleetOfDevice(name));
-    if (name == file ||
-        (fleet != invitations.end() && fleet->second.max_devices() > 0)) {
+    if (name == file) continue;
+    if (fleet != invitations.end() && fleet->second.max_devices() > 0) {
+      ++devices[fleet->first];
       continue;
     }
     if (const auto entry = folder->Find(name)) {
@@ -92,6 +94,7 @@ absl::StatusOr<std::map<std::string, MemberRow>> ListMembers(
     if (!entry ||
         (state == InvitationState::kOpen && !entry->IsInForce(folder->now()))) {
       rows[name] = RowOfInvitation(stored, state);
+      rows[name].devices = devices[name];
     }
   }
   PARLEY_RETURN_IF_ERROR(folder->status());
@@ -108,8 +111,10 @@ Json MemberJson(const std::string& name, const MemberRow& row) {
            row.last_contact == 0
                ? Json()
                : TimeJson(absl::FromUnixSeconds(row.last_contact)));
-  if (row.max_devices > 0) {
-    json.Set("devices", row.devices).Set("max_devices", row.max_devices);
+  if (row.max_uses > 0) {
+    json.Set("devices", row.devices)
+        .Set("uses", row.uses)
+        .Set("max_uses", row.max_uses);
   }
   return json;
 }
@@ -138,15 +143,16 @@ int MembersCommand(int argc, const char* const* argv) {
       {"NAME", "ROLE", "STATE", "EXPIRES", "LAST CONTACT"}};
   for (const auto& [name, row] : *rows) {
     if (json) absl::PrintF("%s\n", MemberJson(name, row).ToString());
-    table.push_back({Printable(name), Printable(row.role),
-                     row.max_devices == 0
-                         ? row.state
-                         : absl::StrCat(row.state, ", ", row.devices, " of ",
-                                        row.max_devices, " joined"),
-                     MinuteOf(row.expires),
-                     row.last_contact == 0
-                         ? "-"
-                         : MinuteOf(absl::FromUnixSeconds(row.last_contact))});
+    table.push_back(
+        {Printable(name), Printable(row.role),
+         row.max_uses == 0
+             ? row.state
+             : absl::StrCat(row.state, ", ", row.uses, " of ", row.max_uses,
+                            " used; ", row.devices, " ever joined"),
+         MinuteOf(row.expires),
+         row.last_contact == 0
+             ? "-"
+             : MinuteOf(absl::FromUnixSeconds(row.last_contact))});
   }
   if (!json) absl::PrintF("%s", FormatTable(table));
   return kExitOk;
