@@ -8,6 +8,8 @@ if(PARLEY_SANITIZE MATCHES fuzzer)
   foreach(messages parley_proto parley_proto_grpc parley_onnx_proto)
     target_compile_options(${messages} PRIVATE -fno-sanitize=all -O0)
   endforeach()
+  # The shared precompiled header was made with other options.
+  set_target_properties(parley_proto_grpc PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 endif()
 
 # parley_fuzz(NAME [WORLD SOURCE] LIBS ...): what tests/fuzz/NAME.cc does with an
