@@ -1,4 +1,5 @@
 add_library(parley_base STATIC
+  child_process.cc
   clock.cc
   data_root.cc
   executor.cc

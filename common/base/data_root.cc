@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <memory>
@@ -75,6 +76,7 @@ struct Rules {
   Mutex mu;
   std::shared_ptr<const Root> root GUARDED_BY(mu);
   std::multiset<std::string> own_models GUARDED_BY(mu);
+  std::set<fs::path> copies GUARDED_BY(mu);
 };
 
 Rules& TheRules() {
@@ -86,6 +88,14 @@ std::shared_ptr<const Root> TheRoot() {
   Rules& rules = TheRules();
   MutexLock lock(rules.mu);
   return rules.root;
+}
+
+bool IsOwnCopy(const fs::path& place) {
+  Rules& rules = TheRules();
+  MutexLock lock(rules.mu);
+  return std::ranges::any_of(rules.copies, [&](const fs::path& folder) {
+    return IsBelow(place, folder);
+  });
 }
 
 bool IsOwnModel(const fs::path& place) {
@@ -124,6 +134,12 @@ absl::Status SetDataRoot(const std::string& folder) {
   return absl::OkStatus();
 }
 
+void AllowCopiesIn(const std::string& folder) {
+  Rules& rules = TheRules();
+  MutexLock lock(rules.mu);
+  rules.copies.insert(Resolved(folder));
+}
+
 absl::StatusOr<DataPath> DataPath::Find(const std::string& name) {
   const std::shared_ptr<const Root> root = TheRoot();
   if (root == nullptr || name.empty()) return DataPath(name, name, -1);
@@ -140,7 +156,7 @@ absl::StatusOr<DataPath> DataPath::Find(const std::string& name) {
   }
   DataPath found(name, DescriptorPath(fd), fd);
   const fs::path place = PlaceOf(fd);
-  if (!root->Holds(place) && !IsOwnModel(place) &&
+  if (!root->Holds(place) && !IsOwnModel(place) && !IsOwnCopy(place) &&
       !ReadingStartModel::Allows(place)) {
     return root->Refuse(name);
   }

@@ -18,6 +18,10 @@ namespace parley {
 // restriction. Returns a file system error if the folder cannot be opened.
 absl::Status SetDataRoot(const std::string& folder);
 
+// Also allows the files below `folder`, where the client keeps the output of
+// its data sets' commands and SQL.
+void AllowCopiesIn(const std::string& folder);
+
 // Pins the file that a path refers to, even if the path changes. Movable.
 class DataPath {
  public:

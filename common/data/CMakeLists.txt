@@ -13,6 +13,7 @@ add_library(parley_data STATIC
   csv/csv_rows.cc
   csv/csv_sample.cc
   csv/csv_troubles.cc
+  csv/typed_csv.cc
   dataset.cc
   encoding.cc
   input/file_kind.cc
@@ -44,7 +45,7 @@ add_library(parley_data STATIC
 target_link_libraries(parley_data
   PUBLIC parley_base parley_expressions parley_files parley_model absl::span absl::status absl::statusor
          ZLIB::ZLIB
-  PRIVATE absl::cleanup absl::node_hash_map absl::strings JPEG::JPEG PNG::PNG PkgConfig::UTF8PROC PkgConfig::XXHASH)
+  PRIVATE absl::cleanup absl::node_hash_map absl::strings JPEG::JPEG PNG::PNG PkgConfig::SQLITE PkgConfig::UTF8PROC PkgConfig::XXHASH)
 # The headers of libjpeg and libpng define macros with common names.
 set_source_files_properties(images/picture_jpeg.cc images/picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)

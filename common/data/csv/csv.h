@@ -153,6 +153,8 @@ struct CsvOptions {
   // Features that skip_missing does not look at.
   std::vector<std::string> may_lack = {};
   std::optional<CsvLeniency> lenient = {};
+  // The sheet or table to read, if the file has several.
+  std::string table = {};
   // An error from making these options, which reading returns.
   absl::Status status = {};
 };

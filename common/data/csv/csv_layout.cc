@@ -90,8 +90,12 @@ class Finder {
     PARLEY_ASSIGN_OR_RETURN(
         sample_,
         ReadCsvSample(options_.path, options_.separator.value_or(',')));
-    size_t at;
-    if (anchor.empty()) {
+    size_t at = 0;
+    const bool typed = !sample_.rows.empty() &&
+                       sample_.declared.size() == sample_.rows[0].fields.size();
+    if (typed) {
+      layout_.declared = std::move(sample_.declared);
+    } else if (anchor.empty()) {
       PARLEY_ASSIGN_OR_RETURN(at, GuessNames());
     } else {
       at = FindCsvHeader(sample_.rows, anchor, true);
@@ -110,8 +114,9 @@ class Finder {
       if (at == sample_.rows.size()) return NoTarget(std::move(samples));
     }
     const CsvRow& header = sample_.rows[at];
-    const CsvRowSeems seems =
-        options_.header ? CsvRowSeems::kNames : LookAtCsvRow(sample_.rows, at);
+    const CsvRowSeems seems = options_.header || typed
+                                  ? CsvRowSeems::kNames
+                                  : LookAtCsvRow(sample_.rows, at);
     if (seems == CsvRowSeems::kData) return Error(header.line, IsData(header));
     if (seems == CsvRowSeems::kPerhaps) {
       layout_.doubts.push_back(absl::StrCat(
@@ -288,6 +293,7 @@ class Finder {
   };
 
   absl::Status FindDecimal(const std::set<size_t>& inputs) {
+    if (!layout_.declared.empty()) return absl::OkStatus();
     const bool commas = layout_.separator == ',';
     if (options_.decimal_comma) {
       layout_.decimal =

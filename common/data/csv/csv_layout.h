@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "common/data/csv/csv.h"
 #include "common/data/csv/csv_number.h"
+#include "common/data/csv/typed_csv.h"
 #include "common/expressions/expression.h"
 
 namespace parley {
@@ -29,6 +30,8 @@ struct CsvLayout {
   // name is skipped.
   std::vector<std::string> names = {};
   size_t file_columns = 0;
+  // What the file declares: one for each of its columns, or none.
+  std::vector<ColumnInfo> declared = {};
   // For each name, whether the site hides it or a derived column replaces it.
   std::vector<bool> hidden = {};
   // A derived column that nothing needs has no name, and is always missing.

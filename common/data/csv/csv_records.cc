@@ -66,17 +66,28 @@ bool IsBlank(absl::string_view line) {
 }  // namespace
 
 absl::StatusOr<CsvRecords> CsvRecords::Open(const std::string& path,
-                                            char separator) {
+                                            char separator,
+                                            const std::string&) {
   PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(path));
   return CsvRecords(path, separator, std::move(lines));
 }
 
 absl::StatusOr<bool> CsvRecords::Next() {
+  while (true) {
+    const absl::StatusOr<bool> more = NextRecord();
+    if (line_ != 1 || !more.value_or(false) || fields_[0] != kColumnLine)
+      return more;
+    declared_.push_back(ParseColumnLine(fields_));
+    declaration_lines_ = lines_.number();
+  }
+}
+
+absl::StatusOr<bool> CsvRecords::NextRecord() {
   do {
     PARLEY_ASSIGN_OR_RETURN(const bool more, lines_.Next());
     if (!more) return false;
   } while (IsBlank(lines_.line()));
-  line_ = lines_.number();
+  line_ = lines_.number() - declaration_lines_;
   fields_.clear();
   if (line_ == 1 && lines_.line().find('\0') != absl::string_view::npos) {
     return Error(

@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "common/data/csv/typed_csv.h"
 #include "common/data/input/line_reader.h"
 
 namespace parley {
@@ -16,7 +17,8 @@ namespace parley {
 class CsvRecords {
  public:
   static absl::StatusOr<CsvRecords> Open(const std::string& path,
-                                         char separator);
+                                         char separator,
+                                         const std::string& table = "");
 
   // Advances to the next non-blank row, or returns false at the end. Returns
   // InvalidArgument for malformed quotes, after which the next call continues
@@ -25,6 +27,9 @@ class CsvRecords {
   // Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const { return fields_; }
   int64_t line() const { return line_; }  // The row's first line.
+  // What the file declares (typed_csv.h), after the first Next(). Those lines
+  // are not rows, and have no line numbers.
+  const std::vector<ColumnInfo>& declared() const { return declared_; }
   bool utf16() const { return lines_.utf16(); }
   double share() const { return lines_.share(); }  // See LineReader.
 
@@ -39,10 +44,14 @@ class CsvRecords {
         separator_(separator),
         lines_(std::move(lines)) {}
 
+  absl::StatusOr<bool> NextRecord();
+
   std::string path_;
   char separator_;
   LineReader lines_;
   int64_t line_ = 0;
+  std::vector<ColumnInfo> declared_;
+  int64_t declaration_lines_ = 0;
   std::vector<absl::string_view> fields_;
   std::vector<std::string> unquoted_;  // Backs fields_ if the row has quotes.
 };

@@ -44,6 +44,7 @@ absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path,
     sample.rows.push_back(
         {records.line(), {records.fields().begin(), records.fields().end()}});
   }
+  sample.declared = records.declared();
   return sample;
 }
 

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/data/csv/typed_csv.h"
 
 namespace parley {
 
@@ -24,6 +25,7 @@ struct CsvSample {
   std::vector<CsvRow> rows = {};
   absl::Status wrong = {};  // The parse error that ended the sample, if any.
   bool utf16 = false;
+  std::vector<ColumnInfo> declared = {};
 };
 
 // Passes on InputFile's errors.
