@@ -49,6 +49,8 @@ nav:
       - first-experiment.md
   - Guides:
       - data.md
+      - table-files.md
+      - databases.md
       - columns.md
       - pictures.md
       - describe.md

@@ -183,7 +183,8 @@ Json ViewDatasets(const SessionDriverOptions& client) {
                  .Set("columns", std::move(columns)));
   };
   for (const v1::SiteDataset& dataset : client.site.dataset()) {
-    add(dataset.name(), dataset.data(), Json::Array(dataset.columns()));
+    if (dataset.hidden()) continue;
+    add(dataset.name(), DefinitionOf(dataset), Json::Array(dataset.columns()));
   }
   if (!HasOnlyDatasets(client)) {
     add("",

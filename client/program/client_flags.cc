@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <filesystem>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,7 @@
 #include "absl/strings/strip.h"
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
+#include "client/session/dataset_offers.h"
 #include "client/session/load_datasets.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
@@ -402,6 +404,13 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
                       &session.name, &tls, &session.site);
   if (status.ok()) {
     status = ReadSettings(program, data, labels, max_offline, settings);
+  }
+  if (session.site.copies().empty() && !settings->state.empty()) {
+    std::error_code ignored;
+    session.site.set_copies(
+        std::filesystem::absolute(settings->state + "/copies", ignored)
+            .lexically_normal()
+            .string());
   }
   if (status.ok() && !settings->check) {
     status = OpenDatasets(site.site, session.site);

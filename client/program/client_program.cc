@@ -34,6 +34,7 @@
 #include "client/rpc/coordinator_client.h"
 #include "client/session/client_runs.h"
 #include "client/session/config_trainer.h"
+#include "client/session/dataset_copy.h"
 #include "client/session/datasets.h"
 #include "client/session/gate/gate.h"
 #include "client/session/offer_review.h"
@@ -277,6 +278,11 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
   if (!data.ok()) return flags.UsageError(data.status());
   part->site = data->site;
   part->own_data = data->spec;
+  std::optional<DatasetCopy> copy;
+  if (!data->copy_folder.empty()) {
+    const absl::Status made = copy.emplace(*data).Make();
+    if (!made.ok()) return Finish(made, settings.bridge.get());
+  }
   const auto factory = [&, make = program.factory(settings)](
                            const v1::RunConfig& config,
                            std::optional<int32_t> data_part)

@@ -51,6 +51,8 @@ void SiteFlags::AddLimitsTo(Flags* flags) {
              "hours { days: \"mon-fri\" from: \"19:00\" to: \"7:00\" }\n"
              "dataset { name: \"cohort\" data: \"csv:cohort.csv\"\n"
              "  columns: [\"age\", \"died\"] limits { min_rows: 30 } }\n"
+             "dataset { name: \"labs\" command: [\"psql\", ...] }\n"
+             "dataset { name: \"first\" sql: \"SELECT ... FROM labs\" }\n"
              "With data sets, --data has no default.");
 }
 

@@ -29,6 +29,8 @@ add_library(parley_client_session STATIC
   machine/task_runner.cc
   machine/task_transfers.cc
   machine/wait_reporter.cc
+  dataset_copy.cc
+  dataset_offers.cc
   model_file.cc
   offer_review.cc
   personal_setup.cc
@@ -37,6 +39,7 @@ add_library(parley_client_session STATIC
   session_driver.cc
   request_text.cc
   requested_files.cc
+  run_query.cc
   run_recorder.cc
   session_setup.cc
   site.cc

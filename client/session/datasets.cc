@@ -1,16 +1,23 @@
 #include "client/session/datasets.h"
 
 #include <algorithm>
+#include <cstring>
+#include <functional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/dataset_copy.h"
 #include "client/session/gate/disclosure_rules.h"
 #include "client/session/load_datasets.h"
 #include "client/session/session_driver.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
+#include "common/data/sources/sql_text.h"
+#include "common/features/plan/study_plan.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -29,6 +36,11 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
         &S::set_max_task_minutes);
   lower(&S::has_max_update_bytes, &S::max_update_bytes,
         &S::set_max_update_bytes);
+  lower(&S::has_max_query_minutes, &S::max_query_minutes,
+        &S::set_max_query_minutes);
+  lower(&S::has_max_query_megabytes, &S::max_query_megabytes,
+        &S::set_max_query_megabytes);
+  lower(&S::has_max_query_rows, &S::max_query_rows, &S::set_max_query_rows);
   if (own.min_rows() > site.min_rows()) site.set_min_rows(own.min_rows());
   if (own.min_rows_per_term() > site.min_rows_per_term()) {
     site.set_min_rows_per_term(own.min_rows_per_term());
@@ -65,7 +77,88 @@ void CompleteRules(const v1::RunConfig& config, v1::Site& site) {
     site.set_similar_rows(v1::Site::HOLD);
 }
 
+template <typename... Parts>
+absl::Status NoDataForRun(const Parts&... parts) {
+  return Marked(absl::FailedPreconditionError(absl::StrCat(parts...)),
+                kPublicMark);
+}
+
+// Applies the limits of an input to a query's result, so that SQL is no way
+// around them. `input` is `stated` with the site's limits and the defaults.
+// `own` are the result's limits, and `site` the run's so far.
+absl::Status InheritLimits(const v1::Site& stated, v1::Site input,
+                           v1::Site& own, v1::Site& site) {
+  if (stated.has_max_epsilon() && stated.ledger() != own.ledger()) {
+    return NoDataForRun(
+        "the SQL reads a data set with a privacy budget of its own, which only "
+        "a data set with the same limits.ledger may do");
+  }
+  const auto intersect = [](auto& list, const auto& other, auto key) {
+    if (list.empty() || other.empty()) return true;
+    for (auto it = list.begin(); it != list.end();)
+      it = std::ranges::count(other, key(*it), key) > 0 ? it + 1
+                                                        : list.erase(it);
+    return !list.empty();
+  };
+  if (!intersect(*input.mutable_models(), site.models(), std::identity()) ||
+      (input.has_secure_sum() &&
+       !intersect(*input.mutable_secure_sum()->mutable_sites(),
+                  site.secure_sum().sites(),
+                  std::mem_fn(&v1::PinnedSite::SerializeAsString)))) {
+    return NoDataForRun(
+        "the SQL reads data sets whose limits have no model or no pinned site "
+        "in common");
+  }
+  if (own.unit_column().empty()) own.set_unit_column(stated.unit_column());
+  AddLimits(input, site);
+  return absl::OkStatus();
+}
+
+// Adds `dataset` to data.site, and then its inputs among the site's first
+// `count` data sets.
+absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
+                        int count, const v1::RunConfig& config, RunData& data) {
+  const v1::Site general = data.site;
+  AddLimits(dataset.limits(), data.site);
+  v1::SiteDataset& own = *data.site.add_dataset() = dataset;
+  std::vector<SqlText> readers = {SqlText(dataset.sql())};
+  for (int i = count - 1; i >= 0; --i) {
+    const v1::SiteDataset& input = site.dataset(i);
+    if (std::none_of(readers.begin() + (data.planned && input.hidden() ? 1 : 0),
+                     readers.end(), [&](const SqlText& sql) {
+                       return sql.Reads(input.name());
+                     }))
+      continue;
+    readers.emplace_back(input.sql());
+    *data.site.add_dataset() = input;
+    // Each input keeps the defaults that it would have on its own.
+    v1::Site alone = general;
+    AddLimits(input.limits(), alone);
+    CompleteRules(config, alone);
+    PARLEY_RETURN_IF_ERROR(
+        InheritLimits(input.limits(), alone, *own.mutable_limits(), data.site));
+  }
+  for (v1::SiteDataset& each : *data.site.mutable_dataset()) {
+    if (!IsQuery(each)) continue;
+    each.mutable_data()->replace(
+        0, std::strlen(kOutputSpec),
+        absl::StrCat("csv:", data.copy_folder, &each == &own ? "/" : "/inputs/",
+                     each.name(), ".csv"));
+  }
+  data.spec = SpecOf(own);
+  return absl::OkStatus();
+}
+
 }  // namespace
+
+absl::Status UnreadableDataset(const std::string& name,
+                               const absl::Status& error) {
+  LogError("data set \"", name, "\": ", error.message());
+  return Marked(
+      {error.code(), absl::StrCat("this site cannot read its data set \"", name,
+                                  "\"; the reason is in its own log")},
+      kPublicMark);
+}
 
 bool HasOnlyDatasets(const SessionDriverOptions& options) {
   return !options.site.dataset().empty() && options.own_data.empty() &&
@@ -75,9 +168,11 @@ bool HasOnlyDatasets(const SessionDriverOptions& options) {
 OfferedDatasets OffersOf(const v1::Site& site) {
   OfferedDatasets offers;
   for (const v1::SiteDataset& dataset : site.dataset()) {
+    if (dataset.hidden()) continue;
     v1::OfferedDataset& offer = *offers.Add();
     offer.set_name(dataset.name());
     *offer.mutable_columns() = dataset.columns();
+    *offer.mutable_details() = dataset.resolved().details();
   }
   return offers;
 }
@@ -90,6 +185,24 @@ std::string SpecOf(const v1::SiteDataset& dataset) {
   return spec;
 }
 
+std::string DefinitionOf(const v1::SiteDataset& dataset) {
+  if (dataset.command().empty())
+    return IsQuery(dataset) ? dataset.sql() : dataset.data();
+  std::string text = "the output of";
+  for (const std::string& word : dataset.command())
+    absl::StrAppend(&text, " ", ShellWord(word));
+  return text;
+}
+
+absl::StatusOr<RunData> DataOfDataset(const v1::Site& site, int index,
+                                      const std::string& copy_folder) {
+  RunData data = {"", site, copy_folder};
+  data.site.clear_dataset();
+  PARLEY_RETURN_IF_ERROR(
+      AddDataset(site, site.dataset(index), index, {}, data));
+  return data;
+}
+
 absl::StatusOr<RunData> DataForRun(const v1::Site& site,
                                    const std::string& own_data,
                                    const v1::RunConfig& config) {
@@ -100,20 +213,38 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
     CompleteRules(config, data.site);
     return data;
   }
-  const auto found =
-      std::ranges::find(site.dataset(), name, &v1::SiteDataset::name);
-  if (found == site.dataset().end()) {
-    return Marked(
-        absl::FailedPreconditionError(absl::StrCat(
-            "this site does not offer the data set \"", Printable(name), "\"")),
-        kPublicMark);
+  v1::SiteDataset dataset;
+  dataset.set_name(name);
+  dataset.set_sql(PlannedSql(config));
+  dataset.set_data(kOutputSpec);
+  // The name becomes that of a file.
+  data.planned = IsQuery(dataset) && IsDatasetName(name);
+  auto place = site.dataset().end();
+  if (!data.planned) {
+    place = std::ranges::find(site.dataset(), name, &v1::SiteDataset::name);
+    if (place == site.dataset().end() || place->hidden())
+      return NoDataForRun("this site does not offer the data set \"",
+                          Printable(name), "\"");
+    dataset = *place;
   }
-  data.spec = SpecOf(*found);
+  if (IsQuery(dataset)) {
+    data.copy_folder = CopyFolder(
+        site, Checksum(absl::StrCat(config.name(), "\n", dataset.sql())));
+  }
   // A data set cannot loosen the defaults of the whole site.
   if (site.has_disclosure()) CompleteRules(config, data.site);
-  AddLimits(found->limits(), data.site);
+  PARLEY_RETURN_IF_ERROR(AddDataset(
+      site, dataset, static_cast<int>(place - site.dataset().begin()), config,
+      data));
   CompleteRules(config, data.site);
-  *data.site.add_dataset() = *found;
+  if (data.planned && (!data.site.has_approval() || site.copies().empty())) {
+    return NoDataForRun(
+        "this site runs a plan's SQL only after approving it, which requires "
+        "--state, and approval {} in its --site file");
+  }
+  if (data.planned && data.site.dataset_size() == 1)
+    return NoDataForRun("this site offers none of the tables in the SQL of \"",
+                        name, "\"");
   return data;
 }
 
@@ -129,15 +260,10 @@ absl::StatusOr<SessionDriverOptions> OptionsForRun(
                           DataForRun(options.site, options.own_data, config));
   // The file may have changed, and an error about its header could name any
   // column.
-  for (v1::SiteDataset& dataset : *data.site.mutable_dataset()) {
+  if (!data.site.dataset().empty()) {
+    v1::SiteDataset& dataset = *data.site.mutable_dataset(0);
     const absl::Status opened = OpenDataset(data.site, dataset);
-    if (opened.ok()) continue;
-    LogError("data set \"", dataset.name(), "\": ", opened.message());
-    return Marked(
-        {opened.code(),
-         absl::StrCat("this site cannot read its data set \"", dataset.name(),
-                      "\"; the reason is in its own log")},
-        kPublicMark);
+    if (!opened.ok()) return UnreadableDataset(dataset.name(), opened);
   }
   options.own_data = std::move(data.spec);
   options.site = std::move(data.site);

@@ -18,8 +18,11 @@ struct RunData {
   std::string spec;
   // The stricter of each of the site's and the data set's limits. `submitters`
   // and the privacy budget cannot be merged, so `dataset` keeps the run's data
-  // set, and no other.
+  // set, followed by all that its SQL reads, each before its own inputs.
   v1::Site site;
+  // If a command or SQL produces the data, the folder of the run's copy of it.
+  std::string copy_folder = {};
+  bool planned = false;  // The SQL comes from the run's plan.
 };
 
 // `site` is from LoadSite, and `own_data` is the client's --data. If the site
@@ -29,11 +32,29 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
                                    const std::string& own_data,
                                    const v1::RunConfig& config);
 
+// Returns the data of one of the site's data sets, even a hidden one, with any
+// copy in `copy_folder`.
+absl::StatusOr<RunData> DataOfDataset(const v1::Site& site, int index,
+                                      const std::string& copy_folder);
+
+// The `data` of a data set that a command or SQL produces, without options.
+inline constexpr char kOutputSpec[] = "csv:-";
+inline bool IsQuery(const v1::SiteDataset& dataset) {
+  return !dataset.command().empty() || !dataset.sql().empty();
+}
+
+// Returns the data set's command, SQL or files, for the site's administrator.
+std::string DefinitionOf(const v1::SiteDataset& dataset);
+
 // Returns `options` with `own_data` and `site` from DataForRun. Also refuses a
 // run that names no data set if HasOnlyDatasets holds, and one whose data set
 // can no longer be opened.
 absl::StatusOr<SessionDriverOptions> OptionsForRun(SessionDriverOptions options,
                                                    const v1::RunConfig& config);
+
+// Logs `error`, and returns what the coordinator may know of it.
+absl::Status UnreadableDataset(const std::string& name,
+                               const absl::Status& error);
 
 // Returns whether the client has no data for a run that names no data set.
 bool HasOnlyDatasets(const SessionDriverOptions& options);

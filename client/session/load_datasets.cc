@@ -17,7 +17,6 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "client/session/abandoned_ledgers.h"
 #include "client/session/datasets.h"
 #include "common/base/data_root.h"
 #include "common/base/nearest.h"
@@ -26,6 +25,7 @@
 #include "common/base/utf8.h"
 #include "common/data/csv/csv_layout.h"
 #include "common/data/source.h"
+#include "common/data/sources/sql_text.h"
 #include "common/data/spelling.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/files/file_io.h"
@@ -40,9 +40,35 @@ bool CanOfferColumn(const std::string& name) {
          name.find('=', name.find(',')) == name.npos && ToUtf8(name) == name;
 }
 
+// Returns the data set's `data`, or its default.
+std::string CheckDatasetSource(const v1::SiteDataset& dataset,
+                               const std::string& path,
+                               Complaints& complaints) {
+  if (dataset.has_resolved())
+    complaints.Conflict(path + "resolved", "cannot be set in a file");
+  const int queries = !dataset.command().empty() + !dataset.sql().empty() +
+                      !dataset.sql_file().empty();
+  if (queries == 0) return dataset.data();
+  if (queries > 1) {
+    complaints.Conflict(
+        path + (dataset.sql().empty() ? "sql_file" : "sql"),
+        "is one too many: set only one of command, sql and sql_file");
+  }
+  if (!dataset.command().empty())
+    complaints.NotEmpty(path + "command[0]", dataset.command(0));
+  std::string data = dataset.data().empty() ? kOutputSpec : dataset.data();
+  if (data.substr(0, data.find(',')) != kOutputSpec) {
+    complaints.Conflict(
+        path + "data",
+        "must be omitted beside a command or SQL, or be \"csv:-,OPTIONS\"");
+  }
+  return data;
+}
+
 void CheckDatasetColumns(const v1::SiteDataset& dataset,
                          const std::string& path, Complaints& complaints) {
-  const auto kind = ReadOwnDataForm(dataset.data());
+  const auto kind =
+      ReadOwnDataForm(CheckDatasetSource(dataset, path, complaints));
   if (!kind.ok()) {
     return complaints.Value(
         path + "data", absl::StrCat("is invalid: ", kind.status().message()));
@@ -74,6 +100,7 @@ void CheckDatasetLimits(const v1::Site& site, const v1::Site& own,
       {"max_megabits_per_second", own.has_max_megabits_per_second()},
       {"hours[0]", !own.hours().empty()},
       {"time_zone", !own.time_zone().empty()},
+      {"copies", !own.copies().empty()},
       {"notify[0]", !own.notify().empty()},
       {"approval.folder", !own.approval().folder().empty()},
       {"dataset[0]", !own.dataset().empty()}};
@@ -138,7 +165,8 @@ absl::Status OpenCsvDataset(const v1::Site& site, CsvOptions csv,
       {"unit_column", dataset.limits().unit_column()}};
   const std::set<std::string> offered = NameKeysOf(dataset.columns());
   for (const auto& [role, name] : needed) {
-    if (name.empty() || offered.contains(NameKey(name))) continue;
+    if (name.empty() || dataset.hidden() || offered.contains(NameKey(name)))
+      continue;
     return absl::InvalidArgumentError(absl::StrCat(
         "the ", role, " \"", Printable(name), "\" is not among its columns"));
   }
@@ -195,24 +223,25 @@ absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset) {
                         : OpenCsvDataset(site, *csv, dataset);
 }
 
-absl::Status OpenDatasets(const std::string& site_file, v1::Site& site) {
-  for (v1::SiteDataset& dataset : *site.mutable_dataset()) {
-    absl::Status status = OpenDataset(site, dataset);
-    status.Update(CheckNotRenamed(site_file, site, dataset));
-    if (status.ok()) continue;
-    return absl::InvalidArgumentError(absl::StrCat(
-        site_file, ": data set \"", dataset.name(), "\": ", status.message()));
+absl::Status ResolveSource(const std::string& folder,
+                           v1::SiteDataset& dataset) {
+  if (!dataset.sql_file().empty()) {
+    PARLEY_ASSIGN_OR_RETURN(
+        *dataset.mutable_sql(),
+        ReadSqlFile(std::filesystem::path(folder) / dataset.sql_file()));
   }
-  const absl::Status size = CheckOfferedDatasets(OffersOf(site));
-  if (size.ok()) return size;
-  return absl::InvalidArgumentError(
-      absl::StrCat(site_file, ": ", size.message(), "; offer fewer columns"));
+  if (!dataset.command().empty())
+    dataset.mutable_resolved()->set_folder(folder);
+  if (dataset.data().empty()) dataset.set_data(kOutputSpec);
+  if (!IsQuery(dataset)) dataset.set_data(SpecInFolder(dataset.data(), folder));
+  return absl::OkStatus();
 }
 
 std::string SeparateBudgetsWarning(const v1::Site& site, bool has_other_data) {
   std::map<std::string, double> budgets;  // Data sets may share a ledger.
   bool unlimited = has_other_data;
   for (const v1::SiteDataset& dataset : site.dataset()) {
+    if (dataset.hidden()) continue;
     const v1::Site& limits = dataset.limits();
     if (limits.has_max_epsilon()) {
       budgets[limits.ledger()] = limits.max_epsilon();

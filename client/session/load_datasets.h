@@ -22,8 +22,8 @@ std::string SpecInFolder(const std::string& spec, const std::string& folder);
 // that is added later is not offered unnoticed. Errors must not leave the site.
 absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset);
 
-// Opens all data sets, and checks that a coordinator would accept them.
-absl::Status OpenDatasets(const std::string& site_file, v1::Site& site);
+// For LoadSite. Completes a valid data set of a file in `folder`.
+absl::Status ResolveSource(const std::string& folder, v1::SiteDataset& dataset);
 
 // Returns a warning if a person could lose more privacy than the data sets'
 // budgets suggest, or else "". `has_other_data` stands for --data.

@@ -165,6 +165,15 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
                      absl::StrCat("is ", FormatNumber(site.max_leverage()),
                                   ": must be > 0 and <= 1"));
   }
+  for (const auto& [field, invalid] :
+       {std::pair("max_query_minutes", site.has_max_query_minutes() &&
+                                           !(site.max_query_minutes() > 0)),
+        std::pair("max_query_megabytes", site.has_max_query_megabytes() &&
+                                             site.max_query_megabytes() < 1),
+        std::pair("max_query_rows",
+                  site.has_max_query_rows() && site.max_query_rows() < 1)}) {
+    if (invalid) complaints.Value(field, "must be > 0");
+  }
   const double minutes = site.max_task_minutes();
   if (site.has_max_task_minutes() && !(minutes > 0 && std::isfinite(minutes))) {
     complaints.Value("max_task_minutes",
@@ -217,10 +226,12 @@ absl::Status ResolveDatasets(const std::string& path, v1::Site& site) {
   std::error_code ignored;
   const std::string folder =
       std::filesystem::absolute(path, ignored).parent_path().lexically_normal();
+  if (!site.copies().empty())
+    site.set_copies((std::filesystem::path(folder) / site.copies()).string());
   std::map<std::string, const v1::Site*> users;  // By their ledger.
   if (!site.ledger().empty()) users[normal(site.ledger())] = &site;
   for (v1::SiteDataset& dataset : *site.mutable_dataset()) {
-    dataset.set_data(SpecInFolder(dataset.data(), folder));
+    PARLEY_RETURN_IF_ERROR(ResolveSource(folder, dataset));
     v1::Site& limits = *dataset.mutable_limits();
     PARLEY_RETURN_IF_ERROR(ResolveBudget(path + "." + dataset.name(), &limits));
     if (limits.ledger().empty()) continue;

@@ -23,8 +23,10 @@
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "common/config/survey_needs.h"
 #include "common/features/client_features.h"
+#include "common/features/plan/study_plan.h"
 #include "common/features/rules/validate.h"
 #include "common/wire/spec.h"
 
@@ -172,6 +174,11 @@ v1::RunRequest RequestFor(const SessionDriverOptions& options,
           DataForRun(options.site, options.own_data, run.config());
       data.ok()) {
     request.set_data(data->spec);
+    for (const v1::SiteDataset& dataset : data->site.dataset()) {
+      if (!data->copy_folder.empty())
+        request.add_sources(
+            ToUtf8(dataset.name() + ": " + DefinitionOf(dataset)));
+    }
     request.set_site_min_rows(data->site.min_rows());
     request.set_pools(RulesFor(data->site, run.config()).pools);
     request.set_outside_budget(IsOutsideBudget(data->site, run.config()));
@@ -269,16 +276,34 @@ bool OfferReview::IsCoveredBy(v1::RunRequest filed,
   return Covers(filed, request_);
 }
 
-absl::StatusOr<std::string> OfferReview::Check() {
+absl::StatusOr<std::string> OfferReview::CheckQuery() {
   approved_.reset();
   rejection_.reset();
   if (!allowed_.ok()) return Marked(allowed_, kPublicMark);
+  if (PlannedSql(request_.config()).empty()) return std::string();
+  const auto plan = ReviewPlan(options_, folder_, request_);
+  if (!plan.ok()) return Answer(plan.status(), "");
+  rejection_ = plan->rejection;
+  return Answer(rejection_           ? Decision::kRejected
+                : plan->approves_sql ? Decision::kApproved
+                                     : Decision::kPending,
+                "waiting for approval of the study's plan and its SQL");
+}
+
+absl::StatusOr<std::string> OfferReview::Check() {
+  if (auto awaits = CheckQuery(); !awaits.ok() || !awaits->empty())
+    return awaits;
   if (!needs_approval()) return std::string();
   FollowFiles();
   std::string reason = "waiting for approval";
   const absl::StatusOr<Decision> decision =
       holds_all_ && request_.config().has_study() ? DecideInStudy(reason)
                                                   : FindDecision(/*asks=*/true);
+  return Answer(decision, reason);
+}
+
+absl::StatusOr<std::string> OfferReview::Answer(
+    const absl::StatusOr<Decision>& decision, const std::string& reason) const {
   if (!decision.ok()) {
     return absl::StrCat(
         "waiting for approval, but the site cannot store or read the request: ",

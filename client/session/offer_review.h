@@ -42,6 +42,10 @@ class OfferReview {
   // An error means that the site refuses the run. All of these are meant for
   // the coordinator. Files a request if none covers the offer.
   absl::StatusOr<std::string> Check();
+  // Like Check, but for running the command or SQL of the run's data set, which
+  // must precede it. A plan's SQL needs the approval of the plan.
+  absl::StatusOr<std::string> CheckQuery();
+
   // Removes the pending request, if there is one.
   void Cancel() const;
 
@@ -63,6 +67,8 @@ class OfferReview {
   const std::optional<v1::Approval>& rejection() const { return rejection_; }
 
  private:
+  absl::StatusOr<std::string> Answer(const absl::StatusOr<Decision>& decision,
+                                     const std::string& reason) const;
   // Sets `reason` to what the coordinator may know about a pending decision.
   absl::StatusOr<Decision> DecideInStudy(std::string& reason);
   // Files a request if there is none and `asks` is true.

@@ -29,13 +29,13 @@ v1::RunRequest RequestForPlan(const SessionDriverOptions& options,
   request.mutable_config()->set_name(plan.name());
   *request.mutable_config()->mutable_study() = plan;
   request.set_site_min_rows(run.site_min_rows());
-  std::vector<std::string> datasets(plan.datasets().begin(),
-                                    plan.datasets().end());
+  std::vector<std::string> datasets = DatasetsOf(plan);
   if (datasets.empty()) {
     datasets.emplace_back();
     request.set_data(options.own_data);
   }
   for (v1::RunConfig example : ExampleRunsOf(plan)) {
+    *example.mutable_study() = plan;
     for (const std::string& name : datasets) {
       example.mutable_data()->set_dataset(name);
       const auto data = DataForRun(options.site, options.own_data, example);
@@ -97,6 +97,9 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
     PARLEY_ASSIGN_OR_RETURN(const auto approved, folder.Read(*in_force));
     verdict.differences =
         DifferencesFromPlan(approved.config().study(), run.config(), at);
+    verdict.approves_sql =
+        PlannedSql(approved.config().study(), run.dataset()) ==
+        PlannedSql(run.config());
     if (!ShowedRisksOf(approved, run))
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");

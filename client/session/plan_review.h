@@ -23,6 +23,8 @@ struct PlanVerdict {
   bool pending = false;
   // How the run exceeds it or, if it is not pending, the plan in force.
   std::vector<std::string> differences = {};
+  // Whether the plan in force has the SQL of the run's data set.
+  bool approves_sql = false;
 };
 
 // `run` has a valid study, and its files. Files a request for its plan if the

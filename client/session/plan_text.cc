@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/log.h"
 #include "common/config/text_format.h"
+#include "common/features/plan/study_plan.h"
 
 namespace parley {
 namespace {
@@ -78,7 +79,12 @@ std::vector<PlanTerm> TermsOfPlan(const v1::StudyPlan& plan) {
           {"Secure sum",
            {plan.secure_sum() ? "in every run"
                               : "optional, unless this site requires it"}},
-          {"Data sets", ItemsOf(plan.datasets())},
+          {"Data sets", DatasetsOf(plan)},
+          {"SQL", ItemsOf(plan.query(),
+                          [](const v1::PlannedQuery& query) {
+                            return absl::StrCat(query.name(), ":\n",
+                                                query.sql(), "\n");
+                          })},
           {"Population",
            {plan.population().empty() ? "all rows" : plan.population()}},
           {"Subgroups", ItemsOf(plan.filter(), definition)},

@@ -6,6 +6,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -40,6 +41,12 @@ class RequestPage {
     v1::RequestText::Line& line = *lines_->Add();
     line.set_label(label);
     line.set_text(VisibleText(text));
+  }
+
+  // Keeps the lines apart, because the end of a line ends a comment in SQL.
+  void AddLines(const char* label, absl::string_view text) {
+    for (const absl::string_view line : absl::StrSplit(text, '\n'))
+      Add(label, absl::StripAsciiWhitespace(line));
   }
 
  private:
@@ -156,6 +163,8 @@ void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   const v1::RunConfig& config = request.config();
   const v1::Data& data = config.data();
   page.Add("Data set", data.dataset());
+  for (const std::string& source : request.sources())
+    page.AddLines("Source", source);
   // A data set's spec ends with all the columns that it offers.
   const std::string spec = request.data().substr(
       0, data.dataset().empty() ? std::string::npos
@@ -263,9 +272,18 @@ v1::RequestText DescribePlan(const v1::RunRequest& request) {
            plan.name() +
                ". An approval covers any number of runs within this plan.");
   for (const std::string& change : request.holds())
-    page.Add("Amendment", change);
-  for (const auto& [label, items] : TermsOfPlan(plan))
-    page.Add(label, absl::StrJoin(items, "; "));
+    page.AddLines("Amendment", change);
+  for (const auto& [label, items] : TermsOfPlan(plan)) {
+    if (absl::string_view(label) != "SQL") {
+      page.Add(label, absl::StrJoin(items, "; "));
+    } else if (!items.empty()) {
+      page.AddLines(label, absl::StrJoin(items, ""));
+      page.Add("Caution",
+               "This site's checks see only the result of the SQL. Make sure "
+               "that it neither selects single persons nor copies their values "
+               "into other rows.");
+    }
+  }
   page.Add("Data", request.data());
   AddParties(request, page);
   RequestPage leaves(text.mutable_leaves());
@@ -371,7 +389,8 @@ Json RecordRow(const RecordEntry& entry) {
       .Set("model", model.empty() ? RequestedModel(request) : model)
       .Set("work", TakeCell(facts, {"Work"}))
       .Set("dataset", TakeCell(facts, {"Data set"}))
-      .Set("data", TakeCell(facts, {"Data", "File", "Test data", "Probe data"}))
+      .Set("data", TakeCell(facts, {"Data", "Source", "File", "Test data",
+                                    "Probe data"}))
       .Set("columns",
            TakeCell(facts, {"Columns", "Target", "Also reads", "Columns used"}))
       .Set("filter", TakeCell(facts, {"Filter"}))

@@ -16,6 +16,7 @@
 #include "client/session/model_file.h"
 #include "client/session/offer_review.h"
 #include "client/session/requested_files.h"
+#include "client/session/run_query.h"
 #include "client/session/run_recorder.h"
 #include "client/session/session_board.h"
 #include "client/session/session_setup.h"
@@ -178,6 +179,9 @@ class SessionDriver::Impl {
     }
   }
   void Handle(SessionEvent event) {
+    if (const auto* received = std::get_if<session_event::Received>(&event);
+        received != nullptr && !review_)
+      RemoveCopiesIfIdle(options_.site, received->message);
     Step(std::move(event));
     if (options_.board && exit_) options_.board->Remove(this);
     if (options_.board && !exit_) options_.board->Set(this, machine_.Status());
@@ -254,6 +258,7 @@ class SessionDriver::Impl {
   void Perform(session_effect::Exit& e) {
     exit_ = std::move(e.status);
     ends_ = true;
+    query_.Cancel();
     for (const WorkItem& item : backlog_) {
       if (item.kind == Kind::kPeer) peer_ = Peer::kNone;
     }
@@ -287,13 +292,36 @@ class SessionDriver::Impl {
 
   void Perform(session_effect::Review& e) {
     if (e.registered) {
-      if (options_.on_joined) options_.on_joined(*e.registered);
-      review_.emplace(options_, *e.registered);
+      offered_ = *std::move(e.registered);
+      // This precedes the next session, which would delete the copy as unused.
+      query_.Follow(options_, offered_);
+      if (options_.on_joined) options_.on_joined(offered_);
+      review_.emplace(options_, offered_);
       recorder_.Expect(review_->request());
       reviewed_offer_ = e.offer;
-      if (review_->awaits_holds()) return PreviewRows(*e.registered);
     }
-    Post(CheckOffer(e.offer));
+    ContinueReview();
+  }
+
+  // The data set's query runs first, then the rows are previewed, and then the
+  // run is checked.
+  void ContinueReview() {
+    if (exit_) return FinishIfQuiet();
+    if (query_.running() || !query_.ready()) {
+      auto awaits = query_.running() || query_.error().ok()
+                        ? review_->CheckQuery()
+                        : query_.error();
+      if (awaits.ok() && awaits->empty()) {
+        awaits = session_event::Reviewed::kQuerying;
+        if (!query_.running())
+          query_.Start(&sequence_, [this] { ContinueReview(); });
+      }
+      recorder_.SetRejection(review_->rejection());
+      return Post(session_event::Reviewed{reviewed_offer_, std::move(awaits),
+                                          options_.wall_clock()});
+    }
+    if (review_->awaits_holds()) return PreviewRows(offered_);
+    Post(CheckOffer(reviewed_offer_));
   }
   session_event::Reviewed CheckOffer(uint64_t offer) {
     absl::StatusOr<std::string> awaits = review_->Check();
@@ -302,7 +330,10 @@ class SessionDriver::Impl {
       recorder_.SetApproved(review_->approved());
     return {offer, std::move(awaits), options_.wall_clock()};
   }
-  void Perform(session_effect::CancelReview&) { review_->Cancel(); }
+  void Perform(session_effect::CancelReview&) {
+    review_->Cancel();
+    run_is_over_ = true;
+  }
   void PreviewRows(const v1::Registered& registered) {
     const RowReader reader =
         registered.has_spec() ? RowReader::kTrainer : RowReader::kSurvey;
@@ -736,10 +767,14 @@ class SessionDriver::Impl {
   }
 
   void FinishIfQuiet() {
-    if (!exit_ || working_ || peer_ != Peer::kNone || !done_) return;
+    if (!exit_ || working_ || query_.running() || peer_ != Peer::kNone ||
+        !done_)
+      return;
     if (has_loop_ && bench_) bench_->trainer->AsLoop()->End(*exit_);
     bench_.reset();
     spares_.reset();
+    const bool may_return = exit_->ok() || absl::IsUnavailable(*exit_);
+    query_.End(/*keeps_copy=*/may_return && !run_is_over_);
     Done done = std::exchange(done_, nullptr);
     lifetime_.End();
     std::move(done)(*exit_);
@@ -765,6 +800,9 @@ class SessionDriver::Impl {
   std::unique_ptr<Connection> connection_;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;
+  v1::Registered offered_;
+  RunQuery query_;
+  bool run_is_over_ = false;  // For this client.
   RunRecorder recorder_{&options_};
   bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;

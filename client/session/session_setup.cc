@@ -126,7 +126,9 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (!options.site.has_max_megabits_per_second()) {
     hello.add_features(kInlineFeature);
   }
-  result.reviews = ReviewsRuns(options.site);
+  // A query runs during the review, before any deadline of the run applies.
+  result.reviews = ReviewsRuns(options.site) ||
+                   std::ranges::any_of(options.site.dataset(), IsQuery);
   if (result.reviews) hello.add_features(kReviewsFeature);
   result.hours = TrainingHours(options.site);
   if (gossips) hello.add_features(kGossipFeature);

@@ -1,5 +1,9 @@
 add_library(parley_data STATIC
   arrays.cc
+  sources/column_types.cc
+  sources/sql_database.cc
+  sources/sql_query.cc
+  sources/sql_text.cc
   images/cifar10.cc
   csv/codes.cc
   csv/csv.cc

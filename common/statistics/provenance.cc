@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "common/statistics/message_json.h"
 
 namespace parley {
@@ -73,6 +74,9 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   v1::Provenance provenance;
   provenance.set_dataset(data.dataset());
+  for (const v1::PlannedQuery& query : config.study().query()) {
+    if (query.name() == data.dataset()) provenance.set_sql(query.sql());
+  }
   provenance.set_outcome(data.outcome().empty() ? data.train().csv().target()
                                                 : data.outcome());
   provenance.set_where(data.where());
@@ -244,6 +248,9 @@ std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {
   }
   add("Outcome: ", OutcomeText(provenance));
   add("Data set: ", either(provenance.dataset(), "not named"));
+  for (const absl::string_view line : absl::StrSplit(
+           provenance.sql(), absl::ByAnyChar("\r\n"), absl::SkipWhitespace()))
+    add("SQL: ", line);
   add("Filter: ", either(provenance.where(), "none"));
   for (const v1::DerivedColumn& column : provenance.derive()) {
     add("Derived: ", column.name(), " = ", column.expression());

@@ -4,6 +4,7 @@
 
 #include "common/config/goals.h"
 #include "common/features/client_features.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -32,7 +33,7 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
   }
   registry.required_features = RequiredFeatures(config);
   registry.cohort = CohortWithinStudy(config);
-  registry.dataset = config.data().dataset();
+  registry.dataset = WantedDataset(config);
   return registry;
 }
 

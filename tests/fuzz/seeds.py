@@ -177,6 +177,10 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "csv": lambda: [*(table[:2000] for table in files(ROOT / "examples" / "data", "*.csv")),
                     "Größe;am;y\r\n1.234,5;23.12.2026;ja\r\n2;1.1.2026;nein\r\n".encode("utf-16"),
                     b'"a ""b""",when,y\n1,2026-12-23 14:05,0\n"2\n",NA,1\n'],
+    "sql": lambda: [b"SELECT a.*, [x] / 2.0 y FROM t a JOIN `t` USING (x) -- c\n#\nx,d\n1,V4\n",
+                    b"SELECT (SELECT min(d) FROM t u WHERE u.x = t.x), CAST(\"d\" AS TEXT) FROM t"
+                    b" /* ' */#parley-column,x,category,,b,a\n#parley-column,d,date,\n"
+                    b"x,d\na,2020-01-02T03:04Z\nb,NA\n"],
     "formula": lambda: [b"y ~ (a + bb + factor(c))^2 - a:bb + d / I(e > 1) + f %in% gg - 1",
                         b"Surv(a, b, c == 2) ~ ns(x, df = 3) * relevel(g, 'B') + strata(s, t)",
                         b"y ~ ns(x, knots = c(-1, 2), Boundary.knots = c(-3, 9)) + offset(log(t))"

@@ -23,7 +23,7 @@ set(python_site integration.record.test_a_python_client)
 set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${python_site} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
-parley_process_tests(consortium consortium_upkeep)
+parley_process_tests(consortium consortium_upkeep queries)
 # What earlier releases wrote and sent.
 parley_process_tests(conversation released released_03 released_04)
 # These have cases with exported models.
@@ -81,8 +81,8 @@ parley_script_test(secure_memory_test FILE memory_test.py WITH secure ${memory})
 parley_script_test(connection_memory_test ${memory})
 parley_script_test(gossip_memory_test ${memory})
 
-# These need nginx, HAProxy, Prometheus or Slurm.
-parley_process_tests(proxy slurm SERVERS)
+# These need nginx, HAProxy, PostgreSQL, Prometheus or Slurm.
+parley_process_tests(postgres proxy slurm SERVERS)
 set_property(TEST
   integration.check.test_http_proxy
   integration.check.test_reverse_proxies

@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/session/dataset_offers.h"
 #include "client/session/datasets.h"
 #include "client/session/load_datasets.h"
 #include "client/session/site.h"
@@ -103,20 +104,23 @@ void CheckRows(const std::string& spec, const std::string& origin,
 
 void CheckDatasetFiles(const ClientSettings& settings, CheckReport& report) {
   v1::Site site = settings.session.site;
-  if (const absl::Status opened = OpenDatasets(settings.site_file, site);
+  const auto inspect = [&report](const v1::SiteDataset& dataset) {
+    const std::string origin =
+        absl::StrCat("the data set \"", dataset.name(), "\"");
+    report.Pass(
+        kDataCheck,
+        absl::StrCat(origin,
+                     dataset.hidden() ? " is hidden, and has " : " offers ",
+                     dataset.columns().empty()
+                         ? "its whole file"
+                         : absl::StrJoin(dataset.columns(), ", ")));
+    CheckRows(SpecOf(dataset), origin, report);
+  };
+  if (const absl::Status opened =
+          OpenDatasets(settings.site_file, site, inspect);
       !opened.ok()) {
     return report.Fail(kDataCheck, opened.message(),
                        "correct the data set or its file");
-  }
-  for (const v1::SiteDataset& dataset : site.dataset()) {
-    const std::string origin =
-        absl::StrCat("the data set \"", dataset.name(), "\"");
-    report.Pass(kDataCheck,
-                absl::StrCat(origin, " offers ",
-                             dataset.columns().empty()
-                                 ? "its whole file"
-                                 : absl::StrJoin(dataset.columns(), ", ")));
-    CheckRows(SpecOf(dataset), origin, report);
   }
   for (const std::string& warning : DatasetWarnings(settings)) {
     report.Warn(kDataCheck, warning, "see \"Data sets\" in docs/site-admin.md");

@@ -60,11 +60,13 @@ void RunOffer::Hold() {
   offer_.accepted = false;
   offer_.held_for = reason;
   ClearNotices();
-  link_->SetSiteNotice(
-      approved ? v1::SiteNotice::OUTSIDE_HOURS
-               : v1::SiteNotice::AWAITING_APPROVAL,
-      reason, offer_.message.run(),
-      approved ? absl::ToUnixSeconds(*offer_.closed_until) : 0);
+  if (reason != session_event::Reviewed::kQuerying) {
+    link_->SetSiteNotice(
+        approved ? v1::SiteNotice::OUTSIDE_HOURS
+                 : v1::SiteNotice::AWAITING_APPROVAL,
+        reason, offer_.message.run(),
+        approved ? absl::ToUnixSeconds(*offer_.closed_until) : 0);
+  }
   step_->Log(LogLevel::kInfo, Describe());
   v1::ClientMessage message;
   message.mutable_leave()->set_reason(WithoutValues(reason));
@@ -111,7 +113,10 @@ std::string RunOffer::Describe() const {
   if (offer_.held_for.empty()) return "reviewing the coordinator's offer";
   return absl::StrCat(
       "run ", offer_.message.run(), " is on hold: ", offer_.held_for,
-      offer_.awaits->empty() ? "" : "; review it with `parley approve`");
+      offer_.awaits->empty() ||
+              offer_.awaits == session_event::Reviewed::kQuerying
+          ? ""
+          : "; review it with `parley approve`");
 }
 
 }  // namespace parley::session_internal

@@ -35,6 +35,18 @@ void ApplyFilters(const v1::StudyPlan& plan, v1::Data& data) {
 
 }  // namespace
 
+std::vector<std::string> DatasetsOf(const v1::StudyPlan& plan) {
+  std::set<std::string> names(plan.datasets().begin(), plan.datasets().end());
+  for (const v1::PlannedQuery& query : plan.query()) names.insert(query.name());
+  return {names.begin(), names.end()};
+}
+
+std::string PlannedSql(const v1::StudyPlan& plan, const std::string& dataset) {
+  const auto query =
+      std::ranges::find(plan.query(), dataset, &v1::PlannedQuery::name);
+  return query == plan.query().end() || dataset.empty() ? "" : query->sql();
+}
+
 void ApplyPlan(v1::RunConfig& config) {
   if (!config.has_study()) return;
   const v1::StudyPlan& plan = config.study();
@@ -47,8 +59,9 @@ void ApplyPlan(v1::RunConfig& config) {
   v1::Data& data = *config.mutable_data();
   if (config.model().has_custom() || config.has_loop() || data.has_train())
     return;
-  if (data.dataset().empty() && plan.datasets_size() == 1)
-    data.set_dataset(plan.datasets(0));
+  if (const auto names = DatasetsOf(plan);
+      data.dataset().empty() && names.size() == 1)
+    data.set_dataset(names[0]);
   ApplyFilters(plan, data);
   if (data.formula().empty() && ListedColumns(data).empty()) {
     for (const std::string& name : plan.covariates()) {

@@ -88,8 +88,11 @@ class PlanCheck {
             "The run leaves out some of the plan's sites, whose small counts "
             "would follow by subtraction");
     const std::string& dataset = data_.dataset();
-    Require(dataset.empty() ? plan_.datasets().empty()
-                            : absl::c_linear_search(plan_.datasets(), dataset),
+    Require(PlannedSql(plan_, dataset) == PlannedSql(config_),
+            "The plan defines ", dataset, " differently");
+    const std::vector<std::string> datasets = DatasetsOf(plan_);
+    Require(dataset.empty() ? datasets.empty()
+                            : absl::c_linear_search(datasets, dataset),
             "The plan's data sets do not include ",
             dataset.empty() ? "the site's unnamed data" : dataset);
   }

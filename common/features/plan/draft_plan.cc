@@ -64,8 +64,19 @@ absl::Status DraftDefinitions(const v1::RunConfig& run, v1::StudyPlan& plan) {
     }
   }
   const std::string& dataset = run.data().dataset();
-  if (!dataset.empty() && !absl::c_linear_search(plan.datasets(), dataset))
+  if (dataset.empty()) return absl::OkStatus();
+  const std::string sql = PlannedSql(run);
+  if (absl::c_linear_search(DatasetsOf(plan), dataset)) {
+    if (sql != PlannedSql(plan, dataset))
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the runs define the data set ", dataset, " in different ways"));
+  } else if (sql.empty()) {
     plan.add_datasets(dataset);
+  } else {
+    v1::PlannedQuery& query = *plan.add_query();
+    query.set_name(dataset);
+    query.set_sql(sql);
+  }
   return absl::OkStatus();
 }
 

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/nearest.h"
 #include "common/base/printable.h"
+#include "common/features/plan/study_plan.h"
 #include "common/features/rules/wanted_clients.h"
 
 namespace parley {
@@ -17,12 +18,12 @@ constexpr char kDatasetNameRule[] =
     "must be 1 to 64 characters from A-Z a-z 0-9 . _ - and begin with a letter "
     "or a digit";
 
+}  // namespace
+
 bool IsDatasetName(absl::string_view name) {
   return IsClientName(name) && name.size() <= 64 &&
          absl::ascii_isalnum(static_cast<unsigned char>(name[0]));
 }
-
-}  // namespace
 
 void CheckDatasetName(const std::string& path, absl::string_view name,
                       Complaints& complaints) {
@@ -51,8 +52,13 @@ absl::Status CheckOfferedDatasets(const OfferedDatasets& datasets) {
       " bytes in total; at most ", kMaxOfferedBytes, " are allowed"));
 }
 
+std::string WantedDataset(const v1::RunConfig& config) {
+  return PlannedSql(config).empty() ? config.data().dataset() : kPlannedDataset;
+}
+
 absl::Status CheckHasDataset(const std::string& dataset,
                              const v1::Register& client) {
+  if (dataset == kPlannedDataset) return absl::OkStatus();
   if (dataset.empty() ? !client.only_datasets()
                       : std::ranges::count(client.datasets(), dataset,
                                            &v1::OfferedDataset::name) > 0) {

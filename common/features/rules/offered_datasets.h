@@ -29,6 +29,14 @@ void CheckDatasetName(const std::string& path, absl::string_view name,
 // Returns InvalidArgument for an invalid name, or if a limit is exceeded.
 absl::Status CheckOfferedDatasets(const OfferedDatasets& datasets);
 
+bool IsDatasetName(absl::string_view name);
+
+// Returns the data set that a client must offer: data.dataset, or
+// kPlannedDataset if the run's plan defines it. Only a site can tell whether it
+// has its tables.
+inline constexpr char kPlannedDataset[] = "*";
+std::string WantedDataset(const v1::RunConfig& config);
+
 // Returns FailedPrecondition, listing what the client offers instead, if it has
 // no data for a run with this data.dataset, which may be empty.
 absl::Status CheckHasDataset(const std::string& dataset,

@@ -72,6 +72,15 @@ class PlanRules {
       CheckDatasetName(absl::StrCat(prefix_, "datasets[", i, "]"),
                        plan_.datasets(i), complaints_);
     }
+    std::set<std::string> queries;
+    for (int i = 0; i < plan_.query_size(); ++i) {
+      const std::string path = absl::StrCat("query[", i, "].");
+      const std::string& name = plan_.query(i).name();
+      CheckDatasetName(prefix_ + path + "name", name, complaints_);
+      Require(queries.insert(name).second, path + "name", name,
+              "must differ from the names of the other queries");
+      complaints_.NotEmpty(prefix_ + path + "sql", plan_.query(i).sql());
+    }
   }
 
   void CheckDefinitions() {
@@ -163,6 +172,12 @@ void CheckPlanRules(const v1::RunConfig& config, Complaints& complaints) {
   CheckPurpose("purpose", config.purpose(), complaints);
   if (!config.has_study()) return;
   CheckPlan(config.study(), "study.", complaints);
+  if (config.privacy().has_dp() && !PlannedSql(config).empty()) {
+    complaints.Incompatible("privacy.dp", "a data set from study.query",
+                            "SQL can spread one person over any number of "
+                            "rows, so the guarantee would not hold; ask the "
+                            "sites to define the data set in their own files");
+  }
   for (int i = 0; i < config.cohort().clients_size(); ++i) {
     const std::string& name = config.cohort().clients(i);
     if (absl::c_linear_search(config.study().sites(), name)) continue;

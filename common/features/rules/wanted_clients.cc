@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/name_pattern.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/rules.h"
 
 namespace parley {
@@ -194,11 +195,13 @@ std::string WantedText(const v1::Cohort& cohort) {
 }
 
 std::string DatasetText(const std::string& dataset) {
-  return dataset.empty() ? "" : " with the data set \"" + dataset + "\"";
+  return dataset.empty() || dataset == kPlannedDataset
+             ? ""
+             : " with the data set \"" + dataset + "\"";
 }
 
 std::string WantedText(const v1::RunConfig& config) {
-  return WantedText(config.cohort()) + DatasetText(config.data().dataset());
+  return WantedText(config.cohort()) + DatasetText(WantedDataset(config));
 }
 
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints) {

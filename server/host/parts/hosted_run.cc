@@ -1,6 +1,7 @@
 #include "server/host/parts/hosted_run.h"
 
 #include "absl/strings/str_cat.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
 #include "server/host/run_removal.h"
 #include "server/host/run_times.h"
@@ -39,7 +40,7 @@ class HeldSink final : public ChunkSink {
 
 void SetAudience(const v1::RunConfig& config, HostedRun& run) {
   run.cohort = CohortWithinStudy(config);
-  run.dataset = config.data().dataset();
+  run.dataset = WantedDataset(config);
   run.fleet = FinishedFleetOf(config);
 }
 

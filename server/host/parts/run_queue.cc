@@ -11,6 +11,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/features/rules/fault_rules.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/validate.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/setup/facts.h"
@@ -240,7 +241,7 @@ absl::Status RunQueue::CheckCanSubmit() {
 }
 
 void RunQueue::ExpectSitesWithDataset(v1::RunConfig& config) {
-  const std::string& dataset = config.data().dataset();
+  const std::string dataset = WantedDataset(config);
   const v1::Cohort cohort = CohortWithinStudy(config);
   if (dataset.empty() || cohort.expected() > 0 || config.has_gossip() ||
       ChecksIn(config)) {

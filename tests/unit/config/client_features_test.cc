@@ -88,6 +88,7 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
            {"data.outcome", "data { outcome: 'a' }"},
            {"data.where", "data { where: 'a' }"},
            {"study", "study {}"},
+           {"study.query", "study { query {} }"},
            {"purpose", "purpose: 'a'"},
            {"data.images", "data { images {} }"},
            {"data.partition.consecutive",

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "client/session/abandoned_ledgers.h"
+#include "client/session/dataset_offers.h"
 #include "client/session/datasets.h"
 #include "client/session/load_datasets.h"
 #include "client/session/site.h"

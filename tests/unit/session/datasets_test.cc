@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/dataset_copy.h"
+#include "client/session/dataset_offers.h"
 #include "client/session/load_datasets.h"
 #include "client/session/session_driver.h"
 #include "client/session/site.h"
@@ -51,6 +53,74 @@ class DatasetsTest : public testing::Test {
   const std::string path_ = folder_ + "/site.textproto";
 };
 
+v1::RunConfig RunOnSql(const std::string& sql, const std::string& name = "q") {
+  v1::RunConfig config = RunOn(name);
+  v1::PlannedQuery& query = *config.mutable_study()->add_query();
+  query.set_name(name);
+  query.set_sql(sql);
+  return config;
+}
+
+TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
+  const v1::Site site =
+      Open("copies: 'c' approval {} " +
+           Dataset("a",
+                   "hidden: true limits { min_rows: 30 submitters: 'alice' "
+                   "unit_column: 'id' models: ['cox', 'mlp'] }") +
+           Dataset("b", "limits { min_rows: 3 models: ['linear', 'cox'] }") +
+           Dataset("c") + "dataset { name: 'v' sql: 'SELECT id FROM a' }")
+          .value();
+  const RunData data =
+      DataForRun(site, "", RunOnSql("SELECT * FROM v JOIN b USING (id)"))
+          .value();
+  EXPECT_EQ(data.site.min_rows(), 30);
+  EXPECT_THAT(data.site.models(), testing::ElementsAre("cox"));
+  EXPECT_EQ(data.site.dataset(0).limits().unit_column(), "id");
+  EXPECT_THAT(AllowsSubmitter(data.site, "bob"), IsRefused("bob"));
+  // One input cannot lower the default of another.
+  EXPECT_EQ(
+      DataForRun(site, "", RunOnSql("SELECT 1 FROM b, c"))->site.min_rows(),
+      10);
+
+  const auto error_of = [&](const char* sql) {
+    return std::string(DatasetCopy(DataForRun(site, "", RunOnSql(sql)).value())
+                           .Make()
+                           .message());
+  };
+  EXPECT_EQ(error_of("SELECT id FROM v"), "");
+  EXPECT_THAT(error_of("SELECT a.* FROM v, a"),
+              testing::HasSubstr("no such table: a"));
+  EXPECT_THAT(error_of("SELECT 1 x FROM v"), testing::HasSubstr("unit_column"));
+  EXPECT_THAT(DataForRun(site, "", RunOn("a")).status(),
+              IsRefused("does not offer"));
+  EXPECT_THAT(
+      DataForRun(site, "", RunOnSql("SELECT * FROM b", "../x")).status(),
+      IsRefused("does not offer"));
+  EXPECT_EQ(OffersOf(site).size(), 3);
+}
+
+TEST_F(DatasetsTest, PlannedSqlNeedsASiteThatApproves) {
+  EXPECT_THAT(DataForRun(Open("copies: 'c' " + Dataset("a")).value(), "",
+                         RunOnSql("SELECT * FROM a"))
+                  .status(),
+              IsRefused("only after approving"));
+}
+
+TEST_F(DatasetsTest, OffersOnlyLevelsOfEnoughPersons) {
+  WriteAll(folder_ + "/a.csv",
+           "#parley-column,id,,\n#parley-column,s,category,Smoking,z,rare,"
+           "a\nid,s\n1,a\n2,a\n3,z\n4,z\n5,rare\n5,rare\n");
+  const auto details = [&](const std::string& limits) {
+    return OffersOf(Open(limits + " min_rows: 2 " + Dataset("a")).value())[0]
+        .details();
+  };
+  EXPECT_EQ(details("")[0].type(), "number");
+  EXPECT_EQ(details("")[1].label(), "Smoking");
+  EXPECT_THAT(details("unit_column: 'id'")[1].levels(),
+              testing::ElementsAre("z", "a"));
+  EXPECT_EQ(details("max_epsilon: 1")[1].levels_size(), 0);
+}
+
 TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
   std::string many;
   for (int i = 0; i <= kMaxDatasets; ++i) many += Dataset(absl::StrCat(i));
@@ -61,6 +131,22 @@ TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
       {Dataset(std::string(65, 'a')), "1 to 64 characters"},
       {Dataset("a") + Dataset("a"), ":2: dataset[1].name is \"a\": an earlier"},
       {many, "at most 64 data sets"},
+      {Dataset("a", "command: 'true'"), "must be omitted beside"},
+      {Dataset("a", "resolved {}"), "cannot be set in a file"},
+      {"max_query_rows: 0", "must be > 0"},
+      {"dataset { name: 'a' command: 'true' sql: 'SELECT 1' }", "only one of"},
+      {"dataset { name: 'a' command: 'true' }", "use --state"},
+      {"copies: 'c' dataset { name: 'a' command: 'true' }", "printed nothing"},
+      {"copies: 'c' dataset { name: 'a' command: 'no-such' }",
+       "cannot run no-such"},
+      {"copies: 'c' max_query_minutes: 0.001 dataset { name: 'a' command: "
+       "['sleep', '999'] }",
+       "max_query_minutes"},
+      {"copies: 'c' dataset { name: 'a' sql: 'SELECT * FROM a' }",
+       "no such table"},
+      {Dataset("a", budget + "1 }") +
+           "copies: 'c' dataset { name: 'b' sql: 'SELECT * FROM a' }",
+       "budget of its own"},
       {"dataset { name: 'a' }", "dataset[0].data is invalid"},
       {"dataset { name: 'a' data: 'csv:b.csv' }", "b.csv"},
       {"dataset { name: 'a' data: 'csv:a.csv, use = id' }", "has use="},

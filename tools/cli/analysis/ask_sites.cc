@@ -18,6 +18,7 @@
 #include "common/config/run_text.h"
 #include "common/config/workloads/workload.h"
 #include "common/features/plan/study_plan.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
@@ -41,6 +42,7 @@ bool IsAvailable(const v1::SiteStatus& site) {
 
 bool OffersData(const v1::SiteStatus& site, const std::string& dataset) {
   if (dataset.empty()) return !site.only_datasets();
+  if (dataset == kPlannedDataset) return true;
   return std::ranges::any_of(
       site.datasets(), [&](const auto& one) { return one.name() == dataset; });
 }
@@ -50,6 +52,7 @@ int32_t FewestSites(const v1::RunConfig& config) {
 }
 
 std::string DataText(const std::string& dataset) {
+  if (dataset == kPlannedDataset) return "tables for the plan's query";
   return dataset.empty() ? "data without a name (--data)"
                          : absl::StrCat("the data set ", dataset);
 }
@@ -167,7 +170,7 @@ absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
 absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
                                     v1::RunConfig& config,
                                     std::vector<std::string>& warnings) {
-  const std::string& dataset = config.data().dataset();
+  const std::string dataset = WantedDataset(config);
   v1::Cohort& cohort = *config.mutable_cohort();
   const std::set<std::string> named(cohort.clients().begin(),
                                     cohort.clients().end());

@@ -14,6 +14,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "client/session/datasets.h"
 #include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "common/base/flags.h"
@@ -117,7 +118,9 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
                                              const v1::Site& site) {
   std::vector<std::string> specs;
   if (!own_data.empty()) specs.push_back(own_data);
-  for (const auto& dataset : site.dataset()) specs.push_back(dataset.data());
+  for (const auto& dataset : site.dataset()) {
+    if (!IsQuery(dataset)) specs.push_back(dataset.data());
+  }
   std::filesystem::path root;
   for (const std::string& spec : specs) {
     PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(spec));
@@ -173,7 +176,8 @@ absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
   if (flags.Has("--site")) {
     return absl::InvalidArgumentError("give --site before --, not after it");
   }
-  if (root.empty() && !flags.Has("--data") && !request.no_start) {
+  if (root.empty() && limits.dataset().empty() && !flags.Has("--data") &&
+      !request.no_start) {
     return absl::InvalidArgumentError(
         "a site needs data: add --data csv:FILE, or --site with a file that "
         "has a dataset");

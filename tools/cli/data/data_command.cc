@@ -1,4 +1,5 @@
 #include <google/protobuf/text_format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -14,6 +15,10 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/survey_needs.h"
+#include "common/data/sources/sql_query.h"
+#include "common/data/sources/sql_text.h"
+#include "common/features/rules/offered_datasets.h"
+#include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
@@ -102,6 +107,34 @@ void AddRows(const std::string& suffix, const Dataset<double>& rows,
   values->insert(values->end(), rows.targets().begin(), rows.targets().end());
 }
 
+// Each argument is [NAME=]FILE. Nothing is printed unless the query succeeds.
+absl::Status PrintQueryResult(const std::string& sql_file,
+                              const std::vector<std::string>& arguments) {
+  PARLEY_ASSIGN_OR_RETURN(const std::string sql, ReadSqlFile(sql_file));
+  const SqlText text(sql);
+  std::vector<SqlTable> tables;
+  for (const std::string& argument : arguments) {
+    std::string name = argument.substr(0, argument.find('='));
+    const bool named = name != argument && IsDatasetName(name);
+    PARLEY_ASSIGN_OR_RETURN(
+        CsvOptions csv,
+        ReadCsvArgument(argument.substr(named ? name.size() + 1 : 0), ""));
+    const std::string file = std::filesystem::path(csv.path).filename();
+    if (!named)
+      name = csv.table.empty() ? file.substr(0, file.find('.')) : csv.table;
+    if (text.Reads(name)) tables.push_back({name, std::move(csv)});
+  }
+  std::string result;
+  PARLEY_ASSIGN_OR_RETURN(
+      const int64_t rows,
+      RunSqlQuery(sql, tables, {}, [&result](absl::string_view bytes) {
+        absl::StrAppend(&result, bytes);
+        return absl::OkStatus();
+      }));
+  absl::FPrintF(stderr, "the result has %d rows\n", rows);
+  return WriteFully(STDOUT_FILENO, "the output", result);
+}
+
 absl::Status WriteRows(const std::string& data, const std::string& run,
                        const std::string& out) {
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config, LoadWithSplit(run));
@@ -127,10 +160,10 @@ absl::Status WriteRows(const std::string& data, const std::string& run,
 }  // namespace
 
 int DataCommand(int argc, const char* const* argv) {
-  std::string target, told, rows, out;
+  std::string sql, target, told, rows, out;
   Flags flags(
       {"parley data", "FILE...",
-       "Summarizes CSV files: the detected format, and each column's type,\n"
+       "Summarizes tables: the detected format, and each column's type,\n"
        "range and missing values. With --target, also prints a run file that\n"
        "trains on them.\n",
        "FILE may also be a data source as for parley-client --data, such as\n"
@@ -147,10 +180,15 @@ int DataCommand(int argc, const char* const* argv) {
        "Examples:\n"
        "  $ parley data mine.csv\n"
        "  $ parley data mine.csv --target outcome > mine.textproto\n"
-       "  $ parley run mine.textproto\n",
+       "  $ parley run mine.textproto\n"
+       "  $ parley data --sql cohort.sql person.csv visit.dta > cohort.csv\n",
        1, 1000});
   flags.Add("target", &target, "COLUMN",
             "Column that the model should predict.");
+  flags.Add("sql", &sql, "FILE",
+            "Run the SELECT in this file as a site would, and print\n"
+            "its result as CSV. Each table has the name of its file,\n"
+            "or is given as NAME=FILE.");
   flags.Add("told", &told, "RUN",
             "Print only the column names and statistics that a client\n"
             "with this data would send to the coordinator before the\n"
@@ -163,6 +201,14 @@ int DataCommand(int argc, const char* const* argv) {
             "Output file for --rows (.npz or .safetensors), with the\n"
             "tensors x, y, x_held_out and y_held_out.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (!sql.empty()) {
+    if (!(target + told + rows + out).empty()) {
+      return flags.UsageError(absl::InvalidArgumentError(
+          "--sql cannot be combined with other flags"));
+    }
+    const absl::Status printed = PrintQueryResult(sql, flags.arguments());
+    return printed.ok() ? kExitOk : Complain(printed);
+  }
   if (rows.empty() != out.empty() || (!told.empty() && !rows.empty())) {
     return flags.UsageError(
         absl::InvalidArgumentError("--rows and --out must be used together, "

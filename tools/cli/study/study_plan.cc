@@ -13,12 +13,14 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/overrides.h"
 #include "common/config/survey_needs.h"
 #include "common/config/text_format.h"
+#include "common/data/sources/sql_text.h"
 #include "common/features/plan/run_needs.h"
 #include "common/report/description_file.h"
 #include "common/report/provenance_file.h"
@@ -73,7 +75,7 @@ std::string PlanFileText(const v1::StudyPlan& plan) {
       {plan.analysts().empty(), "analysts: [\"ANALYST\"]"},
       {plan.sites().empty(), "sites: [\"SITE\", \"SITE\"]"},
       {plan.end_date().empty(), "end_date: \"YYYY-MM-DD\""},
-      {plan.datasets().empty(),
+      {DatasetsOf(plan).empty(),
        "datasets: [\"NAME\"]  # If the sites name their data."}};
   for (const auto& [is_blank, line] : blanks) {
     if (is_blank)
@@ -85,6 +87,9 @@ std::string PlanFileText(const v1::StudyPlan& plan) {
   printer.SetUseShortRepeatedPrimitives(true);
   std::string fields;
   (void)printer.PrintToString(plan, &fields);
+  // Each line of SQL gets a line of the file.
+  fields = absl::StrReplaceAll(
+      fields, {{"\\\\", "\\\\"}, {"\\'", "'"}, {"\\n", "\\n\"\n       \""}});
   std::set<std::string> complete = ConditionsOf(plan.population());
   for (const auto* names :
        {&plan.outcomes(), &plan.times(), &plan.covariates()}) {
@@ -120,7 +125,10 @@ int PlanCommand(int argc, const char* const* argv) {
        "  1  a run cannot be read, or no plan covers it\n"
        "  2  invalid command line\n",
        1, 1000});
-  std::vector<std::string> sets;
+  std::vector<std::string> sets, queries;
+  flags.Add("sql", &queries, "FILE",
+            "Propose the SELECT in this file as a data set with the\n"
+            "file's name; may be repeated.");
   flags.Add("set", &sets, "FIELD=VALUE",
             "Set a field of the plan; may be repeated.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
@@ -132,6 +140,13 @@ int PlanCommand(int argc, const char* const* argv) {
   }
   absl::StatusOr<v1::StudyPlan> plan = DraftPlan(runs);
   if (!plan.ok()) return Complain(plan.status());
+  for (const std::string& file : queries) {
+    const absl::StatusOr<std::string> sql = ReadSqlFile(file);
+    if (!sql.ok()) return Complain(sql.status());
+    v1::PlannedQuery& query = *plan->add_query();
+    query.set_name(std::filesystem::path(file).stem().string());
+    query.set_sql(*sql);
+  }
   for (const std::string& set : sets) {
     const absl::Status applied = ApplyOverride(set, &*plan).status();
     if (!applied.ok()) return flags.UsageError(applied);
