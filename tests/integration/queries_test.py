@@ -17,7 +17,8 @@ while [ -e slow ]; do sleep 0.05; done
 cat rows.csv
 if [ -e broken ]; then echo "secret patient" >&2; exit 3; fi
 """
-TRAINING = """model { linear {} features: 1 } data { dataset: "rows" columns: "x" outcome: "y" }
+TRAINING = """model { linear_regression {} features: 1 }
+data { dataset: "rows" columns: "x" outcome: "y" }
 local { gd {} step_size { initial: 0.01 } }
 """
 PLAN = """name: "s" purpose: "A test." analysts: "" sites: "a" end_date: "2999-01-01"
@@ -101,9 +102,10 @@ class QueriesTest(QuerySitesCase):
             self.rows(60, name)
             self.site(name, SITE.replace('"rows"', '"raw" hidden: true')
                       + 'dataset { name: "rows" sql: "SELECT x, y FROM raw" }')
-        for name, text in (("g", "gossip { peers: 2 }"),
-                           ("f", "cohort { min: 2 check_in_seconds: 1 }")):
-            self.submit(name, TRAINING + text + " stop { rounds: 3 }")
+        gossip = TRAINING.replace("data {", "data { partition { parts: 2 }")
+        for name, text in (("g", gossip + "gossip { topology { complete {} } }"),
+                           ("f", TRAINING + "cohort { min: 2 check_in_seconds: 1 }")):
+            self.submit(name, text + " stop { rounds: 3 }")
             self.wait_until(lambda: self.status(f"{name}-1")["state"] == "FINISHED",
                             lambda: self.status(f"{name}-1"))
             self.wait_until(lambda: not self.copies())

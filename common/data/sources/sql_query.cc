@@ -214,6 +214,16 @@ class SqlQuery {
                          "replace= or dates=, or write CAST(",
                          Printable(column.name), " AS TEXT)"));
       }
+      if (!column.levels.empty() &&
+          std::ranges::none_of(column.levels,
+                               [](const auto& level) {
+                                 return PlainInteger(level).has_value();
+                               }) &&
+          text_.UsesAsNumber(column.name)) {
+        return absl::InvalidArgumentError(absl::StrCat(
+            "column ", Printable(column.name), " of ", table.name,
+            " has labels, so compare it with a label instead of a code"));
+      }
       const bool is_number = column.type == ColumnType::kNumber ||
                              column.type == ColumnType::kBoolean;
       // SQLite ignores the size, and passes it on to the result's columns.

@@ -105,6 +105,23 @@ bool SqlText::CastsToText(absl::string_view column) const {
   return absl::c_search(tokens_, cast) != tokens_.end();
 }
 
+bool SqlText::UsesAsNumber(absl::string_view column) const {
+  const auto is = [this](size_t i, absl::string_view words) {
+    return i < tokens_.size() &&
+           absl::StrContains(words, " " + tokens_[i] + " ");
+  };
+  for (size_t i = 1; i < tokens_.size(); ++i) {
+    if (!absl::EqualsIgnoreCase(tokens_[i], column)) continue;
+    if (is(i - 2, " sum avg total ") && is(i + 1, " ) ")) return true;
+    size_t next = i + 1;
+    if (is(i - 1, " case ")) ++next;  // WHEN
+    while (is(next, " = < > ! + - * / ( in is not between ")) ++next;
+    if (next < tokens_.size() && absl::ascii_isdigit(tokens_[next][0]))
+      return true;
+  }
+  return false;
+}
+
 bool SqlText::JoinsOn(absl::string_view column) const {
   for (size_t i = 2; i < tokens_.size(); ++i) {
     const std::string &left = tokens_[i - 2], &right = tokens_[i];

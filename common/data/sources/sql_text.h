@@ -27,6 +27,8 @@ class SqlText {
   bool Reads(absl::string_view table) const;
   // Returns whether there is a CAST(column AS TEXT).
   bool CastsToText(absl::string_view column) const;
+  // Returns whether it is summed, or an operator links it to a number after it.
+  bool UsesAsNumber(absl::string_view column) const;
   // Returns whether it is on one side of an = between two names.
   bool JoinsOn(absl::string_view column) const;
   // Returns whether there is a / without a decimal constant next to it.

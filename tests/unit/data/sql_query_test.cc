@@ -89,6 +89,12 @@ TEST_F(SqlQueryTest, PassesOnLabelsAndLevels) {
                  "t) SELECT s AS k FROM r"),
             "daily\n");
   EXPECT_THAT(out_, HasSubstr("k,category,Smoking,never,daily\n"));
+  for (const char* value :
+       {"s = 2", "t.s NOT IN (1, 2)", "avg(s)", "CASE s WHEN 1 THEN 0 END"})
+    EXPECT_THAT(Rows(absl::StrCat("SELECT ", value, " FROM t")),
+                HasSubstr("has labels"))
+        << value;
+  EXPECT_EQ(Rows("SELECT sum(s = 'daily') FROM t"), "1\n");
 }
 
 TEST_F(SqlQueryTest, ReadsOnlyOfferedColumns) {
