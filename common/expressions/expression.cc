@@ -206,6 +206,10 @@ class ExpressionChecker {
     if (function->op == Op::kAsDate || function->op == Op::kAsTime) {
       return ConvertToDate(call, args, function->op, std::move(x));
     }
+    if (call.text == "year" || call.text == "month") {
+      PARLEY_ASSIGN_OR_RETURN(x, AsDate(call, Op::kAsDate, std::move(x)));
+      x = Operation(Op::kAsNumber, Type::kNumber, std::move(x));
+    }
     if (call.text == "%in%") {
       PARLEY_ASSIGN_OR_RETURN(const Constants list, CheckList(*args["table"]));
       PARLEY_ASSIGN_OR_RETURN(x, Match(call, std::move(x), list));
@@ -360,6 +364,9 @@ class ExpressionChecker {
         if (args[0].levels.empty()) return RequireNumbers(call, args, true);
         x = Listing(Op::kMatch, x.type, args[0], args[0].levels);
         break;
+      case Op::kStartsWith:
+        if (std::min(args[0].type, args[1].type) >= Type::kText) break;
+        return BadExpression(call, "expected a column or a text in quotes");
       case Op::kStratum:
         x.type = Type::kNumber;
         break;

@@ -43,6 +43,7 @@ struct Expression {
     kOr,
     kNot,
     kIsMissing,
+    kStartsWith,
     kIfElse,
     // The following two yield a position from 1, or NA.
     kMatch,   // Of the first argument among the others.

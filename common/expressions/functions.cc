@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/time/civil_time.h"
 #include "common/base/nearest.h"
 #include "common/base/printable.h"
 
@@ -43,6 +44,14 @@ double Quotient(double x, double y) {
 double Logarithm(double x, double base) {
   if (base == 10) return std::log10(x);
   return base == 2 ? std::log2(x) : std::log(x) / std::log(base);
+}
+
+template <bool kMonth>
+double YearOrMonth(double days, double) {
+  if (!(std::abs(days) < 1e15)) return NAN;
+  const absl::CivilDay day =
+      absl::CivilDay(1970, 1, 1) + static_cast<int64_t>(days);
+  return static_cast<double>(kMonth ? day.month() : day.year());
 }
 
 // clang-format off
@@ -83,12 +92,15 @@ constexpr ExpressionFunction kFunctions[] = {
     {"log10", "x", 1, Op::kMath, Logarithm, 10},
     {"log1p", "x", 1, Op::kMath, [](double x, double) { return std::log1p(x); }},
     {"log2", "x", 1, Op::kMath, Logarithm, 2},
+    {"month", "x", 1, Op::kMath, YearOrMonth<true>},
     {"pmax", "na.rm ...", 0, Op::kExtreme, [](double x, double y) { return std::max(x, y); }},
     {"pmin", "na.rm ...", 0, Op::kExtreme, [](double x, double y) { return std::min(x, y); }},
     {"relevel", "x ref", 2, Op::kSame},
     {"round", "x digits", 1, Op::kMath, RoundToDigits},
     {"sqrt", "x", 1, Op::kMath, [](double x, double) { return std::sqrt(x); }},
+    {"startsWith", "x prefix", 2, Op::kStartsWith},
     {"strata", "...", 0, Op::kStratum},
+    {"year", "x", 1, Op::kMath, YearOrMonth<false>},
 };
 // clang-format on
 

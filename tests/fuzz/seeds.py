@@ -188,6 +188,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "expression": lambda: [
         b"a >= 0 & !is.na(b) or c not in ['2020-01-01', NA]\n2,y,2021-02-03,0\n",
         b"ifelse(b == 'x', round(log(a, 2) %% 3, 1), pmin(a, -1e3 ^ 2, na.rm = TRUE))",
+        b"startsWith(b, 'I48') | year(c + a) > month('2020-03-01')\n2,I48.0,2021-02-03,0\n",
         b"relevel(cut(a, seq(-1, 2, 1), c('l', 'm', 'h'), right = FALSE), ref = 'm')",
         b"as.numeric(factor(`a`, levels = 1:3)) + (as.Date(c) - '2000-01-01') / strata(a, b)"],
     "frames": lambda: [b"\1\0\0\0" b"\4\x08\0\0\x18\4\x7a\4four" b"\5\4\0\0\x0awhy"],

@@ -31,14 +31,15 @@ GRAMMAR = {
     "X": ["a", "b", "k", "2", "0", "0.5", "-1", "X + X", "X - X", "X * X", "-X", "(X)", "(X)/4",
           "X %% 3", "X %% -2", "X %/% 2", "(X)^2", "abs(X)", "floor(X)", "ceiling(X)", "round(X)",
           "pmin(X, X)", "pmax(X, X, 1, na.rm = TRUE)", "ifelse(L, X, X)", "ifelse(L, NA, X)", "(L)",
-          "as.numeric(F)", "as.numeric(to - from)", "cut(X + 0, -2:3, labels = FALSE)"],
+          "as.numeric(F)", "as.numeric(to - from)", "cut(X + 0, -2:3, labels = FALSE)",
+          "month(from)", "(year(to - 18400) - 1970)"],
     "N": ["X", "X / X", "log(X)", "log2(X)", "log10(X)", "log(X, 3)", "log1p(X)", "exp(X)",
           "sqrt(X)", "2^-k", "a^k", "round(a / 7, 2)", "round(k * 0.15, 1)", "round(k * 125, -1)",
           "(L)"],
     "L": ["t", "s == 'u'", "s != 'v'", "s %in% c('u', 'w')", "is.na(s)", "to > '2020-06-30'",
           "X < X", "X <= X", "X > X", "X >= X", "X == X", "X != X", "L & L", "L | L", "!L", "(L)",
           "is.na(X)", "(X) %in% c(0, 1, NA)", "!k %in% 1:2", "from + 100 >= to", "is.na(F)",
-          "ifelse(L, L, L)", "pmin(from, to) == from", "(L) == (L)", "(NA & L)"],
+          "ifelse(L, L, L)", "pmin(from, to) == from", "(L) == (L)", "(NA & L)", "startsWith(s, 'u')"],
     "F": ["factor(s, levels = c('w', 'u'))", "factor(k, 3:1, c('x', 'y', 'x'))",
           "relevel(factor(s, c('u', 'v', 'w')), ref = 'v')", "cut(X + 0, c(-Inf, 0, 2, Inf))",
           "cut(X + 0, seq(-2, 2, 1), include.lowest = TRUE)",
@@ -59,7 +60,8 @@ def expand(rng, symbol, depth):
 
 
 def derive(columns):
-    return " ".join(f"derive {{ name: {json.dumps(name)} expression: {json.dumps(text)} }}"
+    return " ".join(f"derive {{ name: {json.dumps(name)} "
+                    f"expression: {json.dumps(text, ensure_ascii=False)} }}"
                     for name, text in columns.items())
 
 
@@ -134,6 +136,8 @@ class ExpressionsTest(unittest.TestCase):
             # Constants get a value for each row, which ifelse needs. Zero has no sign.
             ifelse <- function(test, yes, no) base::ifelse(rep_len(test, nrow(d)), yes, no)
             `/` <- function(x, y) base::`/`(x, y + 0)
+            year <- function(x) as.POSIXlt(x)$year + 1900
+            month <- function(x) as.POSIXlt(x)$mon + 1
             value <- function(text) suppressWarnings(eval(str2lang(text), d))
             list(values = lapply(texts$values, function(text)
                    pmax(pmin(rep_len(as.numeric(value(text)), nrow(d)), 1e300), -1e300)),
@@ -148,6 +152,19 @@ class ExpressionsTest(unittest.TestCase):
         # A comparison with an unknown level is refused.
         self.evaluate([f"{text} %in% {json.dumps(levels)}"
                        for text, levels in zip(CUTS, expected["levels"])])
+
+    def test_prefixes_and_dates_are_read_as_written(self):
+        codes = ["0420", "420", "250.10", "250.1", "\u20600420", "\u2060", "NAD", "e\u0301", "NA"]
+        self.write("a.csv", [{"code": code, "at": "2020-12-31 23:30:00-05:00", "y": 0}
+                             for code in codes])
+        matches = {"04": [0, 4], "250.10": [2], "NA": [6], "na": [], "(": [], "é": [7],
+                   "": range(8)}
+        self.assertEqual(self.evaluate([f"startsWith(code, '{prefix}')" for prefix in matches]),
+                         [[i in rows for i in range(8)] + [None] for rows in matches.values()])
+        self.assertEqual(self.evaluate(["year(at)", "month(at)"]), [[2020] * 9, [12] * 9])
+        for where, fact in (("startsWith(code, 4)", "in quotes"), ("year(code) > 1", "not a date")):
+            self.assertIn(fact, self.parley("describe", "a.csv", "--where", where,
+                                            fails=True).stderr)
 
     def simulate(self, name, file, data, rest=""):
         self.parley("simulate", self.write(f"{name}.textproto", f"""

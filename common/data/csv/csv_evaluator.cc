@@ -8,10 +8,12 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
+#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 
@@ -50,6 +52,9 @@ absl::Status CheckCsvTexts(const Expression& expression, bool keeps_none) {
         "that, or choose another label, such as \"absent\""));
   }
   for (const Expression& arg : expression.args) {
+    // A prefix is not a value.
+    if (expression.op == Expression::Op::kStartsWith && IsTextConstant(arg))
+      continue;
     PARLEY_RETURN_IF_ERROR(CheckCsvTexts(arg, keeps_none));
   }
   return absl::OkStatus();
@@ -84,6 +89,9 @@ void CsvEvaluator::Prepare(Expression& x, bool in_filter) {
   }
   for (Expression& arg : x.args) {
     Prepare(arg, in_filter);
+    if (x.op == Op::kStartsWith && arg.op == Op::kColumn && form_.keeps_none) {
+      has_words_[arg.index] = true;
+    }
     if ((x.op == Op::kEqual || x.op == Op::kMatch) &&
         x.args[0].op == Op::kColumn && IsTextConstant(arg)) {
       compared_[x.args[0].index].texts.insert(arg.key);
@@ -193,6 +201,8 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
       if (test.kind != Value::kNumber) return test;
       return Evaluate(x.args[test.number == 1 ? 1 : 2]);
     }
+    case Op::kStartsWith:
+      return StartsWith(Evaluate(x.args[0]), Evaluate(x.args[1]));
     case Op::kMatch:
       return Match(x);
     case Op::kCut:
@@ -349,6 +359,20 @@ CsvEvaluator::Value CsvEvaluator::Stratum(const Expression& x) {
   }
   // A hash does not depend on other rows. A double holds its 48 bits.
   return {Value::kNumber, static_cast<double>(KeyOfId(keys) >> 16)};
+}
+
+CsvEvaluator::Value CsvEvaluator::StartsWith(const Value& a,
+                                             const Value& prefix) const {
+  if (a.kind >= Value::kMissing || prefix.kind >= Value::kMissing) {
+    return Mismatch(a, prefix);
+  }
+  if (a.kind < Value::kText || prefix.kind < Value::kText) {
+    return Bad({}, "is not a text, which startsWith needs");
+  }
+  const auto written = [](const Value& value) {
+    return ComposedText(AsUtf8(absl::StripPrefix(value.text, kTextMark)));
+  };
+  return {Value::kNumber, written(a).starts_with(written(prefix)) ? 1.0 : 0.0};
 }
 
 CsvEvaluator::Value CsvEvaluator::Equal(Value a, Value b) {

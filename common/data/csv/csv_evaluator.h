@@ -70,6 +70,7 @@ class CsvEvaluator {
   Value Match(const Expression& x);
   Value Cut(const Expression& x);
   Value Stratum(const Expression& x);
+  Value StartsWith(const Value& a, const Value& prefix) const;
   Value Equal(Value a, Value b);
   Value AsDate(const Expression& x);
 

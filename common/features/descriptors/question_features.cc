@@ -1,8 +1,11 @@
 // The data set, the formula, the outcome, the row filter and derived columns.
 #include <algorithm>
+#include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
+#include "common/expressions/syntax.h"
 #include "common/features/descriptors/tables.h"
 
 namespace parley::features {
@@ -20,6 +23,24 @@ bool HasKnots(Run r) {
   return std::ranges::any_of(
       r.data().prepare().prepared(),
       [](const auto& column) { return !column.number().knots().empty(); });
+}
+
+bool HasCall(const Syntax& syntax, const char* function) {
+  return syntax.IsCall(function) ||
+         std::ranges::any_of(syntax.args, [function](const Syntax& arg) {
+           return HasCall(arg, function);
+         });
+}
+
+bool UsesFunction(Run r, const char* function) {
+  const auto uses = [function](const std::string& text) {
+    if (!absl::StrContains(text, function)) return false;
+    const absl::StatusOr<Syntax> syntax = ParseSyntax(text);
+    return syntax.ok() && HasCall(*syntax, function);
+  };
+  return uses(r.data().where()) || uses(r.data().formula()) ||
+         std::ranges::any_of(r.data().derive(), uses,
+                             &v1::DerivedColumn::expression);
 }
 
 }  // namespace
@@ -46,6 +67,13 @@ std::vector<Feature> QuestionFeatures() {
       ClientOption({"purpose", [](Run r) { return !r.purpose().empty(); }},
                    {.by = By::kProgram, .advice = kNativeClient}),
       ClientOption({"data.prepare.knots", HasKnots}, {By::kTrainer}),
+      ClientOption(
+          {"startsWith()", [](Run r) { return UsesFunction(r, "startsWith"); }},
+          {By::kTrainer}),
+      ClientOption({"year()", [](Run r) { return UsesFunction(r, "year"); }},
+                   {By::kTrainer}),
+      ClientOption({"month()", [](Run r) { return UsesFunction(r, "month"); }},
+                   {By::kTrainer}),
       QuestionOption(
           {"data.outcome", [](Run r) { return !r.data().outcome().empty(); }},
           kReadsCsv),

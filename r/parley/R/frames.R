@@ -116,8 +116,8 @@ factor_columns <- function(frames, formula, expressions) {
     any_is <- function(test) any(vapply(columns, test, TRUE))
     # These convert the strings of a character column, but the codes of a factor.
     conversions <- outer(
-      paste0(c("as.numeric(", "as.Date(", "as.POSIXct("), r_text(as.name(name))), c(")", ","),
-      paste0)
+      paste0(c("as.numeric(", "as.Date(", "as.POSIXct(", "startsWith(", "year(", "month("),
+             r_text(as.name(name))), c(")", ","), paste0)
     is_category <- any_is(is.character) && name %in% all.vars(formula) &&
       !any(vapply(conversions, function(x) any(grepl(x, c(r_text(formula), expressions),
                                                      fixed = TRUE)), TRUE))

@@ -161,6 +161,9 @@ TEST(ClientFeaturesTest, CodesAndSkippedPicturesNeedTheirOwnFeatures) {
   for (const auto& [feature, run] : std::map<std::string, std::string>{
            {"data.prepare.codes",
             "data { prepare { prepared { text { as_written: true } } } }"},
+           {"startsWith()", "data { where: '!startsWith(a, b)' }"},
+           {"year()", "data { formula: 'y ~ factor(year(a))' }"},
+           {"month()", "data { derive { expression: 'month(a)' } }"},
            {"data.prepare.knots",
             "data { prepare { prepared { number { knots: [0, 1] } } } }"},
            {"data.train.image_folder.skip_damaged",
@@ -174,6 +177,10 @@ TEST(ClientFeaturesTest, CodesAndSkippedPicturesNeedTheirOwnFeatures) {
     EXPECT_THAT(Check(run, features),
                 StatusIs(StatusCode::kFailedPrecondition, feature));
   }
+}
+
+TEST(ClientFeaturesTest, ColumnNamedYearNeedsNoFeature) {
+  EXPECT_OK(Check("data { where: 'year > 2000' }", {"data.where"}));
 }
 
 TEST(ClientFeaturesTest, ClientsOf02MayNotEvaluateASequenceModel) {
