@@ -27,6 +27,26 @@ constexpr char kSiteForgotten[] = "forgotten";
 // The sessions of a site that exits end within this time of each other.
 constexpr absl::Duration kExitTime = absl::Seconds(10);
 
+// Shortens the last data sets until all fit. Details go before any column does.
+void LimitListedColumns(v1::ListSitesReply& reply) {
+  std::vector<v1::OfferedDataset*> datasets;
+  size_t bytes = 0;
+  for (v1::SiteStatus& site : *reply.mutable_site()) {
+    for (v1::OfferedDataset& dataset : *site.mutable_datasets()) {
+      datasets.push_back(&dataset);
+      bytes += dataset.ByteSizeLong();
+    }
+  }
+  for (const bool details : {true, false}) {
+    for (size_t i = datasets.size();
+         i-- > 0 && bytes > kMaxListedColumnBytes;) {
+      bytes -= datasets[i]->ByteSizeLong();
+      details ? datasets[i]->clear_details() : datasets[i]->clear_columns();
+      bytes += datasets[i]->ByteSizeLong();
+    }
+  }
+}
+
 // Follows the rule for a program's own certificate, in key_material.cc.
 bool CertificateExpiresSoon(const v1::SiteStatus& site, absl::Time now) {
   const absl::Time end = absl::FromUnixSeconds(site.certificate_end());
@@ -384,7 +404,6 @@ v1::ListSitesReply SiteDirectory::List(const RunViewer& viewer) {
   reply.set_now(absl::ToUnixSeconds(now));
   reply.set_certificate_end(options_.certificate_end());
   {
-    size_t column_bytes = 0;
     MutexLock lock(mu_);
     for (const auto& [name, site] : sites_) {
       if (site.is_device || site.status.state() == kSiteForgotten) continue;
@@ -399,12 +418,9 @@ v1::ListSitesReply SiteDirectory::List(const RunViewer& viewer) {
           if (seen.contains(run)) status.add_runs(run);
         }
       }
-      for (v1::OfferedDataset& dataset : *status.mutable_datasets()) {
-        column_bytes += dataset.ByteSizeLong();
-        if (column_bytes > kMaxListedColumnBytes) dataset.clear_columns();
-      }
     }
   }
+  LimitListedColumns(reply);
   AddSiteTasks(runs, &reply);
   SortSites(&reply);
   return reply;

@@ -58,6 +58,8 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Register", "datasets", kInside},
       {"Register", "only_datasets returning once", kOpen},
       {"OfferedDataset", "name columns", kOpen},
+      {"OfferedDataset", "details", kInside},
+      {"ColumnDetails", "type label levels", kOpen},
       {"TaskId", "run term round phase client attempt", kOpen},
       {"TaskProgress", "task", kInside},
       // In quarters; with dp only of the planned steps.

@@ -50,6 +50,7 @@ class SiteDirectoryTest : public testing::Test {
     hello.set_protocol_version(kProtocolVersion);
     hello.set_name(name);
     hello.set_incarnation(1);
+    if (!offer_.name().empty()) *hello.add_datasets() = offer_;
     hello.set_software("parley-client 0.1.0");
     sites_.OnReceived(id, message);
     return id;
@@ -90,10 +91,28 @@ class SiteDirectoryTest : public testing::Test {
   }
 
   int64_t now_ = kStart;
+  v1::OfferedDataset offer_;
   std::vector<v1::RunStatus> runs_{1};
   std::vector<std::string> log_;
   SiteDirectory sites_{Options()};
 };
+
+TEST_F(SiteDirectoryTest, LongListDropsDetailsBeforeColumns) {
+  offer_.set_name("cohort");
+  for (int i = 0; i < 150; ++i) {
+    offer_.add_columns(absl::StrCat(std::string(90, 'c'), i));
+    offer_.add_details()->set_label(std::string(90, 'l'));
+  }
+  for (int i = 100; i < 300; ++i) Register(absl::StrCat("site", i));
+  EXPECT_THAT(First().datasets(0).details(), SizeIs(150));
+  const v1::OfferedDataset last = sites_.List().site(199).datasets(0);
+  EXPECT_THAT(last.details(), IsEmpty());
+  EXPECT_THAT(last.columns(), SizeIs(150));
+  for (int i = 300; i < 500; ++i) Register(absl::StrCat("site", i));
+  EXPECT_THAT(First().datasets(0).details(), IsEmpty());
+  EXPECT_THAT(First().datasets(0).columns(), SizeIs(150));
+  EXPECT_THAT(sites_.List().site(399).datasets(0).columns(), IsEmpty());
+}
 
 TEST_F(SiteDirectoryTest, FollowsASiteThroughARun) {
   const Id lobby = Register("north");

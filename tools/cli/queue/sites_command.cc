@@ -20,6 +20,7 @@
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
+#include "tools/cli/queue/dataset_offers.h"
 
 namespace parley {
 namespace {
@@ -93,6 +94,8 @@ void PrintDatasets(const v1::ListSitesReply& reply) {
                     offer.second.empty() ? "-" : VisibleText(offer.second)});
   }
   absl::PrintF("\n%s", FormatTable(rows));
+  const std::string differences = FormatDatasetDifferences(reply);
+  if (!differences.empty()) absl::PrintF("\n%s", differences);
 }
 
 int ForgetSites(CoordinatorConnection& coordinator,
@@ -115,6 +118,7 @@ int ForgetSites(CoordinatorConnection& coordinator,
 int SitesCommand(int argc, const char* const* argv) {
   Security security;
   std::vector<std::string> forget;
+  std::string dataset;
   bool json = false;
   Flags flags(
       {"parley sites", "FOLDER|HOST:PORT",
@@ -127,6 +131,7 @@ int SitesCommand(int argc, const char* const* argv) {
        "\n"
        "Examples:\n"
        "  $ parley sites localhost:7070\n"
+       "  $ parley sites localhost:7070 --dataset cohort\n"
        "  $ parley sites --kit alice.kit --json\n"
        "  $ parley sites runs --forget robot-7\n"
        "\n"
@@ -135,6 +140,9 @@ int SitesCommand(int argc, const char* const* argv) {
        "  1  cannot reach the coordinator, or the request failed\n",
        0, 1});
   flags.Add("json", &json, "", "Print one line of JSON per site.");
+  flags.Add("dataset", &dataset, "NAME",
+            "Show this data set's columns with their types, labels and\n"
+            "levels, and where the sites differ.");
   flags.Add("forget", &forget, "NAME",
             "Remove a retired site from the list and the metrics until it\n"
             "is admitted again. Requires the role OPERATOR. May be\n"
@@ -144,6 +152,10 @@ int SitesCommand(int argc, const char* const* argv) {
   if (json && !forget.empty()) {
     return flags.UsageError(
         absl::InvalidArgumentError("--json cannot be combined with --forget"));
+  }
+  if (!dataset.empty() && (json || !forget.empty())) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--dataset cannot be combined with --json or --forget"));
   }
   const auto target = TargetArgument(flags, security, "FOLDER|HOST:PORT");
   if (!target.ok()) return flags.UsageError(target.status());
@@ -155,6 +167,10 @@ int SitesCommand(int argc, const char* const* argv) {
     for (const v1::SiteStatus& site : reply->site()) {
       absl::PrintF("%s\n", StatusLine(site));
     }
+  } else if (!dataset.empty()) {
+    const auto table = FormatDatasetColumns(*reply, dataset);
+    if (!table.ok()) return Complain(table.status());
+    absl::PrintF("%s", *table);
   } else if (reply->site().empty()) {
     absl::PrintF("no site has connected to %s\n", target->current());
   } else {
