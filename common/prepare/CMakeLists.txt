@@ -3,6 +3,7 @@ add_library(parley_prepare STATIC
   column_origin.cc
   column_summarizer.cc
   declared.cc
+  declared_order.cc
   fit.cc
   foreign_values.cc
   formula_columns.cc

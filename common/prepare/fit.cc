@@ -285,6 +285,11 @@ std::string FindTruth(const std::vector<ClientColumn>& told) {
 
 }  // namespace
 
+void FittedColumn::SortAsDeclared(std::vector<std::string>& levels) {
+  const std::string doubt = order.Sort("column " + prepared.name(), levels);
+  absl::StrAppend(&note, note.empty() || doubt.empty() ? "" : "; ", doubt);
+}
+
 std::string FindTwoCodes(const std::vector<ClientColumn>& told) {
   return FindTwoSpellings(told, [](const auto& a, const auto& b) {
     return IsClearlyCode(a) || IsClearlyCode(b);
@@ -328,6 +333,18 @@ absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
     }
   }
   fitted.prepared.set_name(as.name());
+  for (const ClientColumn& column : told) {
+    for (const std::string& placed : column.summary->levels())
+      fitted.order.Add(placed);
+  }
+  if (!fitted.order.empty() && !fitted.is_text && fitted.truth.empty() &&
+      fitted.note.empty()) {
+    fitted.note =
+        absl::StrCat("column ", as.name(),
+                     " is read as numbers, although a site's file has labels "
+                     "for it; if other sites have the codes, they can map them "
+                     "with csv:FILE,replace=COLUMN:OLD=NEW");
+  }
   return fitted;
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/prepare/declared_order.h"
 #include "common/prepare/quantiles.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
@@ -36,6 +37,10 @@ struct FittedColumn {
   double low = 0, high = 0;
   Quantiles quantiles = {};
   std::string truth = {};
+  DeclaredOrder order = {};
+
+  // Sorts `levels` by `order`, and adds any warning to `note`.
+  void SortAsDeclared(std::vector<std::string>& levels);
 };
 
 // Fits one column. The result is bit-identical for any order of `told`. Returns

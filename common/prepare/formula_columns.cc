@@ -44,6 +44,7 @@ std::vector<std::string> OrderedLevels(std::vector<std::string> known,
     std::vector<std::string> levels(text.text().begin(), text.text().end());
     // Numerals that the survey found to be text come from a frame's strings.
     SortLevels(levels, /*are_texts=*/!as.has_text() && !text.others());
+    fitted.SortAsDeclared(levels);
     return levels;
   }
   // R drops a level that no row has. That is certain only if none is withheld.
@@ -208,6 +209,7 @@ absl::Status FormulaColumns::Finish(const v1::PrepareColumn& as,
   const Expression& value = values_[variable - formula_.variables.begin()];
   std::vector<std::string> known =
       fitted.truth.empty() ? LevelsOf(value) : TruthLevels(fitted.truth);
+  if (!fitted.truth.empty()) fitted.SortAsDeclared(known);
   const bool complete = !known.empty();
   if (!complete) {
     known.assign(as.text().categories().begin(), as.text().categories().end());

@@ -13,19 +13,21 @@ namespace parley {
 
 absl::Status UseReference(const v1::PrepareColumn& as, FittedColumn& fitted) {
   if (!fitted.prepared.has_text()) return absl::OkStatus();
-  std::string reference = fitted.most_frequent;
+  v1::PreparedText& out = *fitted.prepared.mutable_text();
+  std::vector<std::string> texts(out.text().begin(), out.text().end());
+  fitted.SortAsDeclared(texts);
+  std::string reference =
+      fitted.order.empty() ? fitted.most_frequent : texts[0];
   if (!as.text().reference().empty()) {
     reference = as.text().reference();
   } else if (IsDeclared(as)) {
     reference = as.text().categories(0);
   }
-  v1::PreparedText& out = *fitted.prepared.mutable_text();
   if (std::ranges::count(out.text(), reference) == 0) {
     const std::optional<int> index =
         Categories(out).Find(reference, FieldForm());
     if (index) reference = out.text(*index);
   }
-  std::vector<std::string> texts(out.text().begin(), out.text().end());
   if (std::erase(texts, reference) == 0) {
     constexpr size_t kFew = 20;
     if (texts.size() > kFew) {

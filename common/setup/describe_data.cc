@@ -112,12 +112,18 @@ absl::StatusOr<RowCounts> ReadSiteRows(
       if (NameKey(own) == NameKey(name)) own = name;
     }
   }
+  PARLEY_ASSIGN_OR_RETURN(const auto dictionaries,
+                          LevelDictionary::OfColumns(csv, layout));
   std::map<const SiteTable*, std::vector<SiteColumn*>> columns_of;
   for (SiteTable* table : tables) {
     table->names = names;
     table->target_name = target;
-    for (const std::string& name : names) {
-      columns_of[table].push_back(&table->columns[name]);
+    if (layout.target)
+      table->target.set_dictionary(dictionaries[*layout.target]);
+    for (size_t i = 0; i < names.size(); ++i) {
+      SiteColumn& column = table->columns[names[i]];
+      column.set_dictionary(dictionaries[layout.features[i]]);
+      columns_of[table].push_back(&column);
     }
   }
   for (int64_t row = 0;; ++row) {

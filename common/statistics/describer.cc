@@ -166,8 +166,7 @@ absl::Status Describer::TakeKinds(const DescriptionCounts& sum) {
         field, " is ", name, ", which has more than ", kMaxDescribedClasses,
         " different values across the sites; choose a column of groups"));
   };
-  const auto classes =
-      SortedLevels(sum.Texts(Counted::kHasClass), columns_[by].order);
+  const auto classes = OrderLevels(by, sum.Texts(Counted::kHasClass));
   if (classes.size() > kMaxDescribedClasses) {
     if (!options_.table_by.empty()) {
       return too_many("describe.by", options_.table_by);
@@ -178,8 +177,8 @@ absl::Status Describer::TakeKinds(const DescriptionCounts& sum) {
   if (options_.curves) {
     const auto groups = options_.by.empty()
                             ? std::vector<std::string>{"all"}
-                            : SortedLevels(sum.Texts(Counted::kHasGroup),
-                                           options_.level_order[options_.by]);
+                            : OrderLevels(IndexOfColumn(question_, options_.by),
+                                          sum.Texts(Counted::kHasGroup));
     if (groups.size() > kMaxDescribedClasses) {
       return too_many("describe.survival.by", options_.by);
     }
@@ -205,7 +204,25 @@ absl::Status Describer::TakeKinds(const DescriptionCounts& sum) {
   return absl::OkStatus();
 }
 
+std::vector<std::string> Describer::OrderLevels(
+    int column, const StringCounts& levels, v1::Provenance* provenance) const {
+  std::vector<std::string> names = SortedLevels(levels, columns_[column].order);
+  if (!columns_[column].order.empty()) return names;
+  DeclaredOrder order;
+  for (const DescriptionCounts* counts : {&kinds_, &sum_}) {
+    for (const auto& [placed, sites] :
+         counts->Texts(Counted::kPlaced, column)) {
+      order.Add(placed, sites);
+    }
+  }
+  const std::string doubt =
+      order.Sort("column " + columns_[column].name, names);
+  if (provenance != nullptr && !doubt.empty()) provenance->add_warnings(doubt);
+  return names;
+}
+
 void Describer::TakeLevels(const DescriptionCounts& sum) {
+  kinds_.Merge(sum);
   for (int i = 0; i < question_.categorical_size(); ++i) {
     v1::DescribeQuestion::Levels& levels = *question_.add_levels();
     for (const auto& [name, sites] : sum.Texts(Counted::kHasLevel, i)) {
@@ -382,13 +399,18 @@ Json Describer::Result(const std::map<std::string, std::string>& absent) const {
   std::vector<std::string> notes;
   NoteSites(provenance, notes);
   NoteColumns(provenance, notes);
+  std::vector<DescribedColumn> columns = columns_;
+  for (int i = 0; i < std::ssize(columns); ++i) {
+    columns[i].order =
+        OrderLevels(i, sum_.Texts(Counted::kLevel, i), &provenance);
+  }
   Json result = Json::Object();
   result.Set("version", 1)
       .Set("target", columns_.back().name)
       .Set("min_rows", options_.min_rows)
       .Set("sites", Json::Array(sites_))
       .Set("provenance", ProvenanceToJson(provenance));
-  AddTableOne(options_, question_, columns_, sum_, by_site_, result, notes);
+  AddTableOne(options_, question_, columns, sum_, by_site_, result, notes);
   if (options_.curves) {
     result.Set(
         "survival",

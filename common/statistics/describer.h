@@ -52,6 +52,11 @@ class Describer {
   absl::Status TakeTable(DescriptionCounts sum);
   void AskAfterTable();
   void AskForSize();
+  // Returns a column's levels in the run's order, or else in that of the files.
+  // Adds any warning to `provenance`, unless it is null.
+  std::vector<std::string> OrderLevels(
+      int column, const StringCounts& levels,
+      v1::Provenance* provenance = nullptr) const;
   void NoteColumns(v1::Provenance& provenance,
                    std::vector<std::string>& notes) const;
   void NoteSites(v1::Provenance& provenance,
@@ -61,7 +66,7 @@ class Describer {
   std::map<std::string, v1::DescribeAnswer> names_;
   std::vector<DescribedColumn> columns_;  // The question's, and the target.
   v1::DescribeQuestion question_;
-  DescriptionCounts kinds_;  // The sum of the answers to KINDS.
+  DescriptionCounts kinds_;  // The sum of the answers to KINDS and LEVELS.
   // The sites that have answered TABLE, their answers, and all that is known of
   // their sum.
   std::vector<std::string> sites_;

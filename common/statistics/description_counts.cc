@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
+#include "common/prepare/declared_order.h"
 #include "common/privacy/tally.h"
 
 namespace parley {
@@ -42,7 +43,10 @@ bool IsCountKey(absl::string_view key) {
   if (key.size() < kCountKeyBytes) return false;
   const absl::string_view text = key.substr(kCountKeyBytes);
   if (key[0] != static_cast<char>(Counted::kBin)) {
-    return text.size() <= kMaxLevelBytes && IsUtf8(text);
+    const bool placed = key[0] == static_cast<char>(Counted::kPlaced);
+    return text.size() <=
+               kMaxLevelBytes + (placed ? kLevelPositionDigits : 0) &&
+           IsUtf8(text);
   }
   return BinInKey(text, 1).has_value();
 }

@@ -98,6 +98,10 @@ enum class Counted : char {
   kHasDecade = 'E',  // The index is DecadeOf(longest time) + kMaxDecade.
   // So does the answer to LEVELS.
   kHasLevel = 'L',
+  // Counts sites too, beside kHasClass, kHasGroup, kHasLevel and, unless
+  // pooled,
+  // kLevel. The text is a placed level (common/prepare/declared_order.h).
+  kPlaced = 'P',
   // The answer to SIZE counts chunks of the sketch.
   kBinChunks = 'B',
   kOtherChunks = 'O',

@@ -192,7 +192,9 @@ class SiteDescriber {
     for (int i = 0; i <= target_; ++i) {
       const SiteColumn* const column = ColumnAt(i);
       if (column == nullptr) continue;
-      if (column->has_texts()) {
+      if (!column->dictionary().empty()) {
+        out_.Add(Counted::kHasTexts, i, 0, 1);
+      } else if (column->has_texts()) {
         const bool stray = revised && column->IsMostlyNumbers(kMostCodes);
         out_.Add(stray ? Counted::kHasStrayTexts : Counted::kHasTexts, i, 0, 1);
       }
@@ -280,9 +282,16 @@ class SiteDescriber {
                               ? RowsToName(options_.min_rows, options_.sites)
                               : options_.min_rows;
     for (size_t i = 0; i < all.rows.size(); ++i) {
-      out_.Add(kind, key, 0, all.released[i] && all.rows[i][0] >= least,
-               all.levels.names[i]);
+      if (!all.released[i] || all.rows[i][0] < least) continue;
+      out_.Add(kind, key, 0, 1, all.levels.names[i]);
+      AddPosition(index, *column, all.levels.names[i]);
     }
+  }
+
+  void AddPosition(int index, const SiteColumn& column,
+                   const std::string& level) {
+    const std::string placed = column.dictionary().Place(level);
+    out_.Add(Counted::kPlaced, index, 0, !placed.empty(), placed);
   }
 
   template <typename Predicate>
@@ -317,6 +326,9 @@ class SiteDescriber {
                              pooled_ ? &question_.levels(index) : nullptr);
     const std::vector<std::string>& names = all.levels.names;
     AddLevels(index, 0, names, all.rows, 0, all.released);
+    for (size_t i = 0; i < names.size() && !pooled_; ++i) {
+      if (all.released[i]) AddPosition(index, column, names[i]);
+    }
     if (classes_ == 0 || index == by_) return;
     CountTable by_class(names.size(), std::vector<int64_t>(classes_ + 1));
     for (int64_t row = 0; row < table_.rows; ++row) {

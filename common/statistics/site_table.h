@@ -11,6 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "common/data/csv/csv_number.h"
+#include "common/prepare/declared_order.h"
 
 namespace parley {
 
@@ -45,7 +46,13 @@ class SiteColumn {
   bool IsMostlyNumbers(size_t most) const;
   Levels ToLevels() const;
 
+  const LevelDictionary& dictionary() const { return dictionary_; }
+  void set_dictionary(const LevelDictionary& dictionary) {
+    dictionary_ = dictionary;
+  }
+
  private:
+  LevelDictionary dictionary_;
   std::vector<double> numbers_;
   // An index of `texts_` for a text, or a number such as 0420 or 7.0; else -1.
   std::vector<int32_t> text_of_row_;

@@ -12,6 +12,8 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/data/csv/csv_layout.h"
+#include "common/prepare/declared_order.h"
 #include "common/prepare/level_order.h"
 #include "common/setup/build.h"
 #include "common/setup/class_labels.h"
@@ -46,14 +48,34 @@ void LogTestNotes(const SourceTargets& test,
   if (!doubt.empty()) LogWarning("data.test: ", doubt);
 }
 
+// Sorts the classes as the source declares them. With privacy.dp it does not,
+// because sites do not either.
+absl::Status SortClassesAsDeclared(const v1::RunConfig& config,
+                                   const DataSource& source,
+                                   std::vector<std::string>& names) {
+  const auto* const csv = std::get_if<CsvOptions>(&source.kind);
+  if (csv == nullptr || names.empty() || config.privacy().has_dp())
+    return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(*csv));
+  PARLEY_ASSIGN_OR_RETURN(const auto dictionaries,
+                          LevelDictionary::OfColumns(*csv, layout));
+  DeclaredOrder order;
+  for (const std::string& name : names) {
+    if (layout.target) order.Add(dictionaries[*layout.target].Place(name));
+  }
+  const std::string doubt = order.Sort("the outcome", names);
+  if (!doubt.empty()) LogWarning(csv->path, ": ", doubt);
+  return absl::OkStatus();
+}
+
 // What data.test tells where clients bring all other data.
 void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   const v1::Data& data = config.data();
   const bool has_names =
       data.test().has_csv() || data.test().has_image_folder();
   if (!has_names || !GoesByName(data)) return;
-  const absl::StatusOr<SourceTargets> test =
-      LoadTargets(SourceOf(config, data.test(), "test"));
+  const DataSource source = SourceOf(config, data.test(), "test");
+  const absl::StatusOr<SourceTargets> test = LoadTargets(source);
   if (!test.ok()) return;  // whoever evaluates says why
   LogTestNotes(*test, ClassNamesOf(config.model()));
   if (data.columns().empty() && Fit(test->columns)) {
@@ -64,6 +86,7 @@ void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   if (config.model().has_exported() && test->labels.empty()) return;
   std::vector<std::string> names =
       ClassNamesOf(TargetKindOf(config.model()), *test, facts->classes);
+  if (!SortClassesAsDeclared(config, source, names).ok()) return;
   // With fewer it lacks some that clients may have.
   if (Fit(names) && static_cast<int64_t>(names.size()) == facts->classes) {
     facts->class_names = std::move(names);
@@ -179,6 +202,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
         config.data().train().has_csv() && !config.data().has_by_name()) {
       names = SignedClassNames(targets);
     }
+    PARLEY_RETURN_IF_ERROR(SortClassesAsDeclared(config, train, names));
     if (!Fit(names)) {
       if (config.data().train().has_image_folder()) {
         return absl::InvalidArgumentError(

@@ -36,6 +36,8 @@ class Questionnaire {
       const v1::PrepareColumn& column) const = 0;
   // Returns the labels of all clients, or null if they were not asked for.
   virtual const v1::DataSummary* Labels() const = 0;
+  // Returns the order that the clients' files declare for those labels.
+  virtual DeclaredOrder LabelOrder() const { return {}; }
   // Returns the sum of the clients' flows, or null if it was not asked for.
   virtual const v1::RowFlow* Flow() const { return nullptr; }
   // Adds any other results to `config`, and returns warnings about them.

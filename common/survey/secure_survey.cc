@@ -38,12 +38,19 @@ constexpr char kNumberLabelTag[] = "numb";  // The bytes of a double.
 constexpr char kTextLabelTag[] = "text";
 constexpr char kWrittenLabelTag[] = "writ";
 constexpr char kClassesTag[] = "clas";  // DataSummary.classes, in decimal.
+constexpr char kPlacedLabelTag[] = "plac";  // One of DataSummary.label_levels.
+// Is followed by a column's tag, and one of its ColumnSummary.levels.
+constexpr char kPlacedLevelTag[] = "levl";
 
 void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
                StringCounts& out) {
   for (const v1::TextCount& value : column.text()) {
     out[absl::StrCat(absl::Dec(place, absl::kZeroPad4),
                      TextOf(value, as_written))] += value.rows();
+  }
+  for (const std::string& placed : column.levels()) {
+    out[absl::StrCat(kPlacedLevelTag, absl::Dec(place, absl::kZeroPad4),
+                     placed)] = 1;
   }
 }
 
@@ -59,6 +66,9 @@ void AddLabels(const v1::SurveyQuestion& question,
   }
   for (const std::string& label : summary.label_text()) {
     out[kTextLabelTag + label] = 1;
+  }
+  for (const std::string& placed : summary.label_levels()) {
+    out[kPlacedLabelTag + placed] = 1;
   }
   if (summary.classes() > 0) {
     out[absl::StrCat(kClassesTag, summary.classes())] = 1;
@@ -159,12 +169,16 @@ class SecureQuestionnaire final : public Questionnaire {
   absl::StatusOr<FittedColumn> Fit(
       const v1::PrepareColumn& column) const override {
     const Pooled& pooled = columns_.at(column.name());
-    return FitColumn(column, {{"", &pooled.summed}, {"", &pooled.rest}});
+    auto fitted = FitColumn(column, {{"", &pooled.summed}, {"", &pooled.rest}});
+    if (fitted.ok()) fitted->order = pooled.order;
+    return fitted;
   }
 
   const v1::DataSummary* Labels() const override {
     return asks_labels_ ? &labels_ : nullptr;
   }
+
+  DeclaredOrder LabelOrder() const override { return label_order_; }
 
   const v1::RowFlow* Flow() const override { return flow_ ? &*flow_ : nullptr; }
 
@@ -173,6 +187,7 @@ class SecureQuestionnaire final : public Questionnaire {
   // numbers and have summed them, and the other for everything else.
   struct Pooled {
     v1::ColumnSummary summed, rest;
+    DeclaredOrder order;
   };
 
   absl::Status TakeTotals(const Tally& sum, int32_t clients) {
@@ -200,7 +215,7 @@ class SecureQuestionnaire final : public Questionnaire {
     for (size_t i = 0; i < ways_.size(); ++i) {
       const v1::PrepareColumn& way = ways_[i];
       const int64_t* const count = &counts[kColumnCounts * i];
-      auto& [summed, rest] = columns_[way.name()];
+      auto& [summed, rest, order] = columns_[way.name()];
       summed.set_name(way.name());
       summed.set_numbers(count[kSummed]);
       if (count[kSummed] > 0) {
@@ -279,8 +294,14 @@ class SecureQuestionnaire final : public Questionnaire {
                            : labels_.add_label_written(value);
       return true;
     }
+    if (tag == kPlacedLabelTag) {
+      label_order_.Add(value, count);
+      return true;
+    }
+    const bool placed = tag == kPlacedLevelTag && value.size() > kTagBytes;
+    const std::string column_tag = placed ? value.substr(0, kTagBytes) : tag;
     int number;
-    if (!absl::SimpleAtoi(tag == kClassesTag ? value : tag, &number)) {
+    if (!absl::SimpleAtoi(tag == kClassesTag ? value : column_tag, &number)) {
       return false;
     }
     if (tag == kClassesTag) {
@@ -288,6 +309,10 @@ class SecureQuestionnaire final : public Questionnaire {
       return true;
     }
     if (number < 0 || number >= asked.columns_size()) return false;
+    if (placed) {
+      columns_[asked.columns(number)].order.Add(value.substr(kTagBytes), count);
+      return true;
+    }
     v1::ColumnSummary& column = columns_[asked.columns(number)].rest;
     v1::TextCount& added = *column.add_text();
     added.set_text(as_written_ ? FieldText(value, FieldForm()) : value);
@@ -306,6 +331,7 @@ class SecureQuestionnaire final : public Questionnaire {
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Pooled> columns_;
   v1::DataSummary labels_;
+  DeclaredOrder label_order_;
   std::optional<v1::RowFlow> flow_;
 };
 

@@ -22,6 +22,7 @@
 #include "common/features/rules/image_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/prepare/column_summarizer.h"
+#include "common/prepare/declared_order.h"
 #include "common/privacy/noise.h"
 #include "common/setup/build.h"
 #include "common/setup/facts.h"
@@ -147,6 +148,37 @@ absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
   return summary;
 }
 
+// Adds the declared positions of the values and labels that `summary` reports.
+absl::Status PlaceLevels(const CsvOptions& csv, v1::DataSummary& summary) {
+  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
+  if (layout.declared.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const auto dictionaries,
+                          LevelDictionary::OfColumns(csv, layout));
+  const auto add = [&](size_t field, const std::string& level, auto* levels) {
+    std::string placed = dictionaries[field].Place(level);
+    if (!placed.empty()) levels->Add(std::move(placed));
+  };
+  std::map<std::string, size_t> fields;
+  for (size_t i = 0; i < layout.features.size(); ++i) {
+    const size_t field = layout.features[i];
+    fields[i < csv.columns.size() ? csv.columns[i] : layout.names[field]] =
+        field;
+  }
+  for (v1::ColumnSummary& column : *summary.mutable_column()) {
+    for (const v1::TextCount& value : column.text()) {
+      add(fields[column.name()], TextOf(value, true), column.mutable_levels());
+    }
+  }
+  if (!layout.target) return absl::OkStatus();
+  std::vector<std::string> labels = WrittenLabels(summary);
+  labels.insert(labels.end(), summary.label_text().begin(),
+                summary.label_text().end());
+  for (const std::string& label : labels) {
+    add(*layout.target, label, summary.mutable_label_levels());
+  }
+  return absl::OkStatus();
+}
+
 // Summarizes the `training` rows for data.prepare, or all if that is empty.
 absl::StatusOr<v1::DataSummary> SummarizeRows(
     const CsvOptions& csv, const v1::RunConfig& config,
@@ -161,6 +193,7 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(
                           std::move(summarizer).Finish());
   summary.set_outcome(names.outcome());
   TellTargets(targets, summary.rows(), config.model(), &summary);
+  PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
   return summary;
 }
 
@@ -178,6 +211,7 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
   summary.set_rows(std::ssize(split.first));
   TellTargets(targets, summary.rows(), config.model(), &summary);
+  PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
   return summary;
 }
 

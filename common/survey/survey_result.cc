@@ -33,19 +33,6 @@ namespace {
 
 using ColumnsByName = std::map<std::string, std::vector<ClientColumn>>;
 
-// Returns a client's numeric labels as its file writes them.
-std::vector<std::string> WrittenLabels(const v1::DataSummary& summary) {
-  std::vector<std::string> labels;
-  for (int i = 0; i < summary.label_size(); ++i) {
-    const bool written =
-        i < summary.label_written_size() &&
-        ValueOfCode(summary.label_written(i)) == summary.label(i);
-    labels.push_back(written ? summary.label_written(i)
-                             : UsualDigits(summary.label(i)));
-  }
-  return labels;
-}
-
 // Labels of all clients, as if one had them: numbers where all are, of which
 // yes and no are 1 and 0. Its doubts are about labels in several spellings.
 SourceTargets Together(const std::vector<ClientSummary>& clients) {
@@ -142,7 +129,7 @@ std::string LabelsOf(const ClientSummary& client) {
 }
 
 absl::Status StateClasses(const std::vector<ClientSummary>& clients,
-                          v1::RunConfig* config,
+                          const DeclaredOrder& order, v1::RunConfig* config,
                           std::vector<std::string>& notes) {
   v1::Model* const model = config->mutable_model();
   const TargetKind kind = TargetKindOf(*model);
@@ -161,6 +148,10 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
       names = SignedClassNames(all);
     }
     if (names.empty() && model->classes() <= 2) names = TruthNames(clients);
+    if (std::string warning = order.Sort("the outcome", names);
+        !warning.empty()) {
+      notes.push_back(std::move(warning));
+    }
     notes.insert(notes.end(), all.doubts.begin(), all.doubts.end());
   }
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);
@@ -315,6 +306,18 @@ absl::StatusOr<bool> HaveNames(const std::vector<ClientSummary>& clients) {
 
 }  // namespace
 
+std::vector<std::string> WrittenLabels(const v1::DataSummary& summary) {
+  std::vector<std::string> labels;
+  for (int i = 0; i < summary.label_size(); ++i) {
+    const bool written =
+        i < summary.label_written_size() &&
+        ValueOfCode(summary.label_written(i)) == summary.label(i);
+    labels.push_back(written ? summary.label_written(i)
+                             : UsualDigits(summary.label(i)));
+  }
+  return labels;
+}
+
 std::optional<v1::PrepareColumn> WayOf(const v1::Prepare& prepare,
                                        const std::string& column) {
   const auto& listed = prepare.column();
@@ -457,10 +460,15 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
   PARLEY_RETURN_IF_ERROR(CheckFacts(*config, features, 0));
   config->mutable_model()->set_features(features);
   if (answered == nullptr) {
-    PARLEY_RETURN_IF_ERROR(StateClasses(clients, config, notes));
+    DeclaredOrder order;
+    for (const auto& [client, summary] : clients) {
+      for (const std::string& placed : summary.label_levels())
+        order.Add(placed);
+    }
+    PARLEY_RETURN_IF_ERROR(StateClasses(clients, order, config, notes));
   } else if (const v1::DataSummary* labels = answered->Labels()) {
-    PARLEY_RETURN_IF_ERROR(
-        StateClasses({{"their data", *labels}}, config, notes));
+    PARLEY_RETURN_IF_ERROR(StateClasses({{"their data", *labels}},
+                                        answered->LabelOrder(), config, notes));
   } else {
     PARLEY_RETURN_IF_ERROR(StateDeclaredClasses(*config->mutable_model()));
   }

@@ -40,6 +40,9 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
     const std::vector<ClientSummary>& clients, v1::RunConfig* config,
     const Questionnaire* answered);
 
+// Returns a client's numeric labels as its file writes them.
+std::vector<std::string> WrittenLabels(const v1::DataSummary& summary);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_SURVEY_SURVEY_RESULT_H_

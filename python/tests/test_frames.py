@@ -51,6 +51,15 @@ def test_strings_are_categories_as_written():
                     "y ~ code", where="area != 'NA' and blank != '' and icd != '250.0'")
 
 
+def test_prefixes_and_years():
+    rows = with_outcome({"icd": draw(["0420", "420", "NA1"], 1),
+                         "day": pandas.date_range("2019-03-01", periods=ROWS, freq="W")})
+    pooled = rows[rows.icd != "420"].assign(period=rows.day.dt.year)
+    for frame in (rows, rows.astype({"icd": "category"})):
+        assert_same_fit(frame, pooled, "y ~ period", derive={"period": "year(day)"},
+                        where="startsWith(icd, '04') | startsWith(icd, 'NA')")
+
+
 def test_numbers_categories_and_times():
     times = pandas.Series(pandas.to_datetime(draw(range(10**9, 2 * 10**9, 999_983), 1), unit="s"))
     days = (times - pandas.Timestamp(0)) / pandas.Timedelta(days=1)

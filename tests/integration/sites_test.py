@@ -91,6 +91,32 @@ class SitesTest(unittest.TestCase):
                               check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
+    def test_columns_and_differences(self):
+        def category(*levels):
+            return {"type": "category", "levels": levels}
+
+        usual = {"age": {"type": "number", "label": "Age"}, "sex": category("F", "M"),
+                 "smoker": category("never", "current"), "stage": category("I", "II"),
+                 "bmi": {"type": "number"}}
+        other = {"AGE": {"type": "text", "label": "\x1b[2J\nAlter"}, "sex": category(),
+                 "smoker": category("current", "never"), "stage": category("I", "III")}
+        offers = {name: {"columns": list(columns), "details": list(columns.values())}
+                  for name, columns in (("a", usual), ("b", usual), ("c", other))}
+        offers |= {"old": {"columns": list(usual)}, "silent": {}}
+        self.runs.mkdir()
+        (self.runs / "sites.jsonl").write_text("".join(
+            json.dumps({"name": name, "state": "left", "datasets": [{"name": "cohort", **offer}]})
+            + "\n" for name, offer in offers.items()))
+        self.serve()
+        self.assertIn("age (type, label), smoker (order), stage (levels), bmi (missing);",
+                      self.parley("sites", "runs"))
+        table = self.parley("sites", "runs", "--dataset", "cohort")
+        for row in (r"a, b +category +\[never \| current\]", r"c +\(missing\)", "old +unknown",
+                    r"c +text +\\u001b\[2J Alter", "unknown: silent"):
+            self.assertRegex(table, row)
+        self.assertIn('["never","current"]', self.parley("sites", "runs", "--json"))
+        self.assertIn("cohort", self.parley("sites", "runs", "--dataset", "labs", code=1))
+
     def test_roles_refusals_and_a_retired_site(self):
         self.parley("certs", "init")
         self.parley("certs", "add", "localhost", "--role", "coordinator")

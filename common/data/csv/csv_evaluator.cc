@@ -42,7 +42,47 @@ std::string ComparisonKey(absl::string_view text, FieldForm form) {
   return std::string(WithoutZeroFraction(CodeText(text, form)));
 }
 
+// The rows have only the labels. Those such as Yes and 10 would be read as
+// numbers, but not as their codes.
+absl::Status CheckLabelsAsNumbers(const Expression& x,
+                                  const CsvLayout& layout) {
+  using Op = Expression::Op;
+  constexpr Op kNumeric[] = {Op::kMath,    Op::kAdd, Op::kSubtract, Op::kOrder,
+                             Op::kExtreme, Op::kCut, Op::kAsNumber};
+  const bool numeric = absl::c_linear_search(kNumeric, x.op) ||
+                       ((x.op == Op::kEqual || x.op == Op::kMatch) &&
+                        std::ranges::count(x.args, Expression::Type::kNumber,
+                                           &Expression::type) > 0);
+  for (const Expression& arg : x.args) {
+    PARLEY_RETURN_IF_ERROR(CheckLabelsAsNumbers(arg, layout));
+    const std::optional<size_t> column = LabelledSource(arg, layout);
+    if (!numeric || !column) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat("column ", layout.names[*column],
+                     " has labels, but an expression uses it as a number; "
+                     "compare it with a label in quotes, or number the labels "
+                     "with as.numeric(factor(x, levels = c(...)))"));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
+
+std::optional<size_t> LabelledSource(const Expression& x,
+                                     const CsvLayout& layout) {
+  using Op = Expression::Op;
+  const Expression* source = &x;
+  while (source->op == Op::kSame || source->op == Op::kDerived) {
+    source = source->op == Op::kSame
+                 ? &source->args.front()
+                 : &layout.derived[source->index].expression;
+  }
+  if (source->op != Op::kColumn || source->index >= layout.declared.size() ||
+      layout.declared[source->index].type != ColumnType::kCategory) {
+    return std::nullopt;
+  }
+  return source->index;
+}
 
 absl::Status CheckCsvTexts(const Expression& expression, bool keeps_none) {
   if (IsTextConstant(expression) && IsMissing(expression.text, keeps_none)) {
@@ -73,8 +113,10 @@ CsvEvaluator::CsvEvaluator(const CsvLayout& layout, bool lenient)
       as_numbers_(derived_.size()),
       values_(derived_.size()),
       written_(derived_.size()) {
+  if (filter_) status_ = CheckLabelsAsNumbers(*filter_, layout);
   if (filter_) Prepare(*filter_, true);
   for (size_t i = derived_.size(); i-- > 0;) {
+    status_.Update(CheckLabelsAsNumbers(derived_[i].expression, layout));
     Prepare(derived_[i].expression, in_filter_[i]);
     const size_t column = layout.file_columns + i;
     as_numbers_[i] = column == layout.target || column == layout.duration;
@@ -102,6 +144,7 @@ void CsvEvaluator::Prepare(Expression& x, bool in_filter) {
 
 absl::StatusOr<bool> CsvEvaluator::Keeps(
     absl::Span<const absl::string_view> fields) {
+  if (!status_.ok()) return status_;
   fields_ = fields;
   uncached_keys_.clear();
   if (!filter_) return true;

@@ -25,6 +25,11 @@ namespace parley {
 absl::Status CheckCsvTexts(const Expression& expression,
                            bool keeps_none = false);
 
+// Returns the file's column if it is declared as a category, and `x` is that
+// column, perhaps through derived columns, factor(x) or relevel.
+std::optional<size_t> LabelledSource(const Expression& x,
+                                     const CsvLayout& layout);
+
 // A value that does not fit its operation, such as text in a sum, is an error
 // only if the result depends on it. If `lenient`, it is a missing value.
 // Thread-compatible.
@@ -93,6 +98,7 @@ class CsvEvaluator {
   FieldForm form_;
   std::vector<bool> has_words_;  // See CsvLayout.
   bool lenient_;
+  absl::Status status_;  // An error that depends on no row, even if lenient.
   std::optional<Expression> filter_;
   std::vector<DerivedColumn> derived_;
   std::vector<bool> in_filter_;   // Whether the filter needs the column.

@@ -75,6 +75,10 @@ same_numbers <- function(ours, theirs) {
   same(c(unname(coef(ours)), nobs(ours)), c(unname(coef(theirs)), nobs(theirs)))
 }
 same_numbers(parley_fit(model, halves), lm(model, types))
+month <- function(x) as.POSIXlt(x)$mon + 1
+dated <- transform(types, day = format(day))
+model <- y ~ startsWith(icd, "250.0") + startsWith(area, "NA") + month(day)
+same_numbers(parley_fit(model, split(dated, rep(1:2, 120))), lm(model, dated))
 same_fit(parley_fit(y ~ level + icd, halves, where = ~ area != "" & area != "NA"),
          lm(y ~ level + icd, types, subset = area != "" & area != "NA"), confint)
 

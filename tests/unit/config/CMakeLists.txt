@@ -20,8 +20,8 @@ parley_test(privacy_config_test
   LIBS parley_costs parley_test_support)
 
 parley_test(private_survey_test
-  SOURCES class_labels_test.cc codes_test.cc dp_survey_test.cc provenance_test.cc
-          secure_survey_test.cc
+  SOURCES class_labels_test.cc codes_test.cc declared_order_test.cc dp_survey_test.cc
+          provenance_test.cc secure_survey_test.cc
   LIBS parley_survey parley_test_support)
 
 # For a release to keep: tests/released/README.md.

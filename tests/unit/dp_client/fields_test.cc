@@ -108,7 +108,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"DataSummary", "renyi_order", kOpen},
       {"DataSummary", "column flow", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
-      {"DataSummary", "response", kNever},
+      {"DataSummary", "response label_levels", kNever},
       {"RowFlow", "offered filtered_out incomplete held_out used", kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},
@@ -117,7 +117,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"ColumnSummary", "name as_written", kOpen},
       {"ColumnSummary",
        "numbers texts missing sum square_sum low high quantiles text "
-       "other_texts",
+       "other_texts levels",
        kNever}};
   std::map<std::string, FieldClass> classes;
   for (const Row& row : rows) {
