@@ -13,6 +13,7 @@ set(CPACK_DEBIAN_PROGRAMS_PACKAGE_NAME parley)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SECTION science)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_DEPENDS adduser)
+set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SUGGESTS python3-venv)  # See docs/table-files.md.
 set(units ${PROJECT_SOURCE_DIR}/packaging/systemd)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_EXTRA
   ${units}/conffiles ${units}/postinst ${units}/prerm ${units}/postrm)
@@ -26,8 +27,8 @@ set(CPACK_COMPONENT_DEVELOPMENT_DESCRIPTION
   "Libraries and headers of Parley\nFor clients and coordinators of your own, by find_package(parley).")
 # Those that parleyConfig.cmake looks for.
 string(JOIN ", " CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS libabsl-dev libcpp-httplib-dev
-  libgrpc++-dev libjpeg-dev libpng-dev libprotobuf-dev libssl-dev libutf8proc-dev libxxhash-dev
-  pkg-config prometheus-cpp-dev zlib1g-dev)
+  libgrpc++-dev libjpeg-dev libpng-dev libprotobuf-dev libsqlite3-dev libssl-dev libutf8proc-dev
+  libxxhash-dev pkg-config prometheus-cpp-dev zlib1g-dev)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_RECOMMENDS parley)
 
 install(FILES LICENSE RENAME copyright DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/parley

@@ -4,7 +4,7 @@
 # The exit code is 3 if this system's packages do not serve, or need root.
 #
 #   install-packages.sh                   those before the heading "# Servers"
-#   install-packages.sh --with-servers    all; the web servers are not left running
+#   install-packages.sh --with-servers    all; the servers are not left running
 #   install-packages.sh --without-tests   those before the heading "# Tests"
 set -eu
 list=$(dirname "$0")/packages.txt
@@ -85,7 +85,7 @@ esac
 apt_get install -y --no-install-recommends $missing
 # Debian starts these servers when it installs them. The tests start their own.
 for package in $missing; do
-  case $package in nginx | haproxy)
+  case $package in nginx | haproxy | postgresql)
     $as_root systemctl disable --now "$package" >/dev/null 2>&1 ||
       $as_root service "$package" stop >/dev/null 2>&1 || true ;;
   esac

@@ -62,9 +62,14 @@ def component(package: Package, licenses: pathlib.Path) -> dict[str, object]:
     texts = unpacked / "info/licenses"
     if not texts.is_dir():  # GCC's libraries
         texts = unpacked / "share/licenses"
-    if not texts.is_dir():
+    if texts.is_dir():
+        shutil.copytree(texts, licenses / name)
+    elif name == "libsqlite":  # Only its header says that it is in the public domain.
+        notice = (unpacked / "include/sqlite3.h").read_bytes().partition(b"*****")[0]
+        (licenses / name).mkdir(parents=True)
+        (licenses / name / "LICENSE").write_bytes(notice)
+    else:
         sys.exit(f"{unpacked} has no licence of {name}. Remove {CONDA}, and try again.")
-    shutil.copytree(texts, licenses / name)
     return {"type": "library", "name": name, "version": version,
             "purl": f"pkg:conda/{name}@{version}?build={package['build']}&channel=conda-forge"
                     f"&subdir={package['subdir']}",

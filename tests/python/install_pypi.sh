@@ -9,7 +9,7 @@ with open(sys.argv[1], "rb") as file:
     project = tomllib.load(file)["project"]
 print(*project["dependencies"], *project["optional-dependencies"]["export"], "pytest", "pandas",
       "scikit-learn", "matplotlib", "safetensors", "tensorboard", "kubernetes-validate",
-      "xgboost-cpu", "shap", "statsmodels", "pyreadstat",
+      "xgboost-cpu", "shap", "statsmodels", *project["optional-dependencies"]["tables"], "openpyxl",
       "transformers", "peft", "timm", "flwr", "opacus", "lightning", sep="\n")
 PYTHON
 )
