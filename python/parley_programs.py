@@ -16,6 +16,7 @@ def main() -> None:
         sys.exit("cannot find the Python package parley; reinstall parley-fl")
     program = str(pathlib.Path(package.origin).parent / "bin" / pathlib.Path(sys.argv[0]).name)
     os.environ.setdefault("PARLEY_APP_PYTHON", sys.executable)  # for `parley run APP`
+    os.environ.setdefault("PARLEY_PYTHON", sys.executable)  # for Parquet and other tables
     try:
         os.execv(program, [program, *sys.argv[1:]])
     except OSError as error:

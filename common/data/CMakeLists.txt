@@ -1,3 +1,7 @@
+file(READ sources/convert_table.py convert_table)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sources/convert_table.py)
+configure_file(sources/convert_table.inc.in convert_table.inc @ONLY)
+
 add_library(parley_data STATIC
   arrays.cc
   sources/column_types.cc
@@ -39,6 +43,9 @@ add_library(parley_data STATIC
   splits/row_keys.cc
   source.cc
   spelling.cc
+  sources/python_converter.cc
+  sources/sqlite_file.cc
+  sources/table_file.cc
   input/spooled_pipe.cc
   splits/stable_split.cc
   targets.cc
@@ -52,6 +59,7 @@ target_link_libraries(parley_data
   PRIVATE absl::cleanup absl::node_hash_map absl::strings JPEG::JPEG PNG::PNG PkgConfig::SQLITE PkgConfig::UTF8PROC PkgConfig::XXHASH)
 # The headers of libjpeg and libpng define macros with common names.
 set_source_files_properties(images/picture_jpeg.cc images/picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+target_include_directories(parley_data PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)
 # GCC takes a file in a unity build for a header, and warns of its local types.
 set_source_files_properties(generators.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

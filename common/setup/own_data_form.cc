@@ -156,13 +156,15 @@ std::optional<std::pair<std::string, double>> ReadScaled(
 std::optional<Kind> ReadCsv(absl::string_view rest) {
   const std::optional<Options> options = ReadOptions(
       rest, {"target", "use", "ignore", "separator", "decimal_comma", "header",
-             "skip_missing", "dates", "rename", "replace", "scale"});
+             "skip_missing", "dates", "rename", "replace", "scale", "table"});
   if (!options) return std::nullopt;
   CsvOptions csv{.path = options->path, .hides_ignored = true};
   for (const auto& [name, value] : options->values) {
     const std::optional<bool> truth = TruthOf(value);
     if (name == "target") {
       csv.target = value;
+    } else if (name == "table") {
+      csv.table = value;
     } else if (name == "use") {
       csv.use.push_back(value);
     } else if (name == "ignore") {
@@ -248,6 +250,7 @@ constexpr Form kForms[] = {
      "rename=OLD=NEW]..."
      "[,replace=COLUMN:OLD=NEW]...[,scale=COLUMN:FACTOR]...",
      ReadCsv},
+    {"table", "PATH[,table=NAME][,OPTION of csv]...", ReadCsv},
     {"cifar10", "PATH[,PATH]...", ReadCifar10},
     {"text", "PATH", ReadText},
     {"arrays", "PATH[,target=NAME]", ReadArrays},

@@ -120,6 +120,7 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
     case v1::Source::kCsv: {
       CsvOptions options;
       options.path = source.csv().path();
+      options.table = source.csv().table();
       options.target = source.csv().target();
       options.ignore = {source.csv().ignore().begin(),
                         source.csv().ignore().end()};

@@ -20,6 +20,7 @@ from collections.abc import Callable, Sequence
 from typing import IO, Any
 
 from . import _proto
+from ._programs import environment
 
 _LENGTH = struct.Struct("<I")
 _MAX_DESCRIPTORS = 253  # Linux's limit for one message
@@ -117,6 +118,7 @@ class Bridge:
         _sockets.update((self._socket, theirs))
         self._name = os.path.basename(words[0])
         options.setdefault("stderr", subprocess.PIPE)
+        options["env"] = environment(options.get("env"))
         options["pass_fds"] = [theirs.fileno(), *options.get("pass_fds", ())]
         with theirs:
             # In its own session, so that Ctrl-C reaches this process only.

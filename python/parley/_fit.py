@@ -41,7 +41,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
 
     Args:
         formula: The model, as in R. With Surv(), it is a Cox regression.
-        sites: The address of a queue; or a list of CSV files, one for each site; or a list or
+        sites: The address of a queue; or a list of table files, one for each site; or a list or
             dict of pandas.DataFrames, whose types, missing values and categories are kept.
             Default: the address in `kit`, or else that of `parley join`.
         family: "gaussian" (the default), "binomial" or "poisson".

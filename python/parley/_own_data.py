@@ -16,7 +16,7 @@ from google.protobuf import text_format
 
 from . import _proto
 from ._frames import csv_text, is_text
-from ._programs import find
+from ._programs import environment, find
 
 # How this package writes CSV files, so that the programs do not have to guess.
 CSV_FORM = "separator=comma,decimal_comma=no,header=yes"
@@ -91,7 +91,7 @@ class OwnData:
         stated.data.held_out_by_content = config.data.held_out_by_content
         run.write_text(text_format.MessageToString(stated, as_utf8=True), encoding="utf-8")
         done = subprocess.run([find("parley"), "data", self.word, *flags, str(run)],
-                              capture_output=True, encoding="utf-8", check=False)
+                              capture_output=True, encoding="utf-8", check=False, env=environment())
         if done.returncode != 0:
             raise ValueError(done.stderr.strip())
         for line in done.stderr.splitlines():

@@ -8,7 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 # In a session of its own, which the end of this process does not reach: ends the
@@ -31,10 +31,16 @@ def find(name: str) -> str:
         "PARLEY_BIN to build/release/bin")
 
 
+def environment(given: Mapping[str, str] | None = None) -> dict[str, str]:
+    """Return a program's environment, in which this Python converts Parquet and other tables."""
+    return {"PARLEY_PYTHON": sys.executable, **(os.environ if given is None else given)}
+
+
 class Program:
     """One that is running. Use it in a with statement, which ends it."""
 
     def __init__(self, words: Sequence[str], **options: Any) -> None:
+        options["env"] = environment(options.get("env"))
         self.process = subprocess.Popen(words, start_new_session=True, **options)
         self._guard = subprocess.Popen(
             [sys.executable, "-I", "-S", "-c", _GUARD, str(self.process.pid)],

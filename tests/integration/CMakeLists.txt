@@ -65,6 +65,12 @@ add_test(NAME event_file_tensorboard_test
 set_tests_properties(event_file_tensorboard_test PROPERTIES TIMEOUT 600)
 parley_needs_pypi(event_file_tensorboard_test)
 
+add_test(NAME table_files_test
+  COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/table_files_test.py
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(table_files_test PROPERTIES TIMEOUT 600)
+parley_needs_pypi(table_files_test)
+
 add_test(NAME xgboost_test
   COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/xgboost_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

@@ -119,15 +119,12 @@ class AdviceTest(unittest.TestCase):
 
         table = pandas.read_csv(self.folder / "b.csv", usecols=[0, 1], header=0, names=["x0", "x1"])
         numpy.save(self.folder / "b.npy", table.to_numpy())
-        table.to_stata(self.folder / "b.dta", write_index=False)
-        for file in ("b.npy", "b.dta"):
-            with self.subTest(file):
-                line = self.advice(r"pandas\W+(.*False\))", f"parley fit 'x0 ~ x1' {file}")
-                eval(f"pandas.{line}", {"numpy": numpy, "pandas": pandas,
-                                        "FILE": self.folder / file, "NAME": self.folder / "c.csv"})
-                printed = self.shell("parley fit 'x0 ~ x1' c.csv --json && rm c.csv").stdout
-                self.assertAlmostEqual(json.loads(printed)["terms"][-1]["coefficient"],
-                                       numpy.polyfit(table.x1, table.x0, 1)[0])
+        line = self.advice(r"pandas\W+(.*False\))", "parley fit 'x0 ~ x1' b.npy")
+        eval(f"pandas.{line}", {"numpy": numpy, "pandas": pandas,
+                                "FILE": self.folder / "b.npy", "NAME": self.folder / "c.csv"})
+        printed = self.shell("parley fit 'x0 ~ x1' c.csv --json").stdout
+        self.assertAlmostEqual(json.loads(printed)["terms"][-1]["coefficient"],
+                               numpy.polyfit(table.x1, table.x0, 1)[0])
 
     def test_a_pipe_is_read_like_a_file_or_refused_as_a_pipe(self) -> None:
         self.shell(FIT.format("b.csv --dir model"))

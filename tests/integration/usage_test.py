@@ -124,7 +124,7 @@ SAYS = [
      "[,decimal_comma=yes|no][,header=yes|no][,skip_missing=yes]"
      "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..."
      "[,scale=COLUMN:FACTOR]..., "
-     "cifar10:PATH[,PATH]..., "
+     "table:PATH[,table=NAME][,OPTION of csv]..., cifar10:PATH[,PATH]..., "
      "text:PATH, arrays:PATH[,target=NAME], images:FOLDER[,skip_damaged=yes], "
      "or part:auto, part:NUMBER\n"
      "See parley-client --help."),

@@ -83,11 +83,17 @@ bool ValuesIdentify(const std::vector<std::string>& numbers) {
 // The column of targets.
 class Targets {
  public:
-  Targets(const CsvOptions& options, Decimal decimal)
+  Targets(const CsvOptions& options, const CsvLayout& layout)
       : labels_(options.labels),
         outcome_(options.outcome),
         numerals_(options.numerals),
-        decimal_(decimal) {
+        decimal_(layout.decimal) {
+    // Declared categories may mix numerals and words, as 1, 2 and "3 or more".
+    if (layout.target && *layout.target < layout.declared.size() &&
+        !std::ranges::all_of(layout.declared[*layout.target].levels,
+                             IsNumeral)) {
+      are_text_ = true;
+    }
     if (options.lenient && !options.lenient->class_names.empty()) {
       labels_ = options.lenient->class_names;
     }
@@ -128,7 +134,7 @@ class Targets {
       values_.push_back(static_cast<double>(found - labels_->begin()));
       return nullptr;
     }
-    if (IsNumeral(text)) {
+    if (IsNumeral(field)) {
       return "is a number, but the first row's target is text; labels must be "
              "all numbers or all text";
     }
@@ -235,7 +241,7 @@ class Parser {
         listener_(listener),
         rows_(std::move(rows)),
         layout_(rows_.layout()),
-        targets_(options, layout_.decimal),
+        targets_(options, layout_),
         troubles_(options.path) {
     if (listener != nullptr) {
       listener->Begin(rows_.FeatureColumns(), form_);

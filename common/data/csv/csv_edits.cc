@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
 #include "common/data/csv/csv_columns.h"
 #include "common/data/encoding.h"
@@ -81,6 +82,17 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
   }
   // All readers must agree on which rows are one person's.
   if (layout.unit) edits.columns_[*layout.unit].is_unit = true;
+  if (layout.declared.empty()) return edits;
+  for (const auto& id : {layout.unit, layout.group}) {
+    if (id) edits.columns_[*id].is_id = true;
+  }
+  if (layout.target) edits.columns_[*layout.target].is_target = true;
+  for (auto& [place, column] : edits.columns_) {
+    column.may_have_text_na =
+        place < layout.declared.size() &&
+        (layout.declared[place].type == ColumnType::kText ||
+         layout.declared[place].type == ColumnType::kCategory);
+  }
   return edits;
 }
 
@@ -98,10 +110,36 @@ void CsvEdits::Add(Replacement replacement, Column& column) const {
 void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
   for (auto& [place, column] : columns_) {
     if (place >= fields.size()) continue;
-    fields[place] = Edit(column, fields[place]);
+    absl::string_view& field = fields[place];
+    if (!column.may_have_text_na || field != "NA") field = Edit(column, field);
+    if ((column.is_id || column.is_target) && field == "NA") field = "";
+    if (column.is_id && field == kTextMark) field = "";
+    if (column.is_id && !IsMissing(Unmarked(field))) field = Unmarked(field);
     if (column.is_unit) {
-      fields[place] = column.composed = ComposedText(AsUtf8(fields[place]));
+      field = column.composed = ComposedText(AsUtf8(field));
     }
+  }
+}
+
+void CsvEdits::ApplyToLevels(std::vector<ColumnInfo>& declared) && {
+  for (auto& [place, column] : columns_) {
+    if (place >= declared.size() || declared[place].levels.empty()) continue;
+    std::vector<std::string> levels;
+    bool all_numbers = true;
+    for (const std::string& level : declared[place].levels) {
+      const std::string field = absl::StrCat(kTextMark, level);
+      const absl::string_view edited = Edit(column, field);
+      if (IsMissing(edited, /*keeps_none=*/true)) continue;
+      all_numbers = all_numbers && edited != field && ValueOfCode(edited);
+      std::string name(Unmarked(edited));
+      if (std::ranges::count(levels, name) == 0)
+        levels.push_back(std::move(name));
+    }
+    if (all_numbers) {
+      declared[place].type = ColumnType::kNumber;
+      levels.clear();
+    }
+    declared[place].levels = std::move(levels);
   }
 }
 
@@ -117,14 +155,16 @@ absl::string_view CsvEdits::Edit(Column& column,
     return column.replacements[index].to;
   };
   if (!column.by_text.empty()) {
-    const auto text = column.by_text.find(ComposedText(AsUtf8(field)));
+    const auto text =
+        column.by_text.find(ComposedText(AsUtf8(Unmarked(field))));
     if (text != column.by_text.end()) return replace(text->second);
   }
   if (column.by_number.empty() && !column.factor) return field;
   const std::optional<double> x = NumeralOf(field, decimal_);
   if (!x) return field;
   const auto number = column.by_number.find(*x);
-  if (number != column.by_number.end()) return replace(number->second);
+  if (number != column.by_number.end() && !IsMarkedText(field))
+    return replace(number->second);
   if (!column.factor) return field;
   // With an exponent, the decimal mark cannot be taken for a thousands mark.
   char text[32];

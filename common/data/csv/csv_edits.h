@@ -26,6 +26,8 @@ class CsvEdits {
   bool empty() const { return columns_.empty(); }
   // Edits a row. The new fields are valid until the next call.
   void Apply(std::vector<absl::string_view>& fields);
+  // Edits the declared categories as Apply edits their fields.
+  void ApplyToLevels(std::vector<ColumnInfo>& declared) &&;
   // Returns a warning for each option that has not changed any row so far, or
   // has replaced different codes.
   std::vector<std::string> Unused() const;
@@ -46,6 +48,10 @@ class CsvEdits {
     std::optional<double> factor;
     std::string scaled;  // The latest scaled field.
     bool is_unit = false;
+    // These are for files with declared columns. An ID loses its text mark. In
+    // an ID or a target, only an empty field counts as missing, so NA becomes
+    // one. Where NA may be a text, replacing it spares the missing values.
+    bool is_id = false, is_target = false, may_have_text_na = false;
     std::string composed;  // The latest field of the unit.
   };
 

@@ -11,8 +11,12 @@
 #include "absl/strings/str_replace.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
 #include "common/base/utf8.h"
+#include "common/data/csv/codes.h"
 #include "common/data/csv/csv_columns.h"
+#include "common/data/csv/csv_edits.h"
+#include "common/data/csv/csv_records.h"
 #include "common/data/csv/csv_sample.h"
 #include "common/data/encoding.h"
 
@@ -43,6 +47,7 @@ class Finder {
 
   absl::StatusOr<CsvLayout> Find() && {
     PARLEY_RETURN_IF_ERROR(options_.status);
+    PARLEY_RETURN_IF_ERROR(CheckDialect());
     PARLEY_RETURN_IF_ERROR(options_.header.value_or(true) ? FindNames()
                                                           : CountColumns());
     PARLEY_RETURN_IF_ERROR(FitRows());
@@ -51,6 +56,12 @@ class Finder {
                             AssignCsvColumns(options_, layout_));
     PARLEY_RETURN_IF_ERROR(FindDecimal(inputs));
     LookForNone();
+    if (!layout_.declared.empty()) {
+      DoubtDeclared(inputs);
+      PARLEY_ASSIGN_OR_RETURN(CsvEdits edits,
+                              CsvEdits::Create(options_, layout_));
+      std::move(edits).ApplyToLevels(layout_.declared);
+    }
     if (layout_.separator != ',') {
       for (const auto& [separator, name] : kSeparators) {
         if (separator == layout_.separator) {
@@ -72,13 +83,63 @@ class Finder {
         options_.path, ":", std::max<int64_t>(line, 1), ": ", what));
   }
 
+  // Refuses the options that contradict a file with declared columns.
+  absl::Status CheckDialect() const {
+    const char* const option =
+        options_.separator.value_or(',') != ',' ? "separator"
+        : options_.decimal_comma == true        ? "decimal_comma"
+        : options_.header == false              ? "header"
+                                                : nullptr;
+    if (option == nullptr) return absl::OkStatus();
+    PARLEY_ASSIGN_OR_RETURN(
+        CsvRecords records,
+        CsvRecords::Open(options_.path, ',', options_.table));
+    if (!records.Next().ok() || records.declared().empty())
+      return absl::OkStatus();
+    return absl::InvalidArgumentError(absl::StrCat(
+        options_.path, ": the ", option, " option applies only to CSV files"));
+  }
+
+  // Warns of the declared columns that are read. `used` are expressions'
+  // inputs.
+  void DoubtDeclared(std::set<size_t> used) {
+    used.insert(layout_.features.begin(), layout_.features.end());
+    used.insert(layout_.auxiliary.begin(), layout_.auxiliary.end());
+    if (layout_.target) used.insert(*layout_.target);
+    if (layout_.duration) used.insert(*layout_.duration);
+    for (const size_t i : used) {
+      if (i >= layout_.declared.size()) continue;
+      std::string warning = layout_.declared[i].warning;
+      if (warning.empty() && HasNumbersAsText(i)) {
+        warning =
+            "has numbers that are stored as text, so they are read as "
+            "categories; use as.numeric() if they are quantities";
+      }
+      if (warning.empty()) continue;
+      layout_.doubts.push_back(absl::StrCat("column ", layout_.names[i], " ",
+                                            warning, kDeclaredWarningEnd));
+    }
+  }
+
+  bool HasNumbersAsText(size_t column) const {
+    return layout_.declared[column].type == ColumnType::kText &&
+           std::ranges::count(layout_.features, column) > 0 &&
+           FindValue(column, IsMarkedText) != nullptr &&
+           FindValue(column, [](absl::string_view field) {
+             field = Unmarked(field);
+             return !IsMissing(field) && (MarksOf(field) == Marks::kNoNumber ||
+                                          IsClearlyCode(field));
+           }) == nullptr;
+  }
+
   // The samples with each separator that there may be.
   absl::StatusOr<std::vector<CsvSample>> ReadSamples() const {
     std::vector<CsvSample> samples;
     for (const auto& [separator, name] : kSeparators) {
       if (options_.separator.value_or(separator) != separator) continue;
-      PARLEY_ASSIGN_OR_RETURN(CsvSample sample,
-                              ReadCsvSample(options_.path, separator));
+      PARLEY_ASSIGN_OR_RETURN(
+          CsvSample sample,
+          ReadCsvSample(options_.path, separator, options_.table));
       samples.push_back(std::move(sample));
     }
     return samples;
@@ -88,13 +149,14 @@ class Finder {
     const std::string anchor = AnchorColumn(options_);
     // Most files show it with the first.
     PARLEY_ASSIGN_OR_RETURN(
-        sample_,
-        ReadCsvSample(options_.path, options_.separator.value_or(',')));
+        sample_, ReadCsvSample(options_.path, options_.separator.value_or(','),
+                               options_.table));
     size_t at = 0;
     const bool typed = !sample_.rows.empty() &&
                        sample_.declared.size() == sample_.rows[0].fields.size();
     if (typed) {
       layout_.declared = std::move(sample_.declared);
+      layout_.notes = std::move(sample_.notes);
     } else if (anchor.empty()) {
       PARLEY_ASSIGN_OR_RETURN(at, GuessNames());
     } else {

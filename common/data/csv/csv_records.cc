@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/data/csv/csv_line.h"
+#include "common/data/sources/table_file.h"
 
 namespace parley {
 namespace {
@@ -67,17 +68,25 @@ bool IsBlank(absl::string_view line) {
 
 absl::StatusOr<CsvRecords> CsvRecords::Open(const std::string& path,
                                             char separator,
-                                            const std::string&) {
-  PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(path));
+                                            const std::string& table) {
+  PARLEY_ASSIGN_OR_RETURN(auto file, OpenTableFile(path, table));
+  PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(std::move(file)));
   return CsvRecords(path, separator, std::move(lines));
 }
 
 absl::StatusOr<bool> CsvRecords::Next() {
   while (true) {
-    const absl::StatusOr<bool> more = NextRecord();
-    if (line_ != 1 || !more.value_or(false) || fields_[0] != kColumnLine)
-      return more;
-    declared_.push_back(ParseColumnLine(fields_));
+    absl::StatusOr<bool> more = NextRecord();
+    if (line_ != 1 || !more.value_or(false)) return more;
+    if (fields_[0] == kColumnLine) {
+      declared_.push_back(ParseColumnLine(fields_));
+    } else if (fields_[0] == kWarningLine && !declared_.empty()) {
+      declared_.back().warning = std::string(fields_.back());
+    } else if (fields_[0] == kNoteLine) {
+      notes_.emplace_back(fields_.back());
+    } else {
+      return true;
+    }
     declaration_lines_ = lines_.number();
   }
 }

@@ -16,6 +16,7 @@ namespace parley {
 // Thread-compatible.
 class CsvRecords {
  public:
+  // Also opens the other formats of OpenTableFile, whose separator is a comma.
   static absl::StatusOr<CsvRecords> Open(const std::string& path,
                                          char separator,
                                          const std::string& table = "");
@@ -30,6 +31,7 @@ class CsvRecords {
   // What the file declares (typed_csv.h), after the first Next(). Those lines
   // are not rows, and have no line numbers.
   const std::vector<ColumnInfo>& declared() const { return declared_; }
+  const std::vector<std::string>& notes() const { return notes_; }
   bool utf16() const { return lines_.utf16(); }
   double share() const { return lines_.share(); }  // See LineReader.
 
@@ -51,6 +53,7 @@ class CsvRecords {
   LineReader lines_;
   int64_t line_ = 0;
   std::vector<ColumnInfo> declared_;
+  std::vector<std::string> notes_;
   int64_t declaration_lines_ = 0;
   std::vector<absl::string_view> fields_;
   std::vector<std::string> unquoted_;  // Backs fields_ if the row has quotes.

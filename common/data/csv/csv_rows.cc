@@ -29,8 +29,9 @@ bool Fits(const std::vector<absl::string_view>& fields,
 
 absl::StatusOr<CsvRows> CsvRows::Open(const CsvOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(CsvLayout layout, FindCsvLayout(options));
-  PARLEY_ASSIGN_OR_RETURN(CsvRecords records,
-                          CsvRecords::Open(options.path, layout.separator));
+  PARLEY_ASSIGN_OR_RETURN(
+      CsvRecords records,
+      CsvRecords::Open(options.path, layout.separator, options.table));
   PARLEY_ASSIGN_OR_RETURN(CsvEdits edits, CsvEdits::Create(options, layout));
   return CsvRows(options, std::move(layout), std::move(records),
                  std::move(edits));

@@ -28,10 +28,10 @@ bool IsNumberText(absl::string_view text, double& value) {
 
 }  // namespace
 
-absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path,
-                                        char separator) {
+absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
+                                        const std::string& table) {
   PARLEY_ASSIGN_OR_RETURN(CsvRecords records,
-                          CsvRecords::Open(path, separator));
+                          CsvRecords::Open(path, separator, table));
   CsvSample sample{.separator = separator, .utf16 = records.utf16()};
   while (sample.rows.size() < CsvSample::kRows) {
     const absl::StatusOr<bool> more = records.Next();
@@ -45,6 +45,7 @@ absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path,
         {records.line(), {records.fields().begin(), records.fields().end()}});
   }
   sample.declared = records.declared();
+  sample.notes = records.notes();
   return sample;
 }
 

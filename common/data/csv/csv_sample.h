@@ -26,11 +26,12 @@ struct CsvSample {
   absl::Status wrong = {};  // The parse error that ended the sample, if any.
   bool utf16 = false;
   std::vector<ColumnInfo> declared = {};
+  std::vector<std::string> notes = {};
 };
 
 // Passes on InputFile's errors.
-absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path,
-                                        char separator);
+absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
+                                        const std::string& table = "");
 
 // Returns the index of the header row that contains `column`, or rows.size() if
 // there is none. The match is case-sensitive if `exactly` is true.

@@ -52,11 +52,21 @@ std::string TypedCsvHeader(absl::Span<const ColumnInfo> columns) {
     AppendQuotedField(column.label, lines);
     for (const std::string& level : column.levels)
       AppendQuotedField(level, lines += ',');
+    if (!column.warning.empty()) {
+      absl::StrAppend(&lines, "\n", kWarningLine, ",");
+      AppendQuotedField(column.warning, lines);
+    }
     lines += '\n';
     AppendQuotedField(column.name, header);
     header += &column == &columns.back() ? '\n' : ',';
   }
   return lines + header;
+}
+
+std::string TypedCsvNote(absl::string_view text) {
+  std::string line = absl::StrCat(kNoteLine, ",");
+  AppendQuotedField(text, line);
+  return line + '\n';
 }
 
 void AppendCsvNumber(double value, std::string& out) {
@@ -65,7 +75,9 @@ void AppendCsvNumber(double value, std::string& out) {
 
 void AppendCsvText(absl::string_view text, std::string& out) {
   const bool ambiguous =
-      IsMissing(text) || MarksOf(text) != Marks::kNoNumber || ValueOfCode(text);
+      IsMissing(text) ||
+      (!absl::ascii_isalpha(text[0]) &&
+       (MarksOf(text) != Marks::kNoNumber || ValueOfCode(text)));
   if (!ambiguous) return AppendQuotedField(text, out);
   AppendQuotedField(absl::StrCat(kTextMark, text), out);
 }

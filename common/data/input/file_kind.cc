@@ -36,9 +36,23 @@ constexpr struct {
 
 constexpr size_t kTarMark = 257;
 
-constexpr char kExcel[] =
-    "cannot read an Excel workbook; save the sheet as CSV UTF-8, or convert "
-    "it with pandas' read_excel(FILE).to_csv(NAME, index=False)";
+constexpr TableFormat kExcel = {"excel", "Excel", true},
+                      kStata = {"dta", "Stata"}, kSpss = {"sav", "SPSS"},
+                      kSpssPortable = {"por", "SPSS"};
+constexpr struct {
+  absl::string_view begin;
+  TableFormat format;
+} kTableFormats[] = {
+    {"PAR1", {"parquet", "Parquet"}},
+    {Bytes("SQLite format 3\0"), {"sqlite", "SQLite", true}},
+    {"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", kExcel},
+    {"<stata_dta>", kStata},
+    {"$FL2", kSpss},
+    {"$FL3", kSpss},
+    {Bytes("\0\0\0\0\0\0\0\0\0\0\0\0\xC2\xEA\x81\x60"), {"sas7bdat", "SAS"}},
+    {"HEADER RECORD*******LIB", {"xport", "SAS"}},
+};
+
 constexpr char kNumpy[] =
     "cannot read a NumPy file in this data format; convert it to CSV with "
     "pandas.DataFrame(numpy.load(FILE)).add_prefix(\"x\").to_csv(NAME, "
@@ -46,36 +60,19 @@ constexpr char kNumpy[] =
 constexpr char kR[] =
     "cannot read an R data file; load it with readRDS(FILE) or load(FILE), and "
     "convert it with write.csv(data, NAME, row.names=FALSE)";
-constexpr char kStata[] =
-    "cannot read a Stata file; convert it with Stata's `export delimited using "
-    "NAME`, or pandas' read_stata(FILE).to_csv(NAME, index=False)";
-constexpr char kSpss[] =
-    "cannot read an SPSS file; save it as CSV with File > Export > CSV Data, "
-    "or read it with R's haven::read_spss(FILE) and use write.csv";
-constexpr char kSas[] =
-    "cannot read a SAS file; convert it with PROC EXPORT DBMS=CSV, or pandas' "
-    "read_sas(FILE, encoding=\"latin-1\").to_csv(NAME, index=False)";
 constexpr char kPickle[] =
     "cannot read a Python pickle; save a pandas table with to_csv(NAME, "
     "index=False), or for CIFAR-10, download the binary version";
 
 constexpr Kind kKinds[] = {
-    {"PAR1",
-     "cannot read a Parquet file; convert it with `duckdb -csv -c \"select * "
-     "from 'FILE'\" > NAME`, or pandas' read_parquet(FILE).to_csv(NAME, "
-     "index=False)"},
     {Bytes("ARROW1\0\0"),
      "cannot read an Arrow or Feather file; convert it with pandas' "
      "read_feather(FILE).to_csv(NAME, index=False)"},
-    {Bytes("SQLite format 3\0"),
-     "cannot read an SQLite database; export a table with `sqlite3 -csv "
-     "-header FILE \"select * from TABLE\" > NAME`"},
     {"\x93NUMPY", kNumpy},
     {"\x80\x02", kPickle},
     {"\x80\x03", kPickle},
     {"\x80\x04\x95", kPickle},
     {"\x80\x05\x95", kPickle},
-    {"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", kExcel},
     {"\x89HDF\r\n\x1A\n", "cannot read an HDF5 file; export the table as CSV"},
     {"MATLAB 5.0 MAT-file",
      "cannot read a MATLAB file; convert it to CSV with writematrix"},
@@ -84,11 +81,6 @@ constexpr Kind kKinds[] = {
     {"RDX3\n", kR},
     {"RDA2\n", kR},
     {"RDA3\n", kR},
-    {"<stata_dta>", kStata},
-    {"$FL2", kSpss},
-    {"$FL3", kSpss},
-    {Bytes("\0\0\0\0\0\0\0\0\0\0\0\0\xC2\xEA\x81\x60"), kSas},
-    {"HEADER RECORD*******LIB", kSas},
     {"7z\xBC\xAF\x27\x1C",
      "cannot read a 7-Zip archive; extract it with `7z x FILE`"},
     {"Rar!\x1A\x07",
@@ -102,12 +94,16 @@ bool IsOldStata(absl::string_view bytes) {
          (bytes[1] == 1 || bytes[1] == 2) && bytes[2] == 1;
 }
 
-std::string WhatIsZip(absl::string_view bytes) {
-  if (absl::StrContains(bytes, "[Content_Types].xml") ||
-      absl::StrContains(bytes, "xl/") ||
-      absl::StrContains(bytes, "opendocument.spreadsheet")) {
-    return kExcel;
+bool IsZippedWorkbook(absl::string_view bytes) {
+  if (!absl::StartsWith(bytes, "PK\x03\x04")) return false;
+  for (const char* part : {"[Content_Types].xml", "xl/", "docProps/", "_rels/",
+                           "opendocument.spreadsheet"}) {
+    if (absl::StrContains(bytes, part)) return true;
   }
+  return false;
+}
+
+std::string WhatIsZip(absl::string_view bytes) {
   if (absl::StrContains(bytes, ".npy")) return kNumpy;
   return "cannot read a zip archive; extract it with `unzip FILE`";
 }
@@ -127,13 +123,27 @@ const char* PackedWith(absl::string_view bytes) {
   return nullptr;
 }
 
+const TableFormat* TableFormatOf(absl::string_view bytes) {
+  for (const auto& [begin, format] : kTableFormats) {
+    if (absl::StartsWith(bytes, begin)) return &format;
+  }
+  if (IsZippedWorkbook(bytes)) return &kExcel;
+  if (IsOldStata(bytes)) return &kStata;
+  return absl::StrContains(bytes.substr(0, 80), "SPSS PORT FILE")
+             ? &kSpssPortable
+             : nullptr;
+}
+
 std::string WhyNotRead(absl::string_view bytes) {
+  if (const TableFormat* format = TableFormatOf(bytes)) {
+    return absl::StrCat(format->name,
+                        " files must be decompressed, and read as table:FILE "
+                        "or as a run file's csv");
+  }
   if (absl::StartsWith(bytes, "PK\x03\x04")) return WhatIsZip(bytes);
   for (const Kind& kind : kKinds) {
     if (absl::StartsWith(bytes, kind.begin)) return kind.what;
   }
-  if (IsOldStata(bytes)) return kStata;
-  if (absl::StrContains(bytes.substr(0, 80), "SPSS PORT FILE")) return kSpss;
   // A tar archive has this behind its first file's name, and zeros before it.
   if (bytes.size() > kTarMark && bytes[kTarMark - 1] == '\0' &&
       absl::StartsWith(bytes.substr(kTarMark), "ustar")) {

@@ -55,6 +55,11 @@ absl::Status TooLargeForMemory(const std::string& path) {
 
 absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
     const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(const int fd, OpenDescriptor(path));
+  return Adopt(path, fd);
+}
+
+absl::StatusOr<int> InputFile::OpenDescriptor(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const DataPath found, DataPath::Find(path));
   const char* const place = found.place().c_str();
   struct stat info;
@@ -74,6 +79,12 @@ absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
     return errno == ENOENT ? absl::NotFoundError(text)
                            : absl::FailedPreconditionError(text);
   }
+  return fd;
+}
+
+absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Adopt(
+    const std::string& path, int fd) {
+  struct stat info;
   if (fstat(fd, &info) != 0 || !S_ISREG(info.st_mode)) {
     close(fd);
     return absl::FailedPreconditionError(

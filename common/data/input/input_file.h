@@ -22,6 +22,10 @@ class InputFile {
   // gzip is unpacked here, zstd, xz and bzip2 by their programs.
   static absl::StatusOr<std::unique_ptr<InputFile>> Open(
       const std::string& path);
+  // The two steps of Open. Adopt owns `fd`, even if it fails.
+  static absl::StatusOr<int> OpenDescriptor(const std::string& path);
+  static absl::StatusOr<std::unique_ptr<InputFile>> Adopt(
+      const std::string& path, int fd);
   ~InputFile();
   InputFile(const InputFile&) = delete;
   InputFile& operator=(const InputFile&) = delete;

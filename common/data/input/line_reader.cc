@@ -19,6 +19,10 @@ constexpr size_t kLongestLine = size_t{256} << 20;
 
 absl::StatusOr<LineReader> LineReader::Open(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(auto file, InputFile::Open(path));
+  return Open(std::move(file));
+}
+
+absl::StatusOr<LineReader> LineReader::Open(std::unique_ptr<InputFile> file) {
   LineReader reader(std::move(file));
   PARLEY_RETURN_IF_ERROR(reader.Begin());
   return reader;

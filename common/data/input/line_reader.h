@@ -19,6 +19,7 @@ class LineReader {
  public:
   // Passes on InputFile's errors. Returns InvalidArgument for UTF-32.
   static absl::StatusOr<LineReader> Open(const std::string& path);
+  static absl::StatusOr<LineReader> Open(std::unique_ptr<InputFile> file);
 
   // Advances to the next line, or returns false at the end. Returns
   // InvalidArgument if a line exceeds 256 MiB. Passes on InputFile's errors.

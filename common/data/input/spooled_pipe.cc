@@ -27,16 +27,6 @@ absl::Status Wrong(absl::StatusCode code, const std::string& path) {
   return absl::Status(code, absl::StrCat(path, ": ", std::strerror(errno)));
 }
 
-absl::StatusOr<int> MakeNamelessFile() {
-  const char* const folder = std::getenv("TMPDIR");
-  std::string path = absl::StrCat(
-      folder != nullptr && *folder != '\0' ? folder : "/tmp", "/parleyXXXXXX");
-  const int file = mkostemp(path.data(), O_CLOEXEC);
-  if (file < 0) return Wrong(absl::StatusCode::kResourceExhausted, path);
-  unlink(path.c_str());
-  return file;
-}
-
 // `from` does not block.
 absl::Status Copy(int from, const std::string& path, int to) {
   std::vector<char> block(kPipeBlock);
@@ -63,16 +53,8 @@ absl::Status Copy(int from, const std::string& path, int to) {
     }
     if (got == 0) return absl::OkStatus();
     any = true;
-    for (ssize_t done = 0; done < got;) {
-      const ssize_t put = write(to, block.data() + done, got - done);
-      if (put < 0 && errno == EINTR) continue;
-      if (put < 0) {
-        return Wrong(
-            absl::StatusCode::kResourceExhausted,
-            absl::StrCat("cannot copy the pipe ", path, " to $TMPDIR"));
-      }
-      done += put;
-    }
+    PARLEY_RETURN_IF_ERROR(AppendToNamelessFile(
+        to, {block.data(), static_cast<size_t>(got)}, "the pipe " + path));
   }
 }
 
@@ -93,6 +75,30 @@ absl::StatusOr<int> Spool(const DataPath& pipe) {
 }
 
 }  // namespace
+
+absl::StatusOr<int> MakeNamelessFile() {
+  const char* const folder = std::getenv("TMPDIR");
+  std::string path = absl::StrCat(
+      folder != nullptr && *folder != '\0' ? folder : "/tmp", "/parleyXXXXXX");
+  const int file = mkostemp(path.data(), O_CLOEXEC);
+  if (file < 0) return Wrong(absl::StatusCode::kResourceExhausted, path);
+  unlink(path.c_str());
+  return file;
+}
+
+absl::Status AppendToNamelessFile(int file, absl::string_view bytes,
+                                  absl::string_view what) {
+  while (!bytes.empty()) {
+    const ssize_t put =
+        TEMP_FAILURE_RETRY(write(file, bytes.data(), bytes.size()));
+    if (put < 0) {
+      return Wrong(absl::StatusCode::kResourceExhausted,
+                   absl::StrCat("cannot copy ", what, " to $TMPDIR"));
+    }
+    bytes.remove_prefix(put);
+  }
+  return absl::OkStatus();
+}
 
 absl::StatusOr<int> OpenPipe(const DataPath& pipe, const struct stat& info) {
   static Mutex& mu = *new Mutex;

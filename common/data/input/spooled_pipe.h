@@ -9,6 +9,12 @@
 
 namespace parley {
 
+// Returns the descriptor of a new private, unlinked file in $TMPDIR. Both
+// functions fail with ResourceExhausted, whose message names `what`.
+absl::StatusOr<int> MakeNamelessFile();
+absl::Status AppendToNamelessFile(int file, absl::string_view bytes,
+                                  absl::string_view what);
+
 // Returns a new descriptor, which the caller closes, at the start of a copy of
 // `pipe`. `info` is the pipe's stat. The first call per pipe in a process reads
 // it to its end into an unlinked file in $TMPDIR. Returns FailedPrecondition if

@@ -7,6 +7,8 @@
 #include <unordered_map>
 #include <utility>
 
+#include "common/base/text_mark.h"
+
 namespace parley {
 namespace {
 
@@ -36,6 +38,7 @@ double UniformOfKey(uint64_t key, uint64_t seed) {
 }  // namespace
 
 uint64_t KeyOfId(absl::string_view id) {
+  id = Unmarked(id);
   return HashValues(id.data(), std::ssize(id), 0);
 }
 

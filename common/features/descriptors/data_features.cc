@@ -110,6 +110,7 @@ void AddSourceOptions(std::vector<Feature>& table) {
        [](Source s) { return s.image_folder().skip_damaged(); }},
       {"regression.true_models", false,
        [](Source s) { return s.regression().true_models() > 1; }},
+      {"csv.table", false, [](Source s) { return !s.csv().table().empty(); }},
       {"arrays", true, [](Source s) { return s.has_arrays(); }},
       {"libsvm.zero_based", true,
        [](Source s) { return s.libsvm().zero_based(); }},

@@ -16,7 +16,8 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
 }
 \arguments{
   \item{formula}{The model. With \code{Surv()}, it is a Cox regression.}
-  \item{sites}{The address of a queue, the names of CSV files, or a list of data
+  \item{sites}{The address of a queue, the names of files (CSV, Parquet,
+    Excel, SQLite, SPSS, Stata or SAS), or a list of data
     frames such as \code{split(data, data$site)}. The default is the address in
     \code{kit}.}
   \item{family}{\code{gaussian} (the default), \code{binomial} or

@@ -3,5 +3,5 @@ parley_test(data_test
           csv_test.cc data_root_test.cc dataset_test.cc fashion_mnist_test.cc generators_test.cc
           held_out_test.cc idx_test.cc image_folder_test.cc input_file_test.cc libsvm_test.cc
           line_reader_test.cc partition_test.cc partitioned_test.cc targets_test.cc text_test.cc
-          sql_query_test.cc
-  LIBS parley_data parley_files parley_test_support Eigen3::Eigen)
+          sql_query_test.cc table_file_test.cc
+  LIBS parley_data parley_files parley_test_support Eigen3::Eigen PkgConfig::SQLITE)

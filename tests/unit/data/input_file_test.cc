@@ -190,13 +190,13 @@ TEST(InputFileTest, NamesWhatIsNotReadAndWhatToTypeInstead) {
   };
   std::string tar = "cifar-10-batches-py/" + std::string(237, '\0') + "ustar";
   const std::pair<std::string, std::string> kinds[] = {
-      {zip("[Content_Types].xml"), "an Excel workbook; save the sheet as"},
+      {zip("[Content_Types].xml"), "Excel"},
       {zip("x.npy"), "numpy.load"},
       {zip("data.csv"), "a zip archive"},
-      {"PAR1\x15", "a Parquet file; convert it with `duckdb"},
+      {"PAR1\x15", "Parquet"},
       {"\x93NUMPY\x01", "a NumPy file"},
       {"\x80\x04\x95", "a Python pickle"},
-      {std::string("SQLite format 3\0", 16), "`sqlite3 -csv -header FILE"},
+      {std::string("SQLite format 3\0", 16), "table:FILE"},
       {tar, "CIFAR-10's Python version; download the binary version"}};
   for (const auto& [bytes, message] : kinds) {
     for (const std::string& path :

@@ -230,7 +230,7 @@ int DescribeCommand(int argc, const char* const* argv) {
   if (!found.ok()) return flags.UsageError(found.status());
   const std::string& first = found->name;
   std::error_code ignored;
-  const bool files = arguments.size() > 1 || absl::StartsWith(first, "csv:") ||
+  const bool files = arguments.size() > 1 || HasTablePrefix(first) ||
                      absl::EndsWithIgnoreCase(first, ".csv") ||
                      std::filesystem::is_regular_file(first, ignored) ||
                      std::filesystem::is_fifo(first, ignored);

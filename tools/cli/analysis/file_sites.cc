@@ -8,16 +8,19 @@
 #include <cstdlib>
 #include <filesystem>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_text.h"
+#include "common/data/csv/typed_csv.h"
 #include "common/data/input/spooled_pipe.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/files/file_io.h"
@@ -128,6 +131,21 @@ class FileFederation {
     return Supervise(std::ssize(sites));
   }
 
+  // Passes on what only the sites' logs have, since those are deleted.
+  void PrintColumnWarnings(const EventPrinter& events) const {
+    for (size_t child = kCoordinator + 1; child < names_.size(); ++child) {
+      const std::string log = ReadWhole(LogOf(child)).value_or("");
+      std::set<absl::string_view> seen;
+      for (const absl::string_view line : absl::StrSplit(log, '\n')) {
+        const size_t at = line.find(": column ");
+        if (at != line.npos && absl::EndsWith(line, kDeclaredWarningEnd) &&
+            seen.insert(line.substr(at)).second) {
+          events.Warning(absl::StrCat(names_[child], line.substr(at)));
+        }
+      }
+    }
+  }
+
  private:
   static constexpr size_t kCoordinator = 0;  // The first child.
 
@@ -207,7 +225,10 @@ absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
     }
     const bool by_folder = site == csv.path && path.has_parent_path();
     std::string name = AsClientName(
-        (by_folder ? path.parent_path().filename() : path.stem()).string());
+        !csv.table.empty()
+            ? site
+            : (by_folder ? path.parent_path().filename() : path.stem())
+                  .string());
     while (sites.contains(name)) absl::StrAppend(&name, "-", sites.size() + 1);
     sites[name] = CsvArgumentOf(csv);
   }
@@ -243,8 +264,12 @@ absl::Status RunOnFiles(
   const std::string folder =
       options.folder.empty() ? scratch + "/run" : options.folder;
   PARLEY_RETURN_IF_ERROR(MakeEmptyFolder(folder));
-  PARLEY_RETURN_IF_ERROR(FileFederation(folder, scratch, descriptors)
-                             .Run(sites, PrintWritten(run)));
+  {
+    FileFederation federation(folder, scratch, descriptors);
+    const absl::Status ran = federation.Run(sites, PrintWritten(run));
+    federation.PrintColumnWarnings(options.events);
+    PARLEY_RETURN_IF_ERROR(ran);
+  }
   return read(folder);
 }
 

@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "parley/v1/run.pb.h"
+#include "tools/cli/coordinator/event_printer.h"
 
 namespace parley {
 
@@ -28,6 +29,8 @@ struct FileRunOptions {
   std::string target;
   std::vector<std::string> sets;  // Overrides of the run file.
   std::string folder;  // Where the run is kept. If it is empty, nowhere.
+  // Gets the sites' warnings about the columns that their files declare.
+  EventPrinter events = {};
 };
 
 // Runs `config`, a run file without defaults, as the run `name`, with a

@@ -19,6 +19,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/event_printer.h"
+#include "tools/cli/data/csv_argument.h"
 
 namespace parley {
 namespace {
@@ -131,17 +132,21 @@ absl::StatusOr<v1::RunConfig> FittingRun(const Flags& flags,
 }
 
 absl::StatusOr<AnsweredFit> FitFiles(const std::vector<std::string>& files,
-                                     v1::RunConfig config,
-                                     const FitFlags& what) {
+                                     v1::RunConfig config, const FitFlags& what,
+                                     const EventPrinter& events) {
   // The files are the user's own, so rare categories need not be merged.
   config.mutable_data()->mutable_prepare()->set_min_rows(1);
   AnsweredFit fit;
-  PARLEY_RETURN_IF_ERROR(RunOnFiles(
-      {.files = files, .sets = what.sets, .folder = what.folder}, "fit",
-      std::move(config), [&fit](const std::string& folder) -> absl::Status {
-        PARLEY_ASSIGN_OR_RETURN(fit, FindFit({folder}, ""));
-        return absl::OkStatus();
-      }));
+  PARLEY_RETURN_IF_ERROR(
+      RunOnFiles({.files = files,
+                  .sets = what.sets,
+                  .folder = what.folder,
+                  .events = events},
+                 "fit", std::move(config),
+                 [&fit](const std::string& folder) -> absl::Status {
+                   PARLEY_ASSIGN_OR_RETURN(fit, FindFit({folder}, ""));
+                   return absl::OkStatus();
+                 }));
   return fit;
 }
 
@@ -149,7 +154,7 @@ absl::StatusOr<AnsweredFit> FitFiles(const std::vector<std::string>& files,
 // that a mistyped name is reported as a missing file.
 bool NamesQueue(const std::string& argument) {
   std::error_code ignored;
-  if (argument.starts_with("csv:")) return false;
+  if (HasTablePrefix(argument)) return false;
   if (std::filesystem::exists(argument, ignored)) {
     return std::filesystem::is_directory(argument, ignored);
   }
@@ -167,8 +172,9 @@ int FitCommand(int argc, const char* const* argv) {
       {"parley fit", "FORMULA FILE... | FORMULA HOST:PORT",
        "Fits a regression to the rows of several sites, and prints its\n"
        "summary. The result equals that of the pooled rows, but sites send\n"
-       "only sums. FORMULA is as in R. Each CSV file is one site, and may be\n"
-       "given as csv:FILE,OPTIONS as for parley-client --data. Given the\n"
+       "only sums. FORMULA is as in R. Each file (CSV, Parquet, Excel,\n"
+       "SQLite, SPSS, Stata or SAS) is one site, and may be given as\n"
+       "table:FILE,OPTIONS as for parley-client --data. Given the\n"
        "address or folder of a queue (parley-server --queue), it asks the\n"
        "connected sites, and fails if one of them refuses.\n",
        "Examples:\n"
@@ -228,7 +234,7 @@ int FitCommand(int argc, const char* const* argv) {
       return misuse(
           "--study, --dataset, --site and --clients need a queue, not files");
     }
-    return print(FitFiles(places, *config, what));
+    return print(FitFiles(places, *config, what, events));
   }
   if (!what.folder.empty()) {
     return misuse(

@@ -16,6 +16,10 @@
 
 namespace parley {
 
+bool HasTablePrefix(const std::string& argument) {
+  return argument.starts_with("csv:") || argument.starts_with("table:");
+}
+
 absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
                                            const std::string& target) {
   auto form = ReadOwnDataForm(argument);
@@ -27,7 +31,7 @@ absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
     return absl::InvalidArgumentError(absl::StrCat(
         argument, ": expected a CSV file or a folder of pictures"));
   }
-  if (absl::StartsWith(argument, "csv:")) return form.status();
+  if (HasTablePrefix(argument)) return form.status();
   return CsvOptions{.path = argument, .target = target};
 }
 
@@ -37,17 +41,22 @@ absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
   std::map<std::string, int> uses;  // Of each stem.
   for (const std::string& argument : arguments) {
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(argument, target));
-    const std::string stem = std::filesystem::path(csv.path).stem();
+    std::string stem = std::filesystem::path(csv.path).stem();
+    if (!csv.table.empty()) stem += "-" + csv.table;
     ++uses[stem];
     files.push_back({stem, std::move(csv)});
   }
   for (auto file = files.begin(); file != files.end(); ++file) {
-    if (uses[file->site] > 1) file->site = file->csv.path;
+    if (uses[file->site] > 1) {
+      file->site = file->csv.path;
+      if (!file->csv.table.empty()) file->site += "-" + file->csv.table;
+    }
     const auto is_same = [&file](const SiteCsvFile& other) {
       std::error_code ignored;
       return other.site == file->site ||
-             std::filesystem::equivalent(other.csv.path, file->csv.path,
-                                         ignored);
+             (absl::EqualsIgnoreCase(other.csv.table, file->csv.table) &&
+              std::filesystem::equivalent(other.csv.path, file->csv.path,
+                                          ignored));
     };
     if (std::any_of(files.begin(), file, is_same)) {
       return absl::InvalidArgumentError(file->csv.path + " is named twice");
@@ -61,6 +70,7 @@ std::string CsvArgumentOf(const CsvOptions& csv) {
   const auto add = [&text](const auto&... parts) {
     absl::StrAppend(&text, ",", parts...);
   };
+  if (!csv.table.empty()) add("table=", csv.table);
   if (!csv.target.empty()) add("target=", csv.target);
   for (const std::string& column : csv.use) add("use=", column);
   for (const std::string& column : csv.ignore) add("ignore=", column);

@@ -11,6 +11,9 @@
 
 namespace parley {
 
+// Returns whether `argument` begins with csv: or its synonym table:.
+bool HasTablePrefix(const std::string& argument);
+
 // `argument` is a path, or csv:PATH,OPTIONS as for --data, where the target is
 // optional. `target`, which may be empty, applies if it names none. Returns
 // InvalidArgument if the options are malformed or it is another kind of data.

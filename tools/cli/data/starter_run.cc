@@ -34,6 +34,7 @@ std::string CsvFields(const CsvOptions& csv) {
   std::string text =
       absl::StrCat("path: ", StringLiteral(error ? csv.path : path),
                    " target: ", StringLiteral(csv.target));
+  if (!csv.table.empty()) text += " table: " + StringLiteral(csv.table);
   for (const std::string& column : csv.ignore) {
     absl::StrAppend(&text, " ignore: ", StringLiteral(column));
   }

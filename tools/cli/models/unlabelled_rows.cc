@@ -7,8 +7,10 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
 #include "common/config/model_options.h"
 #include "common/data/csv/csv_rows.h"
 #include "common/data/encoding.h"
@@ -119,7 +121,10 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
     std::string line;
     if (!alone) {
       for (const absl::string_view field : rows.written()) {
-        AddCell(style, AsUtf8(field), &line);
+        const bool missing = !layout.declared.empty() && field == "NA";
+        AddCell(style,
+                missing ? "" : AsUtf8(absl::StripPrefix(field, kTextMark)),
+                &line);
       }
     }
     some.lines.push_back(std::move(line));
