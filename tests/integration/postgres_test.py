@@ -20,7 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from manual import TOP  # noqa: E402
 from query_sites import QuerySitesCase  # noqa: E402
 
-SITE, SQL, TRIAL, STUDY = re.findall(r"(?s)```\w+\n(.*?)```",
+SITE, SQL, TRIAL, STUDY = re.findall(r"(?s)```\w[^\n]*\n(.*?)```",
                                      (TOP / "docs/databases.md").read_text())
 SITES = "abc"
 TABLES = {

@@ -104,7 +104,7 @@ class QueriesTest(QuerySitesCase):
                       + 'dataset { name: "rows" sql: "SELECT x, y FROM raw" }')
         gossip = TRAINING.replace("data {", "data { partition { parts: 2 }")
         for name, text in (("g", gossip + "gossip { topology { complete {} } }"),
-                           ("f", TRAINING + "cohort { min: 2 check_in_seconds: 1 }")):
+                           ("f", TRAINING + "cohort { min: 2 max: 2 check_in_seconds: 1 }")):
             self.submit(name, text + " stop { rounds: 3 }")
             self.wait_until(lambda: self.status(f"{name}-1")["state"] == "FINISHED",
                             lambda: self.status(f"{name}-1"))

@@ -28,6 +28,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/data/csv/csv_rows.h"
+#include "common/data/sources/table_file.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 #include "common/features/rules/validate.h"
@@ -50,8 +51,7 @@ absl::StatusOr<std::string> StateOfFile(const std::string& path) {
         " must be a regular file, so that the site can check the run's "
         "rows before it uses them"));
   }
-  return absl::StrCat(info.st_ino, " ", info.st_size, " ",
-                      absl::ToUnixNanos(absl::TimeFromTimespec(info.st_ctim)));
+  return TableFileVersion(path);
 }
 
 // Leaves out what a survey fills in, so that one pass serves the whole run.

@@ -199,8 +199,10 @@ class SqlQuery {
       for (size_t i = 0; i < places.size(); ++i)
         typers[i].Add(rows.fields()[places[i]]);
     }
-    for (const std::string& warning : rows.UnusedEdits())
-      LogWarning(table.name, ": ", warning);
+    for (const auto& warnings : {rows.layout().doubts, rows.UnusedEdits()}) {
+      for (const std::string& warning : warnings)
+        LogWarning(table.name, ": ", warning);
+    }
     std::vector<std::string> columns;
     for (const ColumnTyper& typer : typers) {
       const ColumnInfo& column = imported_.emplace_back(typer.info());
