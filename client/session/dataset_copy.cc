@@ -72,10 +72,10 @@ absl::Status RunDatasetSql(const RunData& data, int index,
 
 // Writes the file of data.site.dataset(index), whole or not at all.
 absl::Status WriteDataset(const RunData& data, int index,
-                          const std::atomic<bool>& cancelled) {
+                          const std::atomic<bool>* cancelled) {
   const v1::Site& site = data.site;
   const v1::SiteDataset& dataset = site.dataset(index);
-  SqlLimits limits = {.cancelled = &cancelled};
+  SqlLimits limits = {.cancelled = cancelled};
   if (site.has_max_query_minutes())
     limits.time = absl::Minutes(site.max_query_minutes());
   if (site.has_max_query_megabytes())
@@ -93,7 +93,7 @@ absl::Status WriteDataset(const RunData& data, int index,
         RunChild({.words = {dataset.command().begin(), dataset.command().end()},
                   .folder = dataset.resolved().folder(),
                   .time_limit = limits.time,
-                  .cancelled = &cancelled},
+                  .cancelled = cancelled},
                  output);
     if (absl::IsDeadlineExceeded(said.status()))
       return absl::DeadlineExceededError(
@@ -127,7 +127,7 @@ DatasetCopy::~DatasetCopy() {
   close(folder_);
 }
 
-absl::Status DatasetCopy::Make() {
+absl::Status DatasetCopy::Make(const std::atomic<bool>* cancelled) {
   PARLEY_RETURN_IF_ERROR(claimed_);
   std::string stamp = absl::StrCat(run_id_);
   for (const v1::SiteDataset& dataset : data_.site.dataset())
@@ -141,7 +141,7 @@ absl::Status DatasetCopy::Make() {
   const absl::Cleanup remove_inputs = [&inputs] { RemoveCopy(inputs); };
   for (int i = data_.site.dataset_size() - 1; i >= 0; --i) {
     if (IsQuery(data_.site.dataset(i)))
-      PARLEY_RETURN_IF_ERROR(WriteDataset(data_, i, cancelled_));
+      PARLEY_RETURN_IF_ERROR(WriteDataset(data_, i, cancelled));
   }
   if (data_.planned) {  // Its header is the analyst's own.
     v1::SiteDataset result = data_.site.dataset(0);

@@ -25,8 +25,7 @@ class DatasetCopy {
 
   // Runs the commands and SQL, unless an earlier process has done so for this
   // run. Only errors with kPublicMark may leave the site.
-  absl::Status Make();
-  void Cancel() { cancelled_ = true; }
+  absl::Status Make(const std::atomic<bool>* cancelled = nullptr);
   void Keep() { keeps_ = true; }
 
  private:
@@ -34,7 +33,7 @@ class DatasetCopy {
   const uint64_t run_id_;  // 0 if the copy is never used again.
   int folder_ = -1;        // Holds the lock.
   absl::Status claimed_;
-  std::atomic<bool> cancelled_ = false;
+
   bool keeps_ = false;
 };
 

@@ -17,6 +17,7 @@
 #include "client/session/dataset_copy.h"
 #include "client/session/gate/disclosure_rules.h"
 #include "client/session/load_datasets.h"
+#include "client/session/site.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -44,6 +45,8 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   const DisclosureRules rules = RulesFor(site, {});
   const bool has_budget =
       site.has_max_epsilon() || dataset.limits().has_max_epsilon();
+  const bool shows_levels =
+      !site.has_secure_sum() && AllowsSubmitter(site, "").ok();
   csv->ignore.clear();
   PARLEY_ASSIGN_OR_RETURN(
       CsvRows rows,
@@ -56,7 +59,7 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   for (size_t i = 0; i < places.size(); ++i) {
     const ColumnInfo column = typers[i].info();
     if (NameKey(column.name) == NameKey(rules.unit_column)) unit = places[i];
-    if (column.levels.size() > kMaxOfferedLevels) continue;
+    if (!shows_levels || column.levels.size() > kMaxOfferedLevels) continue;
     for (const std::string& level : column.levels) persons[i][level] = {};
   }
   for (int64_t row = 0;
@@ -105,6 +108,7 @@ std::string VersionOfQueries(const std::string& site_file,
   for (const v1::SiteDataset& dataset : data.site.dataset()) {
     absl::StrAppend(&version, DefinitionOf(dataset),
                     absl::StrJoin(dataset.columns(), ","));
+    absl::StrAppend(&version, dataset.resolved().SerializeAsString());
     for (const std::string& word : dataset.command())
       add_file(std::filesystem::path(dataset.resolved().folder()) / word);
   }
@@ -116,8 +120,7 @@ absl::StatusOr<v1::SiteDataset> ReadOffer(const std::string& site_file,
                                           const RunData& data,
                                           const DatasetInspector& inspect) {
   v1::SiteDataset dataset = data.site.dataset(0);
-  const std::string cache =
-      absl::StrCat(data.site.copies(), "/", dataset.name(), ".offer");
+  const std::string cache = OfferCachePath(data.site, dataset.name());
   const std::string version = VersionOfQueries(site_file, data);
   std::optional<DatasetCopy> copy;
   if (IsQuery(dataset)) {

@@ -19,6 +19,12 @@ using DatasetInspector = std::function<void(const v1::SiteDataset&)>;
 absl::Status OpenDatasets(const std::string& site_file, v1::Site& site,
                           const DatasetInspector& inspect = nullptr);
 
+// Returns the file that remembers the columns of a command or SQL.
+inline std::string OfferCachePath(const v1::Site& site,
+                                  const std::string& dataset) {
+  return site.copies() + "/" + dataset + ".offer";
+}
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_SESSION_DATASET_OFFERS_H_

@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <cstring>
 #include <functional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/session/dataset_copy.h"
+#include "client/session/dataset_offers.h"
 #include "client/session/gate/disclosure_rules.h"
 #include "client/session/load_datasets.h"
 #include "client/session/session_driver.h"
@@ -17,6 +19,7 @@
 #include "common/base/status_macros.h"
 #include "common/data/sources/sql_text.h"
 #include "common/features/plan/study_plan.h"
+#include "common/files/file_io.h"
 #include "common/wire/checksum.h"
 
 namespace parley {
@@ -87,7 +90,7 @@ absl::Status NoDataForRun(const Parts&... parts) {
 // around them. `input` is `stated` with the site's limits and the defaults.
 // `own` are the result's limits, and `site` the run's so far.
 absl::Status InheritLimits(const v1::Site& stated, v1::Site input,
-                           v1::Site& own, v1::Site& site) {
+                           const v1::Site& own, v1::Site& site) {
   if (stated.has_max_epsilon() && stated.ledger() != own.ledger()) {
     return NoDataForRun(
         "the SQL reads a data set with a privacy budget of its own, which only "
@@ -109,7 +112,7 @@ absl::Status InheritLimits(const v1::Site& stated, v1::Site input,
         "the SQL reads data sets whose limits have no model or no pinned site "
         "in common");
   }
-  if (own.unit_column().empty()) own.set_unit_column(stated.unit_column());
+
   AddLimits(input, site);
   return absl::OkStatus();
 }
@@ -121,23 +124,45 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
   const v1::Site general = data.site;
   AddLimits(dataset.limits(), data.site);
   v1::SiteDataset& own = *data.site.add_dataset() = dataset;
-  std::vector<SqlText> readers = {SqlText(dataset.sql())};
+  // Each SQL, and whether its result's unit_column comes from its inputs.
+  std::vector<std::pair<SqlText, bool>> readers;
+  readers.emplace_back(dataset.sql(), dataset.limits().unit_column().empty());
+  std::set<std::string> units;
+  bool has_default_min_rows = false, pools = true;
   for (int i = count - 1; i >= 0; --i) {
     const v1::SiteDataset& input = site.dataset(i);
-    if (std::none_of(readers.begin() + (data.planned && input.hidden() ? 1 : 0),
-                     readers.end(), [&](const SqlText& sql) {
-                       return sql.Reads(input.name());
-                     }))
-      continue;
-    readers.emplace_back(input.sql());
+    bool is_read = false, gives_unit = false;
+    for (size_t j = data.planned && input.hidden() ? 1 : 0; j < readers.size();
+         ++j) {
+      if (!readers[j].first.Reads(input.name())) continue;
+      is_read = true;
+      gives_unit |= readers[j].second;
+    }
+    if (!is_read) continue;
+    const std::string& unit = input.limits().unit_column();
+    if (gives_unit) units.insert(unit.empty() ? site.unit_column() : unit);
+    readers.emplace_back(input.sql(), gives_unit && unit.empty());
     *data.site.add_dataset() = input;
     // Each input keeps the defaults that it would have on its own.
     v1::Site alone = general;
     AddLimits(input.limits(), alone);
     CompleteRules(config, alone);
+    has_default_min_rows |= !alone.has_min_rows();
+    pools &= alone.disclosure().pool_with_pinned_sites();
     PARLEY_RETURN_IF_ERROR(
-        InheritLimits(input.limits(), alone, *own.mutable_limits(), data.site));
+        InheritLimits(input.limits(), alone, own.limits(), data.site));
   }
+  if (has_default_min_rows && data.site.has_min_rows())
+    data.site.set_min_rows(std::max(data.site.min_rows(), kDefaultSiteMinRows));
+  if (!pools && data.site.has_disclosure())
+    data.site.mutable_disclosure()->clear_pool_with_pinned_sites();
+  units.erase("");
+  if (units.size() > 1)
+    return NoDataForRun(
+        "the SQL reads data sets with different unit_column; the site can give "
+        "them one name with rename=");
+  if (!units.empty() && *units.begin() != site.unit_column())
+    own.mutable_limits()->set_unit_column(*units.begin());
   for (v1::SiteDataset& each : *data.site.mutable_dataset()) {
     if (!IsQuery(each)) continue;
     each.mutable_data()->replace(
@@ -258,16 +283,21 @@ absl::StatusOr<SessionDriverOptions> OptionsForRun(
   }
   PARLEY_ASSIGN_OR_RETURN(RunData data,
                           DataForRun(options.site, options.own_data, config));
-  // The file may have changed, and an error about its header could name any
-  // column.
-  if (!data.site.dataset().empty()) {
-    v1::SiteDataset& dataset = *data.site.mutable_dataset(0);
-    const absl::Status opened = OpenDataset(data.site, dataset);
-    if (!opened.ok()) return UnreadableDataset(dataset.name(), opened);
-  }
+
   options.own_data = std::move(data.spec);
   options.site = std::move(data.site);
   return options;
+}
+
+absl::Status CheckReadable(const v1::Site& site) {
+  if (site.dataset().empty()) return absl::OkStatus();
+  v1::SiteDataset dataset = site.dataset(0);
+  // An error about its header could name any column.
+  const absl::Status opened = OpenDataset(site, dataset);
+  if (opened.ok()) return opened;
+  if (IsQuery(dataset))
+    RemoveFile(OfferCachePath(site, dataset.name())).IgnoreError();
+  return UnreadableDataset(dataset.name(), opened);
 }
 
 }  // namespace parley

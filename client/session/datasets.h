@@ -47,10 +47,13 @@ inline bool IsQuery(const v1::SiteDataset& dataset) {
 std::string DefinitionOf(const v1::SiteDataset& dataset);
 
 // Returns `options` with `own_data` and `site` from DataForRun. Also refuses a
-// run that names no data set if HasOnlyDatasets holds, and one whose data set
-// can no longer be opened.
+// run that names no data set if HasOnlyDatasets holds.
 absl::StatusOr<SessionDriverOptions> OptionsForRun(SessionDriverOptions options,
                                                    const v1::RunConfig& config);
+
+// Refuses a run whose data set can no longer be opened. `site` is the run's.
+// It may convert the whole file.
+absl::Status CheckReadable(const v1::Site& site);
 
 // Logs `error`, and returns what the coordinator may know of it.
 absl::Status UnreadableDataset(const std::string& name,

@@ -284,6 +284,12 @@ absl::StatusOr<std::string> OfferReview::CheckQuery() {
   const auto plan = ReviewPlan(options_, folder_, request_);
   if (!plan.ok()) return Answer(plan.status(), "");
   rejection_ = plan->rejection;
+  if (!rejection_ && !plan->approves_sql && !plan->pending) {
+    return Marked(absl::FailedPreconditionError(
+                      "this site runs SQL only within an approved plan. " +
+                      absl::StrJoin(plan->differences, " ")),
+                  kPublicMark);
+  }
   return Answer(rejection_           ? Decision::kRejected
                 : plan->approves_sql ? Decision::kApproved
                                      : Decision::kPending,

@@ -99,7 +99,10 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
         DifferencesFromPlan(approved.config().study(), run.config(), at);
     verdict.approves_sql =
         PlannedSql(approved.config().study(), run.dataset()) ==
-        PlannedSql(run.config());
+            PlannedSql(run.config()) &&
+        at.now < EndOfStudy(approved.config().study()) &&
+        std::ranges::count(approved.config().study().analysts(), at.submitter) >
+            0;
     if (!ShowedRisksOf(approved, run))
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");

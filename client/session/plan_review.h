@@ -23,7 +23,8 @@ struct PlanVerdict {
   bool pending = false;
   // How the run exceeds it or, if it is not pending, the plan in force.
   std::vector<std::string> differences = {};
-  // Whether the plan in force has the SQL of the run's data set.
+  // Whether the plan in force has the SQL of the run's data set, and lets its
+  // submitter use it today.
   bool approves_sql = false;
 };
 

@@ -67,7 +67,10 @@ std::string FormatParagraphs(const RequestLines& paragraphs,
              paragraph.text(), absl::ByAnyChar(" \t"), absl::SkipEmpty())) {
       if (line.size() >= kIndent && line.size() + word.size() >= kWidth) {
         absl::StrAppend(&text, line, "\n");
-        line.assign(kIndent - 1, ' ');
+        // The rest of a comment must not pass for SQL.
+        line =
+            absl::StrFormat("%-*s", kIndent - 1,
+                            paragraph.label() == "SQL" ? "  (same line)" : "");
       }
       absl::StrAppend(&line, " ", word);
     }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <set>
 #include <system_error>
 #include <utility>
@@ -9,6 +10,8 @@
 
 #include "common/config/survey_needs.h"
 #include "common/data/csv/csv_rows.h"
+#include "common/data/input/file_kind.h"
+#include "common/data/sources/table_file.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/question.h"
@@ -52,6 +55,17 @@ void DescribeFiles(v1::RunRequest& request) {
   }
   const CsvLayout& layout = rows->layout();
   if (layout.target) file.set_target(layout.names[*layout.target]);
+}
+
+std::string VersionToConvert(const v1::RunRequest& request) {
+  const auto form = ReadOwnDataForm(request.data());
+  const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+  std::error_code ignored;
+  if (csv == nullptr || !std::filesystem::is_regular_file(csv->path, ignored))
+    return "";
+  std::string begin(kFileKindBytes, '\0');
+  std::ifstream(csv->path).read(begin.data(), std::ssize(begin));
+  return TableFormatOf(begin) == nullptr ? "" : TableFileVersion(csv->path);
 }
 
 bool CoversFiles(const v1::RunRequest& decided, const v1::RunRequest& offered) {

@@ -13,6 +13,10 @@ namespace parley {
 // unless that is a pipe. The request need not be valid.
 void DescribeFiles(v1::RunRequest& request);
 
+// If DescribeFiles has to convert each new version of the data, returns a text
+// that identifies the current one, and otherwise "".
+std::string VersionToConvert(const v1::RunRequest& request);
+
 // Returns whether `offered` reads the files of `decided`, and no column that
 // `decided` has not shown. Their other fields must agree as in Covers.
 bool CoversFiles(const v1::RunRequest& decided, const v1::RunRequest& offered);

@@ -23,28 +23,25 @@ void RunQuery::Follow(const SessionDriverOptions& options,
 
 void RunQuery::Start(Sequence* sequence, Closure done) {
   running_ = true;
+  cancelled_ = false;
   thread_ = std::thread([this, sequence, done = std::move(done)]() mutable {
-    absl::Status made = copy_->Make();
-    if (HasMark(made, kPublicMark) || absl::IsCancelled(made)) {
+    absl::Status made = copy_->Make(&cancelled_);
+    if (HasMark(made, kPublicMark)) {
       made = Marked(absl::FailedPreconditionError(absl::StrCat(
                         "data set \"", dataset_, "\": ", made.message())),
                     kPublicMark);
-    } else if (!made.ok()) {
+    } else if (!made.ok() && !absl::IsCancelled(made)) {
       // With another code, the client would try the run and the query again.
       made = UnreadableDataset(dataset_,
                                absl::FailedPreconditionError(made.message()));
     }
-    made_ = made;
+    if (!absl::IsCancelled(made)) made_ = made;
     sequence->Post([this, done = std::move(done)]() mutable {
       if (thread_.joinable()) thread_.join();
       running_ = false;
       std::move(done)();
     });
   });
-}
-
-void RunQuery::Cancel() {
-  if (copy_) copy_->Cancel();
 }
 
 void RunQuery::End(bool keeps_copy) {
@@ -56,7 +53,9 @@ void RunQuery::End(bool keeps_copy) {
 void RemoveCopiesIfIdle(const v1::Site& site,
                         const v1::ServerMessage& message) {
   const v1::Goodbye& goodbye = message.goodbye();
-  if ((message.has_notice() && message.run().empty()) ||
+  // Released coordinators say only in words that no run waits to be resumed.
+  if (message.notice().text().starts_with(
+          "waiting for a run: 0 active, 0 queued") ||
       (goodbye.run_over() && !goodbye.more_runs()))
     RemoveUnusedCopies(site);
 }

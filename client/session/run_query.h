@@ -23,7 +23,7 @@ class RunQuery {
 
   // Makes the copy, and then calls `done` on the sequence.
   void Start(Sequence* sequence, Closure done);
-  void Cancel();
+  void Cancel() { cancelled_ = true; }  // It may be started again.
   void End(bool keeps_copy);
 
   bool running() const { return running_; }
@@ -38,6 +38,7 @@ class RunQuery {
   std::optional<absl::Status> made_;
   std::thread thread_;
   bool running_ = false;
+  std::atomic<bool> cancelled_ = false;
 };
 
 // Deletes the copies of runs that ended while the client was down, if a message

@@ -315,12 +315,29 @@ class SessionDriver::Impl {
         awaits = session_event::Reviewed::kQuerying;
         if (!query_.running())
           query_.Start(&sequence_, [this] { ContinueReview(); });
+      } else {
+        query_.Cancel();
       }
       recorder_.SetRejection(review_->rejection());
       return Post(session_event::Reviewed{reviewed_offer_, std::move(awaits),
                                           options_.wall_clock()});
     }
     if (review_->awaits_holds()) return PreviewRows(offered_);
+    // The check reads the header, which must not delay the heartbeats.
+    if (const std::string version = review_->needs_approval()
+                                        ? VersionToConvert(review_->request())
+                                        : "";
+        version != converted_) {
+      return RunWork(
+          Kind::kRows,
+          [this, version, request = review_->request()]() mutable -> Closure {
+            DescribeFiles(request);
+            return [this, version] {
+              converted_ = version;
+              ContinueReview();
+            };
+          });
+    }
     Post(CheckOffer(reviewed_offer_));
   }
   session_event::Reviewed CheckOffer(uint64_t offer) {
@@ -408,9 +425,13 @@ class SessionDriver::Impl {
             [this, trainer, spec = spec_, options = *std::move(options),
              offer = reviewed_offer_, request = std::move(request),
              registered = std::move(e.registered)]() -> Closure {
-              const absl::StatusOr<Holds> holds = gate_.Admit(
-                  {options.own_data, options.site}, registered.config(),
-                  RowReader::kTrainer, registered.submitted_by());
+              const absl::Status readable = CheckReadable(options.site);
+              const absl::StatusOr<Holds> holds =
+                  !readable.ok()
+                      ? readable
+                      : gate_.Admit({options.own_data, options.site},
+                                    registered.config(), RowReader::kTrainer,
+                                    registered.submitted_by());
               const auto factory = [this](const v1::RunConfig& config,
                                           std::optional<int32_t> part) {
                 return gate_.Guard(factory_(config, part));
@@ -479,6 +500,7 @@ class SessionDriver::Impl {
     const v1::RunConfig& config = survey.config();
     PARLEY_ASSIGN_OR_RETURN(const SessionDriverOptions options,
                             OptionsForRun(options_, config));
+    PARLEY_RETURN_IF_ERROR(CheckReadable(options.site));
     PARLEY_ASSIGN_OR_RETURN(
         holds, gate_.Admit({options.own_data, options.site}, config,
                            RowReader::kSurvey, survey.submitted_by()));
@@ -802,6 +824,7 @@ class SessionDriver::Impl {
   uint64_t reviewed_offer_ = 0;
   v1::Registered offered_;
   RunQuery query_;
+  std::string converted_;     // The last result of VersionToConvert.
   bool run_is_over_ = false;  // For this client.
   RunRecorder recorder_{&options_};
   bool may_upload_ = true;  // The last announced result is in the record.

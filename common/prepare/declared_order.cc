@@ -9,8 +9,8 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
-#include "common/data/csv/csv_edits.h"
 #include "common/data/csv/csv_evaluator.h"
+#include "common/data/csv/csv_layout.h"
 #include "common/data/spelling.h"
 
 namespace parley {
@@ -30,11 +30,11 @@ std::string LooseLevelKey(absl::string_view level) {
 
 }  // namespace
 
-absl::StatusOr<std::vector<LevelDictionary>> LevelDictionary::OfColumns(
-    const CsvOptions& options, const CsvLayout& layout) {
+std::vector<LevelDictionary> LevelDictionary::OfColumns(
+    const CsvLayout& layout) {
   std::vector<LevelDictionary> all(layout.names.size());
   if (layout.declared.empty()) return all;
-  PARLEY_ASSIGN_OR_RETURN(CsvEdits edits, CsvEdits::Create(options, layout));
+
   for (size_t i = 0; i < all.size(); ++i) {
     const Expression x =
         i < layout.file_columns
@@ -48,10 +48,8 @@ absl::StatusOr<std::vector<LevelDictionary>> LevelDictionary::OfColumns(
     if (!x.reference.empty()) positions[ExactLevelKey(x.reference)] = next++;
     for (const std::string& level : layout.declared[*source].levels) {
       if (next == kMostPlacedLevels) break;
-      std::vector<absl::string_view> row(*source + 1);
-      row.back() = level.empty() ? kTextMark : level;
-      edits.Apply(row);
-      positions.emplace(ExactLevelKey(row.back()), next++);
+      positions.emplace(ExactLevelKey(level.empty() ? kTextMark : level),
+                        next++);
     }
   }
   return all;

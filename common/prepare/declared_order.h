@@ -10,13 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 
 namespace parley {
 
 struct CsvLayout;
-struct CsvOptions;
 
 // A "placed level" is a position from 0 in so many digits, and then the level.
 inline constexpr size_t kLevelPositionDigits = 4;
@@ -24,10 +22,8 @@ inline constexpr size_t kLevelPositionDigits = 4;
 // A column's dictionary at one site. Immutable.
 class LevelDictionary {
  public:
-  // Returns one for each of layout.names, after the site's replacements. Fails
-  // like CsvEdits::Create.
-  static absl::StatusOr<std::vector<LevelDictionary>> OfColumns(
-      const CsvOptions& options, const CsvLayout& layout);
+  // Returns one for each of layout.names, after the site's replacements.
+  static std::vector<LevelDictionary> OfColumns(const CsvLayout& layout);
 
   bool empty() const { return positions_.empty(); }
   // Returns the placed level, or "" if the file does not declare the level.

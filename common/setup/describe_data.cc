@@ -112,8 +112,7 @@ absl::StatusOr<RowCounts> ReadSiteRows(
       if (NameKey(own) == NameKey(name)) own = name;
     }
   }
-  PARLEY_ASSIGN_OR_RETURN(const auto dictionaries,
-                          LevelDictionary::OfColumns(csv, layout));
+  const auto dictionaries = LevelDictionary::OfColumns(layout);
   std::map<const SiteTable*, std::vector<SiteColumn*>> columns_of;
   for (SiteTable* table : tables) {
     table->names = names;

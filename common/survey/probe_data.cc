@@ -57,8 +57,7 @@ absl::Status SortClassesAsDeclared(const v1::RunConfig& config,
   if (csv == nullptr || names.empty() || config.privacy().has_dp())
     return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(*csv));
-  PARLEY_ASSIGN_OR_RETURN(const auto dictionaries,
-                          LevelDictionary::OfColumns(*csv, layout));
+  const auto dictionaries = LevelDictionary::OfColumns(layout);
   DeclaredOrder order;
   for (const std::string& name : names) {
     if (layout.target) order.Add(dictionaries[*layout.target].Place(name));

@@ -152,8 +152,7 @@ absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
 absl::Status PlaceLevels(const CsvOptions& csv, v1::DataSummary& summary) {
   PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
   if (layout.declared.empty()) return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(const auto dictionaries,
-                          LevelDictionary::OfColumns(csv, layout));
+  const auto dictionaries = LevelDictionary::OfColumns(layout);
   const auto add = [&](size_t field, const std::string& level, auto* levels) {
     std::string placed = dictionaries[field].Place(level);
     if (!placed.empty()) levels->Add(std::move(placed));

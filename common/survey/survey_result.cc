@@ -152,6 +152,14 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
         !warning.empty()) {
       notes.push_back(std::move(warning));
     }
+    if (!order.empty() && names.size() == 2 && TruthOf(names[1]) == false &&
+        model->positive_class().empty()) {
+      notes.push_back(
+          absl::StrCat("the event is ", names[1],
+                       ", because it has the higher code; for the opposite, "
+                       "write a condition such as y == \"",
+                       names[0], "\""));
+    }
     notes.insert(notes.end(), all.doubts.begin(), all.doubts.end());
   }
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);

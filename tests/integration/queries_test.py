@@ -115,8 +115,8 @@ class QueriesTest(QuerySitesCase):
         self.rows(120)
         self.site("a", "approval {} " + SITE)
 
-        def ask(sql):
-            self.write("plan", PLAN % sql)
+        def ask(sql, year="2999"):
+            self.write("plan", PLAN.replace("2999", year) % sql)
             log, calls = f"fit{self.calls()}.log", self.calls()
             fit = self.start(log, f"parley fit y~x {self.address} --study plan")
             self.wait_until(lambda: "plan and its SQL" in self.read(log))
@@ -137,6 +137,10 @@ class QueriesTest(QuerySitesCase):
         result = ask("SELECT x, y, z FROM rows")
         self.parley("approve --state a/state s --reject")
         self.assertIn("has rejected the study's plan", result()[1])
+
+        result = ask("SELECT x, y FROM rows", year="2001")
+        self.approve("a", "s")
+        self.assertIn("The study ended", result()[1])
         self.assertEqual(self.calls(), 3)
 
         self.write("dp.textproto", TRAINING.replace("rows", "half").replace("gd", "sgd")

@@ -56,7 +56,7 @@ add_library(parley_cli STATIC
   analysis/file_sites.cc
   analysis/fit_command.cc
   analysis/fit_output.cc
-  queue/dataset_offers.cc
+  queue/dataset_differences.cc
   queue/logs_command.cc
   queue/ls_command.cc
   models/model_command.cc

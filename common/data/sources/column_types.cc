@@ -31,6 +31,11 @@ std::optional<int64_t> PlainInteger(absl::string_view field) {
   return value;
 }
 
+std::optional<bool> SqlTruthOf(absl::string_view field) {
+  return field == "t" || field == "f" ? std::optional(field == "t")
+                                      : TruthOf(field);
+}
+
 ColumnTyper::ColumnTyper(const CsvLayout& layout, size_t column)
     : layout_(&layout), column_(column) {
   if (column < layout.declared.size()) declared_ = layout.declared[column];
@@ -48,16 +53,17 @@ void ColumnTyper::Add(absl::string_view field) {
   } else if (const DateKind date = ReadTimestamp(field, layout_->dates, time);
              date != DateKind::kNone) {
     ++(date == DateKind::kDate ? dates_ : unclear_dates_);
-  } else if (TruthOf(field)) {  // Yes and no remain words.
+  } else if (SqlTruthOf(field)) {
+    ++truths_;
     booleans_ += absl::EqualsIgnoreCase(field, "true") ||
                  absl::EqualsIgnoreCase(field, "false");
   } else if (ReadNumber(field, layout_->decimal, number) == nullptr) {
     ++numbers_;
     whole_ = false;
     // As a number, it would lose its leading zeros or its last digits.
-    is_text_ = IsMarkedText(field) ||
-               (field[0] == '0' && absl::ascii_isdigit(field[1])) ||
-               std::ranges::all_of(field, absl::ascii_isdigit);
+    has_codes_ |= IsMarkedText(field) ||
+                  (field[0] == '0' && absl::ascii_isdigit(field[1])) ||
+                  std::ranges::all_of(field, absl::ascii_isdigit);
   } else {
     is_text_ = field.size() > 1 && absl::ascii_isalpha(field[0]) &&
                absl::ascii_isdigit(field[1]);
@@ -76,12 +82,40 @@ ColumnInfo ColumnTyper::info() const {
   using enum ColumnType;
   ColumnInfo info = declared_;
   if (values_ == 0) return info;
-  info.type = is_text_               ? kText
+  info.type = is_text_ || has_codes_ ? kText
               : numbers_ == values_  ? kNumber
               : dates_ == values_    ? kDate
               : booleans_ == values_ ? kBoolean
                                      : kText;
   return info;
+}
+
+absl::StatusOr<ColumnType> ColumnTyper::TypeFor(
+    const SqlColumnUses& uses) const {
+  using enum ColumnType;
+  const ColumnType own = info().type;
+  if (values_ == 0 && own != kCategory) return own;
+  if (!is_text_ && numbers_ == values_) {
+    const bool as_written = (uses.pattern || uses.cast_to_text) && !whole_;
+    return uses.number ? kNumber : as_written ? kText : own;
+  }
+  if (uses.cast_to_text) return own;
+  const bool as_truth = uses.number || (uses.condition && !uses.pattern);
+  if (!is_text_ && truths_ == values_ && as_truth) return kBoolean;
+  const char* const problem =
+      own == kBoolean && uses.string
+          ? "is true or false, so use it as a condition"
+      : own == kCategory && as_truth
+          ? "has labels, so compare it with a label instead of a code"
+      : own == kDate && uses.number ? "has dates, so calculate with julianday()"
+      : own != kText                ? nullptr
+      : !is_text_ && 2 * (numbers_ + dates_ + unclear_dates_) > values_
+          ? "mixes numbers or dates with text, or has ambiguous dates, so it "
+            "needs replace= or dates="
+      : uses.number ? "has text, but is used as a number"
+                    : nullptr;
+  if (problem == nullptr) return own;
+  return absl::InvalidArgumentError(problem);
 }
 
 }  // namespace parley

@@ -11,6 +11,7 @@
 #include "absl/strings/string_view.h"
 #include "common/data/csv/csv_rows.h"
 #include "common/data/csv/typed_csv.h"
+#include "common/data/sources/sql_text.h"
 
 namespace parley {
 
@@ -22,6 +23,9 @@ absl::StatusOr<CsvRows> OpenColumns(CsvOptions csv,
 
 // Parses an integer that is written in its usual way, so neither 007 nor +7.
 std::optional<int64_t> PlainInteger(absl::string_view field);
+
+// Like TruthOf, but also for psql's t and f.
+std::optional<bool> SqlTruthOf(absl::string_view field);
 
 // Thread-compatible.
 class ColumnTyper {
@@ -35,12 +39,9 @@ class ColumnTyper {
   ColumnInfo info() const;
   // Of a number: whether all values were integers.
   bool whole() const { return whole_; }
-  // Of a text: whether most values look like numbers or dates, and none like a
-  // code such as V45 or 0420.
-  bool doubtful() const {
-    return info().type == ColumnType::kText && !is_text_ &&
-           2 * (numbers_ + dates_ + unclear_dates_) > values_;
-  }
+  // Returns the type for a query, so that it means the same at every site.
+  // The message of an error continues "column NAME ".
+  absl::StatusOr<ColumnType> TypeFor(const SqlColumnUses& uses) const;
 
  private:
   const CsvLayout* layout_;
@@ -48,6 +49,8 @@ class ColumnTyper {
   ColumnInfo declared_;
   bool is_text_ = false;  // No further value can change that.
   bool whole_ = true;
+  bool has_codes_ = false;  // Numbers such as 0420.
+  int64_t truths_ = 0;      // Also yes, no, t and f.
   int64_t values_ = 0, numbers_ = 0, booleans_ = 0, dates_ = 0,
           unclear_dates_ = 0;
 };

@@ -19,6 +19,25 @@ constexpr int kMaxSqlRowBytes = 250'000;
 
 std::atomic<bool> sql_database_is_open = false;
 
+// Returns the name of a system interface that opens no file. Its clock stands
+// at midnight, because milliseconds could serve as random numbers.
+const char* SealedVfs() {
+  static sqlite3_vfs vfs = *sqlite3_vfs_find(nullptr);
+  vfs.zName = "parley";
+  vfs.xOpen = [](sqlite3_vfs*, const char*, sqlite3_file* file, int, int*) {
+    file->pMethods = nullptr;
+    return SQLITE_CANTOPEN;
+  };
+  vfs.xCurrentTimeInt64 = [](sqlite3_vfs*, sqlite3_int64* julian_ms) {
+    constexpr int64_t kDay = 86'400'000,
+                      kUnixEpoch = 2'440'587 * kDay + kDay / 2;
+    *julian_ms = kUnixEpoch + absl::ToUnixMillis(absl::Now()) / kDay * kDay;
+    return SQLITE_OK;
+  };
+  sqlite3_vfs_register(&vfs, 0);
+  return vfs.zName;
+}
+
 }  // namespace
 
 SqlDatabase::SqlDatabase(const SqlLimits& limits)
@@ -37,13 +56,14 @@ absl::StatusOr<std::unique_ptr<SqlDatabase>> SqlDatabase::Open(
       return absl::CancelledError("the query was cancelled");
     absl::SleepFor(absl::Milliseconds(20));
   }
+  static const char* const vfs = SealedVfs();
   SqlLimits usable = limits;
   usable.megabytes = std::min(limits.megabytes, UsableMemory() / 2'000'000);
   std::unique_ptr<SqlDatabase> self(new SqlDatabase(usable));
   sqlite3_hard_heap_limit64(usable.megabytes * 1'000'000);
   sqlite3*& db = self->db_;
   PARLEY_RETURN_IF_ERROR(self->Check(sqlite3_open_v2(
-      ":memory:", &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, nullptr)));
+      ":memory:", &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, vfs)));
   sqlite3_drop_modules(db, nullptr);
   sqlite3_limit(db, SQLITE_LIMIT_ATTACHED, 0);
   sqlite3_limit(db, SQLITE_LIMIT_LENGTH, kMaxSqlRowBytes);

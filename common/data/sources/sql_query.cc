@@ -41,7 +41,9 @@ absl::StatusOr<T> FromReader(absl::StatusOr<T> read) {
 // `field` is not missing. `buffer` must stay until the row is inserted.
 int BindField(sqlite3_stmt* insert, int place, ColumnType type,
               absl::string_view field, FieldForm form, std::string& buffer) {
-  if (type == ColumnType::kNumber || type == ColumnType::kBoolean) {
+  if (type == ColumnType::kBoolean)
+    return sqlite3_bind_int(insert, place, SqlTruthOf(field) == true);
+  if (type == ColumnType::kNumber) {
     if (const auto integer = PlainInteger(field))
       return sqlite3_bind_int64(insert, place, *integer);
     if (double x = 0; ReadNumber(field, form.decimal, x) == nullptr)
@@ -205,26 +207,16 @@ class SqlQuery {
     }
     std::vector<std::string> columns;
     for (const ColumnTyper& typer : typers) {
-      const ColumnInfo& column = imported_.emplace_back(typer.info());
-      if (typer.doubtful() && text_.Mentions(column.name) &&
-          db_.WasRead(table.name, column.name) &&
-          !text_.CastsToText(column.name)) {
-        return absl::InvalidArgumentError(
-            absl::StrCat("column ", Printable(column.name), " of ", table.name,
-                         " mixes numbers or dates with text, or has ambiguous "
-                         "dates, which SQL would compare as text; read it with "
-                         "replace= or dates=, or write CAST(",
-                         Printable(column.name), " AS TEXT)"));
-      }
-      if (!column.levels.empty() &&
-          std::ranges::none_of(column.levels,
-                               [](const auto& level) {
-                                 return PlainInteger(level).has_value();
-                               }) &&
-          text_.UsesAsNumber(column.name)) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            "column ", Printable(column.name), " of ", table.name,
-            " has labels, so compare it with a label instead of a code"));
+      ColumnInfo& column = imported_.emplace_back(typer.info());
+      if (text_.Mentions(column.name) && db_.WasRead(table.name, column.name)) {
+        const auto type = typer.TypeFor(text_.UsesOf(column.name));
+        if (!type.ok()) {
+          return absl::InvalidArgumentError(absl::StrCat(
+              "column ", Printable(column.name), " of ", table.name, " ",
+              type.status().message(), "; to take it as it is, write CAST(",
+              Printable(column.name), " AS TEXT)"));
+        }
+        column.type = *type;
       }
       const bool is_number = column.type == ColumnType::kNumber ||
                              column.type == ColumnType::kBoolean;

@@ -100,26 +100,51 @@ bool SqlText::Reads(absl::string_view table) const {
   return false;
 }
 
-bool SqlText::CastsToText(absl::string_view column) const {
-  const std::string cast[] = {"(", absl::AsciiStrToLower(column), "as", "text"};
-  return absl::c_search(tokens_, cast) != tokens_.end();
+bool SqlText::Is(size_t i, absl::string_view words) const {
+  return i < tokens_.size() && absl::StrContains(words, " " + tokens_[i] + " ");
 }
 
-bool SqlText::UsesAsNumber(absl::string_view column) const {
-  const auto is = [this](size_t i, absl::string_view words) {
-    return i < tokens_.size() &&
-           absl::StrContains(words, " " + tokens_[i] + " ");
-  };
-  for (size_t i = 1; i < tokens_.size(); ++i) {
-    if (!absl::EqualsIgnoreCase(tokens_[i], column)) continue;
-    if (is(i - 2, " sum avg total ") && is(i + 1, " ) ")) return true;
-    size_t next = i + 1;
-    if (is(i - 1, " case ")) ++next;  // WHEN
-    while (is(next, " = < > ! + - * / ( in is not between ")) ++next;
-    if (next < tokens_.size() && absl::ascii_isdigit(tokens_[next][0]))
-      return true;
+bool SqlText::IsNumber(size_t i) const {
+  return Is(i, " true false ") ||
+         (i < tokens_.size() && absl::ascii_isdigit(tokens_[i][0]));
+}
+
+void SqlText::AddUses(size_t place, SqlColumnUses& uses) const {
+  size_t before = place - 1, after = place + 1;
+  // These functions return the column's own values.
+  while (Is(before, " ( ") &&
+         Is(before - 1, " coalesce ifnull nullif min max ") &&
+         (Is(after, " ) ") || (Is(after, " , ") && Is(after + 2, " ) ")))) {
+    before -= 2;
+    after += Is(after, " ) ") ? 1 : 3;
   }
-  return false;
+  if (Is(before, " ( ") && Is(after, " as ")) {
+    uses.cast_to_text |= Is(after + 1, " text ");
+    uses.number |= Is(after + 1, " int integer real float double numeric ");
+  } else if (Is(before, " ( ") && Is(after, " ) , ")) {
+    uses.number |=
+        Is(before - 1, " sum avg total abs round ln log sqrt pow power ");
+    uses.pattern |= Is(before - 1, " substr substring instr length ");
+    uses.condition |= Is(before - 1, " iif ");
+  }
+  size_t left = before, right = after + (Is(before, " case ") ? 1 : 0);
+  while (Is(left, " = < > ! ")) --left;
+  if (Is(after, " ( ")) return;  // It is a function of the same name.
+  while (Is(right, " = < > ! - ( in is not between ")) ++right;
+  uses.number |= Is(before, " + - * / ") || Is(after, " + - * / ") ||
+                 (left != before && IsNumber(left)) || IsNumber(right);
+  uses.string |= Is(right, " ' ");
+  uses.pattern |= Is(right, " like glob ");
+  uses.condition |= right == after && Is(before, " where when not and or ");
+}
+
+SqlColumnUses SqlText::UsesOf(absl::string_view column) const {
+  SqlColumnUses uses;
+  for (size_t i = 0; i < tokens_.size(); ++i) {
+    if (absl::EqualsIgnoreCase(tokens_[i], column) && !Is(i, " end "))
+      AddUses(i, uses);
+  }
+  return uses;
 }
 
 bool SqlText::JoinsOn(absl::string_view column) const {

@@ -376,6 +376,8 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                                           "Data.formula",
                                           "Data.outcome",
                                           "Data.where",
+                                          "PlannedQuery.name",
+                                          "PlannedQuery.sql",
                                           "DerivedColumn.name",
                                           "DerivedColumn.expression",
                                           "Model.class_names",

@@ -81,6 +81,22 @@ TEST_F(SqlQueryTest, RefusesToCompareNumbersOrDatesAsText) {
   EXPECT_EQ(Rows("SELECT max(x) FROM t"), "100\n");
 }
 
+TEST_F(SqlQueryTest, TheQueryDecidesAmbiguousTypes) {
+  Add("t",
+      "x,icd,flag,ok,lab,day\n007,250.10,t,TRUE,<5,2020-01-01\n30,250.1,f,"
+      "FALSE,<5,2020-01-02\n120,401.9,f,TRUE,7,2020-01-03\n");
+  for (const char* one : {"x > 100", "x = '007'", "icd LIKE '250.10%'", "flag",
+                          "flag = true", "flag = 't'", "NOT ok"})
+    EXPECT_EQ(Rows(absl::StrCat("SELECT count(*) FROM t WHERE ", one)), "1\n")
+        << one;
+  for (const char* wrong : {"lab > 100", "ok = 't'", "max(day) - min(day)"})
+    EXPECT_THAT(Rows(absl::StrCat("SELECT ", wrong, " FROM t")),
+                HasSubstr("INVALID_ARGUMENT"))
+        << wrong;
+  EXPECT_EQ(Rows("SELECT strftime('%H%M%f', 'now') + 0, date('now') > '2025'"),
+            "0,1\n");
+}
+
 TEST_F(SqlQueryTest, PassesOnLabelsAndLevels) {
   Add("t",
       "#parley-column,s,category,Smoking,never,daily\n#parley-column,x,number,"
@@ -90,7 +106,8 @@ TEST_F(SqlQueryTest, PassesOnLabelsAndLevels) {
             "daily\n");
   EXPECT_THAT(out_, HasSubstr("k,category,Smoking,never,daily\n"));
   for (const char* value :
-       {"s = 2", "t.s NOT IN (1, 2)", "avg(s)", "CASE s WHEN 1 THEN 0 END"})
+       {"s = 2", "coalesce(s, 0) = 1", "CAST(s AS INTEGER)", "1 = s", "2 * s",
+        "t.s NOT IN (1, 2)", "avg(s)", "CASE s WHEN 1 THEN 0 END"})
     EXPECT_THAT(Rows(absl::StrCat("SELECT ", value, " FROM t")),
                 HasSubstr("has labels"))
         << value;

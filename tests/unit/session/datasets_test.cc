@@ -99,6 +99,20 @@ TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
   EXPECT_EQ(OffersOf(site).size(), 3);
 }
 
+TEST_F(DatasetsTest, OneInputDoesNotLoosenAnother) {
+  const std::string join =
+      "copies: 'c' dataset { name: 'v' sql: 'SELECT a.* FROM a, b' }";
+  const v1::Site site =
+      Open(Dataset("a") + Dataset("b", "limits { min_rows: 1 }") + join)
+          .value();
+  EXPECT_EQ(DataForRun(site, "", RunOn("v"))->site.min_rows(), 10);
+  EXPECT_THAT(
+      Open("unit_column: 'id' " + Dataset("a") +
+           Dataset("b", "limits { unit_column: 'age' }") + join)
+          .status(),
+      StatusIs(absl::StatusCode::kInvalidArgument, "different unit_column"));
+}
+
 TEST_F(DatasetsTest, PlannedSqlNeedsASiteThatApproves) {
   EXPECT_THAT(DataForRun(Open("copies: 'c' " + Dataset("a")).value(), "",
                          RunOnSql("SELECT * FROM a"))
@@ -118,6 +132,7 @@ TEST_F(DatasetsTest, OffersOnlyLevelsOfEnoughPersons) {
   EXPECT_EQ(details("")[1].label(), "Smoking");
   EXPECT_THAT(details("unit_column: 'id'")[1].levels(),
               testing::ElementsAre("z", "a"));
+  EXPECT_EQ(details("secure_sum {}")[1].levels_size(), 0);
   EXPECT_EQ(details("max_epsilon: 1")[1].levels_size(), 0);
 }
 

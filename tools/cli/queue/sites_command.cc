@@ -20,7 +20,7 @@
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
-#include "tools/cli/queue/dataset_offers.h"
+#include "tools/cli/queue/dataset_differences.h"
 
 namespace parley {
 namespace {

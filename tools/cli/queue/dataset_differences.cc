@@ -1,4 +1,4 @@
-#include "tools/cli/queue/dataset_offers.h"
+#include "tools/cli/queue/dataset_differences.h"
 
 #include <map>
 #include <set>

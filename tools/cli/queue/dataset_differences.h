@@ -1,7 +1,7 @@
 // Compares the data sets that sites offer, for parley sites. The sites' texts
 // are untrusted, and are escaped.
-#ifndef PARLEY_TOOLS_CLI_QUEUE_DATASET_OFFERS_H_
-#define PARLEY_TOOLS_CLI_QUEUE_DATASET_OFFERS_H_
+#ifndef PARLEY_TOOLS_CLI_QUEUE_DATASET_DIFFERENCES_H_
+#define PARLEY_TOOLS_CLI_QUEUE_DATASET_DIFFERENCES_H_
 
 #include <string>
 
@@ -21,4 +21,4 @@ absl::StatusOr<std::string> FormatDatasetColumns(
 
 }  // namespace parley
 
-#endif  // PARLEY_TOOLS_CLI_QUEUE_DATASET_OFFERS_H_
+#endif  // PARLEY_TOOLS_CLI_QUEUE_DATASET_DIFFERENCES_H_
