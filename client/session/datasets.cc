@@ -269,7 +269,7 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
   }
   if (data.planned && data.site.dataset_size() == 1)
     return NoDataForRun("this site offers none of the tables in the SQL of \"",
-                        name, "\"");
+                        name, "\"; parley sites lists their names");
   return data;
 }
 

@@ -33,6 +33,7 @@
 #include "common/base/wake_timer.h"
 #include "common/config/run_queries.h"
 #include "common/features/client_features.h"
+#include "common/wire/query_hold.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -312,7 +313,7 @@ class SessionDriver::Impl {
                         ? review_->CheckQuery()
                         : query_.error();
       if (awaits.ok() && awaits->empty()) {
-        awaits = session_event::Reviewed::kQuerying;
+        awaits = kQueryHold;
         if (!query_.running())
           query_.Start(&sequence_, [this] { ContinueReview(); });
       } else {

@@ -37,9 +37,12 @@ AlgorithmRequirements RequirementsOf(const v1::RunConfig& config) {
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   const v1::Cohort& cohort = context.options.config.cohort();
   const auto have = static_cast<int32_t>(context.registry.size());
-  const int64_t missing = cohort.expected() - have -
-                          std::ssize(context.registry.misfits().refusals());
-  const absl::Time until = context.begun_at + Phase::kPatience;
+  const int64_t missing =
+      cohort.expected() - have - context.registry.misfits().Unwilling();
+  // A query has its site's own time limit.
+  const bool querying = context.registry.misfits().Querying() > 0;
+  const absl::Time until =
+      querying ? absl::InfiniteFuture() : context.begun_at + Phase::kPatience;
   if (missing <= 0 || round != context.options.committed_rounds + 1 ||
       context.gone_at > context.begun_at || context.out.now >= until) {
     return std::nullopt;
@@ -51,7 +54,8 @@ std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   wait.reason = absl::StrCat(
       "waiting for ", missing, " more client", missing == 1 ? "" : "s", " (",
       have, " of ", cohort.expected(), " registered)",
-      have >= cohort.min() ? ContinuesIn(until - context.out.now) : "");
+      have >= cohort.min() && !querying ? ContinuesIn(until - context.out.now)
+                                        : "");
   return wait;
 }
 

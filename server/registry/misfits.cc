@@ -1,11 +1,13 @@
 #include "server/registry/misfits.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/wire/failure.h"
+#include "common/wire/query_hold.h"
 
 namespace parley {
 namespace {
@@ -70,6 +72,12 @@ std::string Misfits::Text() const {
   return absl::StrCat("no client so far can take part in this run",
                       wanted_.empty() ? "" : ", which requires clients",
                       wanted_, ": ", List(reasons_));
+}
+
+int64_t Misfits::Querying() const {
+  return std::ranges::count_if(holders_, [this](const std::string& client) {
+    return refusals_.at(client) == kQueryHold;
+  });
 }
 
 std::string Misfits::HoldsText() const {

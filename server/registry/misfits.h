@@ -70,6 +70,10 @@ class Misfits {
   }
   // Lists the first few holds as "reason (a, b)", or returns "" if none.
   std::string HoldsText() const;
+  // Counts the refusals that are holds with kQueryHold.
+  int64_t Querying() const;
+  // Counts all other refusals.
+  int64_t Unwilling() const { return std::ssize(refusals_) - Querying(); }
   // Adds the holds and the other refusals to what the run is waiting for.
   std::string Explain(const std::string& waits_for) const;
   // Lists the first few as "a: reason; b: reason".

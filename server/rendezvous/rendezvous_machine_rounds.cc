@@ -301,7 +301,7 @@ void RendezvousMachine::Impl::TellStatus() {
   if (!end_ && !waits_for_.empty()) status.set_detail(waits_for_);
   if (!holds_.empty()) {
     status.set_detail(absl::StrCat(holds_, "; ", status.detail()));
-    status.set_blocked(true);
+    status.set_blocked(registry_.misfits().Unwilling() > 0);
   }
   if (!unfit_.empty()) {
     status.set_detail(unfit_);

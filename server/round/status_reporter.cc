@@ -15,7 +15,7 @@ constexpr int kMaxRowsWithAbsent = 300;
 }  // namespace
 
 bool StatusReporter::Blocked() const {
-  const bool refused = !context_.registry.misfits().refusals().empty();
+  const bool refused = context_.registry.misfits().Unwilling() > 0;
   const bool long_ago = context_.out.now >= context_.gone_at + Phase::kPatience;
   if (const step::Wait* wait = flow_.wait()) {
     return wait->awaited > 0 && (refused || (wait->started && long_ago));
@@ -48,7 +48,8 @@ void StatusReporter::ReportStatus() {
     status.set_no_client_fits(true);
   }
   status.set_blocked(Blocked());
-  const bool troubled = status.no_client_fits() || status.blocked();
+  const bool troubled = status.no_client_fits() || status.blocked() ||
+                        (flow_.wait() != nullptr && misfits.Querying() > 0);
   std::string detail = troubled ? Explain() : status.detail();
   if (detail != detail_) outdated_ = true;
   detail_ = std::move(detail);

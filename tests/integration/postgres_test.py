@@ -20,8 +20,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from manual import TOP  # noqa: E402
 from query_sites import QuerySitesCase  # noqa: E402
 
-SITE, SQL, TRIAL, STUDY = re.findall(r"(?s)```\w[^\n]*\n(.*?)```",
-                                     (TOP / "docs/databases.md").read_text())
+SITE, SQL, TRIAL, STUDY, PERIODS = re.findall(
+    r"(?s)```\w[^\n]*\n(.*?)```", (TOP / "docs/databases.md").read_text())
 SITES = "abc"
 TABLES = {
     "person": "year_of_birth int",
@@ -89,6 +89,11 @@ class PostgresTest(QuerySitesCase):
         self.write("cohort.sql", SQL)
         subprocess.run(["sh", "-ec", TRIAL], cwd=self.cwd, check=True,
                        env=os.environ | {"PATH": f"{self.bin}:{os.environ['PATH']}"})
+        self.write("periods.sql", PERIODS)
+        self.write("periods.csv",
+                   self.parley("data --sql periods.sql cohort.csv").split("\n", 1)[1])
+        self.assertAlmostEqual(*(self.lines(f"fit {words}")[0]["log_likelihood"] for words in (
+            "Surv(start,stop,stroke)~treated periods.csv", "Surv(days,stroke)~treated cohort.csv")))
         self.write("plan.textproto", self.read("plan.textproto") + 'name: "af" purpose: "A test." '
                    f'analysts: "" sites: {list(SITES)} end_date: "2999-01-01" secure_sum: true')
         study = " ".join(word.replace(" ", "") for word in [*shlex.split(STUDY), self.address])

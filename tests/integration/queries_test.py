@@ -92,8 +92,10 @@ class QueriesTest(QuerySitesCase):
         self.assertEqual(describe.wait(120), 0)
         self.assertIn("120", self.read("out"))
         self.write("b/slow", "")
-        self.submit("t", TRAINING + "cohort { min: 2 } stop { rounds: 1 }")
-        self.wait_until(lambda: self.calls("b") == 2)
+        self.submit("t", TRAINING + "cohort { min: 1 } stop { rounds: 1 }")
+        self.wait_until(lambda: "data set (b); waiting" in self.status("t-1")["detail"],
+                        lambda: self.status("t-1"))
+        self.assertNotIn("is blocked", self.read("server.log"))
         client.terminate()
         self.assertEqual(client.wait(120), 0)
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/discretion.h"
+#include "common/wire/query_hold.h"
 #include "google/protobuf/util/message_differencer.h"
 
 namespace parley::session_internal {
@@ -60,7 +61,7 @@ void RunOffer::Hold() {
   offer_.accepted = false;
   offer_.held_for = reason;
   ClearNotices();
-  if (reason != session_event::Reviewed::kQuerying) {
+  if (reason != kQueryHold) {
     link_->SetSiteNotice(
         approved ? v1::SiteNotice::OUTSIDE_HOURS
                  : v1::SiteNotice::AWAITING_APPROVAL,
@@ -111,12 +112,11 @@ bool RunOffer::Matches(const v1::ServerMessage& message) const {
 
 std::string RunOffer::Describe() const {
   if (offer_.held_for.empty()) return "reviewing the coordinator's offer";
-  return absl::StrCat(
-      "run ", offer_.message.run(), " is on hold: ", offer_.held_for,
-      offer_.awaits->empty() ||
-              offer_.awaits == session_event::Reviewed::kQuerying
-          ? ""
-          : "; review it with `parley approve`");
+  return absl::StrCat("run ", offer_.message.run(),
+                      " is on hold: ", offer_.held_for,
+                      offer_.awaits->empty() || offer_.awaits == kQueryHold
+                          ? ""
+                          : "; review it with `parley approve`");
 }
 
 }  // namespace parley::session_internal

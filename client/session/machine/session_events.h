@@ -35,9 +35,6 @@ struct TrainerMade {
 };
 // Answers Review, as OfferReview::Check does.
 struct Reviewed {
-  // The `awaits` for which nobody has to approve anything.
-  static constexpr char kQuerying[] = "running the query of its data set";
-
   uint64_t offer;
   absl::StatusOr<std::string> awaits;
   absl::Time wall_time;

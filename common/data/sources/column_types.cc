@@ -99,7 +99,7 @@ absl::StatusOr<ColumnType> ColumnTyper::TypeFor(
     const bool as_written = (uses.pattern || uses.cast_to_text) && !whole_;
     return uses.number ? kNumber : as_written ? kText : own;
   }
-  if (uses.cast_to_text) return own;
+  if (uses.cast_to_text && !uses.number) return own;
   const bool as_truth = uses.number || (uses.condition && !uses.pattern);
   if (!is_text_ && truths_ == values_ && as_truth) return kBoolean;
   const char* const problem =

@@ -275,6 +275,8 @@ def convert_statistics(form: str, catalog: str) -> None:
         if dates is SAS_DATES and not (is_text or given or re.fullmatch(SAS_NUMBERS, display)):
             warning = (f"has the SAS format {display}, but no catalog beside the file has its "
                        "labels, so it is read as numbers; use factor() if they are categories")
+        elif re.match("%-?T[WMQH]", display):
+            warning = "is read as the number of weeks, months, quarters or half-years since 1960"
         columns.append(labelled_column(name, label, values, is_text, labels, warning))
     line(*meta.column_names)
     print_rows(columns)

@@ -1,6 +1,7 @@
 #include "common/data/sources/sql_query.h"
 
 #include <algorithm>
+#include <cmath>
 #include <map>
 #include <set>
 
@@ -54,6 +55,9 @@ int BindField(sqlite3_stmt* insert, int place, ColumnType type,
   if (Timestamp time;
       type == ColumnType::kDate && !is_iso &&
       ReadTimestamp(field, form.dates, time) == DateKind::kDate) {
+    // Some formats store a date as its midnight, and SQL compares the texts.
+    time.has_time =
+        time.days != std::floor(time.days) || time.zone.value_or(0) != 0;
     field = buffer = TimestampText(time);
   } else if (!std::ranges::all_of(field, absl::ascii_isascii)) {
     field = buffer = ComposedText(AsUtf8(field));
@@ -105,6 +109,7 @@ class SqlQuery {
       PARLEY_RETURN_IF_ERROR(Create(table, names));
     }
     PARLEY_RETURN_IF_ERROR(db_.PrepareSelect(sql_).status());
+    PARLEY_RETURN_IF_ERROR(text_.CheckDates());
     PARLEY_ASSIGN_OR_RETURN(const bool correlated, IsCorrelated());
     if (text_.MayDivideIntegers()) {
       LogWarning(

@@ -120,7 +120,8 @@ void SqlText::AddUses(size_t place, SqlColumnUses& uses) const {
   }
   if (Is(before, " ( ") && Is(after, " as ")) {
     uses.cast_to_text |= Is(after + 1, " text ");
-    uses.number |= Is(after + 1, " int integer real float double numeric ");
+    uses.cast_to_number |=
+        Is(after + 1, " int integer real float double numeric ");
   } else if (Is(before, " ( ") && Is(after, " ) , ")) {
     uses.number |=
         Is(before - 1, " sum avg total abs round ln log sqrt pow power ");
@@ -144,6 +145,7 @@ SqlColumnUses SqlText::UsesOf(absl::string_view column) const {
     if (absl::EqualsIgnoreCase(tokens_[i], column) && !Is(i, " end "))
       AddUses(i, uses);
   }
+  uses.number |= uses.cast_to_number && !uses.cast_to_text;
   return uses;
 }
 
@@ -156,6 +158,30 @@ bool SqlText::JoinsOn(absl::string_view column) const {
       return true;
   }
   return false;
+}
+
+absl::Status SqlText::CheckDates() const {
+  std::vector<size_t> calls;  // The token before each open parenthesis.
+  for (size_t i = 0; i < tokens_.size(); ++i) {
+    if (Is(i, " ( ")) calls.push_back(i - 1);
+    if (!Is(i, " ) ") || calls.empty()) continue;
+    const size_t call = calls.back();
+    calls.pop_back();
+    size_t next = i + 1;
+    while (Is(next, " = < > ! ( in not between ")) ++next;
+    const char* const problem =
+        Is(call, " cast ") && Is(i - 1, " date datetime timestamp ")
+            ? "a CAST to a date keeps only the year; write date(x)"
+        : Is(call, " date datetime ") && Is(i + 1, " + - ")
+            ? "+ and - use only the year of a date; write julianday(x)"
+        : Is(call, " strftime substr ") && !Is(call - 1, " + - * / ") &&
+                IsNumber(next)
+            ? "strftime and substr return text, which no number equals; add + 0"
+            : nullptr;
+    if (problem != nullptr)
+      return absl::InvalidArgumentError(absl::StrCat("in SQLite, ", problem));
+  }
+  return absl::OkStatus();
 }
 
 bool SqlText::MayDivideIntegers() const {

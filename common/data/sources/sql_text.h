@@ -22,6 +22,7 @@ struct SqlColumnUses {
   bool string = false;     // x = 'a'
   bool pattern = false;    // x LIKE 'a%', substr(x, 1, 3)
   bool cast_to_text = false;
+  bool cast_to_number = false;
 };
 
 // Names match as in SQLite: in any ASCII case, and with or without quotes.
@@ -39,6 +40,8 @@ class SqlText {
   bool JoinsOn(absl::string_view column) const;
   // Returns whether there is a / without a decimal constant next to it.
   bool MayDivideIntegers() const;
+  // Refuses habits from other dialects to which SQLite gives another meaning.
+  absl::Status CheckDates() const;
 
  private:
   // `words` has a space before and after each one. `i` may be out of range.

@@ -159,7 +159,7 @@ void CheckPlan(const v1::StudyPlan& plan, const std::string& prefix,
       plan.derive_size() > kMaxDerivedColumns) {
     return complaints.Value(
         prefix + "name",
-        absl::StrCat("names a plan that is too large: the limits are ",
+        absl::StrCat("belongs to a plan that is too large: the limits are ",
                      kMaxPlanBytes, " bytes and ", kMaxDerivedColumns,
                      " derived columns"));
   }

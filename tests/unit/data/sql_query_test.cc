@@ -89,12 +89,21 @@ TEST_F(SqlQueryTest, TheQueryDecidesAmbiguousTypes) {
                           "flag = true", "flag = 't'", "NOT ok"})
     EXPECT_EQ(Rows(absl::StrCat("SELECT count(*) FROM t WHERE ", one)), "1\n")
         << one;
-  for (const char* wrong : {"lab > 100", "ok = 't'", "max(day) - min(day)"})
+  for (const char* wrong :
+       {"lab > 100", "CAST(lab AS TEXT), lab > 10", "CAST(day AS date)",
+        "date(day) + 30", "strftime('%Y', day) = 2020", "ok = 't'",
+        "max(day) - min(day)"})
     EXPECT_THAT(Rows(absl::StrCat("SELECT ", wrong, " FROM t")),
                 HasSubstr("INVALID_ARGUMENT"))
         << wrong;
   EXPECT_EQ(Rows("SELECT strftime('%H%M%f', 'now') + 0, date('now') > '2025'"),
             "0,1\n");
+}
+
+TEST_F(SqlQueryTest, ADateEqualsItsMidnight) {
+  Add("t",
+      "a,b\n2020-01-01,2020-01-01T00:00:00\n2020-01-01,2020-01-01 00:00Z\n");
+  EXPECT_EQ(Rows("SELECT sum(a = b) FROM t"), "2\n");
 }
 
 TEST_F(SqlQueryTest, PassesOnLabelsAndLevels) {

@@ -77,12 +77,6 @@ absl::Status NobodyOffers(const v1::ListSitesReply& known,
                    absl::StrJoin(offers, " or ")));
 }
 
-bool IsHeld(const v1::RunStatus& status) {
-  return std::ranges::any_of(status.client(), [](const auto& client) {
-    return client.state() == "waiting";
-  });
-}
-
 // Returns a message if a site that the run names is gone, or else "".
 std::string WhoIsGone(CoordinatorConnection& coordinator,
                       const v1::Cohort& cohort) {
@@ -212,6 +206,12 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
     cohort.mutable_clients()->Assign(chosen.begin(), chosen.end());
   }
   return 0;
+}
+
+bool IsHeld(const v1::RunStatus& status) {
+  return std::ranges::any_of(status.client(), [](const auto& client) {
+    return client.state() == "waiting";
+  });
 }
 
 std::string WhyHopeless(const v1::RunStatus& status, int64_t needed,

@@ -43,6 +43,9 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
                                     v1::RunConfig& config,
                                     std::vector<std::string>& warnings);
 
+// Returns whether a site holds the run, for example for approval.
+bool IsHeld(const v1::RunStatus& status);
+
 // Returns why a run that can do without `spare` sites cannot finish, or an
 // empty string if it may. A run that a site holds for approval may finish.
 std::string WhyHopeless(const v1::RunStatus& status, int64_t needed,

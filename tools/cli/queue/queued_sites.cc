@@ -15,6 +15,7 @@
 #include "common/config/run_text.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
+#include "tools/cli/analysis/ask_sites.h"
 #include "tools/cli/coordinator/await_run.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/coordinator/event_printer.h"
@@ -37,6 +38,7 @@ class QueuedSites final : public SiteRunner {
     const auto is_impossible = [&run](const v1::RunStatus& status) {
       // If all its sites are there and none fits, their data has been rejected.
       return !run.sites.empty() && !HasEnded(status.state()) &&
+             !IsHeld(status) &&
              (status.blocked() || (status.no_client_fits() &&
                                    status.clients() >= std::ssize(run.sites)));
     };
