@@ -68,7 +68,7 @@ parley_needs_pypi(event_file_tensorboard_test)
 add_test(NAME table_files_test
   COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/table_files_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(table_files_test PROPERTIES TIMEOUT 600)
+set_tests_properties(table_files_test PROPERTIES TIMEOUT 600 LABELS servers)
 parley_needs_pypi(table_files_test)
 
 add_test(NAME xgboost_test

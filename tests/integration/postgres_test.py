@@ -9,11 +9,8 @@ import os
 import pathlib
 import re
 import shlex
-import shutil
-import signal
 import subprocess
 import sys
-import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
@@ -54,28 +51,6 @@ cat(sprintf("%.15g", c(nrow(d), coef(fit), sqrt(diag(vcov(fit))))))
 
 class PostgresTest(QuerySitesCase):
     bin = pathlib.Path(sys.argv.pop(1)).resolve()
-
-    def start_postgres(self):
-        """It listens only on a socket in a new folder, which `service=SITE` names."""
-        programs = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"))
-        folder = self.enterContext(tempfile.TemporaryDirectory(dir="/tmp"))
-        user = "nobody" if os.getuid() == 0 else None  # PostgreSQL refuses root.
-        if user:
-            shutil.chown(folder, user)
-        subprocess.run([programs / "initdb", "-N", "-A", "trust", "-U", "site", "db"], cwd=folder,
-                       user=user, check=True, stdout=subprocess.DEVNULL)
-        server = subprocess.Popen([programs / "postgres", "-F", "-D", "db", "-h", "", "-k", folder],
-                                  cwd=folder, user=user)
-        self.addCleanup(server.wait)
-        self.addCleanup(server.send_signal, signal.SIGINT)
-        self.write("services", "".join(f"[{name}]\nhost={folder}\nuser=site\ndbname=postgres\n"
-                                       f"options=-csearch_path={name}\n" for name in SITES))
-        os.environ["PGSERVICEFILE"] = str(self.cwd / "services")
-        self.wait_until(lambda: subprocess.call(["pg_isready", "-qd", "service=a"]) == 0)
-
-    def psql(self, site, text):
-        subprocess.run(["psql", f"service={site}", "-Xq", "-v", "ON_ERROR_STOP=1"], input=text,
-                       text=True, cwd=self.cwd, check=True)
 
     def test_the_manuals_omop_study_equals_coxph(self):
         expected = subprocess.check_output(["Rscript", "-"], input=R, text=True, cwd=self.cwd)

@@ -6,6 +6,7 @@ usage: table_files_test.py BIN_DIR, with a Python that has the extra `tables` an
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 import csv
 import datetime
@@ -14,6 +15,7 @@ import io
 import json
 import os
 import pathlib
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -27,6 +29,7 @@ import pyarrow.parquet
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from query_sites import QuerySitesCase  # noqa: E402
 from r_reference import run_r  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -124,6 +127,12 @@ class TableFilesTest(unittest.TestCase):
         pathlib.Path("run.textproto").write_text(run)
         parley("simulate", "run.textproto")
 
+    def test_an_event_named_no_is_pointed_out(self) -> None:
+        words = ("fit", "race ~ kg", "--family", "binomial", "table:a.sav,replace=race:black=Yes,"
+                 "replace=race:other=No,replace=race:white=No")
+        done = parley(*words)
+        self.assertIn("the event is No", done.stdout + done.stderr)
+
     def test_labels(self) -> None:
         self.assertEqual(columns_of("odd.sav"), {
             "part": ["1", "2", "3"], "same": ["None", "x (2)", "x (3)"], "text": ["NA", "", "01"],
@@ -166,6 +175,32 @@ class TableFilesTest(unittest.TestCase):
                               ("a.dta", "pyreadstat")):
             for python in ("./bare", "./absent"):
                 self.assertIn(package, parley("data", file, fails=True, python=python).stderr)
+
+
+class SitesTest(QuerySitesCase):
+    bin = BIN
+    assert_fit = TableFilesTest.assert_fit
+
+    def test_postgres_gives_the_same_fit_also_beside_files(self) -> None:
+        self.start_postgres()
+        self.psql("a", "CREATE SCHEMA a; CREATE TABLE t(low int, age int, kg float, race text, "
+                  f"seen date);\n\\copy t FROM '{os.getcwd()}/a.csv' CSV HEADER NULL 'NA'")
+        self.site("a", 'dataset { name: "t" command: ["psql", "service=a", "--csv", "-cTABLE t"] }')
+        self.assert_fit(EXPECTED["one"], self.address, "--dataset", "t")
+
+        os.environ["PARLEY_PYTHON"] = sys.executable
+        for site, file in ("b", "a.sav"), ("c", "a.dta"):
+            (self.cwd / site / "data").mkdir(parents=True)
+            shutil.copy(file, self.cwd / site / "data/t")
+        self.site("b", 'approval {} dataset { name: "t" data: "table:data/t" }')
+        self.site("c", 'dataset { name: "raw" data: "table:data/t" hidden: true } '
+                       'dataset { name: "t" sql: "SELECT * FROM raw" }')
+        self.assertRegex(self.parley(f"sites {self.address} --dataset t"),
+                         r"b, c +category +\[black \| other \| white\]")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            fit = pool.submit(self.assert_fit, EXPECTED["three"], self.address, "--dataset", "t")
+            self.approve("b", "fit-2")
+            fit.result()
 
 
 if __name__ == "__main__":

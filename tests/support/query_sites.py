@@ -1,6 +1,12 @@
 """A queue with sites whose data sets are commands or SQL."""
 
 import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import tempfile
 
 from guards import GuardTest
 
@@ -39,3 +45,25 @@ class QuerySitesCase(GuardTest):
         self.wait_until(lambda: any(request["run"] == name for request in
                                     self.lines(f"approve --state {site}/state")))
         return self.parley(f"approve --state {site}/state {name} --yes")
+
+    def start_postgres(self):
+        """It listens only on a socket in a new folder, which the services a, b and c name."""
+        programs = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"))
+        folder = self.enterContext(tempfile.TemporaryDirectory(dir="/tmp"))
+        user = "nobody" if os.getuid() == 0 else None  # PostgreSQL refuses root.
+        if user:
+            shutil.chown(folder, user)
+        subprocess.run([programs / "initdb", "-N", "-A", "trust", "-U", "site", "db"], cwd=folder,
+                       user=user, check=True, stdout=subprocess.DEVNULL)
+        server = subprocess.Popen([programs / "postgres", "-F", "-D", "db", "-h", "", "-k", folder],
+                                  cwd=folder, user=user)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.send_signal, signal.SIGINT)
+        self.write("services", "".join(f"[{name}]\nhost={folder}\nuser=site\ndbname=postgres\n"
+                                       f"options=-csearch_path={name}\n" for name in "abc"))
+        os.environ["PGSERVICEFILE"] = str(self.cwd / "services")
+        self.wait_until(lambda: subprocess.call(["pg_isready", "-qd", "service=a"]) == 0)
+
+    def psql(self, site, text):
+        subprocess.run(["psql", f"service={site}", "-Xq", "-v", "ON_ERROR_STOP=1"], input=text,
+                       text=True, cwd=self.cwd, check=True)
