@@ -20,7 +20,8 @@ import pandas
 QUERY = """SELECT id, age, sex, count(icd) AS diagnoses,
   min(CASE WHEN icd LIKE 'I4%' THEN day END) AS first
 FROM person LEFT JOIN diagnosis USING (id) GROUP BY id"""
-SCHEMA = """CREATE TABLE person(id INTEGER, age INTEGER, sex TEXT);
+SCHEMA = """PRAGMA temp_store = MEMORY;
+CREATE TABLE person(id INTEGER, age INTEGER, sex TEXT);
 CREATE TABLE diagnosis(id INTEGER, icd TEXT, day TEXT)"""
 
 
