@@ -37,7 +37,7 @@ constexpr size_t kTagBytes = 4;
 constexpr char kNumberLabelTag[] = "numb";  // The bytes of a double.
 constexpr char kTextLabelTag[] = "text";
 constexpr char kWrittenLabelTag[] = "writ";
-constexpr char kClassesTag[] = "clas";  // DataSummary.classes, in decimal.
+constexpr char kClassesTag[] = "clas";      // DataSummary.classes, in decimal.
 constexpr char kPlacedLabelTag[] = "plac";  // One of DataSummary.label_levels.
 // Is followed by a column's tag, and one of its ColumnSummary.levels.
 constexpr char kPlacedLevelTag[] = "levl";

@@ -99,7 +99,7 @@ class QueriesTest(QuerySitesCase):
         client.terminate()
         self.assertEqual(client.wait(120), 0)
 
-    def test_gossip_peers_and_devices_train_on_a_query(self):
+    def test_gossip_and_check_in_runs_train_on_a_query(self):
         for name in "ab":
             self.rows(60, name)
             self.site(name, SITE.replace('"rows"', '"raw" hidden: true')

@@ -88,7 +88,6 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
            {"data.outcome", "data { outcome: 'a' }"},
            {"data.where", "data { where: 'a' }"},
            {"study", "study {}"},
-           {"study.query", "study { query {} }"},
            {"purpose", "purpose: 'a'"},
            {"data.images", "data { images {} }"},
            {"data.partition.consecutive",
@@ -107,6 +106,8 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
     EXPECT_OK(Check(run, ClientFeatureNames()));
   }
   EXPECT_OK(Check("aggregation { fed_buff { size: 2 } }", {}));
+  EXPECT_THAT(Check("study { query {} }", {"study"}),
+              StatusIs(StatusCode::kFailedPrecondition, "study.query"));
 }
 
 TEST(ClientFeaturesTest, OnlyNewSettingsOfADescriptionNeedANewClient) {

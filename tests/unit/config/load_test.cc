@@ -365,6 +365,7 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                                           "MergeOf.tensors",
                                           "TensorSpec.name",
                                           "Csv.target",
+                                          "Csv.table",
                                           "Csv.ignore",
                                           "Text.alphabet",
                                           "Arrays.target",

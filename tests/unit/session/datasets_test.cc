@@ -67,7 +67,7 @@ TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
            Dataset("a",
                    "hidden: true limits { min_rows: 30 submitters: 'alice' "
                    "unit_column: 'id' models: ['cox', 'mlp'] }") +
-           Dataset("b", "limits { min_rows: 3 models: ['linear', 'cox'] }") +
+           Dataset("b", "limits { min_rows: 3 models: ['logistic', 'cox'] }") +
            Dataset("c") + "dataset { name: 'v' sql: 'SELECT id FROM a' }")
           .value();
   const RunData data =

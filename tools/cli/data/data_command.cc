@@ -181,7 +181,7 @@ int DataCommand(int argc, const char* const* argv) {
        "  $ parley data mine.csv\n"
        "  $ parley data mine.csv --target outcome > mine.textproto\n"
        "  $ parley run mine.textproto\n"
-       "  $ parley data --sql cohort.sql person.csv visit.dta > cohort.csv\n",
+       "  $ parley data --sql join.sql person.csv visit.dta > joined.csv\n",
        1, 1000});
   flags.Add("target", &target, "COLUMN",
             "Column that the model should predict.");
