@@ -8,6 +8,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -42,6 +43,9 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(SpecOf(dataset)));
   auto* const csv = std::get_if<CsvOptions>(&kind);
   if (csv == nullptr) return absl::OkStatus();
+  // A name and a type take ten bytes or more, so these would not fit an offer.
+  if (std::cmp_greater(dataset.columns_size(), kMaxOfferedBytes / 10))
+    return absl::OutOfRangeError("it has too many columns");
   const DisclosureRules rules = RulesFor(site, {});
   const bool has_budget =
       site.has_max_epsilon() || dataset.limits().has_max_epsilon();
