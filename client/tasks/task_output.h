@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/model/parameters.h"
+#include "common/privacy/tally.h"
 #include "common/wire/chunk.h"
 #include "parley/v1/coordinator.pb.h"
 
@@ -41,6 +42,9 @@ struct TaskOutput {
   // of this client's rows.
   std::string series = {};
   uint64_t rows_hash = 0;
+  // Further entries of the answer's tally, which only a secure sum sends. They
+  // may be long, and so are not converted to a message and back.
+  Tally tally_to_mask = {};
 };
 
 // Lists the output's payloads in its answer. `spec` is the run's.

@@ -17,6 +17,8 @@ namespace parley {
 
 // SCAFFOLD's entry: the weight of a client that has no control variate yet.
 inline constexpr char kNewWeightEntry[] = "new_weight";
+// The entry that Task.sum_bytes is about.
+inline constexpr char kSumsEntry[] = "sums";
 
 // Negates a two's complement number whose lowest word comes first.
 void NegateWords(absl::Span<uint64_t> number);
@@ -30,6 +32,9 @@ class Tally {
   struct Entry {
     uint32_t width = 1;
     std::vector<uint64_t> words;
+    // If it is less than 8, `width` is 1, and only so many low bytes of each
+    // number are masked and sent.
+    uint32_t bytes = 8;
 
     // These two require as many words as the entry has.
     void Add(absl::Span<const uint64_t> other);
@@ -41,6 +46,9 @@ class Tally {
   // Returns InvalidArgument if the message is malformed.
   static absl::StatusOr<Tally> FromProto(const v1::Tally& message);
   v1::Tally ToProto() const;
+  // The same without zeros and unused bytes. Releases before 0.5 cannot read
+  // it, and its size depends on the numbers.
+  v1::Tally ToPackedProto() const;
 
   // Counts take 8 bytes each and may be negative. The getters return nothing if
   // there is no entry of that name and kind; callers must check the size.
@@ -53,6 +61,8 @@ class Tally {
 
   // Adds `other`, and drops the entries that it lacks or has in another size.
   void Add(const Tally& other);
+  // Does the same, or returns the error of FromProto and changes nothing.
+  absl::Status Add(const v1::Tally& other);
 
   Entries& entries() { return entries_; }
   const Entries& entries() const { return entries_; }

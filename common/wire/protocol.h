@@ -50,6 +50,8 @@ inline constexpr char kPulseFeature[] = "pulse";
 inline constexpr char kKitOutdatedFeature[] = "kit_outdated";
 // The client knows data.held_out_by_content. Other clients are not sent it.
 inline constexpr char kContentSplitFeature[] = "content_split";
+// The client understands SecureTask.Mask.follow_up.
+inline constexpr char kFollowUpSumsFeature[] = "follow_up_sums";
 
 }  // namespace parley
 

@@ -46,6 +46,7 @@ struct Client {
   bool wants_final_model = false;  // It has kFinalModelFeature.
   bool splits_by_content = false;  // It has kContentSplitFeature.
   bool sends_deviance = false;     // It has kDevianceFeature.
+  bool follows_up_sums = false;    // It has kFollowUpSumsFeature.
   bool is_device = false;          // It has checked in, and leaves again.
   // Of a device: the latest PrivacyUse.updates since it registered.
   int64_t reported_updates = 0;

@@ -91,6 +91,8 @@ struct RunPhase {
   // If the program needs only the sum of the answers, this names that sum in
   // lower-case letters. With privacy.secure_sum, it then learns nothing else.
   std::string purpose;
+  // The sum is of no use unless it has all clients of the previous one.
+  bool same_clients = false;
   // The payloads may be much larger than those of the previous round.
   bool new_range = false;
   bool restarts_states = false;  // As in RoundOpened.
