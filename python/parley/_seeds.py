@@ -61,26 +61,28 @@ class Stream(NamedTuple):
 
 
 @contextlib.contextmanager
-def seeded(seed: int, streams: Iterable[Stream] = ()) -> Iterator[None]:
+def seeded(seed: int, streams: Iterable[Stream] = (), *, cpu_only: bool = False) -> Iterator[None]:
     """Seeds `streams` and the global generators of random, NumPy and PyTorch, and restores
-    their states afterwards."""
+    their states afterwards. `cpu_only` leaves out PyTorch's other devices, which are slow to
+    seed even if the machine has none."""
     with _lock, contextlib.ExitStack() as stack:
-        for i, stream in [*((-1, one) for one in _global_streams()), *enumerate(streams)]:
+        for i, stream in [*((-1, one) for one in _global_streams(cpu_only)), *enumerate(streams)]:
             stack.callback(stream.set_state, stream.get_state())
             # The user's seeds add nothing to a secret, and may differ after a restart.
             stream.seed(derive(seed, i, 0 if isinstance(seed, Secret) else stream.salt))
         yield
 
 
-def _global_streams() -> Iterator[Stream]:
+def _global_streams(cpu_only: bool = False) -> Iterator[Stream]:
     yield Stream(random.getstate, random.setstate, random.seed, 0)
     yield Stream(np.random.get_state, np.random.set_state,
                  lambda seed: np.random.seed(numpy_seed(seed)), 1)
     if (torch := sys.modules.get("torch")) is not None:
         if torch.cuda.is_initialized():  # manual_seed below seeds all devices
             yield Stream(torch.cuda.get_rng_state_all, torch.cuda.set_rng_state_all, int, 2)
+        owner = torch.default_generator if cpu_only else torch
         yield Stream(torch.get_rng_state, torch.set_rng_state,
-                     functools.partial(_seed_torch, torch), 2)
+                     functools.partial(_seed_torch, owner), 2)
 
 
 def numpy_seed(seed: int) -> Any:

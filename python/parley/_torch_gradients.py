@@ -6,6 +6,8 @@ The model sees each unit as a batch of its own, so no layer or loss can mix two 
 from __future__ import annotations
 
 import contextlib
+import functools
+import math
 import warnings
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any
@@ -46,6 +48,11 @@ class UnitBatch:
         if isinstance(part, Mapping):
             return type(part), *((key, self._describe(one)) for key, one in part.items())
         return (type(part), part) if isinstance(part, (str, int, type(None))) else object()
+
+
+def stack(units: Sequence[UnitBatch]) -> list[torch.Tensor]:
+    """Returns copies of the tensors of alike units, with the units on a new first axis."""
+    return [torch.stack(column) for column in zip(*(unit.tensors for unit in units))]
 
 
 class _Host(torch.nn.Module):  # type: ignore[misc]
@@ -97,8 +104,11 @@ class UnitGradients:
                  parameters: Sequence[torch.Tensor]) -> None:
         self._host, self._parameters = _Host(model, objective), parameters
         self.buffers = ScratchBuffers(model)
+
+    @functools.cached_property
+    def _values(self) -> dict[str, torch.Tensor]:
         names = {p: name for name, p in self._host.named_parameters()}
-        self._values = {names[p]: p.detach() for p in parameters}
+        return {names[p]: p.detach() for p in self._parameters}
 
     def at_once(self) -> int:
         """Returns the number of units whose gradients may be in memory together."""
@@ -130,13 +140,16 @@ class UnitGradients:
     def of_alike(self, units: Sequence[UnitBatch]) -> Gradients:
         """Vectorizes over units that have the same likeness. Raises an exception if torch.func
         cannot do that, as for a model whose control flow depends on its input."""
+        return self.of_stacked(units[0], stack(units))
+
+    def of_stacked(self, like: UnitBatch, stacked: Sequence[torch.Tensor]) -> Gradients:
+        """The same for the stacked tensors of units that have the likeness of `like`."""
         def loss(values: Mapping[str, torch.Tensor], *tensors: torch.Tensor) -> torch.Tensor:
             rest = iter(tensors)
-            batch = map_tensors(units[0].batch, lambda _: next(rest))
+            batch = map_tensors(like.batch, lambda _: next(rest))
             with _SharedBranches(tensors):
                 return torch.func.functional_call(self._host, values, (batch,))
 
-        stacked = [torch.stack(column) for column in zip(*(unit.tensors for unit in units))]
         # The fused kernels of attention cannot be vectorized.
         unfused = torch.nn.attention.sdpa_kernel(torch.nn.attention.SDPBackend.MATH)
         with unfused, self.buffers.fresh(), torch.no_grad(), warnings.catch_warnings():
@@ -177,13 +190,15 @@ class ClippedSum:
     def add(self, gradients: Gradients) -> int:
         """Returns the number of units that it has left out. It changes nothing if it raises."""
         gradients = [_as_floats(gradient) for gradient in gradients]
-        norms = torch.cat([_part_norms(gradient).cpu() for gradient in gradients], 1).double()
-        norms = torch.linalg.vector_norm(norms, dim=1)
-        finite = norms.isfinite()
-        if left_out := len(finite) - int(finite.sum()):
-            norms, gradients = norms[finite], [gradient[finite] for gradient in gradients]
+        flats = [_flatten(gradient) for gradient in gradients]
+        parts = torch.stack([norm.cpu() for flat, _ in flats for norm in _part_norms(flat)], 1)
+        norms = torch.linalg.vector_norm(parts.double(), dim=1)
+        if left_out := sum(not math.isfinite(norm) for norm in norms.tolist()):
+            finite = norms.isfinite()
+            norms, flats = norms[finite], [(flat[finite], strides) for flat, strides in flats]
         factors = (self._clip_norm / norms).clamp(max=1)
-        sums = [_weighted_sum(factors.to(gradient), gradient) for gradient in gradients]
+        sums = [(factors.to(flat) @ flat).as_strided(gradient.shape[1:], strides)
+                for gradient, (flat, strides) in zip(gradients, flats)]
         for total, one in zip(self.totals, sums):
             total += one.to(total.device)
         return left_out
@@ -195,19 +210,17 @@ def _as_floats(tensor: torch.Tensor) -> torch.Tensor:
     return tensor if tensor.dtype == torch.float64 else tensor.float()
 
 
-def _memory_order(gradients: torch.Tensor) -> list[int]:
-    """Returns an order of the axes, with the units first, in which flattening copies nothing."""
-    return [0, *sorted(range(1, gradients.dim()), key=gradients.stride, reverse=True)]
+def _flatten(gradients: torch.Tensor) -> tuple[torch.Tensor, Sequence[int]]:
+    """Returns a row for each unit, in the order of memory so as to copy nothing, and the strides
+    that give a row the parameter's shape."""
+    order = sorted(range(1, gradients.dim()), key=gradients.stride, reverse=True)
+    strides, size = [0] * len(order), 1
+    for axis in reversed(order):
+        strides[axis - 1], size = size, size * gradients.shape[axis]
+    return gradients.permute(0, *order).reshape(-1, size), strides
 
 
-def _part_norms(gradients: torch.Tensor) -> torch.Tensor:
-    """Returns, for each unit, the norms of parts of its gradient."""
-    flat = gradients.permute(_memory_order(gradients)).reshape(len(gradients), -1)
-    return torch.stack([torch.linalg.vector_norm(part, dim=1)
-                        for part in flat.split(_LONGEST_FLOAT_NORM, 1)], 1)
-
-
-def _weighted_sum(factors: torch.Tensor, gradients: torch.Tensor) -> torch.Tensor:
-    order = _memory_order(gradients)
-    total = torch.tensordot(factors, gradients.permute(order), 1)
-    return total.permute([order.index(axis) - 1 for axis in range(1, gradients.dim())])
+def _part_norms(flat: torch.Tensor) -> list[torch.Tensor]:
+    """Returns, for each part of the gradient, its norm for each unit."""
+    parts = flat.split(_LONGEST_FLOAT_NORM, 1) if flat.shape[1] > _LONGEST_FLOAT_NORM else [flat]
+    return [torch.linalg.vector_norm(part, dim=1) for part in parts]

@@ -10,8 +10,8 @@ import math
 import pickle
 import random
 import secrets
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -22,14 +22,15 @@ from ._bridge import describe
 from ._job import Task
 from ._private import UnitTask
 from ._seeds import Secret, Stream, seeded
-from ._torch_gradients import ClippedSum, ScratchBuffers, UnitBatch, UnitGradients
+from ._torch_gradients import ClippedSum, ScratchBuffers, UnitBatch, UnitGradients, stack
+from ._torch_layers import LayerGradients
 from ._torch_measures import Meter, cancels_class_weights
 from ._torch_mixing import check_behaviour, check_layers
 from ._torch_objective import Loss, Objective
 from ._torch_reach import check_loss_parameters
 from ._torch_state import Tensors, listed, run_name, tensor_like, to_array
 from ._torch_steps import MakeOptimizer, local_settings_of
-from ._torch_trial import can_vectorize, check_hooks, check_reach, fill_zeros
+from ._torch_trial import can_use_layers, can_vectorize, check_hooks, check_reach, fill_zeros
 from ._torch_units import Units
 from ._wire import Parameters
 
@@ -37,7 +38,22 @@ _TRIED_UNITS = 32  # A run is refused if none of so many units works.
 _REACHING_UNITS = 256  # A run is refused if a parameter gets a gradient from none of so many.
 _MOST_GROUPS = 64  # of units that wait in memory for others like them
 
+_GroupSize = Callable[[UnitBatch, int], int]  # for units like this one, with so many rows each
+
 _log = logging.getLogger("parley")
+
+
+class _Group(NamedTuple):
+    """Units that have the likeness of `like`."""
+
+    like: UnitBatch
+    size: int
+    stacked: Callable[[], Sequence[torch.Tensor]]  # returns copies, which the model may change
+    units: Iterable[UnitBatch]
+
+    @staticmethod
+    def of(units: Sequence[UnitBatch]) -> _Group:
+        return _Group(units[0], len(units), functools.partial(stack, units), units)
 
 
 class PrivateRows:
@@ -52,7 +68,8 @@ class PrivateRows:
         self._initial, self._epochs, self._streams, self._move = initial, epochs, streams, move
         self._objective = Objective(model, loss)
         self._tried: list[str] = []  # the trainable parameters at the last successful trial
-        self._vectorized = False
+        self._vectorized = self._by_layers = False
+        self._cpu_only = False  # The machine is known to have no other device.
         self._warned = False
 
     def __call__(self, parameters: Parameters, task: Task) -> Mapping[str, Any]:
@@ -60,7 +77,7 @@ class PrivateRows:
         self._move()
         self._model.train(task.kind != "evaluate_units")
         # A coordinator that knew the dropout masks could tell where a row is in its batch.
-        with seeded(Secret(secrets.randbits(256)), self._streams):
+        with seeded(Secret(secrets.randbits(256)), self._streams, cpu_only=self._cpu_only):
             if task.kind == "count_units":
                 return self._count(task)
             trainable = self._load(parameters)
@@ -106,6 +123,8 @@ class PrivateRows:
         if self._tried != list(self._trainable()) and counts["training_units"]:
             self._try_training(task, counts["training_units"])
             self._tried = list(self._trainable())
+            self._cpu_only = hasattr(torch, "accelerator") and not (
+                torch.accelerator.is_available() or torch.cuda.is_available())
         if task.config.evaluation.federated:
             counts["held_out_units"] = self._test.count(task)
         if counts["held_out_units"]:
@@ -174,11 +193,14 @@ class PrivateRows:
             check_reach(gradients, self._trainable(),
                         itertools.chain([batch], self._spread_batches(task, units)))
             # vmap would share the random numbers of Python and NumPy among units.
-            self._vectorized, before = False, self._random_states()
+            self._vectorized, self._by_layers, before = False, False, self._random_states()
             with contextlib.suppress(Exception):
                 gradients.of_alike([UnitBatch(batch)] * 2)
                 self._vectorized = (self._random_states() == before
                                     and can_vectorize(self._model, gradients, batch))
+                self._by_layers = self._vectorized and can_use_layers(
+                    self._model, gradients, LayerGradients(self._model, self._loss, trainable),
+                    UnitBatch(batch))
         finally:
             self._load_initial()
 
@@ -199,13 +221,26 @@ class PrivateRows:
     def _sum(self, trainable: Sequence[torch.Tensor], task: UnitTask) -> list[Any]:
         gradients = UnitGradients(self._model, self._objective, trainable)
         total = ClippedSum(trainable, task.clip_norm)
-        for units in self._groups(task, gradients.at_once() if self._vectorized else 1):
+        at_once, batch_size = gradients.at_once(), self._train.batch_size()
+        layers = None
+        if self._by_layers:
+            with contextlib.suppress(Exception):  # The model may have changed since the trial.
+                layers = LayerGradients(self._model, self._loss, trainable)
+
+        def most(like: UnitBatch, rows: int) -> int:
+            few = layers.few_rows if layers and layers.takes(like) else 1
+            return min(at_once, max(few, batch_size // rows)) if self._vectorized else 1
+
+        table = self._vectorized and self._train.is_table()
+        for group in self._table_groups(task, most) if table else self._groups(task, most):
             task.check()
             left_out = None
-            if len(units) > 1:
+            if group.size > 1:
                 with contextlib.suppress(Exception):  # The loop below finds the unit at fault.
-                    left_out = total.add(gradients.of_alike(units))
-            for unit in units if left_out is None else ():
+                    left_out = total.add(
+                        layers.of_stacked(group.stacked()) if layers and layers.takes(group.like)
+                        else gradients.of_stacked(group.like, group.stacked()))
+            for unit in group.units if left_out is None else ():
                 try:
                     left_out = total.add(gradients.of_one(unit.batch)) or left_out
                 except Exception as error:
@@ -214,25 +249,35 @@ class PrivateRows:
                 self._skip("its gradient is not finite")
         return [one.cpu().numpy() for one in total.totals]
 
-    def _groups(self, task: UnitTask, most: int) -> Iterator[list[UnitBatch]]:
-        """Yields groups of up to `most` alike units. A group has no more rows than a batch of
-        the loader, unless it is a single unit."""
+    def _table_groups(self, task: UnitTask, most: _GroupSize) -> Iterator[_Group]:
+        """Yields groups whose units are read together, unless they are needed one by one."""
+        for like, _ in itertools.islice(self._read(task.units, task), 1):
+            size = most(like, 1)
+            for start in range(0, len(task.units), size):
+                units = task.units[start:start + size]
+                yield _Group(like, len(units), functools.partial(self._train.stacked, units, task),
+                             (unit for unit, _ in self._read(units, task)))
+
+    def _groups(self, task: UnitTask, most: _GroupSize) -> Iterator[_Group]:
+        """Reads each unit alone, and yields groups of alike ones."""
         waiting: dict[Hashable, list[UnitBatch]] = {}
-        batch_size = self._train.batch_size()
-        for index in task.units:
-            rows = self._train.rows_of(index, task)
-            try:
-                unit = UnitBatch(self._train.batch(rows))
-            except Exception as error:
-                self._skip(describe(error))
-                continue
+        for unit, rows in self._read(task.units, task):
             group = waiting.setdefault(unit.likeness, [])
             group.append(unit)
-            if len(group) >= min(most, batch_size // len(rows)):
-                yield waiting.pop(unit.likeness)
+            if len(group) >= most(unit, rows):
+                yield _Group.of(waiting.pop(unit.likeness))
             elif len(waiting) > _MOST_GROUPS:
-                yield waiting.pop(next(iter(waiting)))
-        yield from waiting.values()
+                yield _Group.of(waiting.pop(next(iter(waiting))))
+        yield from map(_Group.of, waiting.values())
+
+    def _read(self, units: Sequence[int], task: Task) -> Iterator[tuple[UnitBatch, int]]:
+        """Yields each unit that can be read, with its number of rows."""
+        for index in units:
+            rows = self._train.rows_of(index, task)
+            try:
+                yield UnitBatch(self._train.batch(rows)), len(rows)
+            except Exception as error:
+                self._skip(describe(error))
 
     def _evaluate(self, task: UnitTask) -> Mapping[str, Any]:
         buffers, results = ScratchBuffers(self._model), []

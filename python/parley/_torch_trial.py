@@ -9,7 +9,8 @@ from typing import Any
 import torch
 
 from ._seeds import seeded
-from ._torch_gradients import UnitBatch, UnitGradients
+from ._torch_gradients import UnitBatch, UnitGradients, stack
+from ._torch_layers import LayerGradients
 from ._torch_reach import hook_tables
 from ._torch_state import listed
 
@@ -81,6 +82,17 @@ def can_vectorize(model: torch.nn.Module, gradients: UnitGradients, batch: Any) 
             return False
         model.eval()  # Their dropout may differ despite the same seed.
         return _agree(both())
+    finally:
+        model.train()
+
+
+def can_use_layers(model: torch.nn.Module, gradients: UnitGradients, layers: LayerGradients,
+                   unit: UnitBatch) -> bool:
+    """Returns whether `layers` finds the gradients that autograd does, or raises its error."""
+    try:
+        model.eval()  # without dropout
+        return layers.takes(unit) and _agree(
+            zip(layers.of_stacked(stack([unit])), gradients.of_one(unit.batch)))
     finally:
         model.train()
 

@@ -7,7 +7,9 @@ from collections.abc import Collection, Sequence
 from typing import Any
 
 import numpy as np
+import torch
 from torch.utils import data
+from torch.utils.data._utils import collate
 
 from ._job import Task
 from ._torch_batches import batch_size_of
@@ -62,6 +64,32 @@ class Units:
     def batch(self, rows: Sequence[int]) -> Any:
         """Reads and collates the rows."""
         return self.loader.collate_fn([self.loader.dataset[row] for row in rows])
+
+    def is_table(self) -> bool:
+        """Returns whether all units are alike, and reading one only copies rows of tensors.
+        Matrices of integers may be masks, by which UnitBatch tells units apart."""
+        dataset, _ = self._source([])
+        return (not self.has_persons and type(dataset) is data.TensorDataset
+                and self.loader.collate_fn is data.default_collate
+                and collate.default_collate_fn_map.get(torch.Tensor) is collate.collate_tensor_fn
+                and all(type(one) is torch.Tensor and one.layout == torch.strided
+                        and not one.is_nested and (one.dim() == 1 or one.is_floating_point())
+                        for one in dataset.tensors))
+
+    def stacked(self, units: Sequence[int], task: Task) -> list[torch.Tensor]:
+        """Returns the stacked tensors of the units' batches, if is_table()."""
+        dataset, rows = self._source([self.rows_of(unit, task)[0] for unit in units])
+        index = torch.from_numpy(np.array(rows, np.int64)[:, None])
+        return [one[index].contiguous() for one in dataset.tensors]
+
+    def _source(self, rows: Sequence[int]) -> tuple[Any, Sequence[int]]:
+        """Returns the data set behind any subsets, and the rows' indices in it."""
+        dataset = self.loader.dataset
+        while type(dataset) is data.Subset and getattr(dataset.indices, "ndim", 1) == 1:
+            dataset, keys = dataset.dataset, [dataset.indices[row] for row in rows]
+            # A tensor of shape [1] would pass for an index, but selects a row of another shape.
+            rows = [operator.index(key.tolist() if torch.is_tensor(key) else key) for key in keys]
+        return dataset, rows
 
     def batch_size(self) -> int:
         """Returns the number of rows that the user knows to fit into memory."""

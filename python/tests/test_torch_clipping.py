@@ -1,5 +1,6 @@
 """What a PyTorch client computes for privacy.dp, without the programs."""
 
+import contextlib
 import copy
 import dataclasses
 import logging
@@ -337,14 +338,141 @@ def test_each_row_has_secret_random_numbers_of_its_own(layer):
     assert all(55 < one < 145 for one in kept) and len(set(kept)) > 1
 
 
-def test_no_more_rows_are_in_memory_than_in_a_batch_of_the_loader(monkeypatch):
-    ours, sizes = client(mlp()), []
+@pytest.mark.parametrize("rows", [ROWS, list(ROWS)], ids=["table", "list"])
+@pytest.mark.parametrize("model, sizes", [
+    (mlp(Lambda(torch.sin)), [4, 4, 4]),
+    (mlp(nn.Linear(4, 40_000), nn.Linear(40_000, 4)), [4, 4, 4]),
+    (mlp(), [12])], ids=["unknown", "wide", "narrow"])
+def test_only_a_narrow_perceptron_gets_more_rows_than_a_batch_of_the_loader(
+        model, sizes, rows, monkeypatch):
+    assert sum_and_groups(client(model, rows), monkeypatch, range(12))[1] == sizes
+
+
+def sum_and_groups(ours, monkeypatch, units=BATCH, **options):
+    """Also returns the sizes of the groups, which would reveal a fallback to single units."""
+    from parley._torch_gradients import ClippedSum
     ask(ours, "count_units")
-    stack = torch.stack
-    monkeypatch.setattr(torch, "stack", lambda parts, *a, **k: sizes.append(len(parts))
-                        or stack(parts, *a, **k))
-    clipped_sum(ours, range(12))
-    assert max(sizes) == 4
+    add, sizes = ClippedSum.add, []
+    monkeypatch.setattr(ClippedSum, "add", lambda self, gradients: sizes.append(len(gradients[0]))
+                        or add(self, gradients))
+    return clipped_sum(ours, units, **options), sizes
+
+
+def of_each(model, loss, rows, units=BATCH, clip_norm=0.9):
+    batches = (data.default_collate([rows[unit]]) for unit in units)
+    return by_backward(model, (loss(model(x), y) for x, y in batches), clip_norm)
+
+
+SOFT = X[:, :3].softmax(1)
+cross_entropy = nn.functional.cross_entropy
+
+
+@pytest.mark.parametrize("clip_norm", [0.05, 100])
+@pytest.mark.parametrize("loss, targets", [
+    (nn.CrossEntropyLoss(), SOFT), (nn.CrossEntropyLoss(ignore_index=1), Y),
+    (nn.CrossEntropyLoss(SOFT[0], reduction="sum"), Y),
+    (lambda out, y: cross_entropy(out, y, label_smoothing=0.2), Y),
+    (nn.MSELoss(), SOFT), (nn.L1Loss(reduction="sum"), SOFT), (nn.BCELoss(), SOFT),
+    (nn.BCEWithLogitsLoss(pos_weight=SOFT[0]), SOFT)])
+def test_a_perceptron_takes_one_backward_pass(loss, targets, clip_norm, monkeypatch):
+    torch.manual_seed(0)
+    model = nn.Sequential(nn.Flatten(), mlp(
+        nn.GELU(), nn.Linear(4, 5, bias=False), nn.LeakyReLU(0.3, inplace=True), nn.Linear(5, 4),
+        nn.ELU(), nn.SiLU()), nn.Sigmoid())
+    model[1][0].requires_grad_(False)
+    model[1][4].weight.requires_grad_(False)
+    rows = data.TensorDataset(X.view(12, 2, 3), targets)
+    found, sizes = sum_and_groups(client(model, rows, loss), monkeypatch, clip_norm=clip_norm)
+    assert_close(found, of_each(model, loss, rows, clip_norm=clip_norm))
+    assert sizes == [len(BATCH)]
+
+
+def mix(x):
+    """Changes nothing for a single row, so no trial on one can notice it."""
+    return (x + x.mean(0)) / 2
+
+
+class MixingTanh(nn.Tanh):
+    def forward(self, x):
+        return mix(x).tanh()
+
+
+@pytest.mark.parametrize("change", [
+    lambda model: model.register_forward_pre_hook(lambda _, given: mix(given[0])),
+    lambda model: model[0].register_forward_hook(lambda _, __, out: mix(out)),
+    lambda model: nn.modules.module.register_module_forward_hook(lambda _, __, out: mix(out)),
+    lambda model: setattr(model[1], "forward", mix),
+    lambda model: setattr(model, "1", MixingTanh()),
+], ids=["pre-hook", "hook", "global hook", "method", "subclass"])
+def test_code_that_is_added_to_a_perceptron_sees_single_rows(change):
+    model = mlp()
+    ours = client(model)
+    ask(ours, "count_units")
+    with change(model) or contextlib.nullcontext():
+        assert_close(clipped_sum(ours), of_rows(model, BATCH))
+
+
+class ClampsGradient(torch.autograd.Function):
+    generate_vmap_rule = True
+    forward = staticmethod(lambda x: x)
+    setup_context = staticmethod(lambda *_: None)
+    backward = staticmethod(lambda _, gradient: gradient.clamp(-10, 10))
+
+
+@pytest.mark.filterwarnings("ignore:Using a target size")
+@pytest.mark.parametrize("loss, targets", [
+    (lambda out, y: cross_entropy(mix(out), y), Y),
+    (lambda out, y: cross_entropy(out, y.flip(0)), Y),
+    (lambda out, y: cross_entropy(out, y).mul_(1.01), Y),
+    (lambda out, y: cross_entropy(ClampsGradient.apply(out), y), Y),
+    (lambda out, y: ClampsGradient.apply(cross_entropy(out, y)), Y),
+    (nn.MSELoss(), X[:, 0])])  # Three such targets would broadcast over three rows of outputs.
+def test_any_other_loss_sees_single_rows(loss, targets):
+    model, rows = mlp(), data.TensorDataset(X, targets)
+    ours = client(model, rows, loss)
+    assert_close(clipped_sum(ours, [1, 2, 3]), of_each(model, loss, rows, [1, 2, 3]))
+    assert not ours.private._by_layers
+
+
+class Doubled(data.TensorDataset):
+    def __getitem__(self, i):
+        return 2 * X[i], Y[i]
+
+
+@pytest.mark.parametrize("rows", [
+    data.Subset(data.Subset(ROWS, torch.arange(12).flip(0)), [4, -1, 2, 7, 8, 5]), Doubled(X, Y)])
+def test_the_rows_are_those_of_the_data_set(rows):
+    model = mlp()
+    assert_close(clipped_sum(client(model, rows), [2, 0], part=1, parts=2),
+                 of_each(model, cross_entropy, rows, [5, 1]))
+
+
+@pytest.mark.parametrize("bad", [3, 4, 12], ids=["not finite", "label", "index"])
+@pytest.mark.parametrize("first", [nn.Identity(), Lambda(lambda x: x.mul_(2))])
+def test_a_bad_row_of_a_table_does_not_affect_the_others(first, bad, caplog):
+    x, y = X.clone(), Y.clone()
+    x[3, 0], y[4] = math.nan, 77
+    model = nn.Sequential(first, mlp())
+    ours = client(model, data.Subset(data.TensorDataset(x, y), range(13)))
+    assert_close(clipped_sum(ours, [bad, 1, 2]), of_each(model, cross_entropy, ROWS, [1, 2]))
+    assert "skipping" in caplog.text
+
+
+def test_a_perceptron_has_secret_dropout_for_each_row():
+    model = nn.Sequential(nn.Dropout(0.5), nn.Linear(1, 1))
+    rows = data.TensorDataset(torch.ones(200, 1), torch.full((200, 1), -9.))
+    ours = client(model, rows, nn.L1Loss(), reproducible=True)
+    kept = [clipped_sum(ours, range(200), 9)["1.weight"].item() / 2 for _ in range(6)]
+    assert all(55 < one < 145 for one in kept) and len(set(kept)) > 1 and ours.private._by_layers
+
+
+def test_an_accelerator_is_seeded_in_every_step(monkeypatch):
+    ours, seeds = client(mlp()), []
+    monkeypatch.setattr(torch.accelerator, "is_available", lambda: True)
+    ask(ours, "count_units")
+    monkeypatch.setattr(torch.cuda, "manual_seed_all", seeds.append)
+    clipped_sum(ours)  # counts, and then takes a step
+    assert len(set(seeds)) == 2
 
 
 def test_a_sampler_selects_each_row_at_most_once():
