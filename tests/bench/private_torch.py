@@ -31,7 +31,7 @@ from torch import nn
 from torch.utils.data import DataLoader, TensorDataset
 
 RUN_FILE = pathlib.Path(__file__).resolve().parents[2] / "examples/fashion_private.textproto"
-STEPS, WARM_UP = 15, 2
+STEPS, TINY_STEPS, WARM_UP = 15, 300, 2
 
 
 def fashion(kind: str) -> TensorDataset:
@@ -42,7 +42,7 @@ def fashion(kind: str) -> TensorDataset:
 
 
 def mlp() -> tuple[nn.Module, Any, int]:
-    """Returns a model, its rows and the batch size, as the next three do."""
+    """Returns a model, its rows and the batch size, as the next four do."""
     return nn.Sequential(nn.Linear(784, 200), nn.ReLU(), nn.Linear(200, 10)), fashion("t10k"), 200
 
 
@@ -54,8 +54,17 @@ def cnn() -> tuple[nn.Module, Any, int]:
 
 
 def tiny() -> tuple[nn.Module, Any, int]:
+    """An MLP with 738 parameters, which shows the fixed costs of a step."""
     return (nn.Sequential(nn.Linear(20, 32), nn.ReLU(), nn.Linear(32, 2)),
             TensorDataset(torch.randn(2000, 20), torch.randint(2, (2000,))), 64)
+
+
+def tiny_custom() -> tuple[nn.Module, Any, int]:
+    """The same MLP as a class of its own, which Parley has to differentiate with vmap."""
+    class Custom(nn.Sequential):
+        pass
+    model, rows, batch_size = tiny()
+    return Custom(*model), rows, batch_size
 
 
 def lora() -> tuple[nn.Module, Any, int]:
@@ -94,6 +103,7 @@ def opacus_step(model: nn.Module, rows: Any, batch_size: int) -> Callable[[], in
 
 def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
     model, rows, batch_size = make()
+    steps = TINY_STEPS if make in (tiny, tiny_custom) else STEPS
     theirs = opacus_step(*make())
     client = parley.torch.client(model, loss_of, DataLoader(rows, batch_size))
     work, times, drawn = client._bench.private, [], []
@@ -119,7 +129,7 @@ def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
     with tempfile.TemporaryDirectory() as folder:
         parley.serve(start=client, clients=1, rounds=1, listen="127.0.0.1:0",
                      on_listening=start_site, folder=folder, progress=False,
-                     run=f"local {{ sgd {{ steps: {WARM_UP + STEPS + 1} }} }} "
+                     run=f"local {{ sgd {{ steps: {WARM_UP + steps + 1} }} }} "
                          f"privacy {{ dp {{ epsilon: 3 rows: {len(rows)} }} }}")
         sites[0].join()
     spans = (1000 * batch_size * np.diff(times) / drawn[:-1])[2 * WARM_UP:]
@@ -167,7 +177,7 @@ def main() -> None:
     warnings.filterwarnings("ignore", "Secure RNG|Full backward hook")
     kind, *rest = sys.argv[1:] or [""]
     if kind == "step":
-        for make in (mlp, cnn, lora, tiny):
+        for make in (mlp, cnn, lora, tiny, tiny_custom):
             if make.__name__ in rest or not rest:
                 compare_steps(make)
     elif kind == "accuracy":
