@@ -81,6 +81,26 @@ OpenedSum RecordOfRows(const TaskOutput& output) {
   return {subject, subject, /*round=*/0, output.rows_hash};
 }
 
+// Adds the bytes of the tally's message, without copying its words into one.
+void HashSerialized(const Tally& tally, ChecksumStream& hash) {
+  using google::protobuf::io::CodedOutputStream;
+  const auto prefix = [](int field, size_t size) {
+    uint8_t bytes[11] = {static_cast<uint8_t>(field << 3 | 2)};
+    return std::string(
+        bytes, CodedOutputStream::WriteVarint64ToArray(size, bytes + 1));
+  };
+  for (const auto& [name, entry] : tally.entries()) {
+    v1::Tally::Entry fields;
+    fields.set_name(name);
+    fields.set_width(entry.width);
+    std::string head = fields.SerializeAsString();
+    const size_t size = entry.words.size() * sizeof(uint64_t);
+    if (size > 0) head += prefix(v1::Tally::Entry::kWordsFieldNumber, size);
+    hash.Add(prefix(v1::Tally::kEntriesFieldNumber, head.size() + size) + head);
+    hash.Add({reinterpret_cast<const char*>(entry.words.data()), size});
+  }
+}
+
 TaskOutput CopyOf(const TaskOutput& output) {
   TaskOutput copy = {output.answer, {}, output.step_size, output.unit};
   for (const NamedPayload& payload : output.payloads) {
@@ -169,6 +189,27 @@ absl::StatusOr<SecureClient::Sum*> SecureClient::Find(
   return KeysLost();
 }
 
+absl::StatusOr<SecureClient::Sum*> SecureClient::FindToMask(
+    const v1::SecureTask::Mask& request) {
+  const bool follows_up = request.follow_up() > 0;
+  PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
+                          Find(request.roster(), /*masked=*/follows_up));
+  if (!follows_up) {
+    PARLEY_RETURN_IF_ERROR(sum->member.Receive(request));
+    return sum;
+  }
+  if (config_.privacy().has_dp()) {
+    return InvalidSumTask("asks for a follow-up sum with privacy.dp");
+  }
+  // A certificate may have expired or been revoked. New keys then show whether
+  // its owner has another one.
+  if (!sum->member.CanFollowUp(request.follow_up()) ||
+      !CheckRoster(setup_, sum->roster).ok()) {
+    return KeysLost();
+  }
+  return sum;
+}
+
 absl::Status SecureClient::OfferKeys(v1::SecureAnswer& answer) {
   if (sums_.size() == kKeptSums) sums_.pop_front();
   const Sum& sum = sums_.emplace_back(RequiredClients(setup_.site));
@@ -194,6 +235,7 @@ absl::Status SecureClient::Deal(const v1::Roster& roster,
   }
   if (sum->member.roster_id().empty()) {
     PARLEY_RETURN_IF_ERROR(CheckRoster(setup_, roster));
+    sum->roster = roster;
   }
   PARLEY_RETURN_IF_ERROR(sum->member.Join(roster, self->index()));
   const std::vector<v1::Sealed>& dealt = sum->member.dealt();
@@ -213,10 +255,9 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   }
   if (task.task().round() < 0) return InvalidSumTask("has a negative round");
   layout_ = ForRound(fragments_, task.task().round()).Restrict(whole_);
-  PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
-                          Find(request.roster(), /*masked=*/false));
+  PARLEY_ASSIGN_OR_RETURN(Sum* const sum, FindToMask(request));
   SumMember& member = sum->member;
-  PARLEY_RETURN_IF_ERROR(member.Receive(request));
+  const bool follows_up = request.follow_up() > 0;
   const bool measures = request.purpose() == kRangePurpose;
   const TaskDigests digests = DigestsOf(task, payloads, settings_);
   const std::string work = absl::StrCat(digests.work, task.state_round());
@@ -227,6 +268,10 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   } else {
     kept.reset();
     PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
+  }
+  if (follows_up && !output.same_clients && task.kind() != v1::SURVEY) {
+    return InvalidSumTask(
+        "asks for a follow-up sum that is not a sum over rows");
   }
   if (task.kind() == v1::MESSAGE && !output.payloads.empty()) {
     const ParameterVector& vector = output.payloads[0].values;
@@ -253,8 +298,11 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
         "asks for the range of a result that has a fixed range");
   }
   // An invalid weight must not set the range for the other clients either.
-  PARLEY_ASSIGN_OR_RETURN(Tally tally, TallyOfAnswer(config_, output.answer));
-  const auto unscaled = static_cast<uint32_t>(HashOf(tally, output));
+  PARLEY_ASSIGN_OR_RETURN(
+      Tally tally,
+      TallyOfAnswer(config_, output.answer, std::move(output.tally_to_mask)));
+  const auto unscaled = static_cast<uint32_t>(
+      output.payloads.empty() ? 0 : HashOf(tally, output));
   const bool keeps = !config_.has_loop();  // The repeat stage has the update.
   if (measures) {
     tally = MeasureRange(output);
@@ -281,12 +329,22 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   revealed.insert(revealed.begin(), std::move(opened));
   // The others could open the sum without this client's help.
   for (OpenedSum& one : revealed) {
-    if (member.graph().complete()) one.survivors = member.DealersDigest();
+    if (member.graph().complete()) {
+      one.survivors =
+          follows_up ? member.survivors_digest() : member.DealersDigest();
+    }
     PARLEY_RETURN_IF_ERROR(opened_.Allows(one));
   }
   // The sum may be opened after this client has stopped, so this cannot wait.
   if (!rows.empty()) PARLEY_RETURN_IF_ERROR(opened_.Record(rows));
-  sum->opened = std::move(revealed);
+  if (follows_up) {  // Its masked answers are all that it takes to open it.
+    PARLEY_RETURN_IF_ERROR(opened_.Record(revealed));
+    if (Tally::Entry* const entry = FindNarrowEntry(task, tally)) {
+      entry->bytes = task.sum_bytes();
+    }
+  } else {
+    sum->opened = std::move(revealed);
+  }
 
   Transcript context("parley context");
   context.Add(digests.work).Add(request.purpose());
@@ -294,7 +352,9 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     context.Add(scale.step()).Add(scale.limit());
   }
   if (may_void) context.Add(kVoidEntry);
-  Masks masks = member.Mask(context.Digest());
+  Masks masks = follows_up
+                    ? member.MaskFollowUp(request.follow_up(), context.Digest())
+                    : member.Mask(context.Digest());
   masks.Apply(tally);
   // Nobody can remove this mask, so the sum of the payloads is pure noise.
   if (voids) masks.AddOwn(RandomKey(), /*subtract=*/false);
@@ -302,14 +362,14 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     masks.Apply(payload.name, payload.values, layout_.elements);
   }
   *masked.answer.mutable_tally() = tally.ToProto();
-  masked.answer.mutable_secure()->set_binding(member.binding());
+  masked.answer.mutable_secure()->set_binding(masks.binding());
   return masked;
 }
 
 uint64_t SecureClient::HashOf(const Tally& tally,
                               const TaskOutput& output) const {
   ChecksumStream hash;
-  hash.Add(tally.ToProto().SerializeAsString());
+  HashSerialized(tally, hash);
   for (const NamedPayload& payload : output.payloads) {
     hash.Add(BytesIn(payload.values, layout_.elements));
   }

@@ -51,6 +51,7 @@ class SecureClient {
     explicit Sum(uint32_t min_clients) : member(min_clients) {}
 
     SumMember member;
+    v1::Roster roster;  // Once the member has joined it.
     // What opening it reveals, once it is masked.
     std::vector<OpenedSum> opened;
   };
@@ -59,6 +60,8 @@ class SecureClient {
       : setup_(std::move(setup)), opened_(std::move(opened)) {}
 
   absl::StatusOr<Sum*> Find(absl::string_view roster_id, bool masked);
+  // Returns the sum whose keys are to mask a result.
+  absl::StatusOr<Sum*> FindToMask(const v1::SecureTask::Mask& request);
   absl::Status OfferKeys(v1::SecureAnswer& answer);
   absl::Status Deal(const v1::Roster& roster, v1::SecureAnswer& answer);
   absl::StatusOr<TaskOutput> Mask(const v1::Task& task,

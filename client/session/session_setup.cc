@@ -138,6 +138,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (gossips) hello.add_features(kPeerModelsFeature);
   hello.add_features(kPartChangeFeature);
   hello.add_features(kVoidSumsFeature);
+  hello.add_features(kFollowUpSumsFeature);
   hello.add_features(kCheckInFeature);
   hello.add_features(kPulseFeature);
   if (options.refresh_kit) hello.add_features(kKitOutdatedFeature);

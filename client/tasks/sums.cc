@@ -30,7 +30,13 @@ absl::StatusOr<TaskOutput> HandleSums(TaskInput& input) {
                                         result.blobs.end());
   if (input.task.kind() == v1::TRAIN) output.answer.set_local_steps(1);
   if (!answer.sums) return output;
-  *output.answer.mutable_tally() = answer.sums->ToProto();
+  if (answer.sensitivity == 0 && input.masked) {
+    output.tally_to_mask = *std::move(answer.sums);
+  } else {
+    *output.answer.mutable_tally() = input.task.sum_bytes() > 0
+                                         ? answer.sums->ToPackedProto()
+                                         : answer.sums->ToProto();
+  }
   output.sensitivity = answer.sensitivity;
   // The difference of two exact sums would reveal a lost site or a new row.
   if (answer.sensitivity == 0) {

@@ -99,7 +99,7 @@ SumLayout SumLayoutOf(const v1::RunConfig& config, const ParameterSpec& spec) {
 }
 
 absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
-                                    const v1::UpdateReady& answer) {
+                                    const v1::UpdateReady& answer, Tally own) {
   PARLEY_RETURN_IF_ERROR(CheckPooled(config, answer));
   Tally tally;
   SetProduct(kWeightEntry, answer.weight(), 1, tally);
@@ -107,9 +107,10 @@ absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
   for (const auto& [name, value] : answer.scalars()) {
     SetProduct(kScalarPrefix + name, answer.weight(), value, tally);
   }
-  PARLEY_ASSIGN_OR_RETURN(const Tally own, Tally::FromProto(answer.tally()));
-  for (const auto& [name, entry] : own.entries()) {
-    tally.entries()[kTallyPrefix + name] = entry;
+  PARLEY_ASSIGN_OR_RETURN(Tally listed, Tally::FromProto(answer.tally()));
+  own.entries().merge(listed.entries());
+  for (auto& [name, entry] : own.entries()) {
+    tally.entries()[kTallyPrefix + name] = std::move(entry);
   }
   // The classes of a custom model are unknown.
   if (answer.blobs().contains(kMeasuresBlob) && !config.model().has_custom()) {
@@ -121,18 +122,17 @@ absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
 }
 
 absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
-                                              const Tally& sum,
-                                              int32_t clients) {
+                                              Tally sum, int32_t clients) {
   v1::UpdateReady answer;
   answer.set_contributors(clients);
   answer.set_weight(RealOf(sum, kWeightEntry));
   answer.set_state_lost(sum.Counts(kStateLostEntry) != std::vector<int64_t>{0});
   bool valid = answer.weight() > 0 && std::isfinite(answer.weight());
   Tally own;
-  for (const auto& [entry_name, entry] : sum.entries()) {
+  for (auto& [entry_name, entry] : sum.entries()) {
     absl::string_view name = entry_name;
     if (absl::ConsumePrefix(&name, kTallyPrefix)) {
-      own.entries()[std::string(name)] = entry;
+      own.entries()[std::string(name)] = std::move(entry);
     } else if (absl::ConsumePrefix(&name, kScalarPrefix)) {
       const double mean = RealOf(sum, entry_name) / answer.weight();
       valid = valid && std::isfinite(mean);
@@ -152,6 +152,22 @@ absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
     (*answer.mutable_blobs())[kMeasuresBlob] = std::move(measures);
   }
   return answer;
+}
+
+Tally::Entry* FindNarrowEntry(const v1::Task& task, Tally& tally) {
+  const auto it = tally.entries().find(absl::StrCat(kTallyPrefix, kSumsEntry));
+  return task.sum_bytes() > 0 && task.sum_bytes() < 8 &&
+                 it != tally.entries().end() && it->second.width == 1
+             ? &it->second
+             : nullptr;
+}
+
+absl::Status CheckUnmasked(const Tally& sum, int32_t clients) {
+  if (sum.Counts(kClientsEntry) == std::vector<int64_t>{clients, 0}) {
+    return absl::OkStatus();
+  }
+  return absl::DataLossError(
+      "the clients' masks do not cancel; a client has sent wrong numbers");
 }
 
 }  // namespace parley

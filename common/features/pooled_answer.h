@@ -30,15 +30,22 @@ SumLayout SumLayoutOf(const v1::RunConfig& config, const ParameterSpec& spec);
 
 // Covers the answer's weight, scalars, measures, lost state and tally. Nothing
 // else of it leaves the client. Returns InvalidArgument if the coordinator
-// would refuse the answer.
+// would refuse the answer. `own` has further entries of its tally.
 absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
-                                    const v1::UpdateReady& answer);
+                                    const v1::UpdateReady& answer,
+                                    Tally own = {});
 
 // Returns the total weight, the weighted means of the scalars that all clients
 // have, and the other sums. Returns InvalidArgument if `sum` is malformed.
 absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
-                                              const Tally& sum,
-                                              int32_t clients);
+                                              Tally sum, int32_t clients);
+
+// Returns the entry of such a tally of which a follow-up sum has only the
+// lowest Task.sum_bytes bytes, or null.
+Tally::Entry* FindNarrowEntry(const v1::Task& task, Tally& tally);
+
+// Returns DataLoss unless the unmasked sum counts so many clients.
+absl::Status CheckUnmasked(const Tally& sum, int32_t clients);
 
 }  // namespace parley
 

@@ -8,6 +8,7 @@ add_library(parley_privacy STATIC
   fixed_point.cc
   masks.cc
   measures_tally.cc
+  packed_numbers.cc
   set_sketch.cc
   shamir.cc
   sum_graph.cc

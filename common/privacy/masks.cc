@@ -48,6 +48,27 @@ auto WordAdder(DType dtype, bool subtract) {
   return subtract ? AddWords<uint64_t, true> : AddWords<uint64_t, false>;
 }
 
+// Each number takes as many bytes of the stream as are sent of it. Its higher
+// bytes become meaningless.
+template <bool kSubtract>
+void MaskCounts(KeyStream& stream, Tally::Entry& entry) {
+  constexpr size_t kNumbers = kMaskBlockBytes / 8;
+  alignas(64) char block[kMaskBlockBytes] = {};
+  const size_t bytes = entry.bytes;
+  for (size_t first = 0; first < entry.words.size(); first += kNumbers) {
+    const auto numbers = absl::MakeSpan(entry.words).subspan(first, kNumbers);
+    stream.Fill(block, numbers.size() * bytes);
+    const char* from = block;
+#pragma GCC unroll 8
+    for (uint64_t& number : numbers) {
+      uint64_t mask;
+      std::memcpy(&mask, from, sizeof mask);
+      from += bytes;
+      number = kSubtract ? number - mask : number + mask;
+    }
+  }
+}
+
 bool Survived(const v1::SealedSum& sum, uint32_t member) {
   return absl::c_binary_search(sum.survivors(), member);
 }
@@ -77,8 +98,10 @@ std::string DerivePairKey(absl::string_view secret, absl::string_view info,
 void Masks::Apply(Tally& tally) const {
   std::vector<std::string> labels;
   for (const auto& [name, entry] : tally.entries()) {
-    labels.push_back(Sha256(absl::StrCat("tally:", entry.width, ":",
-                                         entry.words.size(), ":", name)));
+    const bool narrow = entry.bytes < 8;
+    labels.push_back(Sha256(absl::StrCat(
+        narrow ? "packed:" : "tally:", narrow ? entry.bytes : entry.width, ":",
+        entry.words.size(), ":", name)));
   }
   std::vector<uint64_t> words;
   for (const Mask& mask : masks_) {
@@ -86,6 +109,10 @@ void Masks::Apply(Tally& tally) const {
     size_t i = 0;
     for (auto& [name, entry] : tally.entries()) {
       stream.Restart(labels[i++]);
+      if (entry.width == 1) {
+        (mask.subtract ? MaskCounts<true> : MaskCounts<false>)(stream, entry);
+        continue;
+      }
       words.resize(entry.words.size());
       stream.Fill(words.data(), words.size() * sizeof(uint64_t));
       mask.subtract ? entry.Subtract(words) : entry.Add(words);

@@ -37,6 +37,8 @@ class Masks {
   static absl::StatusOr<Masks> Removing(const v1::SealedSum& sum,
                                         const std::vector<KeyShares>& shares);
 
+  const std::string& binding() const { return binding_; }
+
   void AddOwn(absl::string_view seed, bool subtract);
   // Adds the mask that member `own` has for `other`, which cancels the one that
   // `other` has for it. `secret` is what their mask keys agree on.

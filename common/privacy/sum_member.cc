@@ -74,6 +74,7 @@ absl::Status SumMember::Join(const v1::Roster& roster, uint32_t index) {
       return RefuseSum("the one-time keys of ", member.name(), " are invalid");
     }
     peer.mask_secret = *mask_secret;
+    peer.seal_secret = *seal_secret;
     peer.seal_key = DerivePairKey(*seal_secret, "parley seal" + roster.id(),
                                   index, member.index());
   }
@@ -224,6 +225,22 @@ absl::Status SumMember::Unmask(const v1::SecureTask::Survivors& survivors,
     share.set_value(shares.substr(survived ? 0 : kShareBytes, kShareBytes));
   }
   return absl::OkStatus();
+}
+
+Masks SumMember::MaskFollowUp(uint64_t number, absl::string_view context) {
+  PARLEY_CHECK(CanFollowUp(number));
+  follow_ups_ = number;
+  Masks masks(Transcript("parley follow-up")
+                  .Add(binding_)
+                  .Add(survivors_digest_)
+                  .Add(number)
+                  .Add(context)
+                  .Digest());
+  for (const uint32_t member : survivors_) {
+    if (member == index_) continue;
+    masks.AddPair(peers_.at(member).seal_secret, index_, member);
+  }
+  return masks;
 }
 
 }  // namespace parley

@@ -59,10 +59,20 @@ class SumMember {
   absl::Status Unmask(const v1::SecureTask::Survivors& survivors,
                       v1::SecureAnswer& answer) const;
 
+  // Returns whether the survivors can have a follow-up sum of this number,
+  // which must be higher than any that this member has masked.
+  bool CanFollowUp(uint64_t number) const {
+    return !survivors_.empty() && graph_.complete() && number > follow_ups_;
+  }
+  // Returns its masks, which cancel only in the sum of all survivors.
+  Masks MaskFollowUp(uint64_t number, absl::string_view context);
+  const std::string& survivors_digest() const { return survivors_digest_; }
+
  private:
   struct Peer {  // A neighbour, or this member itself.
     std::string name;
     std::string mask_secret;
+    std::string seal_secret;  // No share of the keys behind it is ever dealt.
     std::string seal_key;
   };
 
@@ -84,6 +94,7 @@ class SumMember {
   std::string binding_;
   std::vector<uint32_t> survivors_;
   std::string survivors_digest_;
+  uint64_t follow_ups_ = 0;  // The number of the latest one.
 };
 
 }  // namespace parley

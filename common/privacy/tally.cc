@@ -1,9 +1,12 @@
 #include "common/privacy/tally.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/privacy/packed_numbers.h"
 
 namespace parley {
 namespace {
@@ -34,6 +37,45 @@ void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
   }
 }
 
+absl::Status CheckEntries(const v1::Tally& message) {
+  // A packed tally takes no more memory than the longest message could.
+  constexpr size_t kMaxPackedNumbers = 1 << 19;
+  std::set<absl::string_view> names;
+  size_t packed = 0;
+  for (const v1::Tally::Entry& entry : message.entries()) {
+    packed += entry.count();
+    const bool whole = entry.number_bytes() > 0
+                           ? IsValidPacking(entry)
+                           : entry.width() >= 1 &&
+                                 entry.width() <= kRealWidth &&
+                                 entry.words().size() % entry.width() == 0;
+    if (!whole || packed > kMaxPackedNumbers ||
+        !names.insert(entry.name()).second) {
+      return absl::InvalidArgumentError(
+          "protocol error (a bug or a Parley version mismatch): an entry of "
+          "the tally is repeated or has an invalid size");
+    }
+  }
+  return absl::OkStatus();
+}
+
+v1::Tally WriteEntries(const Tally::Entries& entries, bool packs) {
+  v1::Tally message;
+  for (const auto& [name, entry] : entries) {
+    v1::Tally::Entry& written = *message.add_entries();
+    written.set_name(name);
+    written.set_width(entry.width);
+    if (entry.bytes < 8) {
+      PackLowBytes(entry.words, entry.bytes, written);
+    } else if (packs && entry.width == 1 && entry.words.size() % 2 == 0) {
+      PackNonZero(entry.words, written);
+    } else {
+      written.mutable_words()->Add(entry.words.begin(), entry.words.end());
+    }
+  }
+  return message;
+}
+
 }  // namespace
 
 void NegateWords(absl::Span<uint64_t> number) {
@@ -53,30 +95,24 @@ void Tally::Entry::Subtract(absl::Span<const uint64_t> other) {
 }
 
 absl::StatusOr<Tally> Tally::FromProto(const v1::Tally& message) {
+  PARLEY_RETURN_IF_ERROR(CheckEntries(message));
   Tally tally;
   for (const v1::Tally::Entry& entry : message.entries()) {
-    const bool whole = entry.width() >= 1 && entry.width() <= kRealWidth &&
-                       entry.words().size() % entry.width() == 0;
-    Entry read = {entry.width(), {entry.words().begin(), entry.words().end()}};
-    if (!whole ||
-        !tally.entries_.emplace(entry.name(), std::move(read)).second) {
-      return absl::InvalidArgumentError(
-          "protocol error (a bug or a Parley version mismatch): an entry of "
-          "the tally is repeated or has an invalid size");
-    }
+    Entry& read = tally.entries_[entry.name()];
+    read = {entry.width(), {entry.words().begin(), entry.words().end()}};
+    if (entry.number_bytes() == 0) continue;
+    read.words.resize(entry.count());
+    AddPacked(entry, read.words.data());
   }
   return tally;
 }
 
 v1::Tally Tally::ToProto() const {
-  v1::Tally message;
-  for (const auto& [name, entry] : entries_) {
-    v1::Tally::Entry& written = *message.add_entries();
-    written.set_name(name);
-    written.set_width(entry.width);
-    written.mutable_words()->Add(entry.words.begin(), entry.words.end());
-  }
-  return message;
+  return WriteEntries(entries_, /*packs=*/false);
+}
+
+v1::Tally Tally::ToPackedProto() const {
+  return WriteEntries(entries_, /*packs=*/true);
 }
 
 void Tally::SetCounts(absl::string_view name,
@@ -143,6 +179,23 @@ void Tally::Add(const Tally& other) {
       (it++)->second.Add(match->second.words);
     }
   }
+}
+
+absl::Status Tally::Add(const v1::Tally& other) {
+  PARLEY_RETURN_IF_ERROR(CheckEntries(other));
+  Entries common;
+  for (const v1::Tally::Entry& term : other.entries()) {
+    auto node = entries_.extract(term.name());
+    if (!node) continue;
+    Entry& sum = node.mapped();
+    if (sum.width != term.width() || sum.words.size() != WordsIn(term))
+      continue;
+    term.number_bytes() > 0 ? AddPacked(term, sum.words.data())
+                            : sum.Add(term.words());
+    common.insert(std::move(node));
+  }
+  entries_ = std::move(common);
+  return absl::OkStatus();
 }
 
 }  // namespace parley

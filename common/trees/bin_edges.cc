@@ -173,4 +173,21 @@ std::vector<float> EdgeFinder::EdgesOf(int feature) const {
   return edges;
 }
 
+int64_t EdgeFinder::MostRowsInSlot(int64_t rows) const {
+  int64_t most = 0;
+  for (const Ranges& ranges : ranges_) {
+    const std::vector<size_t> firsts = Cut(ranges, BinSize(ranges));
+    int64_t in_bin = 0;
+    int64_t missing = rows;
+    for (size_t i = 0; i < ranges.size(); ++i) {
+      if (std::ranges::binary_search(firsts, i)) in_bin = 0;
+      in_bin += ranges[i].rows;
+      missing -= ranges[i].rows;
+      most = std::max(most, in_bin);
+    }
+    most = std::max(most, missing);
+  }
+  return most;
+}
+
 }  // namespace parley

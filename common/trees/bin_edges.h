@@ -47,6 +47,9 @@ class EdgeFinder {
 
   // Returns the ascending edges of a feature's bins.
   std::vector<float> EdgesOf(int feature) const;
+  // Returns the most of all `rows` rows that one bin of a feature has, or that
+  // lack one feature.
+  int64_t MostRowsInSlot(int64_t rows) const;
 
  private:
   // The keys from `low` to `low` + 2^`bits` − 1.

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/privacy/packed_numbers.h"
 #include "common/trees/binned_rows.h"
 #include "common/trees/objective.h"
 #include "common/trees/steps.h"
@@ -162,6 +163,8 @@ absl::Status Booster::TakeTargets(const Tally& sum) {
       weights.size() != rows.size() || std::ranges::min(weights) < 0) {
     return invalid;
   }
+  binned_rows_ = std::llround(std::min<double>(
+      std::accumulate(rows.begin(), rows.end(), 0.0), kMaxTreeRows));
   const double total = std::accumulate(weights.begin(), weights.end(), 0.0);
   double share = 1;  // The weight that has kGradientBits bits.
   if (settings_.weighted) {
@@ -207,8 +210,8 @@ absl::Status Booster::TakeTargets(const Tally& sum) {
 
 absl::Status Booster::CheckAnswer(const v1::Tally& answer) const {
   const auto is_sums = [this](const v1::Tally::Entry& entry) {
-    return entry.name() == kTreeSumsEntry && entry.width() == 1 &&
-           entry.words_size() == words_;
+    return entry.name() == kSumsEntry && entry.width() == 1 &&
+           std::cmp_equal(WordsIn(entry), words_);
   };
   if (std::ranges::any_of(answer.entries(), is_sums)) return absl::OkStatus();
   return absl::InvalidArgumentError(
@@ -251,10 +254,60 @@ absl::Status Booster::CheckRange(double rows, double loss,
       "with all sites");
 }
 
+uint32_t Booster::SumBytes(double rows, double loss, const Tally& sum) const {
+  // A sum that comes with an evaluation has no training loss.
+  if (!grower_ || settings_.privacy || (settings_.classes == 0 && loss <= 0)) {
+    return 8;
+  }
+  // A row's Hessian, and a classifier's gradient, is at most its weight.
+  double weight = rows;
+  double squares = 2 * loss * rows;
+  if (settings_.weighted) {
+    weight = SummedWeights(sum).at(0);
+    squares *= start_.mean_weight();
+  } else if (state_.slot_rows() > 0 &&
+             rows == static_cast<double>(rounds() > 0 ? state_.rows()
+                                                      : binned_rows_)) {
+    weight = static_cast<double>(state_.slot_rows());
+  }
+  if (settings_.classes > 0) weight *= std::ranges::max(start_.class_weights());
+  const double gradient =
+      settings_.classes > 0 ? weight : std::sqrt(weight * squares);
+  // This leaves room for rounding, and for each row's least Hessian.
+  const double largest =
+      1.001 * std::max(std::ldexp(gradient, -start_.gradient_exponent()),
+                       std::ldexp(weight, -start_.hessian_exponent())) +
+      rows;
+  uint32_t bytes = 1;
+  while (bytes < 8 && !(largest < std::exp2(8 * bytes - 1))) ++bytes;
+  return bytes;
+}
+
+absl::Status Booster::CheckTotals(const Tally& sum) const {
+  const std::vector<int32_t> firsts = FirstSlots(start_);
+  const std::vector<uint64_t>& words = sum.entries().at(kSumsEntry).words;
+  for (auto word = words.begin(); word != words.end();) {
+    std::pair<uint64_t, uint64_t> previous;
+    for (int f = 0; f < settings_.features; ++f) {
+      std::pair<uint64_t, uint64_t> total;
+      for (int slot = firsts[f]; slot < firsts[f + 1]; ++slot) {
+        total.first += *word++;
+        total.second += *word++;
+      }
+      if (std::exchange(previous, total) != total && f > 0) {
+        return absl::InvalidArgumentError(
+            "the sites' histograms contradict each other; if a site's rows "
+            "have changed during the run, restore them or start a new run");
+      }
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::Status Booster::Take(const Tally& sum, double noise) {
   if (edges_) {
     if (sums_taken_ == 0) PARLEY_RETURN_IF_ERROR(TakeTargets(sum));
-    PARLEY_RETURN_IF_ERROR(edges_->Take(sum.Counts(kTreeSumsEntry)));
+    PARLEY_RETURN_IF_ERROR(edges_->Take(sum.Counts(kSumsEntry)));
     if (edges_->counts() > kMaxTreeWords) return TooManyBins();
     if (edges_->counts() == 0) {
       for (int f = 0; f < settings_.features; ++f) {
@@ -262,10 +315,11 @@ absl::Status Booster::Take(const Tally& sum, double noise) {
         start_.add_features()->mutable_edges()->Add(edges.begin(), edges.end());
       }
       if (FirstSlots(start_).back() > kMaxTreeWords / 2) return TooManyBins();
+      state_.set_slot_rows(edges_->MostRowsInSlot(binned_rows_));
       StartGrowing();
     }
   } else {
-    grower_->Take(sum.entries().at(kTreeSumsEntry).words, noise);
+    grower_->Take(sum.entries().at(kSumsEntry).words, noise);
   }
   ++sums_taken_;
   Ask();
@@ -298,6 +352,7 @@ Booster::Change Booster::Finish(absl::Span<const std::string> sites,
   }
   AddStep(round.SerializeAsString());
   for (const std::string& site : sites) ++(*state_.mutable_site_rounds())[site];
+  if (rounds() > 1 && rows != state_.rows()) state_.clear_slot_rows();
   state_.set_rows(rows);
   grower_.reset();
   Ask();

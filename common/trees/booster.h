@@ -64,6 +64,13 @@ class Booster {
   // overflow. `sum` is needed only with weights.
   absl::Status CheckRange(double rows, double loss,
                           const Tally& sum = {}) const;
+  // Returns the bytes that hold each number of the round's further sums, given
+  // the same facts about one of its sums. They hold only for the rows that the
+  // bins were found from.
+  uint32_t SumBytes(double rows, double loss, const Tally& sum) const;
+  // Returns InvalidArgument unless all features of each histogram in `sum` have
+  // the same totals. They differ if other rows have exceeded SumBytes.
+  absl::Status CheckTotals(const Tally& sum) const;
   // Takes the sum of valid answers. `noise` is as in Grower::Take. Returns
   // InvalidArgument if the sums contradict each other or need too many bins.
   absl::Status Take(const Tally& sum, double noise = 0);
@@ -86,6 +93,7 @@ class Booster {
   // At most one of these is at work.
   std::optional<EdgeFinder> edges_;
   std::unique_ptr<Grower> grower_;
+  int64_t binned_rows_ = 0;  // Those that `edges_` counts.
   int sums_taken_ = 0;
   std::string question_;
   int64_t words_ = 0;

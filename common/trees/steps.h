@@ -13,8 +13,7 @@
 
 namespace parley {
 
-// The entries of an answer's tally.
-inline constexpr char kTreeSumsEntry[] = "sums";
+// The entries of an answer's tally besides kSumsEntry.
 inline constexpr char kTreeRowsEntry[] = "rows";        // By class, or all.
 inline constexpr char kTreeTargetsEntry[] = "targets";  // Σwy and Σwy².
 // With weights: Σw, which is by class if the tally has rows by class.

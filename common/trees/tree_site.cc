@@ -22,7 +22,7 @@ uint64_t Truncated(double x) {
 
 Tally TallyOfSums(std::vector<uint64_t> words) {
   Tally tally;
-  tally.entries()[kTreeSumsEntry].words = std::move(words);
+  tally.entries()[kSumsEntry].words = std::move(words);
   return tally;
 }
 
@@ -144,7 +144,7 @@ absl::StatusOr<Tally> TreeSite::CountRanges(
   PARLEY_ASSIGN_OR_RETURN(const std::vector<int64_t> counts,
                           sorted_->Count(ranges));
   Tally tally;
-  tally.SetCounts(kTreeSumsEntry, counts);
+  tally.SetCounts(kSumsEntry, counts);
   if (!ranges.targets()) return tally;
   std::vector<int64_t> rows(std::max(settings_.classes, 1));
   std::vector<ExactSum> sums(settings_.classes == 0 ? 2 : 0);

@@ -25,11 +25,7 @@ absl::StatusOr<Tally> MaskedSum::Open(const v1::SealedSum& sum,
   PARLEY_ASSIGN_OR_RETURN(const Masks masks, Masks::Removing(sum, shares));
   PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(sum.tally()));
   masks.Apply(tally);
-  if (tally.Counts(kClientsEntry) !=
-      std::vector<int64_t>{sum.survivors_size(), 0}) {
-    return absl::DataLossError(
-        "the clients' masks do not cancel; a client has sent wrong numbers");
-  }
+  PARLEY_RETURN_IF_ERROR(CheckUnmasked(tally, sum.survivors_size()));
   for (int i = 0; i < sum.payloads_size(); ++i) {
     masks.Apply(sum.payloads(i), payloads(i + 1).back(), layout_.elements);
   }

@@ -7,8 +7,8 @@
 namespace parley {
 
 absl::Status TallySum::Accumulate(const v1::UpdateReady& answer) {
-  PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(answer.tally()));
-  Add(std::move(tally));
+  if (sum_) return sum_->Add(answer.tally());
+  PARLEY_ASSIGN_OR_RETURN(sum_, Tally::FromProto(answer.tally()));
   return absl::OkStatus();
 }
 

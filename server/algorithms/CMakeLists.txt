@@ -9,6 +9,7 @@ add_library(parley_server_algorithms STATIC
   privacy_budget.cc
   private_rounds.cc
   scaffold.cc
+  secure/follow_up_sums.cc
   secure/key_exchange.cc
   secure/masked_answers.cc
   secure/opening.cc

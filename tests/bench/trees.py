@@ -3,7 +3,7 @@
 
 speed    CPU time of all five processes, against one thread of XGBoost on the pooled rows. Both
          start from the same CSV files. The second ratio leaves out XGBoost's time for reading.
-trips    time for 100 trees if each message takes 20 ms each way, without a limit on bandwidth.
+trips    round trips for a tree, from its times on two delayed links of unlimited bandwidth.
 quality  the table of docs/trees.md. FOLDER has heart-disease-4-hospitals/flamby-{train,test}.csv,
          a9a/a9a{,.t}.svm.gz and ijcnn1/ijcnn1{,.t}.svm.gz.
 """
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import collections
 import json
 import pathlib
 import resource
@@ -27,7 +28,7 @@ import xgboost as xgb
 from sklearn.datasets import load_svmlight_file
 from sklearn.metrics import roc_auc_score
 
-from tables import ROOT, head, row
+from tables import ROOT, head, ratio, row
 from processes import Server, rounds_of
 
 SITES = 4
@@ -90,8 +91,8 @@ def federate(programs: str, files: Sequence[pathlib.Path], settings: str,
             return cpu_seconds(resource.RUSAGE_CHILDREN) - used, server.rounds()
 
 
-def speed(args: argparse.Namespace, folder: pathlib.Path) -> None:
-    files = write_sites(folder, args.rows or 1_000_000, 30)
+def pooled(files: Sequence[pathlib.Path]) -> tuple[float, float, float]:
+    """Returns XGBoost's CPU seconds with and without reading, and the loss of 99 trees."""
     start = cpu_seconds(resource.RUSAGE_SELF)
     table = pd.concat(map(pd.read_csv, files), ignore_index=True)
     x, y = table.drop(columns="y").to_numpy(np.float32), table.y
@@ -99,28 +100,46 @@ def speed(args: argparse.Namespace, folder: pathlib.Path) -> None:
     rows = xgb.QuantileDMatrix(x, y, nthread=1)
     model = xgb.train({"objective": "binary:logistic", "nthread": 1}, rows, 100)
     end = cpu_seconds(resource.RUSAGE_SELF)
-    head(f"100 trees of depth 6 on {len(x):,} rows of 30 columns", "Program", "CPU seconds",
-         "Ratio", "Against training alone", "Loss of 99 trees")
     p = model.predict(rows, iteration_range=(0, 99))
-    row(f"XGBoost {xgb.__version__}", f"{end - start:.1f}", 1, f"{end - read:.1f} s",
-        f"{-np.log(np.where(y, p, 1 - p)).mean():.4f}")
-    for name, privacy in (("Parley", ""), ("Parley with a secure sum", SECURE)):
-        seconds, rounds = federate(args.bin, files,
-                                   f"model {{ trees {{}} }} stop {{ rounds: 100 }} {privacy}")
-        row(name, f"{seconds:.1f}", f"{seconds / (end - start):.2f}",
-            f"{seconds / (end - read):.2f}", f"{rounds[-1]['train_loss']:.4f}")
+    return end - start, end - read, -np.log(np.where(y, p, 1 - p)).mean()
+
+
+def speed(args: argparse.Namespace, folder: pathlib.Path) -> None:
+    kinds = {"Parley": "", "Parley with a secure sum": SECURE}
+    for count in [args.rows] if args.rows else [20_000, 200_000]:
+        files = write_sites(folder, count, 30)
+        baselines, runs = [], collections.defaultdict(list)
+        for _ in range(args.turns):
+            baselines.append(pooled(files))
+            for name, privacy in kinds.items():
+                runs[name].append(federate(
+                    args.bin, files, f"model {{ trees {{}} }} stop {{ rounds: 100 }} {privacy}"))
+        whole, training, losses = zip(*baselines)
+        head(f"100 trees of depth 6 on {count:,} rows of 30 columns", "Program", "CPU seconds",
+             "Ratio", "Against training alone", "Loss of 99 trees", "Uploaded MB", "Model")
+        row(f"XGBoost {xgb.__version__}", f"{np.median(whole):.1f}", 1,
+            f"{np.median(training):.1f} s", f"{losses[0]:.4f}", "", "")
+        for name, turns in runs.items():
+            seconds, rounds = [used for used, _ in turns], turns[0][1]
+            row(name, f"{np.median(seconds):.1f}", f"{ratio(seconds, whole):.2f}",
+                f"{ratio(seconds, training):.2f}", f"{rounds[-1]['train_loss']:.4f}",
+                f"{sum(line['bytes_up'] for line in rounds) / 1e6:.0f}", rounds[-1]["model_hash"])
 
 
 def trips(args: argparse.Namespace, folder: pathlib.Path) -> None:
     files = write_sites(folder, args.rows or 20_000, 10)
-    head("100 trees of depth 6, with a round trip of 40 ms", "Run", "Seconds", "Of which round 1")
-    for name, settings in (("plain", ""), ("with held-out rows", "data { held_out: 0.2 }"),
-                           ("with a secure sum", SECURE)):
-        _, rounds = federate(args.bin, files,
-                             f"model {{ trees {{}} }} stop {{ rounds: 100 }} {settings}", 0.02)
-        first = sum(rounds[0]["seconds"].values())
-        later = rounds[-1]["elapsed_seconds"] - rounds[0]["elapsed_seconds"]
-        row(name, f"{first + later:.1f}", f"{first:.1f}")
+
+    def tree_seconds(settings: str, round_trip: float) -> float:
+        _, rounds = federate(args.bin, files, "model { trees {} } stop { rounds: 12 }" + settings,
+                             round_trip / 2)
+        return float(np.median(np.diff([line["elapsed_seconds"] for line in rounds])))
+
+    head("A tree of depth 6", "Run", "Seconds with a round trip of 40 ms", "Round trips")
+    held_out = "data { held_out: 0.2 }"
+    for name, settings in (("plain", ""), ("with held-out rows", held_out),
+                           ("with a secure sum", SECURE), ("with both", held_out + SECURE)):
+        near, far = tree_seconds(settings, 0.04), tree_seconds(settings, 0.14)
+        row(name, f"{near:.2f}", f"{(far - near) / 0.1:.1f}")
 
 
 def split_rows(data: pathlib.Path, name: str, seed: int) -> tuple[pd.DataFrame, pd.DataFrame]:
@@ -213,6 +232,7 @@ def main() -> None:
     flags.add_argument("part", choices=parts)
     flags.add_argument("--bin", default=str(ROOT / "build/release/bin"))
     flags.add_argument("--rows", type=int)
+    flags.add_argument("--turns", type=int, default=3)
     flags.add_argument("--data", type=pathlib.Path, metavar="FOLDER", default=".")
     flags.add_argument("--sets", nargs="+", default=["heart", "a9a", "ijcnn1"])
     flags.add_argument("--seeds", type=int, default=3, help="four times as many for heart")

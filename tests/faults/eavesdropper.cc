@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/privacy/masks.h"
+#include "common/privacy/packed_numbers.h"
 #include "common/privacy/sum_names.h"
 
 namespace parley {
@@ -58,6 +59,10 @@ absl::Status CheckFields(v1::UpdateReady answer) {
 // masked word is as small with a probability of 2^-47.
 bool HasPlainWord(const v1::Tally& tally) {
   return absl::c_any_of(tally.entries(), [](const v1::Tally::Entry& entry) {
+    if (!entry.present().empty() ||
+        entry.packed().find(std::string(8, '\0')) != std::string::npos) {
+      return true;
+    }
     return absl::c_any_of(entry.words(), [](uint64_t word) {
       return word + (1 << 16) < (2 << 16);
     });
@@ -95,8 +100,9 @@ absl::StatusOr<std::string> Unmasked(const HeardSum& sum) {
       sealed.add_survivors(member.index());
     }
   }
-  PARLEY_ASSIGN_OR_RETURN(const Masks masks,
-                          Masks::Removing(sealed, sum.shares));
+  PARLEY_ASSIGN_OR_RETURN(
+      const Masks masks,
+      sum.follows_up() ? Masks("") : Masks::Removing(sealed, sum.shares));
   std::optional<Tally> total;
   for (const std::string& name : sum.survivors) {
     PARLEY_ASSIGN_OR_RETURN(
@@ -105,6 +111,12 @@ absl::StatusOr<std::string> Unmasked(const HeardSum& sum) {
     total = std::move(tally);
   }
   masks.Apply(*total);
+  for (const v1::Tally::Entry& entry : any.answer.tally().entries()) {
+    if (entry.number_bytes() == 0) continue;
+    for (uint64_t& x : total->entries()[entry.name()].words) {
+      x = SignExtend(x, entry.number_bytes());
+    }
+  }
   if (const auto voids = total->Counts(kVoidEntry);
       !voids.empty() && voids[0]) {
     return "";
@@ -222,8 +234,18 @@ absl::Status Eavesdropper::OnMasked(const VirtualPort& port,
   if (HasPlainWord(answer.tally())) {
     return Leak(id, id.client(), " has sent a tally that is not masked");
   }
-  HeardSum& sum = sums_.at(task.secure().mask().roster());
+  const v1::SecureTask::Mask& mask = task.secure().mask();
+  HeardSum& keyed = sums_.at(mask.roster());
+  HeardSum& sum = mask.follow_up() > 0
+                      ? sums_[absl::StrCat(mask.roster(), mask.follow_up())]
+                      : keyed;
   sum.task = task;
+  if (sum.follows_up()) {
+    sum.roster = keyed.roster;
+    sum.survivors = keyed.survivors;
+    sum.shares.resize(sum.roster.size());
+    sum.holders.insert(IndexOf(sum.roster, id.client()));
+  }
   const auto [place, first] = sum.terms.try_emplace(id.client());
   HeardSum::Term& term = place->second;
   if (first) {

@@ -28,8 +28,13 @@ struct HeardSum {
     Training training;  // Only the test knows it. It is empty if there is none.
   };
 
-  // Returns whether a threshold of clients have sent their shares.
-  bool opened() const { return 3 * holders.size() > 2 * roster.size(); }
+  // Returns whether a threshold of clients have sent their shares, or all have
+  // answered a follow-up sum.
+  bool opened() const {
+    return follows_up() ? holders.size() == survivors.size()
+                        : 3 * holders.size() > 2 * roster.size();
+  }
+  bool follows_up() const { return task.secure().mask().follow_up() > 0; }
 
   v1::Roster roster;
   v1::Task task;                      // One that asked for a masked answer.
@@ -89,7 +94,8 @@ class Eavesdropper {
   const bool state_folders_;
   std::map<Key, v1::Task> tasks_;         // By their id.
   std::map<Key, Training> trained_;       // The latest, by run.
-  std::map<std::string, HeardSum> sums_;  // By their roster's id.
+  // By their roster's id, and the number of a follow-up sum.
+  std::map<std::string, HeardSum> sums_;
   // These two are by the owner's mask key: whether it is being unmasked as a
   // survivor, and what each holder has sent.
   std::map<std::string, bool> survived_;

@@ -76,7 +76,8 @@ PARLEY_FUZZ(trees) {
     for (booster.Restart(); !booster.done();) {
       const absl::StatusOr<Tally> honest = AskDistorted(tape, booster, site);
       if (!honest.ok()) return;
-      v1::Tally answer = honest->ToProto();
+      v1::Tally answer = booster.sums_taken() % 2 == 0 ? honest->ToPackedProto()
+                                                       : honest->ToProto();
       tape.Distort(&answer);
       const absl::StatusOr<Tally> sum = Tally::FromProto(answer);
       if (!booster.CheckAnswer(answer).ok() || !sum.ok() ||

@@ -3,6 +3,7 @@
 #include <openssl/err.h>
 #include <openssl/rsa.h>
 
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -127,6 +128,10 @@ class TlsIdentity final : public Identity {
       return refuse("its certificate is for " + absl::CEscape((*other)->name) +
                     "; a client must use the name in its certificate");
     }
+    std::pair claim(std::string(message), proof.signature);
+    if (MutexLock lock(mu_); (*other)->verified == claim) {
+      return (*other)->fingerprint;
+    }
     const DigestContextPtr context =
         StartSignature(EVP_DigestVerifyInit, (*other)->key.get());
     if (context == nullptr ||
@@ -135,6 +140,8 @@ class TlsIdentity final : public Identity {
                          message.size()) != 1) {
       return refuse("the signature is invalid");
     }
+    MutexLock lock(mu_);
+    (*other)->verified = std::move(claim);
     return (*other)->fingerprint;
   }
 
@@ -147,6 +154,9 @@ class TlsIdentity final : public Identity {
   struct Other {
     std::string name, fingerprint;
     KeyPtr key;
+    // The latest valid message and signature, which each follow-up sum checks
+    // again. `mu_` guards it.
+    mutable std::optional<std::pair<std::string, std::string>> verified = {};
   };
 
   absl::StatusOr<std::shared_ptr<const Own>> CurrentOwn() const {

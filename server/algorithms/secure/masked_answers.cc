@@ -6,6 +6,7 @@
 #include "common/base/status_macros.h"
 #include "common/features/pooled_answer.h"
 #include "common/privacy/crypto.h"
+#include "common/privacy/packed_numbers.h"
 
 namespace parley {
 
@@ -14,9 +15,15 @@ absl::Status MaskedAnswers::Take(const v1::UpdateReady& answer) {
   constexpr size_t kMaxUpdateTallyBytes = 512 << 10;
   const bool uploads = !answer.payloads().empty();
   const std::string& binding = answer.secure().binding();
-  PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(answer.tally()));
-  if (binding.size() != kKeyBytes || tally.Counts(kClientsEntry).size() != 2 ||
-      (uploads && answer.tally().ByteSizeLong() > kMaxUpdateTallyBytes)) {
+  size_t bytes = answer.tally().ByteSizeLong();
+  bool counts_clients = false;
+  for (const v1::Tally::Entry& entry : answer.tally().entries()) {
+    bytes += sizeof(uint64_t) * entry.count();
+    counts_clients |= entry.name() == kClientsEntry && entry.width() == 1 &&
+                      entry.words_size() == 2;
+  }
+  if (binding.size() != kKeyBytes || !counts_clients ||
+      (uploads && bytes > kMaxUpdateTallyBytes)) {
     return absl::InvalidArgumentError(
         "protocol error (a bug or a Parley version mismatch): the response is "
         "not masked for the secure sum");
@@ -27,24 +34,36 @@ absl::Status MaskedAnswers::Take(const v1::UpdateReady& answer) {
         "settings than the first client; use the same Parley version at all "
         "sites");
   }
-  binding_ = binding;
   if (uploads) {
-    uploading_[answer.task().client()] = std::move(tally);
+    PARLEY_ASSIGN_OR_RETURN(uploading_[answer.task().client()],
+                            Tally::FromProto(answer.tally()));
   } else {
-    Count(std::move(tally));
+    PARLEY_RETURN_IF_ERROR(sum_.Accumulate(answer));
+    most_entries_ =
+        std::max<size_t>(most_entries_, answer.tally().entries_size());
   }
+  binding_ = binding;
   return absl::OkStatus();
 }
 
-void MaskedAnswers::Count(Tally tally) {
-  most_entries_ = std::max(most_entries_, tally.entries().size());
-  sum_.Add(std::move(tally));
+absl::StatusOr<Tally> MaskedAnswers::OpenFollowUp(const v1::Task& task,
+                                                  int32_t clients) {
+  Tally tally = sum_.Take();
+  PARLEY_RETURN_IF_ERROR(CheckUnmasked(tally, clients));
+  if (Tally::Entry* const entry = FindNarrowEntry(task, tally)) {
+    const uint32_t bytes = task.sum_bytes();
+    for (uint64_t& number : entry->words) number = SignExtend(number, bytes);
+  }
+  return tally;
 }
 
 bool MaskedAnswers::Seal(absl::Span<const std::string> survivors,
                          v1::SealedSum& sum) {
   for (const std::string& name : survivors) {
-    if (auto node = uploading_.extract(name)) Count(std::move(node.mapped()));
+    auto node = uploading_.extract(name);
+    if (!node) continue;
+    most_entries_ = std::max(most_entries_, node.mapped().entries().size());
+    sum_.Add(std::move(node.mapped()));
   }
   sum.set_binding(binding_);
   *sum.mutable_tally() = sum_.Take().ToProto();

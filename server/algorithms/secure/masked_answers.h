@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "parley/v1/journal.pb.h"
 #include "server/aggregators/tally_sum.h"
@@ -23,9 +23,11 @@ class MaskedAnswers {
   // out, because only some of the survivors have them.
   bool Seal(absl::Span<const std::string> survivors, v1::SealedSum& sum);
 
- private:
-  void Count(Tally tally);
+  // Returns the sum of all answers to the follow-up sum `task`, or DataLoss if
+  // their masks do not cancel.
+  absl::StatusOr<Tally> OpenFollowUp(const v1::Task& task, int32_t clients);
 
+ private:
   std::string binding_;
   TallySum sum_;
   size_t most_entries_ = 0;

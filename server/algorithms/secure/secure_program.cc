@@ -184,7 +184,7 @@ class SecureProgram final : public RoundProgram {
     if (measured || opened.is_void) measured_ = exact ? round.number : 0;
   }
 
-  ProgramStep Finish(Round& round, const SecureSum::Opened& opened) {
+  ProgramStep Finish(Round& round, SecureSum::Opened& opened) {
     const v1::SealedSum& sum = opened.sum;
     const bool measured = sum.purpose() == kRangePurpose;
     if (measured || !sum.scales().empty()) AdaptLimits(round, opened);
@@ -212,13 +212,15 @@ class SecureProgram final : public RoundProgram {
   }
 
   // Gives the phase its one answer, and finds the factors of the payloads.
-  absl::Status TakeTotal(Round& round, const SecureSum::Opened& opened) {
+  absl::Status TakeTotal(Round& round, SecureSum::Opened& opened) {
     const v1::SealedSum& sum = opened.sum;
     const int32_t clients = sum.survivors_size();
-    PARLEY_ASSIGN_OR_RETURN(v1::UpdateReady answer,
-                            AnswerOfTally(config_, opened.tally, clients));
-    if (const auto clipped = opened.tally.Counts(kClippedEntry);
-        !clipped.empty() && clipped[0] != 0) {
+    const auto clipped = opened.tally.Counts(kClippedEntry);
+    const auto units = opened.tally.Reals(kUnitEntry);
+    PARLEY_ASSIGN_OR_RETURN(
+        v1::UpdateReady answer,
+        AnswerOfTally(config_, std::move(opened.tally), clients));
+    if (!clipped.empty() && clipped[0] != 0) {
       context_.out.Warn(absl::StrCat(
           phase_.title, ": ", clipped[0], " of ", clients,
           " updates were scaled down, because they were over 16 times as large "
@@ -245,7 +247,7 @@ class SecureProgram final : public RoundProgram {
     for (const v1::SumScale& scale : sum.scales()) {
       factors_.push_back(std::ldexp(1.0, scale.step()) / weight);
     }
-    if (const auto units = opened.tally.Reals(kUnitEntry); units.size() == 1) {
+    if (units.size() == 1) {
       factors_.resize(Scales(), units[0].ToDouble() / clients / clients);
     }
     return std::ssize(factors_) == Scales()

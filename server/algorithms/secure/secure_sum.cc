@@ -41,7 +41,10 @@ bool IsAbout(const v1::SealedSum& sum, const Round& round,
 }  // namespace
 
 SecureSum::SecureSum(RoundContext* context)
-    : context_(*context), exchange_(context), stored_(context->options.sealed) {
+    : context_(*context),
+      exchange_(context),
+      follow_ups_(context),
+      stored_(context->options.sealed) {
   const bool skips =
       context->options.config.cohort().too_few() == v1::Cohort::SKIP;
   for (const v1::SealedSum& sum : stored_) {
@@ -57,6 +60,8 @@ SecureSum::SecureSum(RoundContext* context)
     }
     Bind(sum, !skips && sum.round() <= context->options.committed_rounds);
   }
+  // Of a follow-up sum, only the clients are stored.
+  std::erase_if(stored_, [](const auto& sum) { return !sum.has_tally(); });
 }
 
 void SecureSum::Bind(const v1::SealedSum& sum, bool opened) {
@@ -115,6 +120,7 @@ SecureSum::Step SecureSum::Start(Round& round, Request request) {
     return IsAbout(sum, round, request_.purpose);
   });
   resumed_ = stored != stored_.end();
+  follows_up_ = false;
   if (!resumed_) return Continue(round);
   opening_.emplace(std::move(*stored));
   stored_.erase(stored);
@@ -179,6 +185,9 @@ SecureSum::Step SecureSum::Continue(Round& round) {
       CountOf(members_) < (wanted.enough > 0 ? wanted.enough : wanted.quorum)) {
     return Fail(/*retry=*/true);
   }
+  follows_up_ = request_.phase->same_clients && follow_ups_.Covers(members_);
+  if (follows_up_) return StartFollowUp(round);
+  follow_ups_.End();
   return Collect(round, exchange_.IsDealtBy(members_)   ? Stage::kMasks
                         : exchange_.HasKeysOf(members_) ? Stage::kShares
                                                         : Stage::kKeys);
@@ -441,12 +450,14 @@ void SecureSum::AskForMasks(step::RunPhase& phase) {
                               context_.options.spec.dtype());
   }
   v1::SecureTask& secure = *phase.task.mutable_secure();
-  secure.set_wants_keys(true);
+  secure.set_wants_keys(!follows_up_);
+  if (follows_up_) follow_ups_.AskForNext(*secure.mutable_mask());
   secure.mutable_mask()->set_purpose(request_.purpose);
   *secure.mutable_mask()->mutable_scales() = scales_;
   secure.mutable_mask()->set_may_void(request_.may_void && CanVoid(members_));
   phase.customize = [this](const std::string& client, v1::Task& task) {
     if (request_.phase->customize) request_.phase->customize(client, task);
+    if (follows_up_) return;
     exchange_.Address(client, *task.mutable_secure()->mutable_mask());
   };
   answers_ = {};
@@ -512,6 +523,7 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
     return Collect(round,
                    stage_ == Stage::kKeys ? Stage::kShares : Stage::kMasks);
   }
+  if (follows_up_) return OpenFollowUp(round);
   if (exchange_.CanOpen(members_)) return Seal(round);
   // Sealing would bind the others to results that they may fail to reproduce.
   context_.out.Warn(absl::StrCat(
@@ -524,17 +536,53 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
 
 SecureSum::Failed SecureSum::Fail(bool retry, PhaseOutcome outcome) {
   exchange_.DropRoster();
+  follow_ups_.End();
   outcome.complete = false;
   if (outcome.asked == 0) outcome.asked = CountOf(request_.members);
   return {retry, attempts_, 0, std::move(outcome), std::move(outcomes_)};
 }
 
-SecureSum::Step SecureSum::Seal(Round& round) {
-  v1::SealedSum sum;
+// The last answer opens a follow-up sum, so its clients are stored beforehand.
+// For the sums of training, the checkpoint or the run's first sum has them.
+SecureSum::Step SecureSum::StartFollowUp(Round& round) {
+  exact_ = true;
+  if (request_.phase->task.kind() == v1::TRAIN) return CollectFollowUp(round);
+  return step::SealSum{Describe(round, follow_ups_.members())};
+}
+
+SecureSum::Step SecureSum::CollectFollowUp(Round& round) {
+  step::RunPhase phase = PhaseOf(round, Stage::kMasks, members_);
+  phase.policy = CollectingPolicy(CountOf(members_), /*masks=*/true);
+  AskForMasks(phase);
+  return phase;
+}
+
+SecureSum::Step SecureSum::OpenFollowUp(const Round& round) {
+  absl::StatusOr<Tally> tally =
+      answers_.OpenFollowUp(request_.phase->task, CountOf(members_));
+  if (!tally.ok()) return EndWithError(tally.status());
+  v1::SealedSum sum = Describe(round, follow_ups_.members());
+  *sum.mutable_outcomes() = std::move(outcomes_);
+  Bind(sum, /*opened=*/true);
+  return Opened{std::move(sum), *std::move(tally)};
+}
+
+step::End SecureSum::EndWithError(const absl::Status& error) const {
+  return {v1::FAILED,
+          absl::StrCat(request_.phase->title,
+                       ": the secure sum failed: ", error.message())};
+}
+
+v1::SealedSum SecureSum::Describe(const Round& round, v1::SealedSum sum) const {
   sum.set_run_id(context_.options.run_id);
   sum.set_round(round.number);
   sum.set_purpose(request_.purpose);
   sum.set_subject(round.model_hash);
+  return sum;
+}
+
+SecureSum::Step SecureSum::Seal(Round& round) {
+  v1::SealedSum sum = Describe(round);
   *sum.mutable_scales() = scales_;
   if (request_.purpose != kRangePurpose) {
     const std::vector<std::string>& payloads = request_.phase->payloads;
@@ -652,11 +700,8 @@ SecureSum::Step SecureSum::AfterSum(Round& round,
     context_.out.Warn(std::string(result.status().message()));
     return Continue(round);
   }
-  if (!result.ok()) {
-    return step::End{v1::FAILED, absl::StrCat(request_.phase->title,
-                                              ": the secure sum failed: ",
-                                              result.status().message())};
-  }
+  if (!result.ok()) return EndWithError(result.status());
+  if (follows_up_) return CollectFollowUp(round);
   if (stage_ == Stage::kSeal) return Reveal(round, Stage::kConfirm);
   const std::vector<int64_t> voided = result->Counts(kVoidEntry);
   const bool is_void = !voided.empty() && voided[0] != 0;
@@ -667,6 +712,8 @@ SecureSum::Step SecureSum::AfterSum(Round& round,
       bound->may_void = converged_ = false;
     }
   }
+  // The clients may have had follow-up sums of an earlier coordinator's sum.
+  if (!resumed_) follow_ups_.Begin(opening_->sum());
   return Opened{opening_->sum(), *result, is_void};
 }
 

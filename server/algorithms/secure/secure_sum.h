@@ -1,6 +1,7 @@
 // The phases of one secure sum after another: keys, shares, masked answers,
 // confirmation and unmasking. The first two usually travel with the previous
-// sum, and the confirmation is needed only after a loss.
+// sum, and the confirmation is needed only after a loss. A follow-up sum has
+// only the masked answers.
 #ifndef PARLEY_SERVER_ALGORITHMS_SECURE_SECURE_SUM_H_
 #define PARLEY_SERVER_ALGORITHMS_SECURE_SECURE_SUM_H_
 
@@ -13,6 +14,7 @@
 #include <variant>
 #include <vector>
 
+#include "server/algorithms/secure/follow_up_sums.h"
 #include "server/algorithms/secure/key_exchange.h"
 #include "server/algorithms/secure/masked_answers.h"
 #include "server/algorithms/secure/opening.h"
@@ -112,6 +114,12 @@ class SecureSum {
   Step Collect(Round& round, Stage stage);
   PhasePolicy CollectingPolicy(int32_t threshold, bool masks) const;
   void AskForMasks(step::RunPhase& phase);
+  Step StartFollowUp(Round& round);
+  Step CollectFollowUp(Round& round);
+  Step OpenFollowUp(const Round& round);
+  // Returns `sum` with the fields that say what it is about.
+  v1::SealedSum Describe(const Round& round, v1::SealedSum sum = {}) const;
+  step::End EndWithError(const absl::Status& error) const;
   Step Seal(Round& round);
   Step Reveal(Round& round, Stage stage);
   Step AfterRevealing(Round& round, const PhaseOutcome& outcome);
@@ -121,6 +129,7 @@ class SecureSum {
 
   RoundContext& context_;
   KeyExchange exchange_;
+  FollowUpSums follow_ups_;
   std::vector<v1::SealedSum> stored_;  // By an earlier coordinator.
   std::deque<Binding> bindings_;       // The latest few.
 
@@ -132,6 +141,7 @@ class SecureSum {
   absl::Duration time_limit_;
   bool exact_ = false;      // All members must be in the sum.
   bool converged_ = false;  // An earlier round has summed the same model.
+  bool follows_up_ = false;  // The attempt is a follow-up sum.
   Stage stage_ = Stage::kKeys;
   std::vector<std::string> members_;  // Those that are still in the attempt.
   int first_outcome_ = 0;             // Of the current phase, in the record.

@@ -207,6 +207,7 @@ class InquiryProgram final : public RoundProgram {
     phase.policy.quorum = phase.policy.enough = Needed();
     phase.policy.wait = config_.has_privacy();
     phase.policy.impatient = true;
+    phase.same_clients = inquiry_->NeedsSameSites();
     phase.purpose = series_->AddQuestion(phase);
     return phase;
   }

@@ -109,6 +109,7 @@ class SumProgram final : public TrainingProgram, private SumHost {
     if (recorded() == nullptr && !Attending().suffices()) return Begin(round);
     step::RunPhase phase = training_;
     phase.members = sites();
+    phase.same_clients = IsBound();
     PhasePolicy& policy = phase.policy;
     for (int32_t* count : {&policy.needed, &policy.quorum, &policy.enough}) {
       *count = std::min(*count, static_cast<int32_t>(sites().size()));

@@ -23,6 +23,7 @@ struct SumQuestion {
   bool keeps_answers = false;  // See SiteSum::answers.
   // For each site that gets other bytes. The run must not have a secure sum.
   std::map<std::string, std::string> by_site = {};
+  uint32_t sum_bytes = 0;  // As in Task.
 };
 
 // The answers to a question.

@@ -23,6 +23,7 @@ std::string SumSeries::AddQuestion(step::RunPhase& phase) {
     if (own.contains(site)) task.set_question(own.at(site));
   };
   if (protocol_.done()) return "";
+  phase.task.set_sum_bytes(question.sum_bytes);
   phase.check = [this, next = std::move(phase.check)](v1::UpdateReady& answer) {
     PARLEY_RETURN_IF_ERROR(protocol_.Check(answer));
     return next ? next(answer) : absl::OkStatus();
@@ -36,6 +37,7 @@ void SumSeries::RequireAllSites(step::RunPhase& phase) const {
   PhasePolicy& policy = phase.policy;
   policy.needed = policy.quorum = static_cast<int32_t>(sites_.size());
   policy.replace = policy.optional = false;
+  phase.same_clients = true;
 }
 
 absl::StatusOr<SiteSum> SumSeries::Close(const Round& round, v1::TaskKind kind,

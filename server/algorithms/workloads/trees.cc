@@ -46,11 +46,16 @@ class TreesProtocol final : public ModelProtocol, private SumHistory {
   }
 
   const SumHistory* history() const override { return this; }
-  void Restart() override { booster_.Restart(); }
+  void Restart() override {
+    booster_.Restart();
+    sum_bytes_ = 8;
+  }
   bool done() const override { return booster_.done(); }
 
   SumQuestion Question() const override {
-    return {booster_.question(), absl::StrCat("trees", booster_.sums_taken())};
+    return {.bytes = booster_.question(),
+            .purpose = absl::StrCat("trees", booster_.sums_taken()),
+            .sum_bytes = sum_bytes_};
   }
 
   absl::Status Check(const v1::UpdateReady& answer) const override {
@@ -58,8 +63,13 @@ class TreesProtocol final : public ModelProtocol, private SumHistory {
   }
 
   absl::Status Take(SiteSum sum) override {
-    PARLEY_RETURN_IF_ERROR(booster_.CheckRange(static_cast<double>(sum.rows),
-                                               sum.loss, sum.tally));
+    const auto rows = static_cast<double>(sum.rows);
+    PARLEY_RETURN_IF_ERROR(booster_.CheckRange(rows, sum.loss, sum.tally));
+    if (sum_bytes_ < 8) PARLEY_RETURN_IF_ERROR(booster_.CheckTotals(sum.tally));
+    // Only masked sums need a bound. Otherwise, each site finds its own.
+    if (config_.privacy().has_secure_sum()) {
+      sum_bytes_ = booster_.SumBytes(rows, sum.loss, sum.tally);
+    }
     return booster_.Take(sum.tally, sum.noise);
   }
 
@@ -79,6 +89,7 @@ class TreesProtocol final : public ModelProtocol, private SumHistory {
   const v1::RunConfig& config_;
   SumHost& host_;
   Booster booster_;
+  uint32_t sum_bytes_ = 8;  // Of the current question.
 };
 
 }  // namespace

@@ -32,12 +32,14 @@ class FakeIdentity final : public Identity {
                                      absl::string_view message,
                                      const Signed& proof) const override {
     const std::string prefix = absl::StrCat("ca ", name, " ");
-    if (!proof.certificate.starts_with(prefix) ||
+    if (name == revoked || !proof.certificate.starts_with(prefix) ||
         proof.signature != Sha256(absl::StrCat(proof.certificate, message))) {
       return absl::UnauthenticatedError("wrong signature");
     }
     return proof.certificate.substr(prefix.size());
   }
+
+  std::string revoked;  // A name that it does not trust.
 
  private:
   const std::string certificate_;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/random.h"
+#include "common/privacy/packed_numbers.h"
 #include "common/trees/booster.h"
 #include "common/trees/steps.h"
 #include "common/trees/tree_site.h"
@@ -193,6 +194,47 @@ TEST(TreesTest, SumsThatCouldOverflowAreRefused) {
               HasSubstr("could overflow"));
 }
 
+TEST(TreesTest, EachSumFitsIntoTheBytesThatThePreviousOneAllows) {
+  std::set<uint32_t> widths;
+  for (int variant = 0; variant < 24; ++variant) {
+    TreeSettings settings = SettingsFor(2 * (variant % 3));
+    settings.balanced = settings.classes > 0 && variant % 2 == 0;
+    settings.learning_rate = variant < 12 ? 0.3 : 30;  // The latter diverges.
+    const int64_t count = variant % 4 < 2 ? 300 : 2000;
+    Examples<float> rows = DrawRows(count, settings.classes, 1e-9);
+    settings.weighted = variant % 12 >= 6;
+    if (settings.weighted) {
+      --settings.features;
+      for (int64_t i = 2; i < 3 * count; i += 3) {
+        rows.dense[i] = std::pow(100.0F, rows.dense[i]);
+      }
+    }
+    TreeSites run(settings, rows, {count});
+    uint32_t bytes = 8;
+    run.Grow([&] {
+      if (run.booster.sums_taken() == 0) bytes = 8;
+      const Tally sum = run.Sum();
+      for (const uint64_t x : sum.Counts(kSumsEntry)) {
+        ASSERT_EQ(SignExtend(x, bytes), x) << variant;
+      }
+      widths.insert(bytes);
+      bytes = run.booster.SumBytes(static_cast<double>(count),
+                                   run.sites[0]->loss().value_or(0), sum);
+    });
+  }
+  EXPECT_THAT(widths, ::testing::ElementsAre(5, 6, 7, 8));
+}
+
+TEST(TreesTest, ASumThatHasExceededItsBytesIsRefused) {
+  TreeSites run(SettingsFor(0), DrawRows(1000, 0), {1000});
+  run.Grow();
+  run.booster.Restart();
+  Tally sum = run.Sum();
+  EXPECT_OK(run.booster.CheckTotals(sum));
+  for (uint64_t& x : sum.entries()[kSumsEntry].words) x = SignExtend(x, 5);
+  EXPECT_THAT(run.booster.CheckTotals(sum).message(), HasSubstr("changed"));
+}
+
 // Returns how many of the values are in each bin.
 std::vector<int64_t> RowsByBin(const std::vector<float>& values,
                                const std::vector<float>& edges) {
@@ -272,9 +314,9 @@ TEST(TreesTest, OnePersonChangesThePrivateSumsByAtMostTheClippingNorm) {
     TreeSites run(PrivateSettings(classes), rows, {107});
     TreeSite without(run.settings, run.parts[0].Slice(0, 100), {});
     run.Grow([&] {
-      const auto all = run.Sum().Counts(kTreeSumsEntry);
+      const auto all = run.Sum().Counts(kSumsEntry);
       const auto others =
-          AnswerOf(without, run.booster).value().Counts(kTreeSumsEntry);
+          AnswerOf(without, run.booster).value().Counts(kSumsEntry);
       double square = 0;
       for (size_t i = 0; i < all.size(); ++i) {
         square += std::pow(static_cast<double>(all[i] - others[i]), 2);

@@ -1,0 +1,40 @@
+// The packed form of a tally's entry, which FORMAT.md specifies.
+#ifndef PARLEY_COMMON_PRIVACY_PACKED_NUMBERS_H_
+#define PARLEY_COMMON_PRIVACY_PACKED_NUMBERS_H_
+
+#include <cstdint>
+
+#include "absl/types/span.h"
+#include "parley/v1/privacy.pb.h"
+
+namespace parley {
+
+// Returns the two's complement number in the lowest `bytes` bytes, of 1 to 8.
+inline uint64_t SignExtend(uint64_t number, uint32_t bytes) {
+  const uint32_t unused = 64 - 8 * bytes;
+  return static_cast<uint64_t>(static_cast<int64_t>(number << unused) >>
+                               unused);
+}
+
+// Returns the words that an entry has once it is unpacked.
+inline size_t WordsIn(const v1::Tally::Entry& entry) {
+  return entry.number_bytes() > 0 ? entry.count() : entry.words().size();
+}
+
+// Stores the lowest `bytes` bytes of each number.
+void PackLowBytes(absl::Span<const uint64_t> numbers, uint32_t bytes,
+                  v1::Tally::Entry& entry);
+
+// Stores an even count of numbers in as few bytes as all of them fit into, and
+// leaves out the pairs of zeros.
+void PackNonZero(absl::Span<const uint64_t> numbers, v1::Tally::Entry& entry);
+
+// Returns whether the fields of a packed entry fit together.
+bool IsValidPacking(const v1::Tally::Entry& entry);
+
+// Adds the numbers of a valid packed entry to as many sums.
+void AddPacked(const v1::Tally::Entry& entry, uint64_t* sums);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_PRIVACY_PACKED_NUMBERS_H_
