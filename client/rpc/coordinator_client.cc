@@ -32,7 +32,8 @@ std::unique_ptr<ClientSession> CoordinatorClient::OpenSession(
     latest_ = {*channel, direct};
   }
   return std::make_unique<SessionStream>(*channel, address, listener, options_,
-                                         direct);
+                                         direct, &direct_connections_,
+                                         &tasks_by_grpc_);
 }
 
 std::unique_ptr<Transfer> CoordinatorClient::Download(

@@ -4,6 +4,7 @@
 
 #include <grpcpp/channel.h>
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <utility>
@@ -49,6 +50,8 @@ class CoordinatorClient final : public CoordinatorTransport {
   Paths latest();
 
   const DialOptions options_;
+  // A session with fewer tasks, such as a device's, needs no faster messages.
+  std::atomic<int> tasks_by_grpc_ = 8;
   LiveCalls direct_connections_;
   Mutex mu_;
   Paths latest_ GUARDED_BY(mu_);

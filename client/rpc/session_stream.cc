@@ -1,5 +1,6 @@
 #include "client/rpc/session_stream.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/rpc/status.h"
@@ -8,27 +9,36 @@ namespace parley {
 namespace {
 
 constexpr char kSession[] = "/parley.v1.Coordinator/Session";
+// How long a message on the stream waits for those on the direct connection.
+constexpr absl::Duration kDirectPatience = absl::Seconds(2);
+constexpr int kMaxTasksByGrpc = 1024;
 
 }  // namespace
 
 SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
                              std::string address, SessionListener* listener,
                              const DialOptions& options,
-                             std::shared_ptr<DirectTransfers> direct)
+                             std::shared_ptr<DirectTransfers> direct,
+                             LiveCalls* calls, std::atomic<int>* tasks_by_grpc)
     : stub_(std::move(channel)),
       address_(std::move(address)),
       listener_(listener),
       call_(options.security.tls),
       ticket_request_(std::in_place, call_.context(), address_, options),
-      direct_(std::move(direct)) {
+      direct_(std::move(direct)),
+      message_ticket_(call_.context(), address_, options, kMessageTicket),
+      calls_(calls),
+      tasks_by_grpc_(*tasks_by_grpc),
+      tasks_before_dial_(*tasks_by_grpc) {
   stub_.PrepareBidiStreamingCall(call_.context(), kSession, {}, this);
-  AddHold();
+  AddMultipleHolds(2);  // One for reading, and one for writing.
   StartRead(&in_);
   StartCall();
 }
 
 SessionStream::~SessionStream() {
   call_.context()->TryCancel();
+  HangUpDirect();
   pacer_.Release();
   MutexLock lock(mu_);
   while (!done_) ended_.Wait(mu_);
@@ -51,37 +61,92 @@ void SessionStream::Enqueue(grpc::ByteBuffer bytes) {
   {
     MutexLock lock(mu_);
     if (broken_) return;
-    queue_.push_back(std::move(bytes));
+    if (!sends_direct_ && messages_ != nullptr && messages_->was_opened() &&
+        !messages_->closed()) {
+      sends_direct_ = true;
+      queue_.push_back(DirectMessages::Marker());
+    }
+    if (sends_direct_ && DirectMessages::Fits(bytes)) {
+      messages_->Send(bytes);
+    } else {
+      queue_.push_back(std::move(bytes));
+    }
   }
   Advance();
 }
 
 void SessionStream::OnReadDone(bool ok) {
-  if (ok) {
-    v1::ServerMessage message;
-    const absl::Status read = DecodeSessionMessage(&in_, &message);
-    in_.Clear();
-    if (call_.OnMessage() && read.ok()) {
-      // A device that is not selected needs no second connection.
-      const bool may_transfer = !message.has_goodbye() &&
-                                !message.has_pulse() &&
-                                !message.notice().has_finished_fleet() &&
-                                message.notice().check_in_ms() == 0;
-      if (ticket_request_ && may_transfer && SendingBandwidth() == nullptr) {
-        if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);
-        ticket_request_.reset();
-      }
-      listener_->OnMessage(std::move(message));
-      StartRead(&in_);
-      return;
-    }
-    call_.context()->TryCancel();
+  if (const auto direct = std::exchange(reading_, nullptr)) {
+    return direct->AfterReading(kDirectPatience,
+                                [this, ok] { OnReadDone(ok); });
+  }
+  if (ok && ((DirectMessages::IsMarker(in_) && ReadDirect()) || Receive(in_))) {
+    return StartRead(&in_);
   }
   {
     MutexLock lock(mu_);
     broken_ = true;
   }
   Advance();
+  RemoveHold();
+}
+
+bool SessionStream::Receive(grpc::ByteBuffer& bytes) {
+  v1::ServerMessage message;
+  const absl::Status read = DecodeSessionMessage(&bytes, &message);
+  bytes.Clear();
+  if (!call_.OnMessage() || !read.ok() ||
+      (missed_messages_ && !message.has_goodbye())) {
+    call_.context()->TryCancel();
+    return false;
+  }
+  // A device that is not selected needs no second connection.
+  const bool may_transfer = !message.has_goodbye() && !message.has_pulse() &&
+                            !message.notice().has_finished_fleet() &&
+                            message.notice().check_in_ms() == 0;
+  if (ticket_request_ && may_transfer && SendingBandwidth() == nullptr) {
+    if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);
+    ticket_request_.reset();
+  }
+  if (message.has_task() && tasks_before_dial_ > 0 &&
+      --tasks_before_dial_ == 0 && SendingBandwidth() == nullptr) {
+    DialDirect();
+  }
+  listener_->OnMessage(std::move(message));
+  return true;
+}
+
+void SessionStream::DialDirect() {
+  const std::optional<DirectTicket> ticket = message_ticket_.Answer();
+  if (!ticket) return;
+  MutexLock lock(mu_);
+  messages_ = DirectMessages::Create(calls_);
+  if (messages_ != nullptr) messages_->Dial(*ticket);
+}
+
+bool SessionStream::ReadDirect() {
+  MutexLock lock(mu_);
+  if (!sends_direct_) return false;
+  reading_ = messages_;
+  reading_->Read([this](grpc::ByteBuffer& bytes) { return Receive(bytes); },
+                 [this] { OnDirectLost(); });
+  return true;
+}
+
+// The coordinator is left to end the call, because it may have sent a goodbye.
+void SessionStream::OnDirectLost() {
+  missed_messages_ = true;
+  tasks_by_grpc_ = std::min(4 * tasks_by_grpc_, kMaxTasksByGrpc);
+  {
+    MutexLock lock(mu_);
+    queue_.push_back(DirectMessages::Marker());
+  }
+  Advance();
+}
+
+void SessionStream::HangUpDirect() {
+  MutexLock lock(mu_);
+  if (messages_ != nullptr) messages_->HangUp();
 }
 
 void SessionStream::OnWriteDone(bool ok) {
@@ -121,6 +186,7 @@ void SessionStream::Advance() {
 void SessionStream::OnDone(const grpc::Status& status) {
   listener_->OnClosed(call_.Finish(FromGrpc(status, address_)));
   direct_->Close();
+  HangUpDirect();
   MutexLock lock(mu_);
   done_ = true;
   ended_.SignalAll();

@@ -7,6 +7,7 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/support/client_callback.h>
 
+#include <atomic>
 #include <deque>
 #include <memory>
 #include <optional>
@@ -21,6 +22,7 @@
 #include "common/base/mutex.h"
 #include "common/rpc/channel.h"
 #include "common/rpc/chunk_codec.h"
+#include "common/rpc/direct/direct_messages.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
@@ -32,10 +34,12 @@ class SessionStream final
       private grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
  public:
   // `address` is that which the channel goes to, for people. `direct` is given
-  // the session's ticket.
+  // the session's ticket. After `*tasks_by_grpc` tasks, the messages move to a
+  // direct connection, which `calls` counts. Its loss raises that number.
   SessionStream(std::shared_ptr<grpc::Channel> channel, std::string address,
                 SessionListener* listener, const DialOptions& options,
-                std::shared_ptr<DirectTransfers> direct);
+                std::shared_ptr<DirectTransfers> direct, LiveCalls* calls,
+                std::atomic<int>* tasks_by_grpc);
   ~SessionStream() override;
 
   // Under a bandwidth cap, results wait for it, and other messages overtake
@@ -49,6 +53,14 @@ class SessionStream final
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override;
   void OnDone(const grpc::Status& status) override;
+  // Handles a message from either connection. Returns false, and cancels the
+  // call, if it is invalid.
+  bool Receive(grpc::ByteBuffer& bytes);
+  void DialDirect();
+  // Starts to read from the direct connection. Returns false if there is none.
+  bool ReadDirect();
+  void OnDirectLost();
+  void HangUpDirect();
   void Enqueue(grpc::ByteBuffer bytes);
   // Writes the next message, or lets the stream end.
   void Advance();
@@ -59,6 +71,13 @@ class SessionStream final
   WatchedCall call_;
   std::optional<TicketRequest> ticket_request_;  // until the first message
   const std::shared_ptr<DirectTransfers> direct_;
+  const TicketRequest message_ticket_;
+  LiveCalls* const calls_;
+  std::atomic<int>& tasks_by_grpc_;
+  // Only the reading of messages uses these three, one message at a time.
+  int tasks_before_dial_;
+  std::shared_ptr<DirectMessages> reading_;  // It has the next messages.
+  bool missed_messages_ = false;
   grpc::ByteBuffer in_;   // being read
   grpc::ByteBuffer out_;  // being written
   Pacer pacer_{SendingBandwidth()};
@@ -66,6 +85,8 @@ class SessionStream final
   Mutex mu_;
   CondVar ended_;
   std::deque<grpc::ByteBuffer> queue_ GUARDED_BY(mu_);
+  std::shared_ptr<DirectMessages> messages_ GUARDED_BY(mu_);
+  bool sends_direct_ GUARDED_BY(mu_) = false;
   bool writing_ GUARDED_BY(mu_) = false;
   bool broken_ GUARDED_BY(mu_) = false;  // nothing more can be sent
   // gRPC does not end the stream while we might still write.

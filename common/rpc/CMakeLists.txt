@@ -8,6 +8,7 @@ add_library(parley_rpc STATIC
   tls/credentials.cc
   direct/direct_connection.cc
   direct/direct_frames.cc
+  direct/direct_messages.cc
   direct/direct_socket.cc
   direct/direct_ticket.cc
   grpc_server.cc

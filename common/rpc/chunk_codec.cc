@@ -194,12 +194,16 @@ grpc::ByteBuffer WithChunks(const google::protobuf::Message& message, int part,
 }
 
 grpc::ByteBuffer Encode(const google::protobuf::Message& message) {
-  const grpc::Slice slice(Serialize(message));
+  const auto bytes = std::make_shared<const std::string>(Serialize(message));
+  const grpc::Slice slice = View(*bytes, bytes);
   return grpc::ByteBuffer(&slice, 1);
 }
 
 bool Parse(grpc::ByteBuffer* buffer, google::protobuf::Message* message) {
   if (!buffer->Valid()) return message->ParseFromString("");
+  if (grpc::Slice all; buffer->TrySingleSlice(&all).ok()) {
+    return message->ParseFromArray(all.begin(), static_cast<int>(all.size()));
+  }
   grpc::ProtoBufferReader reader(buffer);
   return reader.status().ok() && message->ParseFromZeroCopyStream(&reader);
 }

@@ -13,16 +13,16 @@
 
 namespace parley {
 
-IoThread* IoThread::Next() {
+IoThread* IoThread::Next(Pool pool) {
   // As many as a run has transfers by default, both ways together.
   constexpr int kMost = 8;
   static const int count = std::min(UsableCores(), kMost);
   static Mutex mu;
-  static IoThread* threads[kMost];
-  static int next = 0;
+  static IoThread* threads[2][kMost];
+  static int next[2];
   MutexLock lock(mu);
-  IoThread*& thread = threads[next];
-  next = (next + 1) % count;
+  IoThread*& thread = threads[pool][next[pool]];
+  next[pool] = (next[pool] + 1) % count;
   if (thread == nullptr) thread = Start();
   return thread;
 }

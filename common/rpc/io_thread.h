@@ -25,9 +25,12 @@ class IoThread {
     ~Watcher() = default;
   };
 
-  // Returns the process's I/O threads in turn. They start on first use and
+  // Heartbeats must not wait for a thread that is storing or decoding a tensor.
+  enum Pool { kTensors, kMessages };
+
+  // Returns the pool's I/O threads in turn. They start on first use and
   // never exit. Returns null if no file descriptors are available.
-  static IoThread* Next();
+  static IoThread* Next(Pool pool = kTensors);
 
   // Closures run in the order in which they were posted.
   void Post(Closure f);

@@ -52,6 +52,12 @@ SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
     return std::make_shared<DirectService>(thread, calls, session->coordinator_,
                                            session->access_, session->caller());
   });
+  reactor->message_ticket_ = tickets->Issue(
+      context,
+      [session = reactor.get(), calls](IoThread*) {
+        return session->AcceptDirect(calls);
+      },
+      kMessageTicket);
   reactor->id_ = coordinator->OpenSession(std::move(peer), reactor);
   access->Follow(reactor);
   reactor->StartRead(&reactor->in_);
@@ -121,6 +127,7 @@ void SessionReactor::EndWithGoodbye(const absl::Status& why) {
                   /*ahead=*/false};
   for (const Waiting& dropped : queue_) queued_bytes_ -= dropped.bytes.Length();
   queue_.clear();
+  StopSendingDirect();
   queued_bytes_ += last.bytes.Length();
   queue_.push_back(std::move(last));
   end_ = why;
@@ -155,16 +162,59 @@ void SessionReactor::OnKitOutdated() {
   Enqueue({EncodeSessionMessage(std::move(message), nullptr), /*ahead=*/false});
 }
 
+std::shared_ptr<DirectConnection> SessionReactor::AcceptDirect(
+    LiveCalls* calls) {
+  MutexLock lock(mu_);
+  if (direct_ != nullptr) return nullptr;
+  return direct_ = DirectMessages::Create(calls);
+}
+
+bool SessionReactor::SwitchToDirect() {
+  {
+    MutexLock lock(mu_);
+    if (direct_ == nullptr || end_) return false;
+    sends_direct_ = reads_direct_ = true;
+    queue_.push_back({DirectMessages::Marker(), /*ahead=*/false});
+    // The callbacks may use the coordinator after the call has ended.
+    direct_->Read([self = self_](
+                      grpc::ByteBuffer& bytes) { return self->Receive(bytes); },
+                  [self = self_,
+                   live = std::make_unique<LiveCalls::Ref>(live_->calls())] {
+                    self->OnConnectionLost();
+                  });
+  }
+  Advance();
+  return true;
+}
+
+void SessionReactor::StopSendingDirect() {
+  if (std::exchange(sends_direct_, false)) direct_->SendEnd();
+}
+
+void SessionReactor::Send(v1::ServerMessage message, bool ahead) {
+  Audit(message);
+  const bool is_goodbye = message.has_goodbye();
+  Enqueue(
+      {EncodeSessionMessage(std::move(message), nullptr), ahead, is_goodbye});
+}
+
 void SessionReactor::Enqueue(Waiting message) {
   const size_t bytes = message.bytes.Length();
   bool too_slow = false;
   {
     MutexLock lock(mu_);
     if (end_) return;
-    too_slow = too_slow_ =
-        too_slow_ || (queued_bytes_ + bytes > kMaxQueuedBytes &&
-                      queue_.size() >= kFewMessages);
-    if (!too_slow) {
+    // The call's end closes the direct connection, which could lose a goodbye.
+    if (message.is_goodbye || !DirectMessages::Fits(message.bytes)) {
+      StopSendingDirect();
+    }
+    const DirectMessages::Backlog backlog =
+        sends_direct_
+            ? direct_->Send(message.bytes, message.ahead)
+            : DirectMessages::Backlog{queue_.size() + 1, queued_bytes_ + bytes};
+    too_slow = too_slow_ = too_slow_ || (backlog.bytes > kMaxQueuedBytes &&
+                                         backlog.messages > kFewMessages);
+    if (!too_slow && !sends_direct_) {
       queued_bytes_ += bytes;
       queue_.push_back(std::move(message));
     }
@@ -185,6 +235,7 @@ void SessionReactor::Close(const absl::Status& status) {
     MutexLock lock(mu_);
     if (end_) return;
     end_ = status;
+    StopSendingDirect();
     reason = goodbye_.empty() ? std::string(status.message()) : goodbye_;
     lease_ended = !run_.empty() && absl::IsDeadlineExceeded(status);
   }
@@ -209,26 +260,37 @@ void SessionReactor::Break(const absl::Status& why) {
   Advance();
 }
 
-void SessionReactor::OnReadDone(bool ok) {
-  if (!ok) {
-    bool too_slow;
-    {
-      MutexLock lock(mu_);
-      too_slow = too_slow_;
-    }
-    return Break(
-        too_slow ? absl::ResourceExhaustedError(
+void SessionReactor::OnConnectionLost() {
+  bool too_slow;
+  {
+    MutexLock lock(mu_);
+    too_slow = too_slow_;
+  }
+  Break(too_slow ? absl::ResourceExhaustedError(
                        "the client receives messages too slowly: too many are "
                        "waiting to be sent to it")
                  : absl::CancelledError("the connection to the client ended"));
+}
+
+void SessionReactor::OnReadDone(bool ok) {
+  // A client returns to the stream only if it has lost the direct connection.
+  if (!ok || reads_direct_) return OnConnectionLost();
+  if ((DirectMessages::IsMarker(in_) && SwitchToDirect()) || Receive(in_)) {
+    StartRead(&in_);
   }
+}
+
+bool SessionReactor::Receive(grpc::ByteBuffer& bytes) {
   v1::ClientMessage message;
-  const absl::Status read = DecodeSessionMessage(&in_, &message);
-  in_.Clear();
-  if (!read.ok()) return Break(read);
+  const absl::Status read = DecodeSessionMessage(&bytes, &message);
+  bytes.Clear();
+  if (!read.ok()) {
+    Break(read);
+    return false;
+  }
   {
     MutexLock lock(mu_);
-    if (end_) return;
+    if (end_) return false;
     if (message.has_register_()) {
       client_ = message.register_().name();
       asked_run_ = message.run();
@@ -263,7 +325,7 @@ void SessionReactor::OnReadDone(bool ok) {
   }
   if (sites_ != nullptr) sites_->OnReceived(site_session_, message);
   coordinator_->Receive(id_, std::move(message));
-  StartRead(&in_);
+  return true;
 }
 
 void SessionReactor::OnWriteDone(bool ok) {
@@ -312,6 +374,7 @@ void SessionReactor::Advance() {
 void SessionReactor::OnDone() {
   const std::shared_ptr<SessionReactor> self = std::move(self_);
   tickets_->Revoke(ticket_);
+  tickets_->Revoke(message_ticket_);
   std::string run, why;
   {
     MutexLock lock(mu_);

@@ -16,6 +16,7 @@
 #include "common/base/mutex.h"
 #include "common/rpc/call_end.h"
 #include "common/rpc/chunk_codec.h"
+#include "common/rpc/direct/direct_messages.h"
 #include "common/rpc/direct/issued_tickets.h"
 #include "common/rpc/live_calls.h"
 #include "parley/v1/coordinator.pb.h"
@@ -44,14 +45,10 @@ class SessionReactor final
                               SiteDirectory* sites, bool pulses);
 
   void Send(v1::ServerMessage message) override {
-    Audit(message);
-    Enqueue(
-        {EncodeSessionMessage(std::move(message), nullptr), /*ahead=*/false});
+    Send(std::move(message), /*ahead=*/false);
   }
   void SendAhead(v1::ServerMessage message) override {
-    Audit(message);
-    Enqueue(
-        {EncodeSessionMessage(std::move(message), nullptr), /*ahead=*/true});
+    Send(std::move(message), /*ahead=*/true);
   }
   void SendWithChunks(v1::ServerMessage message, SharedChunks chunks) override {
     Enqueue(
@@ -81,9 +78,19 @@ class SessionReactor final
   struct Waiting {
     grpc::ByteBuffer bytes;
     bool ahead;  // of another one, which it may wait for
+    bool is_goodbye = false;
   };
 
+  void Send(v1::ServerMessage message, bool ahead);
   void Enqueue(Waiting message);
+  // Handles a message from either connection. Returns false to read no more.
+  bool Receive(grpc::ByteBuffer& bytes);
+  // Returns the session's only direct connection for messages, or null.
+  std::shared_ptr<DirectConnection> AcceptDirect(LiveCalls* calls);
+  // Moves both directions to that connection. Returns false if there is none.
+  bool SwitchToDirect();
+  void StopSendingDirect() REQUIRES(mu_);
+  void OnConnectionLost();
   // Tells the site directory that the session is over. The first reason counts.
   void ReportEnd(const absl::Status& why) {
     if (sites_ != nullptr) sites_->Close(site_session_, why);
@@ -109,10 +116,12 @@ class SessionReactor final
   Access* const access_;
   IssuedTickets* const tickets_;
   std::string ticket_;  // its id, or empty
+  std::string message_ticket_;
+  bool reads_direct_ = false;  // Only OnReadDone uses it.
   SessionId id_ = 0;
   SiteDirectory* sites_ = nullptr;
   SiteDirectory::Id site_session_ = 0;
-  bool pulses_ = false;   // Only the reactions use it, one after another.
+  bool pulses_ = false;   // Only Receive uses it, one call at a time.
   grpc::ByteBuffer in_;   // being read
   grpc::ByteBuffer out_;  // being written
   std::atomic<bool> refreshes_kit_ = false;
@@ -120,6 +129,8 @@ class SessionReactor final
   Mutex mu_;
   std::deque<Waiting> queue_ GUARDED_BY(mu_);
   size_t queued_bytes_ GUARDED_BY(mu_) = 0;
+  std::shared_ptr<DirectMessages> direct_ GUARDED_BY(mu_);
+  bool sends_direct_ GUARDED_BY(mu_) = false;
   bool too_slow_ GUARDED_BY(mu_) = false;
   bool begun_ GUARDED_BY(mu_) = false;  // a message was written
   bool writing_ GUARDED_BY(mu_) = false;

@@ -42,8 +42,11 @@ OutgoingFrame EndFrame(const absl::Status& status) {
 }
 
 OutgoingFrame ChunkFrame(const ChunkView& chunk) {
-  const grpc::ByteBuffer body = EncodeChunk(nullptr, chunk, nullptr);
-  OutgoingFrame frame = {FrameKind::kChunk, {}};
+  return LongFrame(FrameKind::kChunk, EncodeChunk(nullptr, chunk, nullptr));
+}
+
+OutgoingFrame LongFrame(FrameKind kind, const grpc::ByteBuffer& body) {
+  OutgoingFrame frame = {kind, {}};
   PARLEY_CHECK(body.Dump(&frame.slices).ok());
   frame.slices.emplace(frame.slices.begin(),
                        FrameHead(frame.kind, body.Length()));
@@ -87,10 +90,10 @@ absl::StatusOr<std::optional<IncomingFrame>> FrameReader::Advance(size_t bytes,
     filled_ = 0;
     const auto kind = static_cast<FrameKind>(head_[0]);
     const size_t size = head_[1] | head_[2] << 8 | head_[3] << 16;
-    const bool fits = kind == FrameKind::kChunk
+    const bool fits = kind == FrameKind::kChunk || kind == FrameKind::kMessage
                           ? chunks && size <= size_t{kMaxMessageBytes}
                           : size <= kMaxShortFrameBytes;
-    if (kind < FrameKind::kHello || kind > FrameKind::kEnd || !fits) {
+    if (kind < FrameKind::kHello || kind > FrameKind::kMessage || !fits) {
       return absl::InvalidArgumentError(
           absl::StrCat("protocol error (is the other side a different Parley "
                        "version?): received an unexpected frame of kind ",

@@ -17,9 +17,16 @@
 
 namespace parley {
 
-enum class FrameKind : uint8_t { kHello = 1, kDownload, kUpload, kChunk, kEnd };
+enum class FrameKind : uint8_t {
+  kHello = 1,
+  kDownload,
+  kUpload,
+  kChunk,
+  kEnd,
+  kMessage
+};
 
-// Maximum size of frames other than chunks.
+// Maximum size of frames other than chunks and messages.
 inline constexpr size_t kMaxShortFrameBytes = 64 << 10;
 
 struct OutgoingFrame {
@@ -28,6 +35,8 @@ struct OutgoingFrame {
 };
 OutgoingFrame ShortFrame(FrameKind kind, const std::string& body);
 OutgoingFrame EndFrame(const absl::Status& status);
+// Does not copy the body.
+OutgoingFrame LongFrame(FrameKind kind, const grpc::ByteBuffer& body);
 // Does not copy a stable chunk's data.
 OutgoingFrame ChunkFrame(const ChunkView& chunk);
 
@@ -51,7 +60,7 @@ class FrameReader {
   absl::Span<char> Space();
   // Consumes `bytes` of Space() and returns the frame once it is complete.
   // Returns InvalidArgument, before allocating, for an unknown or oversized
-  // frame, or for a chunk if `chunks` is false.
+  // frame, or for a chunk or message if `chunks` is false.
   absl::StatusOr<std::optional<IncomingFrame>> Advance(size_t bytes,
                                                        bool chunks);
 

@@ -14,9 +14,8 @@
 namespace parley {
 namespace {
 
-constexpr char kAskKey[] = "parley-direct";
 constexpr char kDirectVersion[] = "1";
-constexpr char kTicketKey[] = "parley-direct-bin";
+constexpr char kTicketSuffix[] = "-bin";
 
 constexpr size_t TicketBytes(bool tls) {
   return DirectTicket::kIdBytes + (tls ? DirectTicket::kKeyBytes : 0);
@@ -44,20 +43,22 @@ bool DirectByDefault() {
 
 TicketRequest::TicketRequest(grpc::ClientContext* context,
                              const std::string& address,
-                             const DialOptions& options)
+                             const DialOptions& options, const char* kind)
     : context_(context),
+      kind_(kind),
       asked_(options.direct && !GoesByProxy(address)),
       tls_(!options.security.tls.empty()) {
-  if (asked_) context->AddMetadata(kAskKey, kDirectVersion);
+  if (asked_) context->AddMetadata(kind, kDirectVersion);
 }
 
 std::optional<DirectTicket> TicketRequest::Answer() const {
   const auto& metadata = context_->GetServerInitialMetadata();
-  const auto found = metadata.find(kTicketKey);
+  const auto found = metadata.find(kind_ + kTicketSuffix);
   if (!asked_ || found == metadata.end()) return std::nullopt;
   const std::string bytes(found->second.data(), found->second.size());
   const std::string address = AddressOfPeer(context_->peer());
   if (bytes.size() != TicketBytes(true) && bytes.size() != TicketBytes(tls_)) {
+    if (kind_ != kTensorTicket) return std::nullopt;  // It is logged once.
     LogNoDirect(address, absl::UnavailableError(
                              "the other side does not support it with TLS"));
     return std::nullopt;
@@ -68,8 +69,8 @@ std::optional<DirectTicket> TicketRequest::Answer() const {
 }
 
 std::optional<DirectTicket> IssueTicket(grpc::CallbackServerContext* context,
-                                        bool tls) {
-  const auto asked = context->client_metadata().find(kAskKey);
+                                        bool tls, const std::string& kind) {
+  const auto asked = context->client_metadata().find(kind);
   if (asked == context->client_metadata().end() ||
       asked->second != kDirectVersion) {
     return std::nullopt;
@@ -77,7 +78,7 @@ std::optional<DirectTicket> IssueTicket(grpc::CallbackServerContext* context,
   std::string bytes(TicketBytes(tls), '\0');
   PARLEY_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(bytes.data()),
                           static_cast<int>(bytes.size())) == 1);
-  context->AddInitialMetadata(kTicketKey, bytes);
+  context->AddInitialMetadata(kind + kTicketSuffix, bytes);
   return TicketOf(bytes);
 }
 

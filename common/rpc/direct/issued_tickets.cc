@@ -10,9 +10,9 @@
 namespace parley {
 
 std::string IssuedTickets::Issue(grpc::CallbackServerContext* context,
-                                 MakeConnection make) {
+                                 MakeConnection make, const char* kind) {
   const std::optional<DirectTicket> ticket =
-      direct_ ? IssueTicket(context, tls_) : std::nullopt;
+      direct_ ? IssueTicket(context, tls_, kind) : std::nullopt;
   if (!ticket) return "";
   MutexLock lock(mu_);
   issued_[ticket->id].reset(new Issued{*ticket, std::move(make)});

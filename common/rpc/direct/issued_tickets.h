@@ -28,7 +28,8 @@ class IssuedTickets {
 
   // Issues a ticket if the call requests one. Must precede the call's first
   // message. Returns the ticket's id, or "" if none was issued.
-  std::string Issue(grpc::CallbackServerContext* context, MakeConnection make);
+  std::string Issue(grpc::CallbackServerContext* context, MakeConnection make,
+                    const char* kind = kTensorTicket);
   // Call this when the call ends. Closes the ticket's connections.
   void Revoke(const std::string& id);
 

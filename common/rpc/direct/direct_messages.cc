@@ -1,0 +1,105 @@
+#include "common/rpc/direct/direct_messages.h"
+
+#include <utility>
+
+#include "common/wire/protocol.h"
+
+namespace parley {
+
+std::shared_ptr<DirectMessages> DirectMessages::Create(LiveCalls* calls) {
+  IoThread* const thread = IoThread::Next(IoThread::kMessages);
+  if (thread == nullptr) return nullptr;
+  return std::shared_ptr<DirectMessages>(new DirectMessages(thread, calls));
+}
+
+grpc::ByteBuffer DirectMessages::Marker() {
+  const grpc::Slice empty;
+  return {&empty, 1};
+}
+
+bool DirectMessages::IsMarker(const grpc::ByteBuffer& message) {
+  return message.Length() == 0;
+}
+
+bool DirectMessages::Fits(const grpc::ByteBuffer& message) {
+  return std::cmp_less_equal(message.Length(), kMaxMessageBytes);
+}
+
+DirectMessages::Backlog DirectMessages::Send(const grpc::ByteBuffer& message,
+                                             bool more) {
+  return Enqueue(LongFrame(FrameKind::kMessage, message), more);
+}
+
+void DirectMessages::SendEnd() {
+  Enqueue(EndFrame(absl::OkStatus()), /*more=*/false);
+}
+
+DirectMessages::Backlog DirectMessages::Enqueue(OutgoingFrame frame,
+                                                bool more) {
+  Backlog backlog;
+  {
+    MutexLock lock(mu_);
+    for (const grpc::Slice& slice : frame.slices) queued_bytes_ += slice.size();
+    queue_.push_back(std::move(frame));
+    backlog = {queue_.size(), queued_bytes_};
+  }
+  if (!more) Post([] {});
+  return backlog;
+}
+
+// Several frames share one system call.
+std::optional<OutgoingFrame> DirectMessages::NextFrame() {
+  constexpr size_t kEnoughSlices = 16;
+  MutexLock lock(mu_);
+  if (queue_.empty()) return std::nullopt;
+  OutgoingFrame all = {FrameKind::kMessage, {}};
+  while (!queue_.empty() && all.slices.size() < kEnoughSlices) {
+    for (grpc::Slice& slice : queue_.front().slices) {
+      queued_bytes_ -= slice.size();
+      all.slices.push_back(std::move(slice));
+    }
+    queue_.pop_front();
+  }
+  return all;
+}
+
+void DirectMessages::Read(std::function<bool(grpc::ByteBuffer&)> on_message,
+                          Closure on_loss) {
+  Post([this, on_message = std::move(on_message),
+        on_loss = std::move(on_loss)]() mutable {
+    on_message_ = std::move(on_message);
+    on_loss_ = std::move(on_loss);
+    if (closed()) StopReading(/*lost=*/true);
+  });
+}
+
+void DirectMessages::AfterReading(absl::Duration patience, Closure then) {
+  Post([this, patience, then = std::move(then)]() mutable {
+    if (!on_message_) return std::move(then)();
+    after_reading_ = std::move(then);
+    thread().PostAfter(patience, [this, self = shared_from_this()] {
+      if (on_message_) HangUp();
+    });
+  });
+}
+
+absl::Status DirectMessages::OnFrame(const IncomingFrame& frame) {
+  if (frame.kind == FrameKind::kEnd) {
+    StopReading(/*lost=*/false);
+    return absl::OkStatus();
+  }
+  grpc::ByteBuffer message(&frame.body, 1);
+  return frame.kind == FrameKind::kMessage && on_message_(message)
+             ? absl::OkStatus()
+             : OutOfPlace();
+}
+
+void DirectMessages::StopReading(bool lost) {
+  on_message_ = nullptr;
+  if (Closure on_loss = std::exchange(on_loss_, nullptr); on_loss && lost) {
+    std::move(on_loss)();
+  }
+  if (after_reading_) std::exchange(after_reading_, nullptr)();
+}
+
+}  // namespace parley
