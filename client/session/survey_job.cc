@@ -1,6 +1,9 @@
 #include "client/session/survey_job.h"
 
 #include <algorithm>
+#include <array>
+#include <filesystem>
+#include <memory>
 #include <utility>
 
 #include "client/session/datasets.h"
@@ -8,11 +11,15 @@
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
+#include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/trees.h"
 #include "common/config/workloads/workload.h"
+#include "common/data/sources/table_file.h"
 #include "common/features/client_features.h"
 #include "common/setup/describe_data.h"
+#include "common/setup/own_data_form.h"
 #include "common/setup/validate_data.h"
 #include "common/survey/rare_categories.h"
 #include "common/survey/secure_survey.h"
@@ -21,6 +28,37 @@
 
 namespace parley {
 namespace {
+
+// Answers the questions of a secure survey from one reading of the table, as
+// long as its file does not change. Thread-safe.
+class SummaryCache {
+ public:
+  absl::StatusOr<v1::DataSummary> Get(const std::string& spec,
+                                      const v1::RunConfig& config) {
+    const auto form = ReadOwnDataForm(spec);
+    const auto* const csv =
+        form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+    std::error_code ignored;
+    if (!config.privacy().has_secure_sum() || csv == nullptr ||
+        !std::filesystem::is_regular_file(csv->path, ignored)) {
+      return SummarizeOwn(spec, config);
+    }
+    Key key = {spec, TableFileVersion(csv->path), config.SerializeAsString()};
+    if (MutexLock lock(mu_); key == key_) return summary_;
+    PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
+                            SummarizeOwn(spec, config));
+    MutexLock lock(mu_);
+    key_ = std::move(key);
+    return summary_ = std::move(summary);
+  }
+
+ private:
+  using Key = std::array<std::string, 3>;
+
+  Mutex mu_;
+  Key key_ GUARDED_BY(mu_);
+  v1::DataSummary summary_ GUARDED_BY(mu_);
+};
 
 absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
                                           const SessionDriverOptions& options,
@@ -132,7 +170,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
     return DataForRun(site, spec, config, name);
   };
   options.survey =
-      [data_of](
+      [data_of, cache = std::make_shared<SummaryCache>()](
           const v1::RunConfig& config) -> absl::StatusOr<v1::DataSummary> {
     if (config.model().has_custom() && ProtectsRows(config)) {
       return Marked(absl::FailedPreconditionError(
@@ -141,7 +179,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
                     kPublicMark);
     }
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return SummarizeOwn(data.spec, config);
+    return cache->Get(data.spec, config);
   };
   options.count =
       [data_of](
@@ -198,7 +236,11 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   v1::Surveyed surveyed;
   if (!survey.has_task()) {
     v1::DataSummary& summary = *surveyed.mutable_summary();
-    PARLEY_ASSIGN_OR_RETURN(summary, SummaryOf(config, options, threshold));
+    // Only the names are sent, so this can be the summary that the sums need.
+    const bool pools = PoolsCategories(config) && options.survey;
+    PARLEY_ASSIGN_OR_RETURN(summary,
+                            pools ? options.survey(WithRareValues(config))
+                                  : SummaryOf(config, options, threshold));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
     if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;

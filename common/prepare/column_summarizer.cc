@@ -25,7 +25,7 @@ constexpr char kUnclearDate[] =
     "day_first or month_first, or convert it to the form 2020-12-31";
 
 bool MayBeNumber(absl::string_view field) {
-  return !field.empty() && field.find_first_of("0123456789") != field.npos;
+  return std::ranges::any_of(field, absl::ascii_isdigit);
 }
 
 template <typename Queue>
@@ -129,6 +129,8 @@ void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
   if (found != texts_.end()) {
     ++found->second.rows;
   } else if (texts_.size() < kMostTexts) {
+    // A column of measurements would otherwise grow the table in many steps.
+    if (texts_.size() == kMostTold / 8) texts_.reserve(kMostTold + 1);
     texts_.emplace(std::move(code), Value{FieldText(field, form), 1});
   } else {
     ++texts_left_out_;

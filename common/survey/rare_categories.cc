@@ -78,16 +78,20 @@ class RareValueFilter {
 
 }  // namespace
 
+v1::RunConfig WithRareValues(v1::RunConfig config) {
+  config.clear_describe();  // Its min_rows must not be the higher one.
+  config.mutable_data()->mutable_prepare()->set_min_rows(1);
+  return config;
+}
+
 absl::StatusOr<Tally> TallyRareCategories(
     const v1::SurveyQuestion& question, const v1::RunConfig& config,
     const SiteThreshold& threshold,
     absl::FunctionRef<absl::StatusOr<v1::DataSummary>(const v1::RunConfig&)>
         summarize) {
   if (!PoolsCategories(config)) return InvalidSurveyQuestion();
-  v1::RunConfig unlimited = config;
-  unlimited.clear_describe();  // Its min_rows must not be the higher one.
-  unlimited.mutable_data()->mutable_prepare()->set_min_rows(1);
-  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, summarize(unlimited));
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
+                          summarize(WithRareValues(config)));
   const RareValueFilter filter(question, config, threshold);
   const auto& asked = question.columns();
   for (v1::ColumnSummary& column : *summary.mutable_column()) {

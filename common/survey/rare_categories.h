@@ -13,6 +13,10 @@
 
 namespace parley {
 
+// Returns the run for which TallyRareCategories summarizes the data. Such a
+// summary has every value, and must not leave the site.
+v1::RunConfig WithRareValues(v1::RunConfig config);
+
 // Like TallySummary, for a question that sets `rare`. `summarize` is the site's
 // SummarizeOwn. Returns InvalidArgument unless the run PoolsCategories.
 absl::StatusOr<Tally> TallyRareCategories(
