@@ -194,8 +194,10 @@ void SessionReactor::StopSendingDirect() {
 void SessionReactor::Send(v1::ServerMessage message, bool ahead) {
   Audit(message);
   const bool is_goodbye = message.has_goodbye();
-  Enqueue(
-      {EncodeSessionMessage(std::move(message), nullptr), ahead, is_goodbye});
+  const bool is_receipt =
+      message.verdict().accepted() || message.task_over().counted();
+  Enqueue({EncodeSessionMessage(std::move(message), nullptr), ahead, is_goodbye,
+           is_receipt});
 }
 
 void SessionReactor::Enqueue(Waiting message) {
@@ -210,7 +212,7 @@ void SessionReactor::Enqueue(Waiting message) {
     }
     const DirectMessages::Backlog backlog =
         sends_direct_
-            ? direct_->Send(message.bytes, message.ahead)
+            ? direct_->Send(message.bytes, message.ahead || message.is_receipt)
             : DirectMessages::Backlog{queue_.size() + 1, queued_bytes_ + bytes};
     too_slow = too_slow_ = too_slow_ || (backlog.bytes > kMaxQueuedBytes &&
                                          backlog.messages > kFewMessages);

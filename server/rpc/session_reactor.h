@@ -79,6 +79,7 @@ class SessionReactor final
     grpc::ByteBuffer bytes;
     bool ahead;  // of another one, which it may wait for
     bool is_goodbye = false;
+    bool is_receipt = false;  // It only confirms an answer.
   };
 
   void Send(v1::ServerMessage message, bool ahead);

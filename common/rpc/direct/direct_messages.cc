@@ -26,24 +26,35 @@ bool DirectMessages::Fits(const grpc::ByteBuffer& message) {
 }
 
 DirectMessages::Backlog DirectMessages::Send(const grpc::ByteBuffer& message,
-                                             bool more) {
-  return Enqueue(LongFrame(FrameKind::kMessage, message), more);
+                                             bool may_wait) {
+  return Enqueue(LongFrame(FrameKind::kMessage, message), may_wait);
 }
 
 void DirectMessages::SendEnd() {
-  Enqueue(EndFrame(absl::OkStatus()), /*more=*/false);
+  Enqueue(EndFrame(absl::OkStatus()), /*may_wait=*/false);
 }
 
 DirectMessages::Backlog DirectMessages::Enqueue(OutgoingFrame frame,
-                                                bool more) {
+                                                bool may_wait) {
+  constexpr absl::Duration kLongestWait = absl::Milliseconds(100);
   Backlog backlog;
   {
     MutexLock lock(mu_);
     for (const grpc::Slice& slice : frame.slices) queued_bytes_ += slice.size();
     queue_.push_back(std::move(frame));
     backlog = {queue_.size(), queued_bytes_};
+    if (may_wait && std::exchange(flush_is_set_, true)) return backlog;
   }
-  if (!more) Post([] {});
+  if (!may_wait) {
+    Post([] {});
+    return backlog;
+  }
+  thread().PostAfter(kLongestWait, [this, self = shared_from_this()] {
+    Post([this] {
+      MutexLock lock(mu_);
+      flush_is_set_ = false;
+    });
+  });
   return backlog;
 }
 

@@ -34,8 +34,9 @@ class DirectMessages final : public DirectConnection {
   // Returns whether a frame can hold the message.
   static bool Fits(const grpc::ByteBuffer& message);
 
-  // Queues a message that fits. If `more` is true, it may wait for the next.
-  Backlog Send(const grpc::ByteBuffer& message, bool more = false);
+  // Queues a message that fits. With `may_wait`, it waits briefly for the next
+  // one, so that the receiver wakes only once.
+  Backlog Send(const grpc::ByteBuffer& message, bool may_wait = false);
   // Says that the next messages are on the gRPC stream again.
   void SendEnd();
 
@@ -57,7 +58,7 @@ class DirectMessages final : public DirectConnection {
   absl::Status OnFrame(const IncomingFrame& frame) override;
   void OnClosed(const absl::Status&) override { StopReading(/*lost=*/true); }
 
-  Backlog Enqueue(OutgoingFrame frame, bool more);
+  Backlog Enqueue(OutgoingFrame frame, bool may_wait);
   void StopReading(bool lost);
 
   // Only the connection's thread uses these.
@@ -68,6 +69,7 @@ class DirectMessages final : public DirectConnection {
   Mutex mu_;
   std::deque<OutgoingFrame> queue_ GUARDED_BY(mu_);
   size_t queued_bytes_ GUARDED_BY(mu_) = 0;
+  bool flush_is_set_ GUARDED_BY(mu_) = false;
 };
 
 }  // namespace parley
