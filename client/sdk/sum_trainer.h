@@ -19,6 +19,9 @@ struct SumRequest {
   // It is null if the sites follow the model through Task.history.
   const ParameterVector* model = nullptr;
   const std::atomic<bool>* cancelled = nullptr;
+  // If it is not null, the first entries of the sums may be packed into it
+  // instead of being returned.
+  v1::Tally* packed = nullptr;
 };
 
 struct SumAnswer {

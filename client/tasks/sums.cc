@@ -16,11 +16,13 @@ absl::StatusOr<TaskOutput> HandleSums(TaskInput& input) {
         "trainer computes, in a run that announces them";
     return Marked(absl::FailedPreconditionError(kNoSums), kPublicMark);
   }
+  v1::Tally tally;
+  const bool packs = input.task.sum_bytes() > 0 && !input.masked;
   PARLEY_ASSIGN_OR_RETURN(
       SumAnswer answer,
       trainer->Answer({input.task,
                        input.payloads.empty() ? nullptr : input.payloads.data(),
-                       input.for_trainer.cancelled}));
+                       input.for_trainer.cancelled, packs ? &tally : nullptr}));
   TaskOutput output;
   const TrainResult& result = answer.result;
   output.answer.set_weight(result.examples);
@@ -33,9 +35,8 @@ absl::StatusOr<TaskOutput> HandleSums(TaskInput& input) {
   if (answer.sensitivity == 0 && input.masked) {
     output.tally_to_mask = *std::move(answer.sums);
   } else {
-    *output.answer.mutable_tally() = input.task.sum_bytes() > 0
-                                         ? answer.sums->ToPackedProto()
-                                         : answer.sums->ToProto();
+    tally.MergeFrom(answer.sums->ToProto());
+    *output.answer.mutable_tally() = std::move(tally);
   }
   output.sensitivity = answer.sensitivity;
   // The difference of two exact sums would reveal a lost site or a new row.

@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/privacy/crypto.h"
+#include "common/privacy/packed_numbers.h"
 #include "common/privacy/sum_graph.h"
 #include "common/privacy/wide_vectors.h"
 
@@ -48,25 +49,11 @@ auto WordAdder(DType dtype, bool subtract) {
   return subtract ? AddWords<uint64_t, true> : AddWords<uint64_t, false>;
 }
 
-// Each number takes as many bytes of the stream as are sent of it. Its higher
-// bytes become meaningless.
-template <bool kSubtract>
-void MaskCounts(KeyStream& stream, Tally::Entry& entry) {
-  constexpr size_t kNumbers = kMaskBlockBytes / 8;
-  alignas(64) char block[kMaskBlockBytes] = {};
-  const size_t bytes = entry.bytes;
-  for (size_t first = 0; first < entry.words.size(); first += kNumbers) {
-    const auto numbers = absl::MakeSpan(entry.words).subspan(first, kNumbers);
-    stream.Fill(block, numbers.size() * bytes);
-    const char* from = block;
-#pragma GCC unroll 8
-    for (uint64_t& number : numbers) {
-      uint64_t mask;
-      std::memcpy(&mask, from, sizeof mask);
-      from += bytes;
-      number = kSubtract ? number - mask : number + mask;
-    }
-  }
+std::string LabelOf(const std::string& name, const Tally::Entry& entry) {
+  const bool narrow = entry.bytes < 8;
+  return absl::StrCat(
+      narrow ? "packed:" : "tally:", narrow ? entry.bytes : entry.width, ":",
+      entry.words.size(), ":", name);
 }
 
 bool Survived(const v1::SealedSum& sum, uint32_t member) {
@@ -96,26 +83,31 @@ std::string DerivePairKey(absl::string_view secret, absl::string_view info,
 }
 
 void Masks::Apply(Tally& tally) const {
-  std::vector<std::string> labels;
-  for (const auto& [name, entry] : tally.entries()) {
-    const bool narrow = entry.bytes < 8;
-    labels.push_back(Sha256(absl::StrCat(
-        narrow ? "packed:" : "tally:", narrow ? entry.bytes : entry.width, ":",
-        entry.words.size(), ":", name)));
-  }
+  constexpr size_t kBlockWords = kMaskBlockBytes / sizeof(uint64_t);
+  alignas(64) char bytes[kMaskBlockBytes + 16] = {};
   std::vector<uint64_t> words;
-  for (const Mask& mask : masks_) {
-    KeyStream stream(mask.key, "");
-    size_t i = 0;
+  for (size_t first = 0; first < masks_.size(); first += kMaskBatch) {
+    const auto batch = absl::MakeConstSpan(masks_).subspan(first, kMaskBatch);
+    std::vector<KeyStream> streams;
+    for (const Mask& mask : batch) streams.emplace_back(mask.key, "");
     for (auto& [name, entry] : tally.entries()) {
-      stream.Restart(labels[i++]);
-      if (entry.width == 1) {
-        (mask.subtract ? MaskCounts<true> : MaskCounts<false>)(stream, entry);
+      const std::string label = Sha256(LabelOf(name, entry));
+      for (KeyStream& stream : streams) stream.Restart(label);
+      if (entry.width > 1) {
+        words.resize(entry.words.size());
+        for (size_t i = 0; i < batch.size(); ++i) {
+          streams[i].Fill(words.data(), words.size() * sizeof(uint64_t));
+          batch[i].subtract ? entry.Subtract(words) : entry.Add(words);
+        }
         continue;
       }
-      words.resize(entry.words.size());
-      stream.Fill(words.data(), words.size() * sizeof(uint64_t));
-      mask.subtract ? entry.Subtract(words) : entry.Add(words);
+      for (size_t at = 0; at < entry.words.size(); at += kBlockWords) {
+        const auto block = absl::MakeSpan(entry.words).subspan(at, kBlockWords);
+        for (size_t i = 0; i < batch.size(); ++i) {
+          streams[i].Fill(bytes, block.size() * entry.bytes);
+          AddLowBytes(bytes, entry.bytes, batch[i].subtract, block);
+        }
+      }
     }
   }
 }

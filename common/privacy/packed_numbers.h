@@ -9,6 +9,9 @@
 
 namespace parley {
 
+// Numbers are packed in blocks, each of which has one word in `present`.
+inline constexpr size_t kPackedBlock = 128;
+
 // Returns the two's complement number in the lowest `bytes` bytes, of 1 to 8.
 inline uint64_t SignExtend(uint64_t number, uint32_t bytes) {
   const uint32_t unused = 64 - 8 * bytes;
@@ -25,12 +28,18 @@ inline size_t WordsIn(const v1::Tally::Entry& entry) {
 void PackLowBytes(absl::Span<const uint64_t> numbers, uint32_t bytes,
                   v1::Tally::Entry& entry);
 
-// Stores an even count of numbers in as few bytes as all of them fit into, and
-// leaves out the pairs of zeros.
+// Appends an even count of numbers without the pairs of zeros, and gives the
+// entry as few bytes for each as all fit into. It must have whole blocks so
+// far.
 void PackNonZero(absl::Span<const uint64_t> numbers, v1::Tally::Entry& entry);
 
 // Returns whether the fields of a packed entry fit together.
 bool IsValidPacking(const v1::Tally::Entry& entry);
+
+// Adds or subtracts one number of `bytes` bytes for each sum. It may read 16
+// bytes beyond them.
+void AddLowBytes(const char* from, uint32_t bytes, bool subtract,
+                 absl::Span<uint64_t> sums);
 
 // Adds the numbers of a valid packed entry to as many sums.
 void AddPacked(const v1::Tally::Entry& entry, uint64_t* sums);

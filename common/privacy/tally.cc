@@ -1,6 +1,7 @@
 #include "common/privacy/tally.h"
 
 #include <algorithm>
+#include <cstring>
 #include <set>
 #include <utility>
 
@@ -22,9 +23,16 @@ void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
   const uint64_t flip = subtract ? ~uint64_t{0} : 0;
   if (entry.width == 1) {  // Histograms are long, and need no carries.
     uint64_t* const words = entry.words.data();
-    for (size_t i = 0; i < other.size(); ++i) {
-      words[i] += (other[i] ^ flip) - flip;
+    size_t i = 0;
+    using Vector [[gnu::vector_size(16)]] = uint64_t;
+#pragma GCC unroll 4
+    for (Vector x, y; i + 2 <= other.size(); i += 2) {
+      std::memcpy(&x, words + i, sizeof x);
+      std::memcpy(&y, other.data() + i, sizeof y);
+      x += (y ^ flip) - flip;
+      std::memcpy(words + i, &x, sizeof x);
     }
+    if (i < other.size()) words[i] += (other[i] ^ flip) - flip;
     return;
   }
   for (size_t first = 0; first < other.size(); first += entry.width) {
@@ -59,23 +67,6 @@ absl::Status CheckEntries(const v1::Tally& message) {
   return absl::OkStatus();
 }
 
-v1::Tally WriteEntries(const Tally::Entries& entries, bool packs) {
-  v1::Tally message;
-  for (const auto& [name, entry] : entries) {
-    v1::Tally::Entry& written = *message.add_entries();
-    written.set_name(name);
-    written.set_width(entry.width);
-    if (entry.bytes < 8) {
-      PackLowBytes(entry.words, entry.bytes, written);
-    } else if (packs && entry.width == 1 && entry.words.size() % 2 == 0) {
-      PackNonZero(entry.words, written);
-    } else {
-      written.mutable_words()->Add(entry.words.begin(), entry.words.end());
-    }
-  }
-  return message;
-}
-
 }  // namespace
 
 void NegateWords(absl::Span<uint64_t> number) {
@@ -108,11 +99,18 @@ absl::StatusOr<Tally> Tally::FromProto(const v1::Tally& message) {
 }
 
 v1::Tally Tally::ToProto() const {
-  return WriteEntries(entries_, /*packs=*/false);
-}
-
-v1::Tally Tally::ToPackedProto() const {
-  return WriteEntries(entries_, /*packs=*/true);
+  v1::Tally message;
+  for (const auto& [name, entry] : entries_) {
+    v1::Tally::Entry& written = *message.add_entries();
+    written.set_name(name);
+    written.set_width(entry.width);
+    if (entry.bytes < 8) {
+      PackLowBytes(entry.words, entry.bytes, written);
+    } else {
+      written.mutable_words()->Add(entry.words.begin(), entry.words.end());
+    }
+  }
+  return message;
 }
 
 void Tally::SetCounts(absl::string_view name,

@@ -46,9 +46,6 @@ class Tally {
   // Returns InvalidArgument if the message is malformed.
   static absl::StatusOr<Tally> FromProto(const v1::Tally& message);
   v1::Tally ToProto() const;
-  // The same without zeros and unused bytes. Releases before 0.5 cannot read
-  // it, and its size depends on the numbers.
-  v1::Tally ToPackedProto() const;
 
   // Counts take 8 bytes each and may be negative. The getters return nothing if
   // there is no entry of that name and kind; callers must check the size.

@@ -8,6 +8,11 @@
 namespace parley {
 
 #if defined(__x86_64__)
+inline bool HasAvx2() {
+  static const bool kWide = absl::string_view(InstructionSet()) != "baseline";
+  return kWide;
+}
+
 template <typename Loop>
 [[gnu::target("avx2"), gnu::flatten]] auto RunWithAvx2(const Loop& loop) {
   return loop();
@@ -19,8 +24,7 @@ template <typename Loop>
 template <typename Loop>
 auto WithWideVectors(const Loop& loop) {
 #if defined(__x86_64__)
-  static const bool kWide = absl::string_view(InstructionSet()) != "baseline";
-  if (kWide) return RunWithAvx2(loop);
+  if (HasAvx2()) return RunWithAvx2(loop);
 #endif
   return loop();
 }

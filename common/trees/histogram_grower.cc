@@ -1,10 +1,14 @@
 #include <algorithm>
+#include <bit>
 #include <cmath>
+#include <cstring>
 #include <deque>
 #include <limits>
 #include <numeric>
 #include <utility>
 
+#include "common/privacy/tally.h"
+#include "common/privacy/wide_vectors.h"
 #include "common/trees/binned_rows.h"
 #include "common/trees/grower.h"
 
@@ -28,6 +32,86 @@ struct NodeSums {
 struct StepBounds {
   float low = std::numeric_limits<float>::lowest();
   float high = std::numeric_limits<float>::max();
+};
+
+// Rules out most splits of a node without a division. It rejects only those
+// that fall short by more than float32 rounds, so it changes no choice.
+class SplitScreen {
+ public:
+  SplitScreen(NodeSums all, double hessian_unit, double lambda)
+      : hessian_unit_(hessian_unit),
+        gradient_(static_cast<double>(static_cast<int64_t>(all.gradient))),
+        hessian_(static_cast<double>(static_cast<int64_t>(all.hessian))),
+        lambda_(lambda / hessian_unit) {}
+
+  // Sets the sum of G² / (H + λ) over both sides that a split must exceed.
+  void Require(double score) {
+    constexpr double kNormal = std::numeric_limits<float>::min();
+    if (hessian_unit_ < kNormal) return;
+    required_ = (score * (1 - 1e-5) - kNormal) * hessian_unit_ *
+                std::exp2(2 * kGradientBits);
+  }
+
+  bool is_set() const { return required_ > 0; }
+
+  // Adds the slots from `bin` on to `left`, four at a time, as long as it can
+  // reject a split after each of them. Returns the first bin that it has not
+  // added.
+  int Skip(const uint64_t* slots, int bin, int bins, NodeSums& left) const {
+    return WithWideVectors([=, *this, &left]() {
+      GradientPair sum = {left.gradient, left.hessian};
+      int at = bin;
+      for (; at + 4 <= bins; at += 4) {
+        const auto slot = [&](int i) {
+          GradientPair pair;
+          std::memcpy(&pair, slots + int64_t{2} * (at + i), sizeof pair);
+          return pair;
+        };
+        const GradientPair a = sum + slot(0), b = a + slot(1);
+        const GradientPair c = b + slot(2), d = c + slot(3);
+        if (!Rejects(__builtin_shufflevector(a, c, 0, 1, 2, 3),
+                     __builtin_shufflevector(b, d, 0, 1, 2, 3))) {
+          break;
+        }
+        sum = d;
+      }
+      left = {sum[0], sum[1]};
+      return at;
+    });
+  }
+
+ private:
+  using Words [[gnu::vector_size(32)]] = uint64_t;
+  using Reals [[gnu::vector_size(32)]] = double;
+
+  // Takes the gradients and Hessians on the left of four splits.
+  bool Rejects(const Words& two, const Words& others) const {
+    // An integer below 2^51 converts exactly as the low bits of this number.
+    constexpr double kBase = 0x1.8p52;
+    constexpr auto kBaseBits = std::bit_cast<uint64_t>(kBase);
+    const Words g_bits =
+        __builtin_shufflevector(two, others, 0, 4, 2, 6) + kBaseBits;
+    const Words h_bits =
+        __builtin_shufflevector(two, others, 1, 5, 3, 7) + kBaseBits;
+    const Words inexact = ((g_bits ^ kBaseBits) | (h_bits ^ kBaseBits)) >> 52;
+    const Reals g = reinterpret_cast<Reals>(g_bits) - kBase;
+    const Reals h = reinterpret_cast<Reals>(h_bits) - kBase;
+    const Reals right_g = gradient_ - g;
+    const Reals left_h = h + lambda_, right_h = hessian_ - h + lambda_;
+    const auto short_of = g * g * right_h + right_g * right_g * left_h <
+                          required_ * left_h * right_h;
+    const Words open = ~reinterpret_cast<Words>(short_of) | inexact;
+    const auto any = __builtin_shufflevector(open, open, 0, 1) |
+                     __builtin_shufflevector(open, open, 2, 3);
+    return (any[0] | any[1]) == 0;
+  }
+
+  const double hessian_unit_;
+  // These are in the units of the integers.
+  const double gradient_;
+  const double hessian_;
+  const double lambda_;
+  double required_ = 0;
 };
 
 class HistogramGrower final : public Grower {
@@ -67,10 +151,15 @@ class HistogramGrower final : public Grower {
       Open open = std::move(open_.front());
       open_.pop_front();
       const auto histogram = sum.subspan(i * words_, words_);
-      Grow(open.output, open.node, histogram);
+      if (const int child = Grow(open.output, open.node, histogram)) {
+        open_.push_back(
+            {open.output, child, {1, {histogram.begin(), histogram.end()}}});
+      }
       if (open.node == 0) continue;
-      for (int64_t w = 0; w < words_; ++w) open.parent[w] -= histogram[w];
-      Grow(open.output, open.node + (open.node % 2 == 1 ? 1 : -1), open.parent);
+      open.parent.Subtract(histogram);
+      const int sibling = open.node + (open.node % 2 == 1 ? 1 : -1);
+      open.node = Grow(open.output, sibling, open.parent.words);
+      if (open.node > 0) open_.push_back(std::move(open));
     }
   }
 
@@ -82,7 +171,7 @@ class HistogramGrower final : public Grower {
   struct Open {
     int output;
     int node;
-    std::vector<uint64_t> parent;
+    Tally::Entry parent;
   };
   struct Choice {
     float gain = 0;  // In the units of Score.
@@ -143,6 +232,7 @@ class HistogramGrower final : public Grower {
                    StepBounds bounds) const {
     Choice best;
     const float unsplit = Score(all, bounds);
+    SplitScreen screen(all, hessian_unit_, lambda_);
     for (int feature = 0; feature < settings_.features; ++feature) {
       const int64_t first = first_slots_[feature];
       const int bins = first_slots_[feature + 1] - first_slots_[feature] - 1;
@@ -165,15 +255,23 @@ class HistogramGrower final : public Grower {
             double{Step(all - left, bounds)} - Step(left, bounds);
         if (direction * rise < 0) return;
         best = {gain, feature, bin, missing_left, left, direction};
+        if (settings_.monotone.empty()) screen.Require(double{gain} + unsplit);
       };
       NodeSums left;
       for (int bin = 0; bin < bins; ++bin) {
+        if (bin % 4 == 0 && screen.is_set()) {
+          bin = screen.Skip(&histogram[2 * first], bin, bins, left);
+          if (bin == bins) break;
+        }
         left = left + slot(bin);
         if (slot(bin).hessian != 0) consider(bin, false, left);
       }
       if (slot(bins).hessian == 0) continue;
+      // With the missing values on the left, splits are tried from the top.
+      left = slot(bins);
+      const int rejected = screen.Skip(&histogram[2 * first], 0, bins, left);
       left = all;
-      for (int bin = bins - 1; bin > 0; --bin) {
+      for (int bin = bins - 1; bin > rejected; --bin) {
         left = left - slot(bin);
         if (slot(bin).hessian != 0) consider(bin - 1, true, left);
       }
@@ -184,7 +282,8 @@ class HistogramGrower final : public Grower {
     return best;
   }
 
-  void Grow(int output, int node, absl::Span<const uint64_t> histogram) {
+  // Returns the child whose histogram is needed next, or 0 if there is none.
+  int Grow(int output, int node, absl::Span<const uint64_t> histogram) {
     NodeSums all;
     for (int64_t slot = 0; slot < first_slots_[1]; ++slot) {
       all = all + NodeSums{histogram[2 * slot], histogram[2 * slot + 1]};
@@ -200,7 +299,7 @@ class HistogramGrower final : public Grower {
             ? std::exp2(start_.gradient_exponent()) / hessian_unit_
             : gradient_scale_;
     const double smallness = std::min(1.0, 128 * size);
-    if (!(gain > 1e-6 * smallness * smallness)) return;
+    if (!(gain > 1e-6 * smallness * smallness)) return 0;
 
     v1::TreeOutline::Split split;
     split.set_node(node);
@@ -224,10 +323,9 @@ class HistogramGrower final : public Grower {
     const double on_right = HessianOf(all - best.left);
     if (left < settings_.nodes() / 2 &&
         std::max(on_left, on_right) >= 2 * least_hessian_) {
-      open_.push_back({output,
-                       on_left <= on_right ? left : left + 1,
-                       {histogram.begin(), histogram.end()}});
+      return on_left <= on_right ? left : left + 1;
     }
+    return 0;
   }
 
   const TreeSettings& settings_;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/status_macros.h"
+#include "common/privacy/packed_numbers.h"
 #include "common/trees/dense_rows.h"
 #include "common/trees/grower.h"
 #include "common/trees/objective.h"
@@ -122,7 +123,8 @@ bool TreeSite::Apply(const std::string& step) {
   return true;
 }
 
-absl::StatusOr<Tally> TreeSite::Sum(const v1::TreeQuestion& question) {
+absl::StatusOr<Tally> TreeSite::Sum(const v1::TreeQuestion& question,
+                                    v1::Tally* packed) {
   const bool has_bins = digests_.size() > 1;
   if (settings_.evaluates_only) {
     return absl::InvalidArgumentError("this client only evaluates");
@@ -134,7 +136,8 @@ absl::StatusOr<Tally> TreeSite::Sum(const v1::TreeQuestion& question) {
     return absl::InvalidArgumentError(
         "it asks for other sums than the run has");
   }
-  return settings_.privacy ? SumLeaves() : SumHistograms(question.round());
+  return settings_.privacy ? SumLeaves()
+                           : SumHistograms(question.round(), packed);
 }
 
 absl::StatusOr<Tally> TreeSite::CountRanges(
@@ -187,7 +190,8 @@ void TreeSite::ComputePairs() {
   loss_ = total < kMaxLoss ? total / static_cast<double>(count) : kMaxLoss;
 }
 
-absl::StatusOr<Tally> TreeSite::SumHistograms(const v1::TreeRound& round) {
+absl::StatusOr<Tally> TreeSite::SumHistograms(const v1::TreeRound& round,
+                                              v1::Tally* packed) {
   const int64_t size = int64_t{2} * train_.binned->slots();
   int64_t nodes = 0;
   for (const v1::TreeOutline& tree : round.trees()) nodes += tree.nodes_size();
@@ -195,16 +199,30 @@ absl::StatusOr<Tally> TreeSite::SumHistograms(const v1::TreeRound& round) {
     return absl::InvalidArgumentError("it asks for too many histograms");
   }
   if (!loss_) ComputePairs();
-  std::vector<uint64_t> words(nodes * size);
-  uint64_t* histogram = words.data();
+  v1::Tally::Entry* const entry = packed ? packed->add_entries() : nullptr;
+  std::vector<uint64_t> words;
+  if (entry) entry->mutable_packed()->reserve(nodes * size * sizeof(uint64_t));
+  words.reserve(entry ? size + kPackedBlock : nodes * size);
   for (int output = 0; output < round.trees_size(); ++output) {
     for (const int node : round.trees(output).nodes()) {
+      words.resize(words.size() + size);
       train_.binned->AddToHistogram(train_.partitions[output].RowsOf(node),
-                                    pairs_.data() + output * rows(), histogram);
-      histogram += size;
+                                    pairs_.data() + output * rows(),
+                                    &words[words.size() - size]);
+      if (entry == nullptr) continue;
+      // It is packed while it is in the cache.
+      const int64_t rest = std::ssize(words) % int64_t{kPackedBlock};
+      PackNonZero({words.data(), words.size() - rest}, *entry);
+      words.erase(words.begin(), words.end() - rest);
     }
   }
-  Tally tally = TallyOfSums(std::move(words));
+  Tally tally;
+  if (entry == nullptr) {
+    tally = TallyOfSums(std::move(words));
+  } else {
+    entry->set_name(kSumsEntry);
+    PackNonZero(words, *entry);
+  }
   if (settings_.weighted) tally.SetReals(kTreeWeightsEntry, {total_weight_});
   return tally;
 }

@@ -39,8 +39,10 @@ class TreeSite {
 
   // Returns the sums that are asked for. With privacy.dp, one protected unit
   // changes them by a norm of at most kClippedUnits. InvalidArgument means that
-  // the question is malformed, and does not depend on the rows.
-  absl::StatusOr<Tally> Sum(const v1::TreeQuestion& question);
+  // the question is malformed, and does not depend on the rows. If `packed` is
+  // not null, histograms are packed into it instead of being returned.
+  absl::StatusOr<Tally> Sum(const v1::TreeQuestion& question,
+                            v1::Tally* packed = nullptr);
   // Returns the mean training loss once Sum has computed histograms.
   std::optional<double> loss() const { return loss_; }
 
@@ -60,7 +62,8 @@ class TreeSite {
   bool Divide(const v1::TreeRound& round, Rows& rows) const;
   absl::StatusOr<Tally> CountRanges(const v1::TreeQuestion::Ranges& ranges);
   void ComputePairs();
-  absl::StatusOr<Tally> SumHistograms(const v1::TreeRound& round);
+  absl::StatusOr<Tally> SumHistograms(const v1::TreeRound& round,
+                                      v1::Tally* packed);
   absl::StatusOr<Tally> SumLeaves();
 
   const TreeSettings settings_;

@@ -17,7 +17,7 @@ namespace {
 
 // Distorts the booster's last step too, and gives the question its digest.
 absl::StatusOr<Tally> AskDistorted(Tape& tape, const Booster& booster,
-                                   TreeSite& site) {
+                                   TreeSite& site, v1::Tally* packed) {
   v1::TreeQuestion question;
   v1::TreeHistory history;
   PARLEY_CHECK(question.ParseFromString(booster.question()) &&
@@ -39,7 +39,7 @@ absl::StatusOr<Tally> AskDistorted(Tape& tape, const Booster& booster,
   const absl::Status followed = site.Follow(history, digest);
   if (!followed.ok()) return followed;
   site.Evaluate(nullptr);
-  return site.Sum(question);
+  return site.Sum(question, packed);
 }
 
 void UseForest(const TreeSettings& settings, const std::vector<float>& forest,
@@ -74,10 +74,11 @@ PARLEY_FUZZ(trees) {
   std::vector<float> forest(Forest::OffsetOf(settings, settings.max_rounds));
   while (booster.rounds() < settings.max_rounds) {
     for (booster.Restart(); !booster.done();) {
-      const absl::StatusOr<Tally> honest = AskDistorted(tape, booster, site);
+      v1::Tally answer;
+      const absl::StatusOr<Tally> honest = AskDistorted(
+          tape, booster, site, booster.rounds() == 0 ? &answer : nullptr);
       if (!honest.ok()) return;
-      v1::Tally answer = booster.sums_taken() % 2 == 0 ? honest->ToPackedProto()
-                                                       : honest->ToProto();
+      answer.MergeFrom(honest->ToProto());
       tape.Distort(&answer);
       const absl::StatusOr<Tally> sum = Tally::FromProto(answer);
       if (!booster.CheckAnswer(answer).ok() || !sum.ok() ||

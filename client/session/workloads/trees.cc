@@ -138,7 +138,7 @@ class TreeSumTrainer final : public SumTrainer {
       PARLEY_ASSIGN_OR_RETURN(answer.result, Evaluate());
       if (!question.has_round()) return answer;
     }
-    absl::StatusOr<Tally> sums = site_.Sum(question);
+    absl::StatusOr<Tally> sums = site_.Sum(question, request.packed);
     if (!sums.ok()) return OfTreeRequest(sums.status());
     answer.sums = *std::move(sums);
     if (site_.settings().privacy)

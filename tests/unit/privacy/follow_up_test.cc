@@ -168,10 +168,22 @@ TEST_F(FollowUpTest, IsOnlyForExactSumsOverRows) {
   EXPECT_THAT(Refusal(1), HasSubstr("privacy.dp"));
 }
 
+// Packs the entry "a" block by block.
+v1::Tally Packed(const Tally& tally) {
+  v1::Tally message;
+  v1::Tally::Entry& entry = *message.add_entries();
+  entry.set_name("a");
+  const auto words = absl::MakeConstSpan(tally.entries().at("a").words);
+  for (size_t at = 0; at <= words.size(); at += kPackedBlock) {
+    PackNonZero(words.subspan(at, kPackedBlock), entry);
+  }
+  return message;
+}
+
 TEST(PackedTally, HasTheBytesOfTheSpecification) {
   Tally tally;
   tally.SetCounts("a", {0, 0, -2, 128, 0, 0, 0, 1});
-  const v1::Tally::Entry entry = tally.ToPackedProto().entries(0);
+  const v1::Tally::Entry entry = Packed(tally).entries(0);
   EXPECT_EQ(entry.number_bytes(), 2);
   EXPECT_THAT(entry.present(), ElementsAre(10, 0, 0, 0, 0, 0, 0, 0));
   EXPECT_THAT(entry.packed(),
@@ -181,17 +193,18 @@ TEST(PackedTally, HasTheBytesOfTheSpecification) {
 TEST(PackedTally, AddsUpWithTalliesOfReleasedClients) {
   for (uint64_t seed = 0; seed < 256; ++seed) {
     Rng rng(seed, "", 0, "numbers");
-    std::vector<int64_t> numbers(rng.Below(600));
+    std::vector<int64_t> numbers(2 * rng.Below(300));
     for (int64_t& x : numbers) {
       if (rng.Below(1 + seed % 5) > 0) continue;
       x = static_cast<int64_t>(rng.Below(~uint64_t{0})) >> seed % 64;
     }
+    if (seed % 3 == 0) numbers.insert(numbers.end(), {1, -(int64_t{1} << 50)});
     Tally tally;
     tally.SetCounts("a", numbers);
-    ASSERT_OK_AND_ASSIGN(Tally sum, Tally::FromProto(tally.ToPackedProto()));
+    ASSERT_OK_AND_ASSIGN(Tally sum, Tally::FromProto(Packed(tally)));
     ASSERT_EQ(sum, tally);
     ASSERT_OK(sum.Add(tally.ToProto()));
-    ASSERT_OK(sum.Add(tally.ToPackedProto()));
+    ASSERT_OK(sum.Add(Packed(tally)));
     for (uint64_t& x : tally.entries()["a"].words) x *= 3;
     ASSERT_EQ(sum, tally);
   }
@@ -217,7 +230,7 @@ TEST(PackedTally, RefusesMalformedEntriesAndKeepsItsSum) {
         entry.mutable_present()->resize(1 << 16);
       }};
   for (const auto& damage : damages) {
-    v1::Tally message = tally.ToPackedProto();
+    v1::Tally message = Packed(tally);
     damage(*message.mutable_entries(0));
     EXPECT_FALSE(Tally::FromProto(message).ok());
     EXPECT_FALSE(tally.Add(message).ok());
