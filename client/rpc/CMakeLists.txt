@@ -10,6 +10,7 @@ add_library(parley_client_rpc STATIC
   peer_stream.cc
   peer_stream_direct.cc
   peer_transport.cc
+  peer_turns.cc
   session_stream.cc
   transfers.cc
   watched_call.cc

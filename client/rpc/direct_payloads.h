@@ -33,14 +33,22 @@ class DirectPayloads final : public DirectConnection {
   DirectPayloads(IoThread* thread, LiveCalls* calls, std::weak_ptr<Link> link)
       : DirectConnection(thread, calls), link_(std::move(link)) {}
 
-  // Queues all chunks of `source` and an end marker.
-  void Send(std::shared_ptr<ChunkSource> source);
+  // Queues all chunks of `source` and an end marker. Set `shares_uplink` if
+  // this peer sends to all others at the same time.
+  void Send(std::shared_ptr<ChunkSource> source, bool shares_uplink = false);
   // Reads one payload, whose Begin message has arrived.
   void Receive() {
     Post([this] { receives_ = true; });
   }
 
  private:
+  struct Queued {
+    std::shared_ptr<ChunkSource> source;
+    bool needs_turn;
+  };
+
+  void RequestTurn();
+  void EndTurn();
   std::optional<OutgoingFrame> NextFrame() override;
   Wants wants() const override {
     return receives_ ? Wants::kChunks : Wants::kNothing;
@@ -49,7 +57,9 @@ class DirectPayloads final : public DirectConnection {
   void OnClosed(const absl::Status& why) override;
 
   const std::weak_ptr<Link> link_;
-  std::deque<std::shared_ptr<ChunkSource>> sources_;
+  std::deque<Queued> sources_;
+  uint64_t turn_ = 0;  // of the first source, or 0
+  bool awaits_turn_ = false;
   bool receives_ = false;
 };
 

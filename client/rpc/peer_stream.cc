@@ -36,7 +36,8 @@ void PeerStream::SendPayload(const v1::PeerMessage& begin,
                                         direct_->was_opened());
   }
   Enqueue({EncodePeerMessage(message), std::move(source),
-           message.begin().direct()});
+           message.begin().direct(),
+           message.begin().step().use() == v1::ALL_TO_ALL});
   DialDirectFor(begin.begin());
 }
 
@@ -212,7 +213,8 @@ void PeerStream::Advance(std::optional<bool> written) {
         (queue_.front().source == nullptr || source_ == nullptr)) {
       out_ = std::move(queue_.front().bytes);
       if (queue_.front().direct) {
-        direct_->Send(std::move(queue_.front().source));
+        direct_->Send(std::move(queue_.front().source),
+                      queue_.front().all_to_all);
       } else if (queue_.front().source != nullptr) {
         source_ = std::move(queue_.front().source);
       }

@@ -91,6 +91,7 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
     grpc::ByteBuffer bytes;
     std::shared_ptr<ChunkSource> source;  // of a Begin
     bool direct = false;                  // its chunks go that way
+    bool all_to_all = false;
   };
   enum class Receiving { kNothing, kPayload, kPassingOver };
 

@@ -6,8 +6,8 @@ parley_process_tests(cohort divergence expected_clients faulty fleet folder memo
 parley_process_tests(reconnect)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 # Gossip.
-parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat gossip_outage pairwise
-  peer_starts)
+parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat gossip_outage
+  gossip_uplink pairwise peer_starts)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 # Data, statistics and studies.
 parley_process_tests(expressions)

@@ -51,6 +51,8 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
 
   // Everything below runs on the connection's thread.
   void Close(const absl::Status& why);
+  // Requires that the connection is open.
+  const DirectSocket& socket() const { return *socket_; }
   // Frees a partly received frame. Nothing can be read afterwards.
   void DropIncoming() { reader_ = {}; }
   static absl::Status OutOfPlace() {

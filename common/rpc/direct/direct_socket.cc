@@ -1,5 +1,6 @@
 #include "common/rpc/direct/direct_socket.h"
 
+#include <linux/inet_diag.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -106,6 +107,20 @@ absl::StatusOr<std::unique_ptr<DirectSocket>> DirectSocket::Accept(
                           PskTls::Create(PskTls::Role::kServer, ticket.key, fd,
                                          &accepted->unsent_));
   return accepted;
+}
+
+std::optional<DirectSocket::BbrState> DirectSocket::Bbr() const {
+  tcp_bbr_info info = {};
+  socklen_t size = sizeof(info);
+  // The other algorithms return a shorter structure, or none.
+  if (getsockopt(fd_, IPPROTO_TCP, TCP_CC_INFO, &info, &size) != 0 ||
+      size < sizeof(info)) {
+    return std::nullopt;
+  }
+  constexpr uint32_t kUnitGain = 256;
+  return BbrState{
+      std::min(absl::Microseconds(info.bbr_min_rtt), absl::Seconds(1)),
+      info.bbr_pacing_gain > 2 * kUnitGain};
 }
 
 absl::StatusOr<bool> DirectSocket::Handshake() {

@@ -8,9 +8,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "absl/types/span.h"
 #include "common/rpc/direct/direct_ticket.h"
 
@@ -30,6 +32,15 @@ class DirectSocket {
   ~DirectSocket();
 
   int fd() const { return fd_; }
+
+  struct BbrState {
+    absl::Duration round_trip;  // the recent minimum, at most a second
+    // Whether BBR is in its startup phase, in which it paces at more than twice
+    // the measured rate.
+    bool in_startup;
+  };
+  // Returns nullopt unless the congestion control is BBR.
+  std::optional<BbrState> Bbr() const;
 
   // True once Read and Write may be called.
   absl::StatusOr<bool> Handshake();
