@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
-#include <cstring>
 
 #include "client/gossip/machine/all_to_all.h"
 #include "client/gossip/number_chunks.h"
@@ -39,6 +38,7 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
                      int self, int peers, bool joins)
     : algorithm_(MakeAlgorithm(options, self, start.dtype(), start.elements())),
       traits_(TraitsOf(options)),
+      fused_(traits_.averages && !options.outer),
       self_(self),
       peers_(peers),
       x_(std::move(start)),
@@ -64,7 +64,9 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
     SetZero(&delta_);
     return TrainResult();
   }
-  ScaleInto(1 / omega_, x, &delta_);
+  const bool fuses = fused_ && omega_ == 1;
+  if (!fuses || !summary_ || TrainerMapsDelta())
+    ScaleInto(1 / omega_, x, &delta_);
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
                           trainer->Train(task, delta_));
   if (delta_.dtype() != x_.dtype() || delta_.elements() != x_.elements()) {
@@ -72,7 +74,14 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
         "bug in the training code: the trainer changed the parameters' shape "
         "or data type");
   }
-  if (!SubtractRounded(1 / omega_, x, &delta_)) {
+  bool finite;
+  if (fuses) {
+    trained_sum_ = ReapplyChange(x, &delta_);
+    finite = std::isfinite(*trained_sum_) || delta_.AllFinite();
+  } else {
+    finite = SubtractRounded(1 / omega_, x, &delta_);
+  }
+  if (!finite) {
     return DivergedError(
         "parameters are infinite or NaN; try a smaller step size");
   }
@@ -98,8 +107,12 @@ void PeerState::Prepare(int64_t round, bool plain) {
   omegas_[self_] = omega_;
   if (plain) {
     CopyInto(x_, sent_.get());
-  } else {
+  } else if (!trained_sum_) {
     algorithm_->Prepare(round, x_, delta_, sent_.get());
+  } else if (TrainerMapsDelta()) {
+    CopyInto(delta_, sent_.get());
+  } else {
+    std::swap(delta_, *sent_);
   }
 }
 
@@ -193,6 +206,7 @@ void PeerState::Settle(const gossip_effect::Settle& settle) {
       kept.use == v1::FLOW ? !settle.committed : settle.committed;
   if (applies) {
     const double before = Sum();
+    summary_.reset();
     if (kept.plain && kept.use == v1::AVERAGE) {
       CopyInto(kept.change, &x_);
       kept.omega -= omega_;
@@ -218,6 +232,27 @@ void PeerState::Settle(const gossip_effect::Settle& settle) {
 }
 
 absl::Status PeerState::Mix() {
+  summary_.reset();
+  std::exchange(mean_due_, false) ? MixMean() : MixChange();
+  trained_sum_.reset();
+  // A finite sum has only finite terms.
+  if ((summary_ && std::isfinite(summary_->sums.result)) || x_.AllFinite()) {
+    return absl::OkStatus();
+  }
+  return DivergedError(
+      "parameters are infinite or NaN after averaging with the neighbours");
+}
+
+void PeerState::MixMean() {
+  summary_ = MoveToMean(1.0 / peers_, *sent_, &Mixed(), &x_,
+                        TrainerMapsDelta() ? &x_ : &delta_);
+  added_.sum += summary_->sums.change + trained_sum_.value_or(0);
+  const double change = MeanOmega() - omega_;
+  added_.omega += change;
+  omega_ += change;
+}
+
+void PeerState::MixChange() {
   ParameterVector& mixed = Mixed();
   double given = 0;
   for (const auto& [peer, weight] : given_) given += weight;
@@ -230,20 +265,17 @@ absl::Status PeerState::Mix() {
   if (plain_) {
     AddScaled(1, mixed, &x_);
   } else {
-    added_.sum += algorithm_->LocalSum(delta_, *sent_, x_);
+    added_.sum +=
+        trained_sum_ ? *trained_sum_ : algorithm_->LocalSum(delta_, *sent_, x_);
     if (const double gain = algorithm_->gain(); gain != 1) {
       added_.sum += (gain - 1) * SumOf(mixed);
     }
     algorithm_->Mix(&delta_, *sent_, &mixed, &x_);
   }
-  if (!x_.AllFinite()) {
-    return DivergedError(
-        "parameters are infinite or NaN after averaging with the neighbours");
-  }
-  return absl::OkStatus();
 }
 
 void PeerState::TakeModel() {
+  summary_.reset();
   added_.sum -= Sum();
   CopyInto(*staged_, &x_);
   if (traits_.copied_models > 1) {
@@ -255,6 +287,7 @@ void PeerState::TakeModel() {
 }
 
 void PeerState::TakeNothing() {
+  summary_.reset();
   added_.sum -= SumOf(x_);
   added_.omega -= omega_;
   omega_ = 0;
@@ -287,7 +320,20 @@ void PeerState::ChangeEpoch(const gossip_effect::ChangeEpoch& change) {
   added_.sum += algorithm_->SumBesideX();
 }
 
-double PeerState::Sum() const { return SumOf(x_) + algorithm_->SumBesideX(); }
+double PeerState::Sum() const {
+  return (summary_ ? summary_->sums.result : SumOf(x_)) +
+         algorithm_->SumBesideX();
+}
+
+double PeerState::SquaredNorm() const {
+  return summary_ ? summary_->sums.squared_result
+                  : Compare(1, x_, 0, x_).squared_distance;
+}
+
+uint64_t PeerState::ModelHash() const {
+  if (omega_ != 1) return Model().Hash();
+  return summary_ ? summary_->hash : x_.Hash();
+}
 
 ParameterVector PeerState::Model() const {
   ParameterVector model = x_.Clone();
@@ -346,19 +392,13 @@ void PeerState::SumSegment(const gossip_effect::SumSegment& sum) {
     mixed_ = std::move(spare_);
   }
   const int64_t elements = mixed_->elements();
-  const int64_t size = SizeOf(x_.dtype());
-  const Range own = Segment(self_, elements);
-  const Range piece = PieceOf(own, sum.piece);
-  for (int64_t at = piece.begin; at < piece.end; at += kCachedElements) {
-    const int64_t n = std::min(kCachedElements, piece.end - at);
-    std::memset(mixed_->data() + at * size, 0, n * size);
-    AddRange(*sent_, at, at + n, mixed_.get(), at);
-    for (int i = 1; i < peers_; ++i) {
-      const int64_t from =
-          SlotOf((self_ + i) % peers_, elements).begin + at - own.begin;
-      AddRange(*staged_, from, from + n, mixed_.get(), at);
-    }
+  const Range piece = PieceOf(Segment(self_, elements), sum.piece);
+  std::vector<int64_t> offsets;
+  for (int i = 1; i < peers_; ++i) {
+    offsets.push_back(
+        PieceOf(SlotOf((self_ + i) % peers_, elements), sum.piece).begin);
   }
+  AddParts(*sent_, piece.begin, piece.end, *staged_, offsets, mixed_.get());
 }
 
 void PeerState::FoldSegment(const v1::PeerStep& step, double omega) {
@@ -386,11 +426,14 @@ double PeerState::MeanOmega() const {
 
 void PeerState::CloseAverage(bool applied) {
   if (applied && !plain_) {
+    mean_due_ = trained_sum_.has_value();
+    if (mean_due_) return;
     added_.sum += TakeMean(&Mixed(), &mixed_omega_);
     added_.omega += mixed_omega_;
     return;
   }
   if (applied) {
+    summary_.reset();
     // Without the detour of the difference all peers end with the same bits.
     added_.sum -= SumOf(x_);
     added_.omega += MeanOmega() - omega_;

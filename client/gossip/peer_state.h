@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -14,6 +15,7 @@
 #include "client/gossip/algorithms/algorithm.h"
 #include "client/gossip/gossip_events.h"
 #include "client/gossip/mixing_sink.h"
+#include "client/gossip/vectors.h"
 #include "client/sdk/trainer.h"
 #include "common/model/parameters.h"
 #include "common/report/conservation.h"
@@ -89,6 +91,8 @@ class PeerState {
   const ParameterVector& mixed() const { return *mixed_; }
   double omega() const { return omega_; }
   ParameterVector Model() const;  // x/ω
+  uint64_t ModelHash() const;     // Model().Hash()
+  double SquaredNorm() const;     // ‖x‖²
   // By peer (−1: of an average). Of an edge there are two where one is settled
   // but for the change, which Settle makes.
   const std::multimap<int, Kept>& doubts() const { return doubts_; }
@@ -128,11 +132,20 @@ class PeerState {
   ParameterVector& Mixed();
   // mixed = mean − sent, and the same of ω. Returns Σ mixed.
   double TakeMean(ParameterVector* mixed, double* omega) const;
+  // The two cases of Mix: mixed_ holds the peers' total, or a change of sent_.
+  void MixMean();
+  void MixChange();
+  // Whether delta_ is shared with a trainer in another process.
+  bool TrainerMapsDelta() const { return delta_.descriptor() >= 0; }
   double MeanOmega() const;
   double Sum() const;
 
   const std::unique_ptr<Algorithm> algorithm_;
   const AlgorithmTraits traits_;
+  // Whether the algorithm is exact_average without an outer step. Its rounds
+  // take the fused passes of average_kernels.h, which give the algorithm's
+  // bits.
+  const bool fused_;
   int self_;
   int peers_;
 
@@ -140,6 +153,12 @@ class PeerState {
   double omega_ = 1;
   ParameterVector delta_;
   ParameterVector base_;  // of pairs: x where Δ began
+  // Σ Δ, from a fused Train until Mix. delta_ then holds x + Δ until Prepare.
+  std::optional<double> trained_sum_;
+  bool mean_due_ = false;  // mixed_ holds the peers' total, for MixMean
+  // Describes x from MixMean until x changes. While it does, the next Train
+  // finds a copy of x in delta_, unless TrainerMapsDelta().
+  std::optional<MeanSummary> summary_;
 
   // Of the round. Shared with transfers under way.
   bool plain_ = false;

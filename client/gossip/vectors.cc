@@ -4,6 +4,9 @@
 
 #include <algorithm>
 #include <cstring>
+#include <vector>
+
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -100,6 +103,44 @@ double ScaleAndSubtract(double w, const ParameterVector& x,
       sum += kernels.sum(n, block);
     }
     return sum;
+  });
+}
+
+double ReapplyChange(const ParameterVector& x, ParameterVector* y) {
+  return ForDType(x.dtype(), [&](auto zero) {
+    using T = decltype(zero);
+    return ReapplyChange(x.elements(), x.As<T>().data(), y->As<T>().data());
+  });
+}
+
+MeanSummary MoveToMean(double w, const ParameterVector& x,
+                       ParameterVector* total, ParameterVector* result,
+                       ParameterVector* copy) {
+  ChangeSums sums;
+  ChecksumStream hash;
+  ForDType(x.dtype(), [&](auto zero) {
+    using T = decltype(zero);
+    for (int64_t at = 0; at < x.elements(); at += kCachedElements) {
+      const int64_t n = std::min(kCachedElements, x.elements() - at);
+      MoveToMean(n, static_cast<T>(w), x.As<T>().data() + at,
+                 total->As<T>().data() + at, result->As<T>().data() + at,
+                 copy->As<T>().data() + at, &sums);
+      hash.Add({result->data() + at * sizeof(T), n * sizeof(T)});
+    }
+  });
+  return {sums, hash.Value()};
+}
+
+void AddParts(const ParameterVector& own, int64_t begin, int64_t end,
+              const ParameterVector& others, absl::Span<const int64_t> offsets,
+              ParameterVector* total) {
+  ForDType(own.dtype(), [&](auto zero) {
+    using T = decltype(zero);
+    std::vector<const T*> parts = {own.As<T>().data() + begin};
+    for (const int64_t at : offsets)
+      parts.push_back(others.As<T>().data() + at);
+    AddParts(end - begin, parts.data(), static_cast<int>(parts.size()),
+             total->As<T>().data() + begin);
   });
 }
 

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <memory>
 
+#include "absl/types/span.h"
+#include "common/kernels/average_kernels.h"
 #include "common/kernels/kernels.h"
 #include "common/model/parameters.h"
 
@@ -45,6 +47,21 @@ double ScaleAndSubtract(double w, const ParameterVector& x, ParameterVector* y);
 // y −= w·x with w·x rounded first: 0 where y is that. Returns whether all of y
 // was finite before.
 bool SubtractRounded(double w, const ParameterVector& x, ParameterVector* y);
+
+// These apply the functions of average_kernels.h to whole vectors.
+double ReapplyChange(const ParameterVector& x, ParameterVector* y);
+struct MeanSummary {
+  ChangeSums sums;
+  uint64_t hash = 0;  // ParameterVector::Hash of the result
+};
+MeanSummary MoveToMean(double w, const ParameterVector& x,
+                       ParameterVector* total, ParameterVector* result,
+                       ParameterVector* copy);
+// Sets the elements begin..end−1 of `total` to the sum of those of `own` and of
+// the equally long ranges of `others` that begin at `offsets`.
+void AddParts(const ParameterVector& own, int64_t begin, int64_t end,
+              const ParameterVector& others, absl::Span<const int64_t> offsets,
+              ParameterVector* total);
 
 // The elements begin..end−1 of `x`, and those of `y` from to_begin on.
 void AddRange(const ParameterVector& x, int64_t begin, int64_t end,

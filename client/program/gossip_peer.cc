@@ -153,8 +153,7 @@ class Reporter {
     report.bytes_up = round.bytes_sent;
     report.bytes_down = round.bytes_received;
     report.seconds = {{"round", absl::ToDoubleSeconds(round.elapsed)}};
-    report.model_hash =
-        state.omega() == 1 ? state.x().Hash() : state.Model().Hash();
+    report.model_hash = state.ModelHash();
     elapsed_ += round.elapsed;
     report.elapsed_seconds = absl::ToDoubleSeconds(elapsed_);
     if (round.round <= rounds_) Say(report, round);

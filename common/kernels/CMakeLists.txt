@@ -1,4 +1,4 @@
-add_library(parley_kernels STATIC kernels.cc kernels_baseline.cc portable_kernels.cc)
+add_library(parley_kernels STATIC average_kernels.cc kernels.cc kernels_baseline.cc portable_kernels.cc)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_sources(parley_kernels PRIVATE kernels_avx2.cc kernels_avx512.cc)
 endif()
@@ -15,7 +15,7 @@ endif()
 if(PARLEY_SANITIZE)  # Eigen, fully instrumented at -O3, takes many minutes
   list(APPEND kernel_options -O2 -fno-sanitize=undefined)
 endif()
-set_source_files_properties(kernels_baseline.cc portable_kernels.cc PROPERTIES
+set_source_files_properties(average_kernels.cc kernels_baseline.cc portable_kernels.cc PROPERTIES
   COMPILE_OPTIONS "${kernel_options}")
 set_source_files_properties(kernels_avx2.cc PROPERTIES
   COMPILE_OPTIONS "${kernel_options};-mavx2;-mfma")

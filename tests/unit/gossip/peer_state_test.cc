@@ -2,6 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <cmath>
+#include <optional>
+
 #include "absl/types/span.h"
 #include "client/gossip/number_chunks.h"
 #include "tests/support/status_matchers.h"
@@ -47,6 +50,122 @@ TEST(PeerStateTest, WhatIsOnItsWayStaysAsItWasWhenTheAverageEnds) {
       EXPECT_EQ(ToVector(*arrived), (Vector{11, 22})) << plain << applied;
     }
   }
+}
+
+// Several blocks and a remainder.
+constexpr int64_t kLength = 2 * kCachedElements + 37;
+
+// Replaces the parameters with unrelated ones, so that x + Δ is rounded.
+class ScatteringTrainer final : public Trainer {
+ public:
+  absl::StatusOr<TrainResult> Train(const TrainTask& task,
+                                    ParameterVector& y) override {
+    if (shares) {
+      EXPECT_EQ(y.descriptor() >= 0, task.round > 1);
+      EXPECT_OK(y.Share());
+    }
+    const auto scatter = [&](auto values) {
+      for (auto& value : values) value = std::sin(++calls_ + 1e3 * value);
+      if (last) values.back() = *last;
+    };
+    y.dtype() == DType::kFloat32 ? scatter(y.As<float>())
+                                 : scatter(y.As<double>());
+    return TrainResult();
+  }
+  absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
+                                       const ParameterVector&) override {
+    return TrainResult();
+  }
+
+  bool shares = false;
+  std::optional<double> last;
+
+ private:
+  int calls_ = 0;
+};
+
+// Runs the ring of three peers, in which this one receives its own segments.
+void TrainAndSum(int64_t round, Trainer* trainer, PeerState* state) {
+  TrainTask task;
+  task.round = round;
+  ASSERT_OK(state->Train(trainer, task).status());
+  state->Prepare(round, /*plain=*/false);
+  for (int step = 0; step < 4; ++step) {
+    Move(*state->Source(2, Average(step)),
+         *state->Staging({.link = 0, .peer = 0, .step = Average(step)}));
+    state->Fold({.peer = 0, .step = Average(step), .weight = 1, .omega = 1});
+  }
+}
+
+// Returns hashes of all vectors after applied, doubtful and final averages.
+std::vector<uint64_t> AverageHashes(const AlgorithmOptions& options,
+                                    DType dtype, bool shares) {
+  PeerState state(options, ParameterVector(dtype, kLength), /*self=*/1,
+                  /*peers=*/3, /*joins=*/false);
+  ScatteringTrainer trainer;
+  trainer.shares = shares;
+  std::vector<uint64_t> hashes;
+  const auto check = [&] {
+    const Comparison x = Compare(1, state.x(), 0, state.x());
+    EXPECT_EQ(state.ModelHash(), state.x().Hash());
+    EXPECT_NEAR(state.SquaredNorm(), x.squared_distance, 1e-8);
+    EXPECT_NEAR(state.balance().sum, x.sum_a, 1e-8);
+    EXPECT_NEAR(state.added().sum, x.sum_a, 1e-3);
+    hashes.push_back(state.x().Hash());
+  };
+  for (int round = 1; round <= 5; ++round) {
+    TrainAndSum(round, &trainer, &state);
+    if (round == 3) state.KeepDoubt({-1, Average(0), 1});
+    state.CloseAverage(/*applied=*/round != 3);
+    EXPECT_OK(state.Mix());
+    check();
+    hashes.push_back(state.sent().Hash());
+    hashes.push_back(state.mixed().Hash());
+    if (round != 4) continue;
+    state.Settle(
+        {.peer = -1, .step = Average(0), .committed = true, .rounds_late = 2});
+    check();
+  }
+  state.Prepare(6, /*plain=*/true);
+  state.CloseAverage(/*applied=*/true);
+  check();
+  return hashes;
+}
+
+TEST(PeerStateTest, FusedAverageHasTheBitsOfSeparatePasses) {
+  for (const DType dtype : {DType::kFloat32, DType::kFloat64}) {
+    for (const bool shares : {false, true}) {
+      EXPECT_EQ(
+          AverageHashes({.kind = "exact_average"}, dtype, shares),
+          AverageHashes({.kind = "d_sgd", .combine = true}, dtype, shares));
+    }
+  }
+}
+
+TEST(PeerStateTest, FusedAverageDetectsDivergence) {
+  const auto make = [] {
+    return PeerState({.kind = "exact_average"},
+                     ParameterVector(DType::kFloat32, kLength),
+                     /*self=*/1, /*peers=*/3, /*joins=*/false);
+  };
+  ScatteringTrainer trainer;
+  for (const double value : {NAN, INFINITY}) {
+    trainer.last = value;
+    EXPECT_FALSE(make().Train(&trainer, {}).ok());
+  }
+  // The last segment's total overflows.
+  trainer.last = 3e38;
+  PeerState state = make();
+  ASSERT_OK(state.Train(&trainer, {}).status());
+  state.Prepare(1, /*plain=*/false);
+  NumberSource own(std::make_shared<ParameterVector>(state.sent().Clone()),
+                   2 * kLength / 3, kLength);
+  Move(own, *state.Staging({.link = 0, .peer = 0, .step = Average(0)}));
+  for (const int step : {0, 1}) {
+    state.Fold({.peer = 0, .step = Average(step), .weight = 1, .omega = 1});
+  }
+  state.CloseAverage(/*applied=*/true);
+  EXPECT_FALSE(state.Mix().ok());
 }
 
 // Flows with whoever stays are counted on; with the others they are not lost.
