@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/log.h"
 #include "common/rpc/status.h"
 
 namespace parley {
@@ -61,6 +62,11 @@ void SessionStream::Enqueue(grpc::ByteBuffer bytes) {
   {
     MutexLock lock(mu_);
     if (broken_) return;
+    if (messages_ != nullptr && messages_->closed() && !sends_direct_) {
+      messages_.reset();
+      LogInfo("cannot open a direct connection for messages to ", address_,
+              "; sending them over gRPC, which is slower");
+    }
     if (!sends_direct_ && messages_ != nullptr && messages_->was_opened() &&
         !messages_->closed()) {
       sends_direct_ = true;

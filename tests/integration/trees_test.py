@@ -100,6 +100,16 @@ class TreesTest(SiteCase):
         self.assertEqual(self.hash_of(final), self.hash_of(pooled))
         self.assertEqual(len(self.parley("predict", str(final), "new.csv").splitlines()), 401)
 
+    def test_histograms_travel_packed(self) -> None:
+        def uploaded(rest: str, depth: int) -> int:
+            run = self.simulate(run_file(rest, TRAIN % "ill", f"depth: {depth} min_rows: 1",
+                                         rounds=2, columns=NUMBERS))
+            return int(rounds_of(run)[-1]["bytes_up"])
+
+        whole = uploaded(SECURE, 1)  # A masked root has eight bytes for each number.
+        self.assertLess(uploaded(SECURE, 2) - whole, 0.85 * whole)
+        self.assertLess(uploaded("", 2) - uploaded("", 1), 0.25 * whole)
+
     def test_held_out_rows_stop_early_and_save_round_trips(self) -> None:
         data = TRAIN % "ill" + "held_out: 0.3"
         text = run_file(data=data, trees="learning_rate: 0.8", rounds=100)

@@ -493,6 +493,23 @@ void CheckOlderClient(const Case& c) {
 
 }  // namespace
 
+// A client of 0.4 makes each sum take its second exchange again.
+TEST(FollowUpSums, SaveExchangesUnlessAClientIsOlder) {
+  for (const Row& row : AllRows()) {
+    const std::string name = row.name;
+    if (name != "trees" && name != "fit" && name != "description") continue;
+    SCOPED_TRACE(name);
+    const Reference& current = ReferenceOf(row, /*secure=*/true);
+    // The survey and the rounds each begin with keys, shares and an unmasking.
+    EXPECT_LE(current.questions, ReferenceOf(row, false).questions + 12);
+    const SiteOptions older = {.features = ReleasedFeatures().at("0.4.0")};
+    ASSERT_OK_AND_ASSIGN(const auto run, Launch(row, true, {.west = older}));
+    ASSERT_OK_AND_ASSIGN(const Result result, Complete(row, *run));
+    EXPECT_EQ(result.statistic, current.result.statistic);
+    EXPECT_GT(run->site(kWest).questions, current.questions);
+  }
+}
+
 std::vector<Case> CasesOf(const Row& row) {
   std::vector<Case> cases = {
       {&row, "secure_sum", CheckSecureSum, row.secure_sum},

@@ -27,6 +27,8 @@ VECTORS = {
     **{f"last 24 bytes of the payload of width {size}":
        ss.mask_payload("model", range(LONG), size, KEYS)[-24:] for size in (4, 8)},
     "counts": words(ss.mask_entry("clients", [1, 0, -5], 1, KEYS)),
+    "SHA-256 of the packed numbers": ss.hashlib.sha256(
+        ss.add_masks(range(LONG), 5, f"packed:5:{LONG}:tally:sums", KEYS)).digest(),
     "SHA-256 of the reals": ss.hashlib.sha256(words(ss.mask_entry(
         "scalar:loss", [ss.real(-0.1), ss.real(3e200)], ss.REAL_WORDS, KEYS))).digest(),
     **{f"share {i}": share

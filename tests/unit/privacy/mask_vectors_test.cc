@@ -90,6 +90,16 @@ TEST(MaskVectors, CountsAndReals) {
             "f8c43abf568f9d5c02477c3501cff4cb833c74e56482fc0026affa795184df3c");
 }
 
+TEST(MaskVectors, PackedNumbers) {
+  Tally tally;
+  Tally::Entry& entry = tally.entries()["tally:sums"];
+  entry.bytes = 5;
+  for (uint64_t x = 0; x < 5001; ++x) entry.words.push_back(x);
+  VectorMasks().Apply(tally);
+  EXPECT_EQ(HexOf(Sha256(tally.ToProto().entries(0).packed())),
+            "7dae4818f6aec245e119218b2e4f862c79c20ac8ac4ac8f3e6973861be8eb041");
+}
+
 TEST(MaskVectors, SharesRecombine) {
   KeyShares shares = {
       {0, "00a9aa8d88ea7f40dd4d84fe5b9828a5cee7a37dbfc549eeb4783ca46158a794ac"},

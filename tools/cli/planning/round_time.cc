@@ -81,7 +81,8 @@ RoundTime PhaseOnLink(const v1::RunConfig& config, double clients, double down,
   // Without compression, both directions travel in the same way.
   const double other = config.wire().has_compress() ? 0 : std::max(down, up);
   add(down, std::max(down, other), 0);
-  add(up, std::max(up, other), trip);
+  // Sums always travel inside a message.
+  if (!SendsNoUpdates(config)) add(up, std::max(up, other), trip);
   time.waiting += queueing;
   return time;
 }
@@ -115,9 +116,12 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
   }
   const double evaluated = EvaluatedShare(config);
   const double held_out = config.evaluation().federated() ? evaluated : 0;
-  // The last step of a secure sum takes another round trip.
+  // The last step of a secure sum takes another round trip, which follow-up
+  // sums save.
   const double unmasking =
-      config.privacy().has_secure_sum() ? link.round_trip_seconds : 0;
+      config.privacy().has_secure_sum() && !NeedsSameClients(config)
+          ? link.round_trip_seconds
+          : 0;
 
   RoundTime time;
   // Adds a phase that occurs in a share of the rounds, and returns its length.
