@@ -22,7 +22,7 @@ void DirectPayloads::RequestTurn() {
   if (!bbr || bbr->round_trip < kMinRoundTrip) return;
   // After startup, a connection is paced too slowly to fill the link alone.
   const PeerTurns::Limits limits = {
-      .wait = 3 * bbr->round_trip,
+      .wait = 2 * bbr->round_trip,
       .turn = bbr->round_trip / (bbr->in_startup ? 2 : 4)};
   awaits_turn_ = true;
   turn_ =
