@@ -65,8 +65,9 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
     return TrainResult();
   }
   const bool fuses = fused_ && omega_ == 1;
-  if (!fuses || !summary_ || TrainerMapsDelta())
+  if (!std::exchange(delta_is_model_, false) || !fuses || !summary_) {
     ScaleInto(1 / omega_, x, &delta_);
+  }
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
                           trainer->Train(task, delta_));
   if (delta_.dtype() != x_.dtype() || delta_.elements() != x_.elements()) {
@@ -233,7 +234,11 @@ void PeerState::Settle(const gossip_effect::Settle& settle) {
 
 absl::Status PeerState::Mix() {
   summary_.reset();
-  std::exchange(mean_due_, false) ? MixMean() : MixChange();
+  if (std::exchange(mean_due_, false)) {
+    MixMean();
+  } else {
+    MixChange();
+  }
   trained_sum_.reset();
   // A finite sum has only finite terms.
   if ((summary_ && std::isfinite(summary_->sums.result)) || x_.AllFinite()) {
@@ -246,6 +251,7 @@ absl::Status PeerState::Mix() {
 void PeerState::MixMean() {
   summary_ = MoveToMean(1.0 / peers_, *sent_, &Mixed(), &x_,
                         TrainerMapsDelta() ? &x_ : &delta_);
+  delta_is_model_ = !TrainerMapsDelta();
   added_.sum += summary_->sums.change + trained_sum_.value_or(0);
   const double change = MeanOmega() - omega_;
   added_.omega += change;

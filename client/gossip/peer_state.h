@@ -156,6 +156,7 @@ class PeerState {
   // Σ Δ, from a fused Train until Mix. delta_ then holds x + Δ until Prepare.
   std::optional<double> trained_sum_;
   bool mean_due_ = false;  // mixed_ holds the peers' total, for MixMean
+  bool delta_is_model_ = false;  // MixMean has copied x there for the trainer.
   // Describes x from MixMean until x changes. While it does, the next Train
   // finds a copy of x in delta_, unless TrainerMapsDelta().
   std::optional<MeanSummary> summary_;

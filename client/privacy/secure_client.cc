@@ -82,6 +82,7 @@ OpenedSum RecordOfRows(const TaskOutput& output) {
 }
 
 // Adds the bytes of the tally's message, without copying its words into one.
+// The records of released clients have this hash, so no entry counts as packed.
 void HashSerialized(const Tally& tally, ChecksumStream& hash) {
   using google::protobuf::io::CodedOutputStream;
   const auto prefix = [](int field, size_t size) {
@@ -337,7 +338,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   }
   // The sum may be opened after this client has stopped, so this cannot wait.
   if (!rows.empty()) PARLEY_RETURN_IF_ERROR(opened_.Record(rows));
-  if (follows_up) {  // Its masked answers are all that it takes to open it.
+  if (follows_up) {  // The masked answers alone open it, so record it first.
     PARLEY_RETURN_IF_ERROR(opened_.Record(revealed));
     if (Tally::Entry* const entry = FindNarrowEntry(task, tally)) {
       entry->bytes = task.sum_bytes();

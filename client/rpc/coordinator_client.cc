@@ -33,7 +33,7 @@ std::unique_ptr<ClientSession> CoordinatorClient::OpenSession(
   }
   return std::make_unique<SessionStream>(*channel, address, listener, options_,
                                          direct, &direct_connections_,
-                                         &tasks_by_grpc_);
+                                         &tasks_before_direct_);
 }
 
 std::unique_ptr<Transfer> CoordinatorClient::Download(

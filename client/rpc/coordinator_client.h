@@ -50,8 +50,7 @@ class CoordinatorClient final : public CoordinatorTransport {
   Paths latest();
 
   const DialOptions options_;
-  // A session with fewer tasks, such as a device's, needs no faster messages.
-  std::atomic<int> tasks_by_grpc_ = 8;
+  std::atomic<int> tasks_before_direct_ = kTasksBeforeDirect;
   LiveCalls direct_connections_;
   Mutex mu_;
   Paths latest_ GUARDED_BY(mu_);

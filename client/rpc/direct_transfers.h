@@ -15,6 +15,9 @@
 
 namespace parley {
 
+// A session with fewer tasks, such as a device's, keeps its messages on gRPC.
+inline constexpr int kTasksBeforeDirect = 8;
+
 struct TransferOrder {
   std::string request;            // a DownloadRequest or a TransferHeader
   ChunkSink* sink = nullptr;      // of a download

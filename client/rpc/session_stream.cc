@@ -10,9 +10,9 @@ namespace parley {
 namespace {
 
 constexpr char kSession[] = "/parley.v1.Coordinator/Session";
-// How long a message on the stream waits for those on the direct connection.
-constexpr absl::Duration kDirectPatience = absl::Seconds(2);
-constexpr int kMaxTasksByGrpc = 1024;
+// A direct connection that has carried this many tasks counts as reliable.
+constexpr int kTasksToProve = 256;
+constexpr int kMaxTasksBeforeDirect = 1024;
 
 }  // namespace
 
@@ -20,7 +20,8 @@ SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
                              std::string address, SessionListener* listener,
                              const DialOptions& options,
                              std::shared_ptr<DirectTransfers> direct,
-                             LiveCalls* calls, std::atomic<int>* tasks_by_grpc)
+                             LiveCalls* calls,
+                             std::atomic<int>* tasks_before_direct)
     : stub_(std::move(channel)),
       address_(std::move(address)),
       listener_(listener),
@@ -29,8 +30,8 @@ SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
       direct_(std::move(direct)),
       message_ticket_(call_.context(), address_, options, kMessageTicket),
       calls_(calls),
-      tasks_by_grpc_(*tasks_by_grpc),
-      tasks_before_dial_(*tasks_by_grpc) {
+      tasks_before_direct_(*tasks_before_direct),
+      tasks_before_dial_(*tasks_before_direct) {
   stub_.PrepareBidiStreamingCall(call_.context(), kSession, {}, this);
   AddMultipleHolds(2);  // One for reading, and one for writing.
   StartRead(&in_);
@@ -83,8 +84,7 @@ void SessionStream::Enqueue(grpc::ByteBuffer bytes) {
 
 void SessionStream::OnReadDone(bool ok) {
   if (const auto direct = std::exchange(reading_, nullptr)) {
-    return direct->AfterReading(kDirectPatience,
-                                [this, ok] { OnReadDone(ok); });
+    return direct->AfterReading([this, ok] { OnReadDone(ok); });
   }
   if (ok && ((DirectMessages::IsMarker(in_) && ReadDirect()) || Receive(in_))) {
     return StartRead(&in_);
@@ -114,9 +114,10 @@ bool SessionStream::Receive(grpc::ByteBuffer& bytes) {
     if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);
     ticket_request_.reset();
   }
-  if (message.has_task() && tasks_before_dial_ > 0 &&
-      --tasks_before_dial_ == 0 && SendingBandwidth() == nullptr) {
-    DialDirect();
+  if (message.has_task() && SendingBandwidth() == nullptr) {
+    if (--tasks_before_dial_ == 0) DialDirect();
+    if (tasks_before_dial_ == -kTasksToProve)
+      tasks_before_direct_ = kTasksBeforeDirect;
   }
   listener_->OnMessage(std::move(message));
   return true;
@@ -142,7 +143,8 @@ bool SessionStream::ReadDirect() {
 // The coordinator is left to end the call, because it may have sent a goodbye.
 void SessionStream::OnDirectLost() {
   missed_messages_ = true;
-  tasks_by_grpc_ = std::min(4 * tasks_by_grpc_, kMaxTasksByGrpc);
+  tasks_before_direct_ =
+      std::min(4 * tasks_before_direct_, kMaxTasksBeforeDirect);
   {
     MutexLock lock(mu_);
     queue_.push_back(DirectMessages::Marker());

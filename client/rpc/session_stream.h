@@ -34,12 +34,12 @@ class SessionStream final
       private grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
  public:
   // `address` is that which the channel goes to, for people. `direct` is given
-  // the session's ticket. After `*tasks_by_grpc` tasks, the messages move to a
-  // direct connection, which `calls` counts. Its loss raises that number.
+  // the session's ticket. After `*tasks_before_direct` tasks, the messages move
+  // to a direct connection, which `calls` counts. Its loss raises that number.
   SessionStream(std::shared_ptr<grpc::Channel> channel, std::string address,
                 SessionListener* listener, const DialOptions& options,
                 std::shared_ptr<DirectTransfers> direct, LiveCalls* calls,
-                std::atomic<int>* tasks_by_grpc);
+                std::atomic<int>* tasks_before_direct);
   ~SessionStream() override;
 
   // Under a bandwidth cap, results wait for it, and other messages overtake
@@ -73,9 +73,9 @@ class SessionStream final
   const std::shared_ptr<DirectTransfers> direct_;
   const TicketRequest message_ticket_;
   LiveCalls* const calls_;
-  std::atomic<int>& tasks_by_grpc_;
+  std::atomic<int>& tasks_before_direct_;
   // Only the reading of messages uses these three, one message at a time.
-  int tasks_before_dial_;
+  int64_t tasks_before_dial_;
   std::shared_ptr<DirectMessages> reading_;  // It has the next messages.
   bool missed_messages_ = false;
   grpc::ByteBuffer in_;   // being read

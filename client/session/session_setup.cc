@@ -138,7 +138,11 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (gossips) hello.add_features(kPeerModelsFeature);
   hello.add_features(kPartChangeFeature);
   hello.add_features(kVoidSumsFeature);
-  hello.add_features(kFollowUpSumsFeature);
+  // A follow-up sum is repeated after a crash, and only a client that remembers
+  // it can refuse to contribute another result.
+  if (!options.state_folder.empty() || !options.may_restart) {
+    hello.add_features(kFollowUpSumsFeature);
+  }
   hello.add_features(kCheckInFeature);
   hello.add_features(kPulseFeature);
   if (options.refresh_kit) hello.add_features(kKitOutdatedFeature);

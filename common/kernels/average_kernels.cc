@@ -1,10 +1,9 @@
 #include "common/kernels/average_kernels.h"
 
 #include <algorithm>
-#include <cstring>
 #include <numeric>
 
-#include "common/kernels/kernels.h"
+#include "common/kernels/wide_vectors.h"
 
 namespace parley {
 namespace {
@@ -34,26 +33,11 @@ template <typename Step, typename... T>
   for (int64_t k = 0; k < n % kPartialSums; ++k) step(i + k, k);
 }
 
-#if defined(__x86_64__)
-template <typename Loop>
-[[gnu::target("avx2"), gnu::flatten]] auto RunAvx2(Loop loop) {
-  return loop();
-}
-#endif
-
-template <typename Loop>
-auto RunVectorized(Loop loop) {
-#if defined(__x86_64__)
-  if (std::strcmp(InstructionSet(), "baseline") != 0) return RunAvx2(loop);
-#endif
-  return loop();
-}
-
 }  // namespace
 
 template <typename T>
 double ReapplyChange(int64_t n, const T* x, T* y) {
-  return RunVectorized([=] {
+  return WithWideVectors([=] {
     double changes[kPartialSums] = {};
     const auto step = [&](int64_t i, int64_t k) {
       const T change = y[i] - x[i];
@@ -69,7 +53,7 @@ template <typename T>
 void AddParts(int64_t n, const T* const* parts, int count, T* total) {
   // With short blocks, all parts are fetched from memory at the same time.
   constexpr int64_t kBlock = 128;
-  RunVectorized([=] {
+  WithWideVectors([=] {
     for (int64_t at = 0; at < n; at += kBlock) {
       const int64_t length = std::min(kBlock, n - at);
       T* const to = total + at;
@@ -88,7 +72,7 @@ void AddParts(int64_t n, const T* const* parts, int count, T* total) {
 template <typename T>
 void MoveToMean(int64_t n, T weight, const T* x, T* total, T* result, T* copy,
                 ChangeSums* sums) {
-  RunVectorized([=] {
+  WithWideVectors([=] {
     double changes[kPartialSums] = {}, results[kPartialSums] = {},
            squares[kPartialSums] = {};
     const auto step = [&](int64_t i, int64_t k) {

@@ -6,7 +6,7 @@
 #include <cstring>
 #include <limits>
 
-#include "common/privacy/wide_vectors.h"
+#include "common/kernels/wide_vectors.h"
 
 namespace parley {
 namespace {

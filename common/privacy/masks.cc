@@ -6,10 +6,10 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/kernels/wide_vectors.h"
 #include "common/privacy/crypto.h"
 #include "common/privacy/packed_numbers.h"
 #include "common/privacy/sum_graph.h"
-#include "common/privacy/wide_vectors.h"
 
 namespace parley {
 namespace {

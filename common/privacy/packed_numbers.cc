@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "common/privacy/wide_vectors.h"
+#include "common/kernels/wide_vectors.h"
 
 #if defined(__x86_64__)
 #include <immintrin.h>

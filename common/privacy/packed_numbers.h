@@ -28,9 +28,8 @@ inline size_t WordsIn(const v1::Tally::Entry& entry) {
 void PackLowBytes(absl::Span<const uint64_t> numbers, uint32_t bytes,
                   v1::Tally::Entry& entry);
 
-// Appends an even count of numbers without the pairs of zeros, and gives the
-// entry as few bytes for each as all fit into. It must have whole blocks so
-// far.
+// Appends an even count of numbers, omitting pairs of zeros and widening the
+// entry if needed. The entry must hold whole blocks.
 void PackNonZero(absl::Span<const uint64_t> numbers, v1::Tally::Entry& entry);
 
 // Returns whether the fields of a packed entry fit together.

@@ -188,8 +188,11 @@ absl::Status Tally::Add(const v1::Tally& other) {
     Entry& sum = node.mapped();
     if (sum.width != term.width() || sum.words.size() != WordsIn(term))
       continue;
-    term.number_bytes() > 0 ? AddPacked(term, sum.words.data())
-                            : sum.Add(term.words());
+    if (term.number_bytes() > 0) {
+      AddPacked(term, sum.words.data());
+    } else {
+      sum.Add(term.words());
+    }
     common.insert(std::move(node));
   }
   entries_ = std::move(common);

@@ -47,8 +47,8 @@ class EdgeFinder {
 
   // Returns the ascending edges of a feature's bins.
   std::vector<float> EdgesOf(int feature) const;
-  // Returns the most of all `rows` rows that one bin of a feature has, or that
-  // lack one feature.
+  // Returns the largest row count of any bin or slot for missing values, given
+  // the number of all rows.
   int64_t MostRowsInSlot(int64_t rows) const;
 
  private:

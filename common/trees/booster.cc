@@ -265,7 +265,7 @@ uint32_t Booster::SumBytes(double rows, double loss, const Tally& sum) const {
   if (settings_.weighted) {
     weight = SummedWeights(sum).at(0);
     squares *= start_.mean_weight();
-  } else if (state_.slot_rows() > 0 &&
+  } else if (state_.slot_rows() > 0 && settings_.features > 1 &&
              rows == static_cast<double>(rounds() > 0 ? state_.rows()
                                                       : binned_rows_)) {
     weight = static_cast<double>(state_.slot_rows());

@@ -7,8 +7,8 @@
 #include <numeric>
 #include <utility>
 
+#include "common/kernels/wide_vectors.h"
 #include "common/privacy/tally.h"
-#include "common/privacy/wide_vectors.h"
 #include "common/trees/binned_rows.h"
 #include "common/trees/grower.h"
 

@@ -217,7 +217,7 @@ def _flatten(gradients: torch.Tensor) -> tuple[torch.Tensor, Sequence[int]]:
     strides, size = [0] * len(order), 1
     for axis in reversed(order):
         strides[axis - 1], size = size, size * gradients.shape[axis]
-    return gradients.permute(0, *order).reshape(-1, size), strides
+    return gradients.permute(0, *order).reshape(len(gradients), size), strides
 
 
 def _part_norms(flat: torch.Tensor) -> list[torch.Tensor]:

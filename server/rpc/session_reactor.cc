@@ -146,6 +146,7 @@ void SessionReactor::Expel(const absl::Status& why) {
   }
   ReportEnd(why);
   tickets_->Revoke(ticket_);
+  tickets_->Revoke(message_ticket_);
   // In its name: the run would wait for a client that has lost its connection.
   if (!leave.run().empty()) {
     leave.mutable_leave()->set_reason(std::string(why.message()));
@@ -206,7 +207,7 @@ void SessionReactor::Enqueue(Waiting message) {
   {
     MutexLock lock(mu_);
     if (end_) return;
-    // The call's end closes the direct connection, which could lose a goodbye.
+    // A goodbye must arrive even if the direct connection has stalled.
     if (message.is_goodbye || !DirectMessages::Fits(message.bytes)) {
       StopSendingDirect();
     }
@@ -255,6 +256,7 @@ void SessionReactor::Break(const absl::Status& why) {
     MutexLock lock(mu_);
     if (end_) return;
     end_ = why;
+    StopSendingDirect();
   }
   ReportEnd(why);
   if (!absl::IsCancelled(why)) RecordRefusal(why.message());
@@ -292,7 +294,8 @@ bool SessionReactor::Receive(grpc::ByteBuffer& bytes) {
   }
   {
     MutexLock lock(mu_);
-    if (end_) return false;
+    // The direct connection stays open for what is still on its way.
+    if (end_) return reads_direct_;
     if (message.has_register_()) {
       client_ = message.register_().name();
       asked_run_ = message.run();
@@ -376,12 +379,21 @@ void SessionReactor::Advance() {
 void SessionReactor::OnDone() {
   const std::shared_ptr<SessionReactor> self = std::move(self_);
   tickets_->Revoke(ticket_);
-  tickets_->Revoke(message_ticket_);
+  std::shared_ptr<DirectMessages> direct;
   std::string run, why;
   {
     MutexLock lock(mu_);
+    direct = direct_;
     run = run_;
     if (end_) why = std::string(end_->message());
+  }
+  if (direct == nullptr) {
+    tickets_->Revoke(message_ticket_);
+  } else {  // The client closes the connection once it has read everything.
+    direct->AfterReading(
+        [self, live = std::make_unique<LiveCalls::Ref>(live_->calls())] {
+          self->tickets_->Revoke(self->message_ticket_);
+        });
   }
   if (!run.empty()) access_->Record("left", caller(), run, why);
   live_.reset();

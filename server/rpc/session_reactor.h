@@ -118,7 +118,7 @@ class SessionReactor final
   IssuedTickets* const tickets_;
   std::string ticket_;  // its id, or empty
   std::string message_ticket_;
-  bool reads_direct_ = false;  // Only OnReadDone uses it.
+  bool reads_direct_ = false;  // It is set once, before that reading begins.
   SessionId id_ = 0;
   SiteDirectory* sites_ = nullptr;
   SiteDirectory::Id site_session_ = 0;

@@ -83,7 +83,8 @@ def federate(programs: str, files: Sequence[pathlib.Path], settings: str,
             address = delayed(server.address, delay) if delay else server.address
             clients = [subprocess.Popen(
                 [f"{programs}/parley-client", "--server", address, "--name", file.stem, "--data",
-                 f"csv:{file},target=y"], cwd=temp, stderr=subprocess.DEVNULL) for file in files]
+                 f"csv:{file},target=y", "--state", file.stem], cwd=temp,
+                stderr=subprocess.DEVNULL) for file in files]
             if server.wait() != 0:
                 raise RuntimeError(pathlib.Path(temp, "log").read_text())
             for client in clients:

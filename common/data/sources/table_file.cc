@@ -142,7 +142,7 @@ std::string TableFileVersion(const std::string& path) {
   std::error_code error;
   const std::string real = std::filesystem::canonical(path, error);
   // SQLite's readers can change the log's ctime.
-  return FileStamp(path) +
+  return FileStamp(path) + FileStamp(FindSasCatalog(path).value_or("")) +
          (error ? "" : FileStamp(real + "-wal", &stat::st_mtim));
 }
 

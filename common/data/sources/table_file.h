@@ -18,7 +18,8 @@ namespace parley {
 absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
     const std::string& path, const std::string& table);
 
-// Returns a text that changes if the file or its SQLite write-ahead log does.
+// Returns a text that changes if the file, its SAS catalog or its SQLite
+// write-ahead log does.
 std::string TableFileVersion(const std::string& path);
 
 }  // namespace parley

@@ -84,11 +84,11 @@ void DirectMessages::Read(std::function<bool(grpc::ByteBuffer&)> on_message,
   });
 }
 
-void DirectMessages::AfterReading(absl::Duration patience, Closure then) {
-  Post([this, patience, then = std::move(then)]() mutable {
+void DirectMessages::AfterReading(Closure then) {
+  Post([this, then = std::move(then)]() mutable {
     if (!on_message_) return std::move(then)();
     after_reading_ = std::move(then);
-    thread().PostAfter(patience, [this, self = shared_from_this()] {
+    thread().PostAfter(absl::Seconds(2), [this, self = shared_from_this()] {
       if (on_message_) HangUp();
     });
   });

@@ -44,8 +44,8 @@ class DirectMessages final : public DirectConnection {
   // `on_loss` is called if that closes before the other side's SendEnd.
   void Read(std::function<bool(grpc::ByteBuffer&)> on_message, Closure on_loss);
   // Calls `then` after the last callback of Read. Closes the connection if the
-  // other side's messages do not end within `patience`. Call it at most once.
-  void AfterReading(absl::Duration patience, Closure then);
+  // other side's messages do not end within 2 s. Call it at most once.
+  void AfterReading(Closure then);
 
  private:
   DirectMessages(IoThread* thread, LiveCalls* calls)

@@ -18,9 +18,9 @@ void FollowUpSums::Begin(const v1::SealedSum& opened) {
     if (client == nullptr || !client->follows_up_sums) return End();
     incarnations_[name] = client->incarnation;
   }
-  *members_.mutable_roster() = opened.roster();
-  *members_.mutable_dealers() = opened.dealers();
-  *members_.mutable_survivors() = opened.survivors();
+  *base_sum_.mutable_roster() = opened.roster();
+  *base_sum_.mutable_dealers() = opened.dealers();
+  *base_sum_.mutable_survivors() = opened.survivors();
   asked_ = 0;
 }
 
@@ -35,7 +35,7 @@ bool FollowUpSums::Covers(const std::vector<std::string>& clients) const {
 }
 
 void FollowUpSums::AskForNext(v1::SecureTask::Mask& task) {
-  task.set_roster(members_.roster().id());
+  task.set_roster(base_sum_.roster().id());
   task.set_follow_up(++asked_);
 }
 

@@ -27,13 +27,13 @@ class FollowUpSums {
   bool Covers(const std::vector<std::string>& clients) const;
 
   // Returns a sum that has only the roster, the dealers and the survivors.
-  const v1::SealedSum& members() const { return members_; }
+  const v1::SealedSum& base_sum() const { return base_sum_; }
   // Makes `task` ask for the next follow-up sum.
   void AskForNext(v1::SecureTask::Mask& task);
 
  private:
   RoundContext& context_;
-  v1::SealedSum members_;
+  v1::SealedSum base_sum_;
   std::map<std::string, uint64_t> incarnations_;  // By survivor.
   uint64_t asked_ = 0;
 };

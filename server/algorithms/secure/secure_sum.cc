@@ -547,7 +547,7 @@ SecureSum::Failed SecureSum::Fail(bool retry, PhaseOutcome outcome) {
 SecureSum::Step SecureSum::StartFollowUp(Round& round) {
   exact_ = true;
   if (request_.phase->task.kind() == v1::TRAIN) return CollectFollowUp(round);
-  return step::SealSum{Describe(round, follow_ups_.members())};
+  return step::SealSum{Describe(round, follow_ups_.base_sum())};
 }
 
 SecureSum::Step SecureSum::CollectFollowUp(Round& round) {
@@ -561,7 +561,7 @@ SecureSum::Step SecureSum::OpenFollowUp(const Round& round) {
   absl::StatusOr<Tally> tally =
       answers_.OpenFollowUp(request_.phase->task, CountOf(members_));
   if (!tally.ok()) return EndWithError(tally.status());
-  v1::SealedSum sum = Describe(round, follow_ups_.members());
+  v1::SealedSum sum = Describe(round, follow_ups_.base_sum());
   *sum.mutable_outcomes() = std::move(outcomes_);
   Bind(sum, /*opened=*/true);
   return Opened{std::move(sum), *std::move(tally)};

@@ -100,7 +100,7 @@ TEST_F(DirectMessagesTest, KeepsTheOrderOnTheWayThereAndBack) {
   Exchange();
 }
 
-TEST_F(DirectMessagesTest, DeliversTheGoodbyeAndTheStatus) {
+TEST_F(DirectMessagesTest, DeliversEverythingBeforeTheGoodbye) {
   OpenDirect();
   for (int i = 0; i < 6; ++i) SendTask(kInlineBytes);
   v1::ServerMessage goodbye;
@@ -109,6 +109,7 @@ TEST_F(DirectMessagesTest, DeliversTheGoodbyeAndTheStatus) {
   sink_->Close(absl::AbortedError("enough"));
   EXPECT_THAT(listener_.AwaitClosed(),
               StatusIs(absl::StatusCode::kAborted, "enough"));
+  EXPECT_EQ(listener_.AwaitMessages(1).size(), tasks_ + 1);
   EXPECT_TRUE(listener_.AwaitMessages(1).back().has_goodbye());
 }
 

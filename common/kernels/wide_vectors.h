@@ -1,20 +1,21 @@
 // Compiles a hot loop a second time for AVX2, and chooses at run time.
-#ifndef PARLEY_COMMON_PRIVACY_WIDE_VECTORS_H_
-#define PARLEY_COMMON_PRIVACY_WIDE_VECTORS_H_
+#ifndef PARLEY_COMMON_KERNELS_WIDE_VECTORS_H_
+#define PARLEY_COMMON_KERNELS_WIDE_VECTORS_H_
 
-#include "absl/strings/string_view.h"
+#include <string_view>
+
 #include "common/kernels/kernels.h"
 
 namespace parley {
 
 #if defined(__x86_64__)
 inline bool HasAvx2() {
-  static const bool kWide = absl::string_view(InstructionSet()) != "baseline";
+  static const bool kWide = std::string_view(InstructionSet()) != "baseline";
   return kWide;
 }
 
 template <typename Loop>
-[[gnu::target("avx2"), gnu::flatten]] auto RunWithAvx2(const Loop& loop) {
+[[gnu::target("avx2"), gnu::flatten]] auto RunWithAvx2(Loop loop) {
   return loop();
 }
 #endif
@@ -31,4 +32,4 @@ auto WithWideVectors(const Loop& loop) {
 
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_PRIVACY_WIDE_VECTORS_H_
+#endif  // PARLEY_COMMON_KERNELS_WIDE_VECTORS_H_
