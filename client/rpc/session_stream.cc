@@ -192,7 +192,13 @@ void SessionStream::Advance() {
 }
 
 void SessionStream::OnDone(const grpc::Status& status) {
-  listener_->OnClosed(call_.Finish(FromGrpc(status, address_)));
+  absl::Status why = FromGrpc(status, address_);
+  if (missed_messages_ && absl::IsCancelled(why)) {
+    why = absl::CancelledError(
+        "the direct connection for messages broke or stalled (PARLEY_DIRECT=0 "
+        "turns such connections off)");
+  }
+  listener_->OnClosed(call_.Finish(why));
   direct_->Close();
   HangUpDirect();
   MutexLock lock(mu_);

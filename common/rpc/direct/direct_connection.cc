@@ -106,6 +106,7 @@ absl::StatusOr<bool> DirectConnection::ReadFrame() {
   while (readable_) {
     PARLEY_ASSIGN_OR_RETURN(const size_t count, socket_->Read(reader_.Space()));
     readable_ = count > 0;
+    has_read_ |= readable_;
     PARLEY_ASSIGN_OR_RETURN(const std::optional<IncomingFrame> frame,
                             reader_.Advance(count, wanted == Wants::kChunks));
     if (!frame) continue;

@@ -8,6 +8,7 @@
 #include <atomic>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -53,6 +54,8 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   void Close(const absl::Status& why);
   // Requires that the connection is open.
   const DirectSocket& socket() const { return *socket_; }
+  // Returns whether any bytes have been read since the previous call.
+  bool TakeProgress() { return std::exchange(has_read_, false); }
   // Frees a partly received frame. Nothing can be read afterwards.
   void DropIncoming() { reader_ = {}; }
   static absl::Status OutOfPlace() {
@@ -87,6 +90,7 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   std::unique_ptr<DirectSocket> socket_;
   bool accepted_ = false;
   bool shook_hands_ = false;
+  bool has_read_ = false;
   bool readable_ = true, writable_ = true;  // as far as is known
   bool hung_up_ = false;                    // the other end
   bool goes_on_ = false;                    // another Pump is posted

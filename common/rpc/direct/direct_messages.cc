@@ -6,10 +6,12 @@
 
 namespace parley {
 
-std::shared_ptr<DirectMessages> DirectMessages::Create(LiveCalls* calls) {
+std::shared_ptr<DirectMessages> DirectMessages::Create(LiveCalls* calls,
+                                                       absl::Duration period) {
   IoThread* const thread = IoThread::Next(IoThread::kMessages);
   if (thread == nullptr) return nullptr;
-  return std::shared_ptr<DirectMessages>(new DirectMessages(thread, calls));
+  return std::shared_ptr<DirectMessages>(
+      new DirectMessages(thread, calls, period));
 }
 
 grpc::ByteBuffer DirectMessages::Marker() {
@@ -80,7 +82,19 @@ void DirectMessages::Read(std::function<bool(grpc::ByteBuffer&)> on_message,
         on_loss = std::move(on_loss)]() mutable {
     on_message_ = std::move(on_message);
     on_loss_ = std::move(on_loss);
-    if (closed()) StopReading(/*lost=*/true);
+    if (closed()) return StopReading(/*lost=*/true);
+    KeepAlive(/*silent_periods=*/0);
+  });
+}
+
+// Heartbeats prove only one direction, and gRPC's pings only its connection.
+void DirectMessages::KeepAlive(int silent_periods) {
+  if (silent_periods == 3) return HangUp();
+  thread().PostAfter(period_, [this, weak = weak_from_this(), silent_periods] {
+    const auto self = weak.lock();
+    if (self == nullptr || closed()) return;
+    Enqueue(ShortFrame(FrameKind::kHello, ""), /*may_wait=*/false);
+    KeepAlive(TakeProgress() || !on_message_ ? 0 : silent_periods + 1);
   });
 }
 
@@ -95,6 +109,7 @@ void DirectMessages::AfterReading(Closure then) {
 }
 
 absl::Status DirectMessages::OnFrame(const IncomingFrame& frame) {
+  if (frame.kind == FrameKind::kHello) return absl::OkStatus();
   if (frame.kind == FrameKind::kEnd) {
     StopReading(/*lost=*/false);
     return absl::OkStatus();

@@ -24,8 +24,11 @@ class DirectMessages final : public DirectConnection {
     size_t bytes;
   };
 
-  // Returns null if no file descriptors are available.
-  static std::shared_ptr<DirectMessages> Create(LiveCalls* calls);
+  // Returns null if no file descriptors are available. From Read on, the end
+  // sends a sign of life in each `period`, and closes the connection after
+  // three periods of silence.
+  static std::shared_ptr<DirectMessages> Create(
+      LiveCalls* calls, absl::Duration period = absl::Seconds(10));
 
   // On the gRPC stream, this empty message says that the sender's next messages
   // are on the direct connection.
@@ -48,8 +51,8 @@ class DirectMessages final : public DirectConnection {
   void AfterReading(Closure then);
 
  private:
-  DirectMessages(IoThread* thread, LiveCalls* calls)
-      : DirectConnection(thread, calls) {}
+  DirectMessages(IoThread* thread, LiveCalls* calls, absl::Duration period)
+      : DirectConnection(thread, calls), period_(period) {}
 
   std::optional<OutgoingFrame> NextFrame() override;
   Wants wants() const override {
@@ -60,6 +63,9 @@ class DirectMessages final : public DirectConnection {
 
   Backlog Enqueue(OutgoingFrame frame, bool may_wait);
   void StopReading(bool lost);
+  void KeepAlive(int silent_periods);
+
+  const absl::Duration period_;
 
   // Only the connection's thread uses these.
   std::function<bool(grpc::ByteBuffer&)> on_message_;

@@ -1,8 +1,13 @@
 // Sessions whose messages move to a direct connection.
+#include "common/rpc/direct/direct_messages.h"
+
 #include <gtest/gtest.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+#include <unistd.h>
+
+#include <future>
 
 #include "absl/strings/str_cat.h"
 #include "client/rpc/coordinator_client.h"
@@ -139,6 +144,20 @@ TEST_F(DirectMessagesTest, StaysOnGrpcIfDirectConnectionsAreOff) {
   Open({.direct = false});
   for (int i = 0; i < 10; ++i) Exchange();
   EXPECT_EQ(DirectSocket(), -1);
+}
+
+TEST(DirectMessages, SendsSignsOfLifeAndGivesUpOnSilence) {
+  int ends[2];
+  ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
+  std::promise<void> lost;
+  LiveCalls calls;
+  const auto messages = DirectMessages::Create(&calls, absl::Milliseconds(1));
+  messages->Accept(ends[0], {});
+  messages->Read([](auto&) { return true; }, [&lost] { lost.set_value(); });
+  lost.get_future().wait();
+  char bytes[100];
+  EXPECT_EQ(read(ends[1], bytes, sizeof bytes), 4 * 4);  // Four HELLO frames.
+  close(ends[1]);
 }
 
 }  // namespace

@@ -208,7 +208,11 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
   PARLEY_RETURN_IF_ERROR(CheckProbe(config));
   options->clients = static_cast<int>(count);
   // Another client program may not know --state.
-  options->client_state = ClientsKeepState(config) && options->client.empty();
+  // Follow-up sums need clients that record their sums.
+  const bool follows_up =
+      config.privacy().has_secure_sum() && NeedsSameClients(config);
+  options->client_state =
+      (ClientsKeepState(config) || follows_up) && options->client.empty();
   options->save_personal = HasPersonalModels(config) && options->client.empty();
   if (options->resume && ClientsKeepState(config) && !options->client_state) {
     absl::FPrintF(
