@@ -226,6 +226,16 @@ TEST_F(PrivateSurveyTest, ConflictInTheSumsEndsTheRun) {
   EXPECT_THAT(status_.detail(), HasSubstr("0, 1, 7"));
 }
 
+TEST_F(PrivateSurveyTest, AChangedFileOrRunIsSummarizedAgain) {
+  Begin("secure_sum {}");
+  const auto summarize = Create(1).options.survey;
+  EXPECT_EQ(summarize(config_)->rows(), 1000);
+  files_.Write("site0.csv", "x,y\n1,0\n2,1\n");
+  EXPECT_EQ(summarize(config_)->rows(), 2);
+  config_.mutable_data()->set_where("x > 1");
+  EXPECT_EQ(summarize(config_)->rows(), 1);
+}
+
 TEST_F(PrivateSurveyTest, WithNoiseLaterQuestionsSurviveALoss) {
   Begin("dp { epsilon: 30 }");
   Create(4).leaves_at = 2;
