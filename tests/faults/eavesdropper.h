@@ -92,8 +92,8 @@ class Eavesdropper {
   absl::Status OnShares(const v1::Task& task, const v1::SecureAnswer& answer);
 
   const bool state_folders_;
-  std::map<Key, v1::Task> tasks_;         // By their id.
-  std::map<Key, Training> trained_;       // The latest, by run.
+  std::map<Key, v1::Task> tasks_;    // By their id.
+  std::map<Key, Training> trained_;  // The latest, by run.
   // By their roster's id, and the number of a follow-up sum.
   std::map<std::string, HeardSum> sums_;
   // These two are by the owner's mask key: whether it is being unmasked as a

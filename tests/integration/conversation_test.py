@@ -41,7 +41,7 @@ VARIES = {
     "hello": ("all_to_all", "incarnation", "run_id", "software"),
     "member": ("address", "incarnation"),
     "survey": ("config", "run_id"),
-    "task": ("model_hash",),
+    "task": ("model_hash", "sum_bytes"),
     "update_ready": ("seconds", "blobs"),
     "task_over": ("reason",),
     "goodbye": ("reason", "results"),

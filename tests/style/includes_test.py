@@ -33,7 +33,7 @@ COMMON = {
     "privacy": {"base", "kernels", "measures", "model"},
     "statistics": {"analysis", "base", "data", "expressions", "kernels", "measures", "model",
                    "prepare", "privacy"},
-    "trees": {"base", "data", "measures", "model", "privacy"},
+    "trees": {"base", "data", "kernels", "measures", "model", "privacy"},
     "bridge": {"base", "model", "wire"},
     "rpc": {"base", "files", "privacy", "wire"},
     "http": {"base", "rpc"},

@@ -139,8 +139,8 @@ class SecureSum {
 
   Request request_ = {};
   absl::Duration time_limit_;
-  bool exact_ = false;      // All members must be in the sum.
-  bool converged_ = false;  // An earlier round has summed the same model.
+  bool exact_ = false;       // All members must be in the sum.
+  bool converged_ = false;   // An earlier round has summed the same model.
   bool follows_up_ = false;  // The attempt is a follow-up sum.
   Stage stage_ = Stage::kKeys;
   std::vector<std::string> members_;  // Those that are still in the attempt.
