@@ -4,6 +4,7 @@
 #include <map>
 
 #include "client/session/discretion.h"
+#include "client/session/session_setup.h"
 #include "client/session/survey_job.h"
 #include "common/config/text_format.h"
 #include "common/wire/protocol.h"
@@ -224,6 +225,20 @@ TEST_F(PrivateSurveyTest, ConflictInTheSumsEndsTheRun) {
   Join({1, 2, 3});
   EXPECT_EQ(status_.state(), v1::FAILED);
   EXPECT_THAT(status_.detail(), HasSubstr("0, 1, 7"));
+}
+
+TEST(FollowUpSums, AreAnnouncedOnlyByClientsThatCannotForgetASum) {
+  SessionDriverOptions options;
+  const auto announces = [&options] {
+    const v1::Register hello = MachineOptions(options, /*gossips=*/false).hello;
+    return std::ranges::count(hello.features(), kFollowUpSumsFeature) > 0;
+  };
+  EXPECT_FALSE(announces());
+  options.may_restart = false;
+  EXPECT_TRUE(announces());
+  options.may_restart = true;
+  options.state_folder = "state";
+  EXPECT_TRUE(announces());
 }
 
 TEST_F(PrivateSurveyTest, AChangedFileOrRunIsSummarizedAgain) {
