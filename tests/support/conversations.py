@@ -109,10 +109,12 @@ def passes(message: Message | None) -> bool:
 
 
 def lane(message: Message) -> tuple[str, ...]:
-    """Messages keep their order only within a lane: a peer confirms its neighbour's model while
-    it may still be sending its own."""
-    confirms = isinstance(message, peer_pb2.PeerMessage) and message.HasField("received")
-    return ("received",) if confirms else ()
+    """Messages keep their order only within a lane. A peer's control messages overtake the model
+    that it is sending, and it confirms its neighbour's model whenever that has arrived."""
+    kind = message.WhichOneof("kind") if isinstance(message, peer_pb2.PeerMessage) else None
+    if kind in ("begin", "chunk", "end"):
+        return ("payload",)
+    return ("received",) if kind == "received" else ()
 
 
 def speaker(first: Any) -> str:
