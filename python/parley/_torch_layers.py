@@ -1,13 +1,13 @@
 """The gradient of each row from one backward pass, for a plain multilayer perceptron.
 
-Rows share a batch here, so only code that is known to treat each row alone may see it: the layers
-and losses listed below, without subclasses or hooks. The user's loss function gets placeholders.
+Rows share a batch here, so only the functions listed below may see it, which are known to treat
+each row alone. The user's model and loss get placeholders, which show the calls that they make.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
 import torch
 from torch import nn
@@ -17,8 +17,10 @@ from torch.overrides import TorchFunctionMode
 from ._torch_gradients import Gradients, UnitBatch
 from ._torch_objective import Loss
 
-_LAYERS = (nn.Linear, nn.Flatten, nn.Identity, nn.Dropout, nn.ReLU, nn.LeakyReLU, nn.ELU, nn.GELU,
-           nn.SiLU, nn.Tanh, nn.Sigmoid)
+_FLATTENS = (torch.flatten, torch.Tensor.flatten)
+_ELEMENTWISE = (functional.dropout, functional.relu, functional.leaky_relu, functional.elu,
+                functional.gelu, functional.silu, torch.relu, torch.tanh, torch.sigmoid,
+                torch.Tensor.relu, torch.Tensor.tanh, torch.Tensor.sigmoid)
 _LOSSES = (functional.cross_entropy, functional.mse_loss, functional.l1_loss,
            functional.binary_cross_entropy, functional.binary_cross_entropy_with_logits)
 _HOOKS = ("_forward_hooks", "_forward_pre_hooks", "_backward_hooks", "_backward_pre_hooks")
@@ -38,54 +40,89 @@ class LayerGradients:
         """Raises an exception unless the model and the loss are known to keep rows apart."""
         if loss is None or any(getattr(nn.modules.module, "_global" + name) for name in _HOOKS):
             raise ValueError("the model computes its own loss, or all modules have hooks")
-        self._layers, self._parameters = list(_layers_of(model)), parameters
-        linear = [layer for layer in self._layers if type(layer) is nn.Linear]
-        own = [p for layer in linear for p in (layer.weight, layer.bias) if p is not None]
+        self._layers, self._parameters = _Chain(model).layers, parameters
+        linear = [layer.args for layer in self._layers if layer.function is functional.linear]
+        own = [p for pair in linear for p in pair if p is not None]
         if any(type(p) is not nn.Parameter or p.is_complex() for p in own) or (
                 sorted(id(p) for p in own if p.requires_grad) != sorted(map(id, parameters))):
             raise ValueError("each parameter must be real, and belong to one linear layer")
-        if any(one.weight.dim() != 2 or one.bias is not None
-               and one.bias.shape != one.weight.shape[:1] for one in linear):
+        if any(weight.dim() != 2 or bias is not None and bias.shape != weight.shape[:1]
+               for weight, bias in linear):
             raise ValueError("a linear layer broadcasts its parameters")
         self._loss = _RowLoss(loss)
-        self.few_rows: int = _FEW_ACTIVATIONS // sum(sum(layer.weight.shape) for layer in linear)
+        self.few_rows: int = _FEW_ACTIVATIONS // sum(sum(weight.shape) for weight, _ in linear)
 
     def takes(self, unit: UnitBatch) -> bool:
         """Returns whether the unit is one vector of inputs with its target."""
         if not (type(unit.batch) in (list, tuple) and len(unit.batch) == 2 and all(
                 type(one) is torch.Tensor and one.shape[:1] == (1,) for one in unit.batch)):
             return False
-        return bool(unit.batch[0].dim() == 2 or type(self._layers[0]) is nn.Flatten)
+        return bool(unit.batch[0].dim() == 2 or self._layers[0].function in _FLATTENS)
 
     def of_stacked(self, stacked: Sequence[torch.Tensor]) -> Gradients:
         """`stacked` has the inputs and the targets of units that this object takes."""
         x, targets = (one.squeeze(1).to(self._parameters[0].device) for one in stacked)
         inputs, outputs, found = [], [], {}
         with torch.enable_grad():
-            for layer in self._layers:
-                given, x = x, layer.forward(x.clone() if vars(layer).get("inplace") else x)
-                if type(layer) is nn.Linear and x.requires_grad:
-                    inputs.append((layer, given.detach()))
+            for function, args, options in self._layers:
+                given, x = x, function(x.clone() if options.get("inplace") else x, *args, **options)
+                if function is functional.linear and x.requires_grad:
+                    inputs.append((given.detach(), *args))
                     outputs.append(x)
             slopes = torch.autograd.grad(self._loss.total(x, targets), outputs)
-        for (layer, given), slope in zip(inputs, slopes):
-            found[id(layer.bias)] = slope
-            if layer.weight.requires_grad:
-                found[id(layer.weight)] = slope.unsqueeze(2) * given.unsqueeze(1)
+        for (given, weight, bias), slope in zip(inputs, slopes):
+            found[id(bias)] = slope
+            if weight.requires_grad:
+                found[id(weight)] = slope.unsqueeze(2) * given.unsqueeze(1)
         return [found[id(p)] for p in self._parameters]
 
 
-def _layers_of(module: nn.Module) -> Iterator[nn.Module]:
-    kind, own = type(module), vars(module)
-    if (kind not in (nn.Sequential, *_LAYERS) or any(own[name] for name in _HOOKS)
-            or any(map(callable, own.values()))  # a replaced or compiled method
-            or kind is nn.Flatten and (module.start_dim, module.end_dim) != (1, -1)):
-        raise ValueError(f"this {kind.__name__} is not known to treat each row alone")
-    if kind is nn.Sequential:
-        for child in module:
-            yield from _layers_of(child)
-    else:
-        yield module
+class _Layer(NamedTuple):
+    """A call without its first argument."""
+
+    function: Any
+    args: tuple[Any, ...]
+    options: Mapping[str, Any]
+
+    def keeps_rows_apart(self) -> bool:
+        if self.function is functional.linear:
+            return len(self.args) == 2 and not self.options
+        if any(type(one) not in (bool, int, float, str)
+               for one in (*self.args, *self.options.values())):
+            return False
+        if self.function in _FLATTENS:
+            return self.args in ((1,), (1, -1)) and not self.options
+        return self.function in _ELEMENTWISE
+
+
+class _Chain(TorchFunctionMode):  # type: ignore[misc]
+    """A model that does nothing with tensors but pass its input through known functions."""
+
+    def __init__(self, model: nn.Module) -> None:
+        """Raises an exception for any other model."""
+        super().__init__()
+        if any(vars(module).get(name) for module in model.modules()
+               for name in (*_HOOKS, "forward", "_compiled_call_impl")):
+            raise ValueError("a module has hooks, or is compiled")
+        self.layers: list[_Layer] = []
+        self._latest = torch.empty(0, requires_grad=True)
+        self._is_known = True  # The model may catch the exception that says otherwise.
+        with torch.enable_grad(), self:
+            output = model(self._latest)
+        if output is not self._latest or not self._is_known:
+            raise ValueError("the model is not known to treat each row alone")
+
+    def __torch_function__(self, function: Any, types: Any, args: Any = (),
+                           kwargs: Any = None) -> Any:
+        layer = _Layer(function, tuple(args[1:]), kwargs or {})
+        # Gradients are disabled within an autograd.Function, which has its own derivative.
+        if not (args and args[0] is self._latest and layer.keeps_rows_apart()
+                and torch.is_grad_enabled() and not torch._C._is_any_autocast_enabled()):
+            self._is_known = False
+            raise ValueError(f"the model calls {function}")
+        self.layers.append(layer)
+        self._latest = torch.empty(0, requires_grad=True)
+        return self._latest
 
 
 class _RowLoss(TorchFunctionMode):  # type: ignore[misc]

@@ -199,8 +199,8 @@ class PrivateRows:
                 self._vectorized = (self._random_states() == before
                                     and can_vectorize(self._model, gradients, batch))
                 self._by_layers = self._vectorized and can_use_layers(
-                    self._model, gradients, LayerGradients(self._model, self._loss, trainable),
-                    UnitBatch(batch))
+                    self._model, gradients,
+                    lambda: LayerGradients(self._model, self._loss, trainable), UnitBatch(batch))
         finally:
             self._load_initial()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 import torch
@@ -86,11 +86,13 @@ def can_vectorize(model: torch.nn.Module, gradients: UnitGradients, batch: Any) 
         model.train()
 
 
-def can_use_layers(model: torch.nn.Module, gradients: UnitGradients, layers: LayerGradients,
-                   unit: UnitBatch) -> bool:
-    """Returns whether `layers` finds the gradients that autograd does, or raises its error."""
+def can_use_layers(model: torch.nn.Module, gradients: UnitGradients,
+                   trace: Callable[[], LayerGradients], unit: UnitBatch) -> bool:
+    """Returns whether the layers give the gradients that autograd does, or raises their error."""
+    trace()  # In training, the model may do more.
     try:
         model.eval()  # without dropout
+        layers = trace()
         return layers.takes(unit) and _agree(
             zip(layers.of_stacked(stack([unit])), gradients.of_one(unit.batch)))
     finally:

@@ -434,6 +434,51 @@ def test_any_other_loss_sees_single_rows(loss, targets):
     assert not ours.private._by_layers
 
 
+class Own(nn.Module):
+    def __init__(self, between):
+        super().__init__()
+        self.first, self.last, self.between = nn.Linear(6, 4), nn.Linear(4, 3), between
+
+    def forward(self, x):
+        return self.last(self.between(self.first(x)))
+
+
+@pytest.mark.parametrize("between", [
+    torch.relu, nn.functional.tanh, lambda x: nn.functional.leaky_relu(x.flatten(1), 0.3, True)])
+def test_a_perceptron_may_be_a_class_of_its_own(between, monkeypatch):
+    model = Own(between)
+    found, sizes = sum_and_groups(client(model), monkeypatch, range(12))
+    assert_close(found, of_each(model, cross_entropy, ROWS, range(12)))
+    assert sizes == [12]
+
+
+class PassesGradient(ClampsGradient):
+    forward = staticmethod(lambda x: x.tanh())
+
+
+def hides_its_error(x):
+    try:
+        return 2 * x
+    except ValueError:
+        return x
+
+
+def in_half_precision(x):
+    with torch.autocast("cpu"):
+        return x.relu()
+
+
+@pytest.mark.parametrize("between", [
+    mix, ClampsGradient.apply, PassesGradient.apply, hides_its_error, in_half_precision,
+    torch.flatten, lambda x: x + x.relu(), lambda x: (x.tanh(), x)[1],
+    lambda x: x.relu() if len(x) else x])
+def test_no_other_class_counts_as_a_perceptron(between):
+    from parley._torch_layers import LayerGradients
+    model = Own(between)
+    with pytest.raises((ValueError, TypeError)):
+        LayerGradients(model, cross_entropy, list(model.parameters()))
+
+
 class Doubled(data.TensorDataset):
     def __getitem__(self, i):
         return 2 * X[i], Y[i]

@@ -42,7 +42,7 @@ def fashion(kind: str) -> TensorDataset:
 
 
 def mlp() -> tuple[nn.Module, Any, int]:
-    """Returns a model, its rows and the batch size, as the next four do."""
+    """Returns a model, its rows and the batch size, as the next five do."""
     return nn.Sequential(nn.Linear(784, 200), nn.ReLU(), nn.Linear(200, 10)), fashion("t10k"), 200
 
 
@@ -60,11 +60,21 @@ def tiny() -> tuple[nn.Module, Any, int]:
 
 
 def tiny_custom() -> tuple[nn.Module, Any, int]:
-    """The same MLP as a class of its own, which Parley has to differentiate with vmap."""
+    """The same MLP as a class of its own."""
     class Custom(nn.Sequential):
-        pass
+        def forward(self, x: torch.Tensor) -> torch.Tensor:
+            return self[2](torch.relu(self[0](x)))
     model, rows, batch_size = tiny()
     return Custom(*model), rows, batch_size
+
+
+def tiny_scaled() -> tuple[nn.Module, Any, int]:
+    """With arithmetic of its own, Parley has to differentiate it with vmap."""
+    class Scaled(nn.Sequential):
+        def forward(self, x: torch.Tensor) -> torch.Tensor:
+            return super().forward(x / 2)
+    model, rows, batch_size = tiny()
+    return Scaled(*model), rows, batch_size
 
 
 def lora() -> tuple[nn.Module, Any, int]:
@@ -103,7 +113,7 @@ def opacus_step(model: nn.Module, rows: Any, batch_size: int) -> Callable[[], in
 
 def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
     model, rows, batch_size = make()
-    steps = TINY_STEPS if make in (tiny, tiny_custom) else STEPS
+    steps = TINY_STEPS if make in (tiny, tiny_custom, tiny_scaled) else STEPS
     theirs = opacus_step(*make())
     client = parley.torch.client(model, loss_of, DataLoader(rows, batch_size))
     work, times, drawn = client._bench.private, [], []
@@ -177,7 +187,7 @@ def main() -> None:
     warnings.filterwarnings("ignore", "Secure RNG|Full backward hook")
     kind, *rest = sys.argv[1:] or [""]
     if kind == "step":
-        for make in (mlp, cnn, lora, tiny, tiny_custom):
+        for make in (mlp, cnn, lora, tiny, tiny_custom, tiny_scaled):
             if make.__name__ in rest or not rest:
                 compare_steps(make)
     elif kind == "accuracy":
