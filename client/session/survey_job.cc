@@ -91,7 +91,10 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
   }
   if (dp == nullptr) {
     if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
-    if (question.rare() != v1::SurveyQuestion::WITHHOLD && options.survey) {
+    // Without columns, nothing is withheld, so the cached summary serves too.
+    const bool pools = question.rare() != v1::SurveyQuestion::WITHHOLD ||
+                       (question.columns().empty() && PoolsCategories(config));
+    if (pools && options.survey) {
       return TallyRareCategories(question, config, threshold, options.survey);
     }
     PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,

@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
@@ -85,7 +86,8 @@ ColumnSummarizer::ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows)
       min_rows_(min_rows),
       quantiles_wanted_(as_.number().scale() == v1::PrepareNumber::ROBUST ||
                         as_.number().missing() == v1::PrepareNumber::MEDIAN),
-      texts_wanted_(!as_.has_number() && !IsDeclared(as_)) {}
+      texts_wanted_(!as_.has_number() && !IsDeclared(as_)),
+      deferred_(texts_wanted_ ? std::make_unique<Deferred>() : nullptr) {}
 
 void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   if (IsMissing(field, form.keeps_none && !as_.has_number())) {
@@ -99,7 +101,9 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
       is_text ? "" : ReadPrepared(field, form, as_.number().log(), x);
   if (wrong == nullptr) {
     AddNumber(x);
+    if (deferred_) return DeferText(field, form, x);
   } else {
+    StopDeferring();
     if (++others_ == 1) first_text_ = AsUtf8(Unmarked(field));
     if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
       wrong_ =
@@ -129,8 +133,6 @@ void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
   if (found != texts_.end()) {
     ++found->second.rows;
   } else if (texts_.size() < kMostTexts) {
-    // A column of measurements would otherwise grow the table in many steps.
-    if (texts_.size() == kMostTold / 8) texts_.reserve(kMostTold + 1);
     texts_.emplace(std::move(code), Value{FieldText(field, form), 1});
   } else {
     ++texts_left_out_;
@@ -140,6 +142,29 @@ void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
     texts_wanted_ = false;
     texts_.clear();
   }
+}
+
+void ColumnSummarizer::DeferText(absl::string_view field, FieldForm form,
+                                 double x) {
+  auto& [fields, hashes, distinct] = *deferred_;
+  fields.emplace_back(field, form);
+  auto seen = hashes[absl::HashOf(x) % hashes.size()];
+  distinct += seen ? 0 : 1;
+  seen = true;
+  if (distinct > kMostTold) {  // There are at least as many spellings.
+    texts_wanted_ = false;
+    deferred_.reset();
+  } else if (fields.size() > 2 * distinct) {
+    StopDeferring();
+  }
+}
+
+void ColumnSummarizer::StopDeferring() {
+  if (!deferred_) return;
+  for (const auto& [field, form] : deferred_->fields) {
+    if (texts_wanted_) AddText(field, form);
+  }
+  deferred_.reset();
 }
 
 void ColumnSummarizer::TellTexts(v1::ColumnSummary* summary) const {
@@ -180,6 +205,7 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
     return absl::InvalidArgumentError(
         absl::StrCat("column ", as_.name(), ": ", wrong_));
   }
+  StopDeferring();
   v1::ColumnSummary summary;
   summary.set_name(as_.name());
   if (IsDeclared(as_)) return summary;

@@ -449,8 +449,9 @@ class Finder {
     if (options_.keeps_none) return;
     for (const size_t column : layout_.features) {
       const std::string& name = layout_.names[column];
+      if (FindValue(column, is_number) != nullptr) continue;
       const std::string* const none = FindValue(column, IsNone);
-      if (none == nullptr || FindValue(column, is_number) != nullptr ||
+      if (none == nullptr ||
           std::ranges::any_of(options_.replaced, [&](const auto& replaced) {
             return absl::StrReplaceAll(
                        absl::StrCat(replaced.column, ":", replaced.from),

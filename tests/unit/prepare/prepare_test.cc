@@ -194,6 +194,24 @@ TEST(PrepareTest, DatesAreDays) {
   EXPECT_THAT(named->prepared.text().text(), ElementsAre("31.12.2020"));
 }
 
+TEST(PrepareTest, CountsSpellingsUnlessAColumnStartsWithTooManyNumbers) {
+  const auto reported = [](int numbers, int word_at) {
+    ColumnSummarizer summarizer(Way(""), 1);
+    for (int i = 0; i < numbers; ++i) {
+      if (i == word_at) summarizer.Add("word", Decimal::kPoint);
+      summarizer.Add(absl::StrCat(i), Decimal::kPoint);
+    }
+    const v1::ColumnSummary summary = *std::move(summarizer).Finish();
+    return absl::StrCat(summary.text_size(), " + ", summary.other_texts());
+  };
+  EXPECT_EQ(reported(2000, -1), "2000 + 0");
+  EXPECT_EQ(reported(2001, -1), "0 + 0");
+  EXPECT_EQ(reported(3000, -1), "0 + 0");
+  EXPECT_EQ(reported(3000, 2000), "2000 + 1001");
+  EXPECT_EQ(reported(3000, 2001), "0 + 3001");
+  EXPECT_EQ(reported(3000, 2999), "0 + 3001");
+}
+
 TEST(PrepareTest, WhatFewRowsShowStaysAtTheSite) {
   Column site;
   for (int i = 0; i < 20; ++i) site.push_back(absl::StrCat(i));
