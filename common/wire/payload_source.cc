@@ -8,6 +8,13 @@
 
 namespace parley {
 
+uint64_t SharedChecksums::Of(absl::string_view data) {
+  MutexLock lock(mu_);
+  const auto [it, is_new] = known_.try_emplace({data.data(), data.size()});
+  if (is_new) it->second = Checksum(data);
+  return it->second;
+}
+
 absl::StatusOr<std::unique_ptr<PayloadSource>> PayloadSource::Create(
     std::vector<PayloadView> payloads, uint64_t offset, int64_t chunk_bytes) {
   std::unique_ptr<PayloadSource> source(
@@ -59,7 +66,8 @@ std::optional<ChunkView> PayloadSource::Next() {
     chunk.data = absl::string_view(scratch_.data(), bytes);
   }
   chunk.header = {static_cast<uint32_t>(payload_), offset_,
-                  Checksum(chunk.data)};
+                  chunk.stable && checksums_ ? checksums_->Of(chunk.data)
+                                             : Checksum(chunk.data)};
   offset_ += bytes;
   return chunk;
 }

@@ -3,11 +3,14 @@
 #define PARLEY_COMMON_WIRE_PAYLOAD_SOURCE_H_
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/base/mutex.h"
 #include "common/model/parameters.h"
 #include "common/wire/chunk.h"
 #include "common/wire/encoding.h"
@@ -25,6 +28,17 @@ struct PayloadView {
   uint64_t bytes() const { return elements * EncodedSize(encoding); }
 };
 
+// The checksums of numbers that several sources send. The numbers must stay
+// alive and unchanged for as long as it is used. Thread-safe.
+class SharedChecksums {
+ public:
+  uint64_t Of(absl::string_view data);
+
+ private:
+  Mutex mu_;
+  std::map<std::pair<const char*, size_t>, uint64_t> known_ GUARDED_BY(mu_);
+};
+
 // Chunks in order, none across two payloads. Where encoding and
 // dtype are the same the chunks are views of the numbers themselves (stable),
 // else of a scratch buffer. The numbers must stay as they are while the source
@@ -38,6 +52,10 @@ class PayloadSource final : public ChunkSource {
       std::vector<PayloadView> payloads, uint64_t offset,
       int64_t chunk_bytes = kChunkBytes);
 
+  void Share(std::shared_ptr<SharedChecksums> checksums) {
+    checksums_ = std::move(checksums);
+  }
+
   std::optional<ChunkView> Next() override;
 
  private:
@@ -49,6 +67,7 @@ class PayloadSource final : public ChunkSource {
   size_t payload_ = 0;   // that the next chunk is of
   uint64_t offset_ = 0;  // of the next chunk, in bytes within it
   std::vector<char> scratch_;
+  std::shared_ptr<SharedChecksums> checksums_;  // May be null.
 };
 
 }  // namespace parley

@@ -71,7 +71,7 @@ void TransferDriver::BeginDownload(const effect::AnswerTransfer& answer) {
   } else if (SharedTensors tensors = host_.Tensors(answer.payloads);
              !tensors.empty()) {
     source = ModelReader::Create(std::move(tensors), down_, answer.offset,
-                                 transfer.state, done);
+                                 checksums_, transfer.state, done);
     if (source.ok()) {
       transfer.generation = generation_;
       ++readers_;
@@ -133,6 +133,7 @@ void TransferDriver::End(const event::TransferEnded& ended) {
 
 void TransferDriver::ForgetReaders() {
   ++generation_;
+  checksums_ = std::make_shared<SharedChecksums>();
   readers_ = 0;
 }
 

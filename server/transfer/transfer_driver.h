@@ -100,6 +100,9 @@ class TransferDriver {
   absl::flat_hash_map<UpdateId, v1::UpdateReady> announced_;  // No space yet.
   std::vector<effect::AnswerTransfer> awaiting_space_;
   uint64_t generation_ = 0;
+  // Of that generation's tensors.
+  std::shared_ptr<SharedChecksums> checksums_ =
+      std::make_shared<SharedChecksums>();
   int64_t readers_ = 0;
   SequenceTimer stall_timer_;
 };

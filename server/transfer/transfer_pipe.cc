@@ -35,10 +35,12 @@ std::vector<PayloadView> PayloadViews(const SharedTensors& tensors,
 
 absl::StatusOr<std::unique_ptr<ModelReader>> ModelReader::Create(
     SharedTensors model, v1::Encoding encoding, uint64_t offset,
+    std::shared_ptr<SharedChecksums> checksums,
     std::shared_ptr<TransferState> state, TransferDone done) {
   PARLEY_ASSIGN_OR_RETURN(
       auto payload,
       PayloadSource::Create(PayloadViews(model, encoding), offset));
+  payload->Share(std::move(checksums));
   return std::unique_ptr<ModelReader>(new ModelReader(
       std::move(model), std::move(payload), std::move(state), std::move(done)));
 }

@@ -41,6 +41,7 @@ class ModelReader final : public ChunkSource {
  public:
   static absl::StatusOr<std::unique_ptr<ModelReader>> Create(
       SharedTensors model, v1::Encoding encoding, uint64_t offset,
+      std::shared_ptr<SharedChecksums> checksums,
       std::shared_ptr<TransferState> state, TransferDone done);
   static absl::StatusOr<std::unique_ptr<ModelReader>> Create(
       SharedBytes chain, uint64_t offset, std::shared_ptr<TransferState> state,

@@ -87,6 +87,23 @@ TEST(TransferTest, MovesPayloadsOfAllKindsAndResumes) {
   }
 }
 
+TEST(PayloadSourceTest, SharesChecksumsOnlyAmongEqualChunks) {
+  const ParameterVector v = RandomVector<float>(1000);
+  const auto checksums = std::make_shared<SharedChecksums>();
+  for (const auto encoding : {v1::ENCODING_FLOAT32, v1::ENCODING_BFLOAT16}) {
+    for (const auto& [offset, bytes] :
+         {std::pair(0, 256), {0, 256}, {0, 512}, {12, 256}}) {
+      ASSERT_OK_AND_ASSIGN(
+          auto source,
+          PayloadSource::Create({ViewOf(v, encoding)}, offset, bytes));
+      source->Share(checksums);
+      while (const auto chunk = source->Next()) {
+        EXPECT_EQ(chunk->header.checksum, Checksum(chunk->data));
+      }
+    }
+  }
+}
+
 TEST(PayloadSourceTest, ViewsWhatNeedsNoEncoding) {
   const ParameterVector v = RandomVector<float>(300000);
   ASSERT_OK_AND_ASSIGN(
