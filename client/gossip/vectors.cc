@@ -120,12 +120,17 @@ MeanSummary MoveToMean(double w, const ParameterVector& x,
   ChecksumStream hash;
   ForDType(x.dtype(), [&](auto zero) {
     using T = decltype(zero);
+    const StreamCopy fill = CopyToFill(x.bytes());
+    alignas(64) T block[kCachedElements];
     for (int64_t at = 0; at < x.elements(); at += kCachedElements) {
       const int64_t n = std::min(kCachedElements, x.elements() - at);
       MoveToMean(n, static_cast<T>(w), x.As<T>().data() + at,
-                 total->As<T>().data() + at, result->As<T>().data() + at,
-                 copy->As<T>().data() + at, &sums);
-      hash.Add({result->data() + at * sizeof(T), n * sizeof(T)});
+                 total->As<T>().data() + at, block, &sums);
+      const char* const bytes = reinterpret_cast<const char*>(block);
+      hash.Add({bytes, n * sizeof(T)});
+      fill(n * sizeof(T), bytes, result->data() + at * sizeof(T));
+      if (copy != result)
+        fill(n * sizeof(T), bytes, copy->data() + at * sizeof(T));
     }
   });
   return {sums, hash.Value()};

@@ -70,7 +70,7 @@ void AddParts(int64_t n, const T* const* parts, int count, T* total) {
 }
 
 template <typename T>
-void MoveToMean(int64_t n, T weight, const T* x, T* total, T* result, T* copy,
+void MoveToMean(int64_t n, T weight, const T* x, T* total, T* result,
                 ChangeSums* sums) {
   WithWideVectors([=] {
     double changes[kPartialSums] = {}, results[kPartialSums] = {},
@@ -79,12 +79,12 @@ void MoveToMean(int64_t n, T weight, const T* x, T* total, T* result, T* copy,
       const T change = weight * total[i] - x[i];
       const T value = x[i] + change;
       total[i] = change;
-      result[i] = copy[i] = value;
+      result[i] = value;
       changes[k] += change;
       results[k] += value;
       squares[k] += static_cast<double>(value) * value;
     };
-    Sweep(n, step, x, total, result, copy);
+    Sweep(n, step, x, total);
     sums->change += Total(changes);
     sums->result += Total(results);
     sums->squared_result += Total(squares);
@@ -95,9 +95,9 @@ template double ReapplyChange(int64_t, const float*, float*);
 template double ReapplyChange(int64_t, const double*, double*);
 template void AddParts(int64_t, const float* const*, int, float*);
 template void AddParts(int64_t, const double* const*, int, double*);
-template void MoveToMean(int64_t, float, const float*, float*, float*, float*,
+template void MoveToMean(int64_t, float, const float*, float*, float*,
                          ChangeSums*);
 template void MoveToMean(int64_t, double, const double*, double*, double*,
-                         double*, ChangeSums*);
+                         ChangeSums*);
 
 }  // namespace parley

@@ -25,10 +25,9 @@ template <typename T>
 void AddParts(int64_t n, const T* const* parts, int count, T* total);
 
 // Replaces `total` with change = weight·total − x, where the product is rounded
-// first, and sets result = copy = x + change. Adds to `sums`. `copy` may equal
-// `result`.
+// first, and sets result = x + change. Adds to `sums`.
 template <typename T>
-void MoveToMean(int64_t n, T weight, const T* x, T* total, T* result, T* copy,
+void MoveToMean(int64_t n, T weight, const T* x, T* total, T* result,
                 ChangeSums* sums);
 
 }  // namespace parley

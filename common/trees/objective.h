@@ -38,6 +38,18 @@ double ForEachDerivative(const TreeSettings& settings,
   std::vector<MarginDerivatives> all(outputs);
   std::vector<float> p(outputs);
   double loss = 0;
+  // Separate loops let the processor overlap the calls for several rows.
+  constexpr size_t kBlock = 256;
+  float qs[kBlock], log_qs[kBlock];
+  const auto margin_of = [&](size_t row) {
+    return std::max(margins[row], -88.0F);
+  };
+  const auto fill_block = [&](size_t first) {
+    const size_t n = std::min(kBlock, targets.size() - first);
+    for (size_t i = 0; i < n; ++i)
+      qs[i] = 1 / (std::exp(-margin_of(first + i)) + 1);
+    for (size_t i = 0; i < n; ++i) log_qs[i] = std::log(qs[i]);
+  };
   for (size_t row = 0; row < targets.size(); ++row) {
     const float y = targets[row];
     float w = row_weights.empty() ? 1 : row_weights[row];
@@ -47,10 +59,10 @@ double ForEachDerivative(const TreeSettings& settings,
       all[0] = {error * w, w};
       loss += 0.5 * w * error * error;
     } else if (outputs == 1) {
-      const float margin = std::max(margins[row], -88.0F);
-      const float q = 1 / (std::exp(-margin) + 1);
+      if (row % kBlock == 0) fill_block(row);
+      const float q = qs[row % kBlock];
       all[0] = {(q - y) * w, q * (1 - q) * w};
-      loss += w * ((1 - y) * margin - std::log(q));
+      loss += w * ((1 - y) * margin_of(row) - log_qs[row % kBlock]);
     } else {
       const auto own = margins.subspan(row * outputs, outputs);
       const auto label = static_cast<size_t>(y);
