@@ -46,9 +46,10 @@ SessionStream::~SessionStream() {
   while (!done_) ended_.Wait(mu_);
 }
 
-void SessionStream::Send(v1::ClientMessage message) {
+void SessionStream::SendWith(v1::ClientMessage message,
+                             const Attachments& attached) {
   const bool is_result = message.has_update_ready() || message.has_surveyed();
-  grpc::ByteBuffer bytes = EncodeSessionMessage(std::move(message), nullptr);
+  grpc::ByteBuffer bytes = EncodeSessionMessage(std::move(message), attached);
   const size_t size = bytes.Length();
   if (is_result) {
     return pacer_.Pass(size, [this, bytes = std::move(bytes)]() mutable {

@@ -44,10 +44,11 @@ class SessionStream final
 
   // Under a bandwidth cap, results wait for it, and other messages overtake
   // them.
-  void Send(v1::ClientMessage message) override;
-  void SendWithChunks(v1::ClientMessage message, SharedChunks chunks) override {
-    Enqueue(EncodeSessionMessage(std::move(message), chunks));
+  void Send(v1::ClientMessage message) override {
+    SendWith(std::move(message), {});
   }
+  void SendWith(v1::ClientMessage message,
+                const Attachments& attached) override;
 
  private:
   void OnReadDone(bool ok) override;

@@ -36,9 +36,10 @@ class ClientSession {
  public:
   virtual ~ClientSession() = default;
   virtual void Send(v1::ClientMessage message) = 0;
-  // Of an UpdateReady: sends it with these chunks, as if it held them.
-  virtual void SendWithChunks(v1::ClientMessage message, SharedChunks chunks) {
-    *message.mutable_update_ready()->mutable_chunks() = *chunks;
+  // Sends an UpdateReady as if it held the attachments.
+  virtual void SendWith(v1::ClientMessage message,
+                        const Attachments& attached) {
+    attached.CopyTo(*message.mutable_update_ready());
     Send(std::move(message));
   }
 };

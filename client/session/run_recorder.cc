@@ -93,7 +93,8 @@ void RunRecorder::SetApproved(const std::optional<v1::RecordedRun>& approved) {
   selected_ = nullptr;
 }
 
-bool RunRecorder::Record(v1::ClientMessage& message) {
+bool RunRecorder::Record(v1::ClientMessage& message,
+                         const v1::Tally* attached) {
   if (!options_.keeps_record) return true;
   uint64_t bytes = message.ByteSizeLong();
   if (const std::string* const error = ErrorOfMessage(message)) {
@@ -106,6 +107,7 @@ bool RunRecorder::Record(v1::ClientMessage& message) {
     for (const v1::Payload& payload : message.update_ready().payloads()) {
       bytes += payload.bytes();
     }
+    if (attached != nullptr) bytes += attached->ByteSizeLong();
     if (Count(rounds_, 1, bytes).ok()) return true;
     v1::TaskFailed failed;
     *failed.mutable_task() = message.update_ready().task();

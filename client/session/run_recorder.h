@@ -42,8 +42,8 @@ class RunRecorder {
   }
 
   // Records a message. If that fails, it replaces an answer with a report of
-  // the failure, and returns false.
-  bool Record(v1::ClientMessage& message);
+  // the failure, and returns false. `attached` is sent with the message.
+  bool Record(v1::ClientMessage& message, const v1::Tally* attached = nullptr);
   // Records a gossip peer's start, or a round in which it has sent `bytes` to
   // its neighbours. Logs an error, and returns one that may leave the site.
   absl::Status RecordGossip(uint64_t bytes) { return Count(rounds_, 1, bytes); }

@@ -209,15 +209,15 @@ class SessionDriver::Impl {
   void Perform(session_effect::Send& e) {
     if (!connection_) return;
     const bool announces = e.message.has_update_ready();
-    const bool recorded = recorder_.Record(e.message);
+    const Attachments attached =
+        announces && job_
+            ? job_->AttachmentsFor(e.message.update_ready(), !e.without_chunks)
+            : Attachments();
+    const bool recorded = recorder_.Record(e.message, attached.tally);
     if (announces) may_upload_ = recorded;
     ClientSession& session = *connection_->session;
-    const SharedChunks chunks =
-        e.message.has_update_ready() && job_ && !e.without_chunks
-            ? job_->ChunksFor(e.message.update_ready())
-            : nullptr;
-    chunks == nullptr ? session.Send(std::move(e.message))
-                      : session.SendWithChunks(std::move(e.message), chunks);
+    announces&& recorded ? session.SendWith(std::move(e.message), attached)
+                         : session.Send(std::move(e.message));
   }
   void Perform(session_effect::Say& e) { Say(e.level, e.text); }
   void Say(LogLevel level, absl::string_view text) {
@@ -533,6 +533,7 @@ class SessionDriver::Impl {
              begin = seams_.clock->Now()]() -> Closure {
               absl::StatusOr<v1::UpdateReady> result =
                   WorkWithin(*site, seams_.clock, *job, *bench);
+              if (result.ok()) job->DetachTally(*result);
               return [this, job, begin, result = std::move(result)]() mutable {
                 if (result.ok()) {
                   result->set_seconds(

@@ -11,6 +11,7 @@
 #include "common/base/status_macros.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
+#include "common/wire/valid_text.h"
 
 namespace parley {
 
@@ -49,15 +50,34 @@ absl::Status TaskJob::TakeChunks(const ParameterSpec& spec, LoopModel* loop) {
   return WriteAll(chunks, *sink);
 }
 
-SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
-  if (!task_.update_inline() || std::exchange(gave_chunks_, true)) {
-    return nullptr;
-  }
+void TaskJob::DetachTally(v1::UpdateReady& result) {
+  tally_.reset(result.release_tally());
+  if (tally_ != nullptr) MakeTextValid(tally_.get());
+}
+
+Attachments TaskJob::AttachmentsFor(const v1::UpdateReady& announcement,
+                                    bool with_chunks) {
+  Attachments attached = {.tally = tally_.get(), .owner = shared_from_this()};
   const uint64_t bytes = BytesOf(announcement.payloads());
-  if (bytes == 0 || bytes > uint64_t{kInlineBytes}) return nullptr;
+  if (!with_chunks || !task_.update_inline() || bytes == 0 ||
+      bytes > uint64_t{kInlineBytes} || std::exchange(gave_chunks_, true)) {
+    return attached;
+  }
   const auto source = Source(0);
   PARLEY_CHECK(source.ok());
-  return std::make_shared<InlineChunks>(ReadAll(**source));
+  // A loop's next task overwrites its slice, perhaps before this one is sent.
+  const auto needs_copy = [this](const NamedPayload& payload) {
+    return payload.values.is_slice() ||
+           task_.update_encoding() != NativeEncoding(payload.values.dtype());
+  };
+  if (output_.coded || std::ranges::any_of(output_.payloads, needs_copy)) {
+    copied_result_ = ReadAll(**source);
+    attached.chunks = ViewsOf(copied_result_);
+  } else {
+    while (const auto chunk = (*source)->Next())
+      attached.chunks.push_back(*chunk);
+  }
+  return attached;
 }
 
 absl::StatusOr<TaskOutput> TaskJob::Compute(Workbench& bench) {

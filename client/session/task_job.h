@@ -21,7 +21,7 @@ namespace parley {
 
 // Download (Sink), then Work once, then Upload (Source) as often as needed. One
 // of these at a time, from any thread; but Cancel at any time.
-class TaskJob {
+class TaskJob : public std::enable_shared_from_this<TaskJob> {
  public:
   TaskJob(uint64_t number, v1::Task task, std::shared_ptr<SpareVectors> spares);
   ~TaskJob();
@@ -50,10 +50,14 @@ class TaskJob {
   // job. InvalidArgument as PayloadSource::Create.
   absl::StatusOr<std::unique_ptr<ChunkSource>> Source(uint64_t offset) const;
 
-  // The result's chunks, to go with its announcement: once, where the task
-  // allows it and they are few; else null. If the link breaks over it, an
-  // upload can go on where it stopped.
-  SharedChunks ChunksFor(const v1::UpdateReady& announcement);
+  // Moves the tally of Work's result into the attachments.
+  void DetachTally(v1::UpdateReady& result);
+  // Returns what to send with the result's announcement. That includes its
+  // chunks at most once, and only if they are few and the task allows it. If
+  // the link breaks, an upload can then resume. The job must be in a
+  // shared_ptr.
+  Attachments AttachmentsFor(const v1::UpdateReady& announcement,
+                             bool with_chunks);
 
   // The local steps that Work took, even if its result does not state them.
   int64_t local_steps() const { return local_steps_; }
@@ -72,6 +76,8 @@ class TaskJob {
   const std::shared_ptr<SpareVectors> spares_;
   v1::Task task_;  // but for its chunks
   InlineChunks chunks_;
+  InlineChunks copied_result_;
+  std::unique_ptr<v1::Tally> tally_;
   bool gave_chunks_ = false;
   std::atomic<bool> cancelled_ = false;
   std::atomic<double> fraction_ = -1;  // below 0: not known

@@ -72,6 +72,7 @@ void VersionedState::KeepOnly(const std::set<int64_t>& rounds) {
   std::erase_if(memory_, [&rounds](const auto& version) {
     return !rounds.contains(version.first.second);
   });
+  if (folder_.empty()) return;
   std::error_code error;  // A version that stays behind only takes up space.
   for (std::filesystem::directory_iterator it(folder_, error), end;
        !error && it != end; it.increment(error)) {

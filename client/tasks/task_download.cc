@@ -27,7 +27,7 @@ absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec,
     PARLEY_RETURN_IF_ERROR(CheckMessagePayload(task_.payloads()));
     return &chain_.emplace(task_.payloads(0).bytes());
   }
-  elements_ = TravellingSpec(spec).elements();
+  if (!task_.payloads().empty()) elements_ = TravellingSpec(spec).elements();
   if (IsCoded()) {
     const v1::Payload& payload = task_.payloads(0);
     PARLEY_RETURN_IF_ERROR(

@@ -1,6 +1,7 @@
 #include "common/rpc/chunk_codec.h"
 
 #include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 #include <grpcpp/support/proto_buffer_reader.h>
 #include <grpcpp/support/slice.h>
 
@@ -16,6 +17,7 @@ namespace parley {
 namespace {
 
 using google::protobuf::io::CodedInputStream;
+using google::protobuf::io::CodedOutputStream;
 
 // See https://protobuf.dev/programming-guides/encoding/#structure.
 enum WireType { kVarint, kFixed64, kDelimited, kGroup, kGroupEnd, kFixed32 };
@@ -29,19 +31,16 @@ constexpr uint32_t kOffsetTag = Tag(v1::Chunk::kOffsetFieldNumber, kVarint);
 constexpr uint32_t kChecksumTag =
     Tag(v1::Chunk::kChecksumFieldNumber, kFixed64);
 constexpr uint32_t kDataTag = Tag(v1::Chunk::kDataFieldNumber, kDelimited);
-static_assert(kDataTag < 128);  // one byte
 // Of a chunk in a PeerMessage, what precedes its data.
 constexpr uint32_t kMaxChunkHead = 1024;
 constexpr uint32_t kPeerChunkTag =
     Tag(v1::PeerMessage::kChunkFieldNumber, kDelimited);
-static_assert(kPeerChunkTag < 128);
 
 void AppendPrefix(uint32_t tag, size_t size, std::string* bytes) {
-  uint8_t prefix[1 + 5];
-  prefix[0] = static_cast<uint8_t>(tag);
-  const uint8_t* const end =
-      google::protobuf::io::CodedOutputStream::WriteVarint32ToArray(
-          static_cast<uint32_t>(size), prefix + 1);
+  uint8_t prefix[5 + 5];
+  const uint8_t* const end = CodedOutputStream::WriteVarint32ToArray(
+      static_cast<uint32_t>(size),
+      CodedOutputStream::WriteTagToArray(tag, prefix));
   bytes->append(reinterpret_cast<const char*>(prefix), end - prefix);
 }
 
@@ -136,10 +135,6 @@ bool ReadFields(CodedInputStream* in, ReceivedChunk* chunk) {
   return in->ConsumedEntireMessage();
 }
 
-ChunkView ViewOf(const v1::Chunk& chunk) {
-  return {{chunk.payload(), chunk.offset(), chunk.checksum()}, chunk.data()};
-}
-
 // A chunk's bytes but for its data.
 std::string BeforeData(const v1::TransferHeader* header,
                        const ChunkView& chunk) {
@@ -166,30 +161,54 @@ grpc::ByteBuffer WithData(const std::string& before, const ChunkView& chunk,
   return grpc::ByteBuffer(slices, 2);
 }
 
-// `message`, and a field `part` of it that is `body` and, in its field `field`,
-// the chunks.
-grpc::ByteBuffer WithChunks(const google::protobuf::Message& message, int part,
-                            const google::protobuf::Message& body, int field,
-                            const SharedChunks& chunks) {
-  const auto tag = [](int number) { return Tag(number, kDelimited); };
-  std::string before = Serialize(body);
-  size_t size = before.size();
-  std::vector<std::string> heads;
-  for (const v1::Chunk& chunk : *chunks) {
-    const std::string head = BeforeData(nullptr, ViewOf(chunk));
-    std::string& prefix = heads.emplace_back();
-    AppendPrefix(tag(field), head.size() + chunk.data().size(), &prefix);
-    prefix += head;
-    size += prefix.size() + chunk.data().size();
+// Serializes a tally into slices that view its long fields of bytes.
+void AppendTally(const v1::Tally& tally,
+                 const std::shared_ptr<const void>& owner,
+                 std::vector<grpc::Slice>& slices) {
+  static constexpr int kBufferBytes = 32 << 10;
+  struct Slicer final : google::protobuf::io::CopyingOutputStream {
+    bool Write(const void* data, int size) override {
+      // Bytes that exceed the adaptor's buffer can only be the tally's own.
+      const absl::string_view bytes(static_cast<const char*>(data), size);
+      slices->push_back(size > kBufferBytes ? View(bytes, owner)
+                                            : grpc::Slice(data, size));
+      return true;
+    }
+    std::shared_ptr<const void> owner;
+    std::vector<grpc::Slice>* slices;
+  } slicer;
+  slicer.owner = owner;
+  slicer.slices = &slices;
+  google::protobuf::io::CopyingOutputStreamAdaptor stream(&slicer,
+                                                          kBufferBytes);
+  CodedOutputStream out(&stream);
+  out.EnableAliasing(true);
+  out.WriteTag(Tag(v1::UpdateReady::kTallyFieldNumber, kDelimited));
+  out.WriteVarint64(tally.ByteSizeLong());
+  tally.SerializeWithCachedSizes(&out);
+}
+
+// Encodes `message` with a field `part` that has `body` and the attachments.
+template <typename Body>
+grpc::ByteBuffer WithAttachments(const google::protobuf::Message& message,
+                                 int part, const Body& body,
+                                 const Attachments& attached) {
+  std::vector<grpc::Slice> slices(1);
+  if (attached.tally) AppendTally(*attached.tally, attached.owner, slices);
+  for (const ChunkView& chunk : attached.chunks) {
+    const std::string head = BeforeData(nullptr, chunk);
+    std::string prefix;
+    AppendPrefix(Tag(Body::kChunksFieldNumber, kDelimited),
+                 head.size() + chunk.data.size(), &prefix);
+    slices.emplace_back(prefix + head);
+    if (!chunk.data.empty()) slices.push_back(View(chunk.data, attached.owner));
   }
+  const std::string fields = Serialize(body);
+  size_t size = fields.size();
+  for (const grpc::Slice& slice : slices) size += slice.size();
   std::string first = Serialize(message);
-  AppendPrefix(tag(part), size, &first);
-  std::vector<grpc::Slice> slices = {grpc::Slice(first + before)};
-  for (size_t i = 0; i < heads.size(); ++i) {
-    slices.emplace_back(heads[i]);
-    const std::string& data = (*chunks)[static_cast<int>(i)].data();
-    if (!data.empty()) slices.push_back(View(data, chunks));
-  }
+  AppendPrefix(Tag(part, kDelimited), size, &first);
+  slices[0] = grpc::Slice(first + fields);
   return grpc::ByteBuffer(slices.data(), slices.size());
 }
 
@@ -284,16 +303,16 @@ grpc::ByteBuffer EncodeSessionMessage(v1::ServerMessage message,
                                       const SharedChunks& chunks) {
   if (chunks == nullptr) return Encode(message);
   const std::unique_ptr<v1::Task> task(message.release_task());
-  return WithChunks(message, v1::ServerMessage::kTaskFieldNumber, *task,
-                    v1::Task::kChunksFieldNumber, chunks);
+  return WithAttachments(message, v1::ServerMessage::kTaskFieldNumber, *task,
+                         {.chunks = ViewsOf(*chunks), .owner = chunks});
 }
 
 grpc::ByteBuffer EncodeSessionMessage(v1::ClientMessage message,
-                                      const SharedChunks& chunks) {
-  if (chunks == nullptr) return Encode(message);
+                                      const Attachments& attached) {
+  if (!message.has_update_ready()) return Encode(message);
   const std::unique_ptr<v1::UpdateReady> update(message.release_update_ready());
-  return WithChunks(message, v1::ClientMessage::kUpdateReadyFieldNumber,
-                    *update, v1::UpdateReady::kChunksFieldNumber, chunks);
+  return WithAttachments(message, v1::ClientMessage::kUpdateReadyFieldNumber,
+                         *update, attached);
 }
 
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,

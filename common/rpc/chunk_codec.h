@@ -51,12 +51,12 @@ absl::Status DecodePeerMessage(grpc::ByteBuffer* buffer,
                                v1::PeerMessage* message,
                                std::optional<ReceivedChunk>* chunk);
 
-// A message of a session, with `chunks` in its Task or UpdateReady, or, where
-// they are null, as it is.
+// Encodes a message, with `chunks` in its Task unless they are null.
 grpc::ByteBuffer EncodeSessionMessage(v1::ServerMessage message,
                                       const SharedChunks& chunks);
+// Encodes a message, with the attachments in its UpdateReady if it is one.
 grpc::ByteBuffer EncodeSessionMessage(v1::ClientMessage message,
-                                      const SharedChunks& chunks);
+                                      const Attachments& attached);
 
 // The numbers of chunks in it are copied. InvalidArgument: it is none, or has
 // more than kMaxControlBytes.

@@ -4,6 +4,7 @@
 #define PARLEY_COMMON_WIRE_INLINE_CHUNKS_H_
 
 #include <memory>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "common/wire/chunk.h"
@@ -15,6 +16,18 @@ using InlineChunks = google::protobuf::RepeatedPtrField<v1::Chunk>;
 // To be sent, perhaps to many, without a copy for each; the last one to be done
 // with them frees them.
 using SharedChunks = std::shared_ptr<const InlineChunks>;
+
+// The large parts of an UpdateReady, which are sent without a copy.
+struct Attachments {
+  std::vector<ChunkView> chunks = {};
+  const v1::Tally* tally = nullptr;
+  // Keeps both alive and unchanged. It may be released on any thread.
+  std::shared_ptr<const void> owner = {};
+
+  void CopyTo(v1::UpdateReady& update) const;
+};
+
+std::vector<ChunkView> ViewsOf(const InlineChunks& chunks);
 
 // All that `source` gives.
 InlineChunks ReadAll(ChunkSource& source);

@@ -305,7 +305,8 @@ TEST(SessionMessageCodecTest, ChunksBesideAMessageAreAsThoseInIt) {
   *task.mutable_task()->mutable_chunks() = chunks;
   EXPECT_TRUE(got_task.SerializeAsString() == task.SerializeAsString());
 
-  buffer = EncodeSessionMessage(update, shared);
+  buffer = EncodeSessionMessage(update,
+                                {.chunks = ViewsOf(*shared), .owner = shared});
   v1::ClientMessage got_update;
   ASSERT_TRUE(got_update.ParseFromString(Flatten(buffer)));
   *update.mutable_update_ready()->mutable_chunks() = chunks;
@@ -320,6 +321,28 @@ TEST(SessionMessageCodecTest, ChunksBesideAMessageAreAsThoseInIt) {
   task.mutable_verdict()->set_reason("no");
   buffer = EncodeSessionMessage(task, nullptr);
   EXPECT_EQ(Flatten(buffer), task.SerializeAsString());
+}
+
+TEST(SessionMessageCodecTest, ViewsOnlyTheLongFieldsOfAnAttachedTally) {
+  for (const int bytes : {0, 100, 32767, 32768, 32769, 32800, 500'000}) {
+    const auto tally = std::make_shared<v1::Tally>();
+    for (const char letter : {'a', 'b'}) {
+      v1::Tally::Entry& entry = *tally->add_entries();
+      entry.set_packed(std::string(bytes, letter));
+      entry.set_present("present");
+      tally->add_entries()->mutable_words()->Resize(bytes / 8, letter);
+    }
+    v1::ClientMessage sent, got;
+    sent.mutable_update_ready()->set_weight(2);
+    grpc::ByteBuffer buffer =
+        EncodeSessionMessage(sent, {.tally = tally.get(), .owner = tally});
+    if (bytes <= 100 || bytes == 500'000) {
+      EXPECT_EQ(tally.use_count() > 1, bytes > 100);
+    }
+    ASSERT_OK(DecodeSessionMessage(&buffer, &got));
+    *sent.mutable_update_ready()->mutable_tally() = *tally;
+    EXPECT_TRUE(got.SerializeAsString() == sent.SerializeAsString()) << bytes;
+  }
 }
 
 TEST(SessionMessageCodecTest, RefusesGarbage) {
