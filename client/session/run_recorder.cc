@@ -12,6 +12,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "google/protobuf/io/coded_stream.h"
 
 namespace parley {
 namespace {
@@ -40,6 +41,15 @@ const std::string* ErrorOfMessage(const v1::ClientMessage& message) {
   if (surveyed.has_failed()) return &surveyed.failed().reason();
   if (message.has_task_failed()) return &message.task_failed().reason();
   return message.leave().unfit() ? &message.leave().reason() : nullptr;
+}
+
+// Returns by how much a message grows if its `update` gets the tally.
+size_t AddedBytes(const v1::UpdateReady& update, const v1::Tally& tally) {
+  const auto varint = google::protobuf::io::CodedOutputStream::VarintSize64;
+  const size_t before = update.ByteSizeLong(), size = tally.ByteSizeLong();
+  const size_t field =
+      varint(v1::UpdateReady::kTallyFieldNumber << 3) + varint(size) + size;
+  return field + varint(before + field) - varint(before);
 }
 
 }  // namespace
@@ -107,7 +117,8 @@ bool RunRecorder::Record(v1::ClientMessage& message,
     for (const v1::Payload& payload : message.update_ready().payloads()) {
       bytes += payload.bytes();
     }
-    if (attached != nullptr) bytes += attached->ByteSizeLong();
+    if (attached != nullptr)
+      bytes += AddedBytes(message.update_ready(), *attached);
     if (Count(rounds_, 1, bytes).ok()) return true;
     v1::TaskFailed failed;
     *failed.mutable_task() = message.update_ready().task();

@@ -211,13 +211,13 @@ class SessionDriver::Impl {
     const bool announces = e.message.has_update_ready();
     const Attachments attached =
         announces && job_
-            ? job_->AttachmentsFor(e.message.update_ready(), !e.without_chunks)
+            ? job_->TakeAttachments(e.message.update_ready(), !e.without_chunks)
             : Attachments();
     const bool recorded = recorder_.Record(e.message, attached.tally);
     if (announces) may_upload_ = recorded;
     ClientSession& session = *connection_->session;
-    announces&& recorded ? session.SendWith(std::move(e.message), attached)
-                         : session.Send(std::move(e.message));
+    if (!announces || !recorded) return session.Send(std::move(e.message));
+    session.SendWith(std::move(e.message), attached);
   }
   void Perform(session_effect::Say& e) { Say(e.level, e.text); }
   void Say(LogLevel level, absl::string_view text) {

@@ -55,9 +55,9 @@ void TaskJob::DetachTally(v1::UpdateReady& result) {
   if (tally_ != nullptr) MakeTextValid(tally_.get());
 }
 
-Attachments TaskJob::AttachmentsFor(const v1::UpdateReady& announcement,
-                                    bool with_chunks) {
-  Attachments attached = {.tally = tally_.get(), .owner = shared_from_this()};
+Attachments TaskJob::TakeAttachments(const v1::UpdateReady& announcement,
+                                     bool with_chunks) {
+  Attachments attached = {.tally = tally_.get(), .owner = tally_};
   const uint64_t bytes = BytesOf(announcement.payloads());
   if (!with_chunks || !task_.update_inline() || bytes == 0 ||
       bytes > uint64_t{kInlineBytes} || std::exchange(gave_chunks_, true)) {
@@ -66,17 +66,15 @@ Attachments TaskJob::AttachmentsFor(const v1::UpdateReady& announcement,
   const auto source = Source(0);
   PARLEY_CHECK(source.ok());
   // A loop's next task overwrites its slice, perhaps before this one is sent.
-  const auto needs_copy = [this](const NamedPayload& payload) {
-    return payload.values.is_slice() ||
-           task_.update_encoding() != NativeEncoding(payload.values.dtype());
-  };
-  if (output_.coded || std::ranges::any_of(output_.payloads, needs_copy)) {
-    copied_result_ = ReadAll(**source);
-    attached.chunks = ViewsOf(copied_result_);
-  } else {
-    while (const auto chunk = (*source)->Next())
-      attached.chunks.push_back(*chunk);
+  const bool borrowed = std::ranges::any_of(
+      output_.payloads, &ParameterVector::is_slice, &NamedPayload::values);
+  while (std::optional<ChunkView> chunk = (*source)->Next()) {
+    if (borrowed || !chunk->stable) {
+      chunk->data = copied_chunks_.emplace_front(chunk->data);
+    }
+    attached.chunks.push_back(*chunk);
   }
+  attached.owner = shared_from_this();
   return attached;
 }
 

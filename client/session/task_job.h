@@ -5,8 +5,10 @@
 
 #include <atomic>
 #include <cstdint>
+#include <forward_list>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -20,7 +22,8 @@
 namespace parley {
 
 // Download (Sink), then Work once, then Upload (Source) as often as needed. One
-// of these at a time, from any thread; but Cancel at any time.
+// of these at a time, from any thread; but Cancel at any time. A message
+// with its attachments may keep the job alive, and destroy it on any thread.
 class TaskJob : public std::enable_shared_from_this<TaskJob> {
  public:
   TaskJob(uint64_t number, v1::Task task, std::shared_ptr<SpareVectors> spares);
@@ -56,8 +59,8 @@ class TaskJob : public std::enable_shared_from_this<TaskJob> {
   // chunks at most once, and only if they are few and the task allows it. If
   // the link breaks, an upload can then resume. The job must be in a
   // shared_ptr.
-  Attachments AttachmentsFor(const v1::UpdateReady& announcement,
-                             bool with_chunks);
+  Attachments TakeAttachments(const v1::UpdateReady& announcement,
+                              bool with_chunks);
 
   // The local steps that Work took, even if its result does not state them.
   int64_t local_steps() const { return local_steps_; }
@@ -76,8 +79,8 @@ class TaskJob : public std::enable_shared_from_this<TaskJob> {
   const std::shared_ptr<SpareVectors> spares_;
   v1::Task task_;  // but for its chunks
   InlineChunks chunks_;
-  InlineChunks copied_result_;
-  std::unique_ptr<v1::Tally> tally_;
+  std::forward_list<std::string> copied_chunks_;  // Of the result.
+  std::shared_ptr<v1::Tally> tally_;
   bool gave_chunks_ = false;
   std::atomic<bool> cancelled_ = false;
   std::atomic<double> fraction_ = -1;  // below 0: not known

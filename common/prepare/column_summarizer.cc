@@ -21,6 +21,8 @@ namespace {
 // Whose squares are far from any bound of a double.
 constexpr double kMost = 1e120;
 
+constexpr size_t kHashBits = 1 << 14;
+
 constexpr char kUnclearDate[] =
     "is a date, but the order of day and month is unknown: set dates to "
     "day_first or month_first, or convert it to the form 2020-12-31";
@@ -86,8 +88,7 @@ ColumnSummarizer::ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows)
       min_rows_(min_rows),
       quantiles_wanted_(as_.number().scale() == v1::PrepareNumber::ROBUST ||
                         as_.number().missing() == v1::PrepareNumber::MEDIAN),
-      texts_wanted_(!as_.has_number() && !IsDeclared(as_)),
-      deferred_(texts_wanted_ ? std::make_unique<Deferred>() : nullptr) {}
+      texts_wanted_(!as_.has_number() && !IsDeclared(as_)) {}
 
 void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   if (IsMissing(field, form.keeps_none && !as_.has_number())) {
@@ -110,7 +111,13 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
           absl::StrCat(QuoteValue(AsUtf8(field.substr(0, 40))), " ", wrong);
     }
   }
-  if (texts_wanted_) AddText(field, form);
+  if (!texts_wanted_) return;
+  AddText(field, form);
+  // A wide table with few rows or few values needs no memory for deferring.
+  constexpr int64_t kSample = 64;
+  if (numbers_ == kSample && others_ == 0 && texts_.size() > kSample / 2) {
+    deferred_ = {{}, std::vector<bool>(kHashBits)};
+  }
 }
 
 void ColumnSummarizer::AddNumber(double x) {
@@ -148,7 +155,7 @@ void ColumnSummarizer::DeferText(absl::string_view field, FieldForm form,
                                  double x) {
   auto& [fields, hashes, distinct] = *deferred_;
   fields.emplace_back(field, form);
-  auto seen = hashes[absl::HashOf(x) % hashes.size()];
+  auto seen = hashes[absl::HashOf(x) % kHashBits];
   distinct += seen ? 0 : 1;
   seen = true;
   if (distinct > kMostTold) {  // There are at least as many spellings.

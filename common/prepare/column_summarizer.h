@@ -2,11 +2,9 @@
 #ifndef PARLEY_COMMON_PREPARE_COLUMN_SUMMARIZER_H_
 #define PARLEY_COMMON_PREPARE_COLUMN_SUMMARIZER_H_
 
-#include <bitset>
 #include <cstdint>
-#include <deque>
 #include <functional>
-#include <memory>
+#include <optional>
 #include <queue>
 #include <string>
 #include <utility>
@@ -80,14 +78,14 @@ class ColumnSummarizer {
   bool marked_ = false;         // Whether a field is marked as text.
   bool decomposed_ = false;     // A text was not in Unicode's form NFC.
   int64_t texts_left_out_ = 0;  // rows
-  // The first fields wait here as long as they look like measurements, whose
+  // Fields wait here as long as they look like measurements, whose
   // spellings are slow to count and are never reported.
   struct Deferred {
-    std::deque<std::pair<std::string, FieldForm>> fields;
-    std::bitset<1 << 14> hashes;  // Of their values.
+    std::vector<std::pair<std::string, FieldForm>> fields;
+    std::vector<bool> hashes;     // Of their values.
     size_t distinct = 0;          // The bits that are set.
   };
-  std::unique_ptr<Deferred> deferred_;
+  std::optional<Deferred> deferred_;
   std::string wrong_;
   std::string first_text_;
 };

@@ -17,8 +17,9 @@ namespace parley {
 // summary has every value, and must not leave the site.
 v1::RunConfig WithRareValues(v1::RunConfig config);
 
-// Like TallySummary, for a question that sets `rare`. `summarize` is the site's
-// SummarizeOwn. Returns InvalidArgument unless the run PoolsCategories.
+// Like TallySummary, for a question that sets `rare` or has no columns.
+// `summarize` is the site's SummarizeOwn. Returns InvalidArgument unless the
+// run PoolsCategories.
 absl::StatusOr<Tally> TallyRareCategories(
     const v1::SurveyQuestion& question, const v1::RunConfig& config,
     const SiteThreshold& threshold,

@@ -17,7 +17,7 @@ using InlineChunks = google::protobuf::RepeatedPtrField<v1::Chunk>;
 // with them frees them.
 using SharedChunks = std::shared_ptr<const InlineChunks>;
 
-// The large parts of an UpdateReady, which are sent without a copy.
+// The large parts of a Task or an UpdateReady, which are sent without a copy.
 struct Attachments {
   std::vector<ChunkView> chunks = {};
   const v1::Tally* tally = nullptr;

@@ -9,10 +9,11 @@
 namespace parley {
 
 uint64_t SharedChecksums::Of(absl::string_view data) {
+  const std::pair key(data.data(), data.size());
+  if (MutexLock lock(mu_); known_.contains(key)) return known_[key];
+  const uint64_t checksum = Checksum(data);
   MutexLock lock(mu_);
-  const auto [it, is_new] = known_.try_emplace({data.data(), data.size()});
-  if (is_new) it->second = Checksum(data);
-  return it->second;
+  return known_[key] = checksum;
 }
 
 absl::StatusOr<std::unique_ptr<PayloadSource>> PayloadSource::Create(
@@ -65,9 +66,10 @@ std::optional<ChunkView> PayloadSource::Next() {
     Encode(p.dtype, elements, bytes / number, p.encoding, scratch_.data());
     chunk.data = absl::string_view(scratch_.data(), bytes);
   }
+  // A receiver may resume at any offset, which must not grow the table.
+  const bool shared = checksums_ && chunk.stable && offset_ % chunk_bytes_ == 0;
   chunk.header = {static_cast<uint32_t>(payload_), offset_,
-                  chunk.stable && checksums_ ? checksums_->Of(chunk.data)
-                                             : Checksum(chunk.data)};
+                  shared ? checksums_->Of(chunk.data) : Checksum(chunk.data)};
   offset_ += bytes;
   return chunk;
 }

@@ -52,7 +52,7 @@ class PayloadSource final : public ChunkSource {
       std::vector<PayloadView> payloads, uint64_t offset,
       int64_t chunk_bytes = kChunkBytes);
 
-  void Share(std::shared_ptr<SharedChecksums> checksums) {
+  void ShareChecksums(std::shared_ptr<SharedChecksums> checksums) {
     checksums_ = std::move(checksums);
   }
 

@@ -14,7 +14,7 @@ from torch import nn
 from torch.nn import functional
 from torch.overrides import TorchFunctionMode
 
-from ._torch_gradients import Gradients, UnitBatch
+from ._torch_gradients import Gradients, ScratchBuffers, UnitBatch
 from ._torch_objective import Loss
 
 _FLATTENS = (torch.flatten, torch.Tensor.flatten)
@@ -91,7 +91,8 @@ class _Layer(NamedTuple):
                for one in (*self.args, *self.options.values())):
             return False
         if self.function in _FLATTENS:
-            return self.args in ((1,), (1, -1)) and not self.options
+            axes = dict(zip(("start_dim", "end_dim"), self.args))
+            return {"end_dim": -1, **axes, **self.options} == {"start_dim": 1, "end_dim": -1}
         return self.function in _ELEMENTWISE
 
 
@@ -107,7 +108,7 @@ class _Chain(TorchFunctionMode):  # type: ignore[misc]
         self.layers: list[_Layer] = []
         self._latest = torch.empty(0, requires_grad=True)
         self._is_known = True  # The model may catch the exception that says otherwise.
-        with torch.enable_grad(), self:
+        with ScratchBuffers(model).fresh(), torch.enable_grad(), self:
             output = model(self._latest)
         if output is not self._latest or not self._is_known:
             raise ValueError("the model is not known to treat each row alone")

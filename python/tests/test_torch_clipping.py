@@ -444,7 +444,8 @@ class Own(nn.Module):
 
 
 @pytest.mark.parametrize("between", [
-    torch.relu, nn.functional.tanh, lambda x: nn.functional.leaky_relu(x.flatten(1), 0.3, True)])
+    torch.relu, nn.functional.tanh, lambda x: torch.flatten(x, start_dim=1),
+    lambda x: nn.functional.leaky_relu(x.flatten(1), 0.3, True)])
 def test_a_perceptron_may_be_a_class_of_its_own(between, monkeypatch):
     model = Own(between)
     found, sizes = sum_and_groups(client(model), monkeypatch, range(12))

@@ -66,7 +66,8 @@ class TransferDriver {
 
   // The number of downloads that read the host's current tensors.
   int64_t readers() const { return readers_; }
-  // The host continues with a copy of the tensors, which nobody reads yet.
+  // Call this before every change of the tensors. Their checksums are dropped,
+  // and their current readers, who must be left a copy, no longer count.
   void ForgetReaders();
 
  private:

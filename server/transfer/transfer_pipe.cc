@@ -40,7 +40,7 @@ absl::StatusOr<std::unique_ptr<ModelReader>> ModelReader::Create(
   PARLEY_ASSIGN_OR_RETURN(
       auto payload,
       PayloadSource::Create(PayloadViews(model, encoding), offset));
-  payload->Share(std::move(checksums));
+  payload->ShareChecksums(std::move(checksums));
   return std::unique_ptr<ModelReader>(new ModelReader(
       std::move(model), std::move(payload), std::move(state), std::move(done)));
 }

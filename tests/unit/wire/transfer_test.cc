@@ -96,7 +96,7 @@ TEST(PayloadSourceTest, SharesChecksumsOnlyAmongEqualChunks) {
       ASSERT_OK_AND_ASSIGN(
           auto source,
           PayloadSource::Create({ViewOf(v, encoding)}, offset, bytes));
-      source->Share(checksums);
+      source->ShareChecksums(checksums);
       while (const auto chunk = source->Next()) {
         EXPECT_EQ(chunk->header.checksum, Checksum(chunk->data));
       }
