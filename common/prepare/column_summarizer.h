@@ -82,8 +82,8 @@ class ColumnSummarizer {
   // spellings are slow to count and are never reported.
   struct Deferred {
     std::vector<std::pair<std::string, FieldForm>> fields;
-    std::vector<bool> hashes;     // Of their values.
-    size_t distinct = 0;          // The bits that are set.
+    std::vector<bool> hashes;  // Of their values.
+    size_t distinct = 0;       // The bits that are set.
   };
   std::optional<Deferred> deferred_;
   std::string wrong_;
