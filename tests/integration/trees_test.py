@@ -268,6 +268,8 @@ class TreesTest(SiteCase):
             self.parley("approve", "--state", "east", self.objects("approve", "east")[0]["id"],
                         "--yes")
             self.finish(run)
+            # The coordinator removes this file after it has reported the end.
+            wait_until(lambda: not (self.folder / "runs" / run / "address").exists())
             files = [file for file in (self.folder / "runs" / run).rglob("*") if file.is_file()]
             written = b"".join(file.read_bytes() for file in files)
             self.assertEqual([ward for ward in sorted(["A", *counts])
