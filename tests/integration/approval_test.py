@@ -4,6 +4,7 @@
 usage: approval_test.py BIN_DIR
 """
 
+import contextlib
 import datetime
 import json
 import os
@@ -267,7 +268,8 @@ class ApprovalTest(unittest.TestCase):
         self.assertRegex(self.parley("approve", "--state", "north", "--similar"), "first.* 3 rows")
         self.assertIn("by 3 rows", (self.folder / "north.log").read_text())
         for path in (self.folder / "runs").rglob("*"):
-            self.assertFalse(path.is_file() and b"by 3 rows" in path.read_bytes(), path)
+            with contextlib.suppress(FileNotFoundError):  # The coordinator is still running.
+                self.assertFalse(path.is_file() and b"by 3 rows" in path.read_bytes(), path)
 
     def test_the_page_shows_what_a_strategy_sends(self):
         self.serve()
