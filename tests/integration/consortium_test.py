@@ -6,6 +6,7 @@ usage: consortium_test.py BIN_DIR
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import pathlib
@@ -77,8 +78,9 @@ class ConsortiumTest(ConsortiumCase):
         places = [*(path for path in self.folder.rglob("*") if path.is_file()),
                   *(pathlib.Path(f"/proc/{site.pid}/cmdline") for site in sites)]
         for path in places:
-            for line in lines.values():
-                self.assertNotIn(line[-32:].encode(), path.read_bytes(), path)
+            with contextlib.suppress(FileNotFoundError):  # The coordinator is still running.
+                for line in lines.values():
+                    self.assertNotIn(line[-32:].encode(), path.read_bytes(), path)
         for private in ("hub", "hub/tokens", "north", "north/member.key", ".config/parley"):
             self.assertEqual((self.folder / private).stat().st_mode & 0o077, 0, private)
 
