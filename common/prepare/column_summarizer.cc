@@ -21,6 +21,8 @@ namespace {
 // Whose squares are far from any bound of a double.
 constexpr double kMost = 1e120;
 
+// Each deferred value sets one of this many bits. The number of set bits is a
+// lower bound on the number of distinct values.
 constexpr size_t kHashBits = 1 << 14;
 
 constexpr char kUnclearDate[] =

@@ -66,8 +66,8 @@ class TransferDriver {
 
   // The number of downloads that read the host's current tensors.
   int64_t readers() const { return readers_; }
-  // Call this before every change of the tensors. Their checksums are dropped,
-  // and their current readers, who must be left a copy, no longer count.
+  // Call this before every change of the tensors. It resets their checksums and
+  // readers(). If downloads are running, the host must change only a copy.
   void ForgetReaders();
 
  private:
@@ -101,7 +101,7 @@ class TransferDriver {
   absl::flat_hash_map<UpdateId, v1::UpdateReady> announced_;  // No space yet.
   std::vector<effect::AnswerTransfer> awaiting_space_;
   uint64_t generation_ = 0;
-  // Of that generation's tensors.
+  // All downloads of the current tensors share these.
   std::shared_ptr<SharedChecksums> checksums_ =
       std::make_shared<SharedChecksums>();
   int64_t readers_ = 0;
