@@ -118,7 +118,7 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   // A wide table with few rows or few values needs no memory for deferring.
   constexpr int64_t kSample = 64;
   if (numbers_ == kSample && others_ == 0 && texts_.size() > kSample / 2) {
-    deferred_ = {{}, std::vector<bool>(kHashBits)};
+    deferred_ = {{}, {}, std::vector<bool>(kHashBits)};
   }
 }
 
@@ -155,8 +155,9 @@ void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
 
 void ColumnSummarizer::DeferText(absl::string_view field, FieldForm form,
                                  double x) {
-  auto& [fields, hashes, distinct] = *deferred_;
-  fields.emplace_back(field, form);
+  auto& [text, fields, hashes, distinct] = *deferred_;
+  text.append(field.data(), field.size());
+  fields.emplace_back(field.size(), form);
   auto seen = hashes[absl::HashOf(x) % kHashBits];
   distinct += seen ? 0 : 1;
   seen = true;
@@ -170,8 +171,10 @@ void ColumnSummarizer::DeferText(absl::string_view field, FieldForm form,
 
 void ColumnSummarizer::StopDeferring() {
   if (!deferred_) return;
-  for (const auto& [field, form] : deferred_->fields) {
-    if (texts_wanted_) AddText(field, form);
+  absl::string_view text = deferred_->text;
+  for (const auto& [size, form] : deferred_->fields) {
+    if (texts_wanted_) AddText(text.substr(0, size), form);
+    text.remove_prefix(size);
   }
   deferred_.reset();
 }

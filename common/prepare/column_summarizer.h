@@ -81,9 +81,10 @@ class ColumnSummarizer {
   // Fields wait here as long as they look like measurements, whose
   // spellings are slow to count and are never reported.
   struct Deferred {
-    std::vector<std::pair<std::string, FieldForm>> fields;
-    std::vector<bool> hashes;  // Of their values.
-    size_t distinct = 0;       // The bits that are set.
+    std::string text;  // All fields, one after another.
+    std::vector<std::pair<uint32_t, FieldForm>> fields;  // With their sizes.
+    std::vector<bool> hashes;                            // Of their values.
+    size_t distinct = 0;  // The bits that are set.
   };
   std::optional<Deferred> deferred_;
   std::string wrong_;

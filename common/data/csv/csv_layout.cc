@@ -374,10 +374,10 @@ class Finder {
       if (row.fields.size() != layout_.file_columns) continue;
       for (const size_t column : columns) {
         const std::string& text = row.fields[column];
-        if (text.find_first_of(".,") == text.npos) continue;
         // More of the same says nothing new, and there is much of it.
         if (point.line > 0 && !absl::StrContains(text, ',')) continue;
         if (comma.line > 0 && !absl::StrContains(text, '.')) continue;
+        if (text.find_first_of(".,") == text.npos) continue;
         const Marks marks = MarksOf(text);
         Seen* const seen = marks == Marks::kPoint    ? &point
                            : marks == Marks::kComma  ? &comma
