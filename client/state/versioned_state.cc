@@ -52,6 +52,7 @@ absl::Status VersionedState::Read(const std::string& name, int64_t round,
 absl::Status VersionedState::Write(const std::string& name, int64_t round,
                                    ParameterVector values,
                                    absl::FunctionRef<bool()> wait) {
+  kept_.reset();
   if (folder_.empty()) {
     memory_.insert_or_assign({name, round}, std::move(values));
     return absl::OkStatus();
@@ -69,6 +70,8 @@ absl::Status VersionedState::Write(const std::string& name, int64_t round,
 }
 
 void VersionedState::KeepOnly(const std::set<int64_t>& rounds) {
+  if (kept_ == rounds) return;
+  kept_ = rounds;
   std::erase_if(memory_, [&rounds](const auto& version) {
     return !rounds.contains(version.first.second);
   });

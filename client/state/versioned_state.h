@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -42,6 +43,9 @@ class VersionedState {
 
   std::string folder_;
   std::map<std::pair<std::string, int64_t>, ParameterVector> memory_;
+  // The argument of KeepOnly, until the next Write. A round may have many
+  // tasks.
+  std::optional<std::set<int64_t>> kept_;
 };
 
 }  // namespace parley
