@@ -49,7 +49,7 @@ install(EXPORT parley NAMESPACE parley:: FILE parleyTargets.cmake
 # The headers that users include, and what those include: no Eigen in them.
 foreach(header
     client/program/client_program.h client/sdk/rows_in_memory.h client/sdk/trainer.h
-    common/base/clock.h common/base/executor.h common/base/mutex.h
+    common/base/clock.h common/base/executor.h common/base/handoff.h common/base/mutex.h
     common/model/parameters.h
     server/program/server_program.h server/strategies/strategy.h
     server/strategies/update_geometry.h server/strategies/update_view.h)

@@ -70,7 +70,8 @@ absl::Status SegmentSink::Write(const ChunkHeader& header,
   if (!finite.ok()) return RefuseChunk(header, kNotFinite);
   const StreamCopy copy = CopyToFill(numbers_->bytes());
   for (const absl::string_view piece : pieces) {
-    copy(piece.size(), piece.data(), data_ + received_);
+    char* const to = data_ + received_;
+    if (piece.data() != to) copy(piece.size(), piece.data(), to);
     received_ += piece.size();
   }
   return absl::OkStatus();

@@ -36,6 +36,9 @@ class NumberSink final : public PayloadSink {
                       uint32_t payload = 0);
   absl::Status Write(const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces) override;
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    sink_.LendBuffer(size, fill);
+  }
   absl::StatusOr<uint64_t> Finish() override { return sink_.Finish(); }
 
  private:
@@ -56,6 +59,9 @@ class SegmentSink final : public PayloadSink {
   }
   absl::Status Write(const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces) override;
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    if (size <= bytes_ - received_) fill(data_ + received_);
+  }
   // Releases the vector.
   absl::StatusOr<uint64_t> Finish() override;
 

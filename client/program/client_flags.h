@@ -49,7 +49,8 @@ struct ClientProgram {
   // Sets the options that answer surveys. If null, the program declines them.
   std::function<void(const std::string& own_data, SessionDriverOptions&)>
       survey = {};
-  bool has_bridge = false;  // whether it takes --bridge-fd
+  bool has_bridge = false;            // whether it takes --bridge-fd
+  bool trains_on_any_thread = false;  // as in SessionDriverOptions
 };
 
 // Returns what could defeat the limits of the site's data sets.

@@ -170,6 +170,7 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   settings.session.own_data = settings.own_data;
   settings.session.row_history = RowHistoryOf(settings);
   settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);
+  settings.session.trains_on_any_thread = program.trains_on_any_thread;
   settings.session.keeps_record = !state.empty();
   PARLEY_RETURN_IF_ERROR(PrepareRecord(settings));
   PARLEY_ASSIGN_OR_RETURN(const auto page, StartPage(settings));
@@ -407,7 +408,8 @@ int BuiltinClientMain(int argc, char** argv) {
          };
        },
        .survey = AnswerSurveysFrom,
-       .has_bridge = true});
+       .has_bridge = true,
+       .trains_on_any_thread = true});
 }
 
 namespace {

@@ -49,7 +49,7 @@ std::optional<OutgoingFrame> DirectPayloads::NextFrame() {
   return EndFrame(absl::OkStatus());
 }
 
-absl::Status DirectPayloads::OnFrame(const IncomingFrame& frame) {
+absl::Status DirectPayloads::OnFrame(IncomingFrame frame) {
   std::optional<ChunkView> chunk;
   if (frame.kind == FrameKind::kChunk) {
     PARLEY_ASSIGN_OR_RETURN(chunk, frame.chunk());

@@ -24,6 +24,7 @@ class DirectPayloads final : public DirectConnection {
    public:
     virtual ~Link() = default;
     virtual void OnDirectChunkSent() = 0;
+    virtual void LendBuffer(size_t size, FillBuffer fill) = 0;  // As ChunkSink.
     // `chunk` is nullopt at the end of the payload.
     virtual void OnDirectChunk(const std::optional<ChunkView>& chunk) = 0;
     // Slightly delayed, so that the peer's reason for closing arrives first.
@@ -53,7 +54,10 @@ class DirectPayloads final : public DirectConnection {
   Wants wants() const override {
     return receives_ ? Wants::kChunks : Wants::kNothing;
   }
-  absl::Status OnFrame(const IncomingFrame& frame) override;
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    if (const auto link = link_.lock()) link->LendBuffer(size, fill);
+  }
+  absl::Status OnFrame(IncomingFrame frame) override;
   void OnClosed(const absl::Status& why) override;
 
   const std::weak_ptr<Link> link_;

@@ -105,7 +105,11 @@ class DirectTransfers::Connection final : public DirectConnection {
                                                           : Wants::kShortFrames;
   }
 
-  absl::Status OnFrame(const IncomingFrame& frame) override {
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    if (wants() == Wants::kChunks) job_->order().sink->LendBuffer(size, fill);
+  }
+
+  absl::Status OnFrame(IncomingFrame frame) override {
     if (frame.kind == FrameKind::kEnd) return OnEnd(frame.status());
     if (frame.kind != FrameKind::kChunk || wants() != Wants::kChunks) {
       return OutOfPlace();

@@ -122,6 +122,7 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   absl::Status TakeDirect(const std::optional<ChunkView>& chunk)
       REQUIRES(taking_);
   void OnDirectChunkSent() override { ++chunks_; }
+  void LendBuffer(size_t size, FillBuffer fill) override;
   void OnDirectChunk(const std::optional<ChunkView>& chunk) override;
   void OnDirectClosed(bool was_opened, const absl::Status& why) override;
 

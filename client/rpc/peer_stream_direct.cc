@@ -73,6 +73,13 @@ absl::Status PeerStream::ReceiveDirectly() {
   return absl::OkStatus();
 }
 
+void PeerStream::LendBuffer(size_t size, FillBuffer fill) {
+  MutexLock taking(taking_);
+  std::shared_ptr<PayloadSink> sink;
+  if (MutexLock lock(mu_); receiving_ == Receiving::kPayload) sink = sink_;
+  if (sink != nullptr) sink->LendBuffer(size, fill);
+}
+
 void PeerStream::OnDirectChunk(const std::optional<ChunkView>& chunk) {
   absl::Status status;
   {

@@ -39,6 +39,7 @@ SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
 }
 
 SessionStream::~SessionStream() {
+  Handoff::Release();  // This thread is about to wait.
   call_.context()->TryCancel();
   HangUpDirect();
   pacer_.Release();
@@ -98,9 +99,10 @@ void SessionStream::OnReadDone(bool ok) {
   RemoveHold();
 }
 
-bool SessionStream::Receive(grpc::ByteBuffer& bytes) {
+bool SessionStream::Receive(grpc::ByteBuffer& bytes, LongField field) {
   v1::ServerMessage message;
-  const absl::Status read = DecodeSessionMessage(&bytes, &message);
+  const absl::Status read =
+      DecodeSessionMessage(&bytes, &message, std::move(field));
   bytes.Clear();
   if (!call_.OnMessage() || !read.ok() ||
       (missed_messages_ && !message.has_goodbye())) {
@@ -136,7 +138,8 @@ bool SessionStream::ReadDirect() {
   MutexLock lock(mu_);
   if (!sends_direct_) return false;
   reading_ = messages_;
-  reading_->Read([this](grpc::ByteBuffer& bytes) { return Receive(bytes); },
+  reading_->Read(v1::ServerMessage::descriptor(),
+                 std::bind_front(&SessionStream::Receive, this),
                  [this] { OnDirectLost(); });
   return true;
 }

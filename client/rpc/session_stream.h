@@ -56,7 +56,7 @@ class SessionStream final
   void OnDone(const grpc::Status& status) override;
   // Handles a message from either connection. Returns false, and cancels the
   // call, if it is invalid.
-  bool Receive(grpc::ByteBuffer& bytes);
+  bool Receive(grpc::ByteBuffer& bytes, LongField field = {});
   void DialDirect();
   // Starts to read from the direct connection. Returns false if there is none.
   bool ReadDirect();

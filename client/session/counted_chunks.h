@@ -23,6 +23,9 @@ class CountedSink final : public ChunkSink {
     ++*count_;
     return to_->Write(header, pieces);
   }
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    to_->LendBuffer(size, fill);
+  }
   absl::StatusOr<uint64_t> Finish() override { return to_->Finish(); }
 
  private:

@@ -41,6 +41,12 @@
 namespace parley {
 namespace {
 
+// A longer task gains nothing from a handoff, and each thread that it runs on
+// would keep its freed memory.
+constexpr double kShortTaskSeconds = 0.02;
+// A round with long training may have several short tasks too.
+constexpr int kShortTasksInARow = 8;
+
 // ReadSpec applies the same limit to a model.
 absl::Status CheckMessageSize(const v1::Task& task, int64_t max_bytes) {
   const uint64_t bytes = BytesOf(task.payloads());
@@ -538,6 +544,8 @@ class SessionDriver::Impl {
                 if (result.ok()) {
                   result->set_seconds(
                       absl::ToDoubleSeconds(seams_.clock->Now() - begin));
+                  const bool is_short = result->seconds() < kShortTaskSeconds;
+                  short_tasks_ = is_short ? short_tasks_ + 1 : 0;
                 }
                 const uint64_t number = job->number();
                 job.reset();
@@ -691,13 +699,17 @@ class SessionDriver::Impl {
     if (working_ || backlog_.empty()) return;
     working_ = true;
     training_ = backlog_.front().kind == Kind::kTraining;
+    const Handoff::Scope there(training_ && short_tasks_ >= kShortTasksInARow &&
+                               options_.trains_on_any_thread);
     seams_.work->Post([this, work = std::move(backlog_.front().run)]() mutable {
       Closure then = std::move(work)();
       work = nullptr;  // what it holds goes here, not while deciding
       // By way of the control executor, not straight onto the sequence: what
       // work posts may happen later by the simulator's time, and the sequence
       // must not wait for that.
+      const Handoff::Scope back;
       seams_.control->Post([this, then = std::move(then)]() mutable {
+        const Handoff::Scope onwards;
         sequence_.Post([this, then = std::move(then)]() mutable {
           working_ = training_ = false;
           StartWork();
@@ -858,7 +870,8 @@ class SessionDriver::Impl {
   std::optional<session_effect::StartPeer> next_peer_;  // when peer_ has ended
   std::deque<WorkItem> backlog_;
   bool working_ = false;
-  bool training_ = false;  // that is what it works on
+  bool training_ = false;    // that is what it works on
+  int64_t short_tasks_ = 0;  // in a row
   WakeTimer timer_;
 
   Lifetime lifetime_;

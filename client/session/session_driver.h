@@ -57,6 +57,9 @@ struct SessionDriverOptions {
   bool saves_final_model = false;
   // If it is not null, the initial values of the run's personal layers.
   std::shared_ptr<const ParameterVector> personal_start;
+  // Whether short tasks may run on other threads than those of `work`. A user's
+  // trainer may depend on its thread, as a CUDA context does.
+  bool trains_on_any_thread = false;
   // False if the client cannot be restarted during a run, as in a simulation.
   bool may_restart = true;
   // Whether to download an exported model's file from the coordinator. If

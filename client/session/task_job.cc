@@ -9,9 +9,9 @@
 #include "client/tasks/task_stage.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "common/wire/valid_text.h"
 
 namespace parley {
 
@@ -52,7 +52,10 @@ absl::Status TaskJob::TakeChunks(const ParameterSpec& spec, LoopModel* loop) {
 
 void TaskJob::DetachTally(v1::UpdateReady& result) {
   tally_.reset(result.release_tally());
-  if (tally_ != nullptr) MakeTextValid(tally_.get());
+  if (tally_ == nullptr) return;
+  for (v1::Tally::Entry& entry : *tally_->mutable_entries()) {
+    entry.set_name(ToUtf8(entry.name()));
+  }
 }
 
 Attachments TaskJob::TakeAttachments(const v1::UpdateReady& announcement,

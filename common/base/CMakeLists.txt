@@ -4,6 +4,7 @@ add_library(parley_base STATIC
   data_root.cc
   executor.cc
   flags.cc
+  handoff.cc
   json.cc
   lifetime.cc
   log.cc
@@ -16,6 +17,7 @@ add_library(parley_base STATIC
   service_manager.cc
   shell_word.cc
   stop_signals.cc
+  uninitialized.cc
   utf8.cc
   visible_text.cc
   wake_timer.cc
@@ -24,6 +26,8 @@ set_source_files_properties(flags.cc PROPERTIES
   COMPILE_DEFINITIONS PARLEY_VERSION="${PROJECT_VERSION}")
 set_source_files_properties(out_of_memory.cc PROPERTIES
   COMPILE_OPTIONS -fexceptions SKIP_PRECOMPILE_HEADERS ON)
+set_source_files_properties(uninitialized.cc PROPERTIES
+  COMPILE_OPTIONS -std=c++2b SKIP_PRECOMPILE_HEADERS ON)
 target_link_libraries(parley_base PUBLIC
   absl::flat_hash_map absl::span absl::status absl::statusor absl::str_format
   absl::strings absl::time absl::any_invocable PkgConfig::XXHASH Threads::Threads)

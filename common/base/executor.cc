@@ -6,7 +6,7 @@
 
 namespace parley {
 
-ThreadPool::ThreadPool(int threads) {
+ThreadPool::ThreadPool(int threads) : free_slots_(std::max(threads, 1)) {
   for (int i = 0; i < std::max(threads, 1); ++i) {
     threads_.emplace_back([this] { Loop(); });
   }
@@ -24,21 +24,49 @@ ThreadPool::~ThreadPool() {
 void ThreadPool::Post(Closure f) {
   MutexLock lock(mu_);
   queue_.push_back(std::move(f));
-  changed_.Signal();
+  last_is_deferred_ = Handoff::Defer(this);
+  if (last_is_deferred_) {
+    ++deferred_;
+  } else if (free_slots_ > 0) {
+    changed_.Signal();
+  }
 }
 
 void ThreadPool::Loop() {
-  while (true) {
-    Closure f;
-    {
-      MutexLock lock(mu_);
-      while (queue_.empty() && !stop_) changed_.Wait(mu_);
-      if (queue_.empty()) return;
-      f = std::move(queue_.front());
-      queue_.pop_front();
-    }
-    std::move(f)();
+  MutexLock lock(mu_);
+  while (!stop_ || !queue_.empty() || deferred_ > 0 ||
+         free_slots_ < threads()) {
+    CanRun() ? RunFirst() : changed_.Wait(mu_);
   }
+  changed_.SignalAll();
+}
+
+void ThreadPool::RunFirst() {
+  Closure f = std::move(queue_.front());
+  queue_.pop_front();
+  --free_slots_;
+  mu_.Unlock();
+  std::exchange(f, nullptr)();
+  mu_.Lock();
+  ++free_slots_;
+}
+
+void ThreadPool::Wake() {
+  MutexLock lock(mu_);
+  --deferred_;
+  SignalIfNeeded();
+}
+
+void ThreadPool::RunHere() {
+  MutexLock lock(mu_);
+  --deferred_;
+  if (CanRun() && HasOnlyDeferred()) RunFirst();
+  SignalIfNeeded();
+}
+
+void ThreadPool::SignalIfNeeded() {
+  if (stop_ || (CanRun() && (deferred_ == 0 || !HasOnlyDeferred())))
+    changed_.Signal();
 }
 
 Sequence::~Sequence() { AwaitIdle(); }
@@ -71,6 +99,7 @@ void Sequence::Drain() {
       f = std::move(queue_.front());
       queue_.pop_front();
     }
+    Handoff::Release();
     std::move(f)();
   }
 }

@@ -10,6 +10,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "common/base/clock.h"
+#include "common/base/handoff.h"
 #include "common/base/mutex.h"
 
 namespace parley {
@@ -25,7 +26,9 @@ class Executor {
 };
 
 // A fixed number of threads. The destructor runs what was posted before it.
-class ThreadPool final : public Executor {
+// A thread that stands in for one of them (handoff.h) counts towards the
+// number.
+class ThreadPool final : public Executor, private Handoff::Target {
  public:
   explicit ThreadPool(int threads);
   ~ThreadPool() override;
@@ -34,11 +37,25 @@ class ThreadPool final : public Executor {
 
  private:
   void Loop();
+  void Wake() override;
+  void RunHere() override;
+  bool CanRun() const REQUIRES(mu_) {
+    return !queue_.empty() && free_slots_ > 0;
+  }
+  // Any other closure may need one of the pool's own threads.
+  bool HasOnlyDeferred() const REQUIRES(mu_) {
+    return queue_.size() == 1 && last_is_deferred_;
+  }
+  void RunFirst() REQUIRES(mu_);
+  void SignalIfNeeded() REQUIRES(mu_);
 
   Mutex mu_;
   CondVar changed_;
   std::deque<Closure> queue_ GUARDED_BY(mu_);
   bool stop_ GUARDED_BY(mu_) = false;
+  int free_slots_ GUARDED_BY(mu_);
+  bool last_is_deferred_ GUARDED_BY(mu_) = false;
+  int deferred_ GUARDED_BY(mu_) = 0;  // Calls of Wake or RunHere to come.
   std::vector<std::thread> threads_;
 };
 

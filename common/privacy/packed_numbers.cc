@@ -5,7 +5,9 @@
 #include <cstring>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "common/base/uninitialized.h"
 #include "common/kernels/wide_vectors.h"
 
 #if defined(__x86_64__)
@@ -16,21 +18,15 @@ namespace parley {
 namespace {
 
 // Whole words are read and written, so they may overlap a block's end.
-constexpr size_t kBlockBytes = 8 * kPackedBlock + 16;
+constexpr size_t kOverlapBytes = 16;
+constexpr size_t kBlockBytes = 8 * kPackedBlock + kOverlapBytes;
+// The CPU's own prefetcher stops at each page boundary.
+constexpr size_t kPrefetchBytes = 2048;
 
 uint64_t LoadWord(const char* from) {
   uint64_t word;
   std::memcpy(&word, from, sizeof word);
   return word;
-}
-
-// Calls `loop` with the number of bytes, from 1 to 8, as a constant.
-template <uint32_t kBytes = 8, typename Loop>
-void WithNumberBytes(uint32_t bytes, const Loop& loop) {
-  if constexpr (kBytes > 1) {
-    if (bytes < kBytes) return WithNumberBytes<kBytes - 1>(bytes, loop);
-  }
-  loop(std::integral_constant<uint32_t, kBytes>());
 }
 
 #if defined(__x86_64__)
@@ -54,9 +50,33 @@ void WithNumberBytes(uint32_t bytes, const Loop& loop) {
             reinterpret_cast<const __m128i_u*>(from + 2 * bytes),
             reinterpret_cast<const __m128i_u*>(from)),
         reinterpret_cast<__m256i>(order)));
+    __builtin_prefetch(sums.data() + i + kPrefetchBytes / 8);
     std::memcpy(&sum, sums.data() + i, sizeof sum);
     sum += (x ^ toggle) - toggle;
     std::memcpy(sums.data() + i, &sum, sizeof sum);
+  }
+  return i;
+}
+
+// Stores the low bytes of a multiple of four numbers, and returns it.
+[[gnu::target("avx2")]] size_t StoreLowBytesAvx2(
+    absl::Span<const uint64_t> numbers, size_t bytes, char* to) {
+  char indices[16] = {};
+  for (size_t i = 0; i < 2 * bytes; ++i) {
+    indices[i] = static_cast<char>(i < bytes ? i : i - bytes + 8);
+  }
+  const __m256i order =
+      _mm256_broadcastsi128_si256(std::bit_cast<__m128i>(indices));
+  size_t i = 0;
+#pragma GCC unroll 2
+  for (__m256i x; i + 4 <= numbers.size(); i += 4, to += 4 * bytes) {
+    __builtin_prefetch(to + kPrefetchBytes);
+    std::memcpy(&x, numbers.data() + i, sizeof x);
+    x = _mm256_shuffle_epi8(x, order);
+    _mm_storeu_si128(reinterpret_cast<__m128i_u*>(to),
+                     _mm256_castsi256_si128(x));
+    _mm_storeu_si128(reinterpret_cast<__m128i_u*>(to + 2 * bytes),
+                     _mm256_extracti128_si256(x, 1));
   }
   return i;
 }
@@ -110,61 +130,108 @@ uint32_t BytesToHold(absl::Span<const uint64_t> numbers) {
   return (static_cast<uint32_t>(std::bit_width(bits)) + 7) / 8;
 }
 
-// `pack` writes a block of numbers, and returns the end of what it has written.
-template <typename Pack>
-void PackBlocks(absl::Span<const uint64_t> numbers, uint32_t bytes,
-                v1::Tally::Entry& entry, const Pack& pack) {
-  entry.set_number_bytes(bytes);
-  entry.set_width(1);
-  entry.set_count(entry.count() + static_cast<uint32_t>(numbers.size()));
-  std::string& packed = *entry.mutable_packed();
-  packed.reserve(numbers.size() * bytes);
-  char block[kBlockBytes];
-  for (size_t first = 0; first < numbers.size(); first += kPackedBlock) {
-    packed.append(block,
-                  pack(numbers.subspan(first, kPackedBlock), block) - block);
+// Adds the pairs that `present` lists to a block of sums, and returns their
+// end.
+const char* AddPairs(const char* from, size_t bytes, uint64_t present,
+                     uint64_t* sums) {
+  using Pair [[gnu::vector_size(16)]] = uint64_t;
+  const uint64_t sign = uint64_t{1} << (8 * bytes - 1);
+#pragma GCC unroll 16
+  for (size_t i = 0; i < kPackedBlock; i += 8) {
+    __builtin_prefetch(sums + i + kPrefetchBytes / 8);
   }
+  for (Pair sum; present != 0; present &= present - 1, from += 2 * bytes) {
+    uint64_t* const at = sums + size_t{2} * std::countr_zero(present);
+    const Pair x = {LoadWord(from), LoadWord(from + bytes)};
+    std::memcpy(&sum, at, sizeof sum);
+    sum += ((x & (2 * sign - 1)) ^ sign) - sign;
+    std::memcpy(at, &sum, sizeof sum);
+  }
+  return from;
+}
+
+void AppendLowBytes(absl::Span<const uint64_t> numbers,
+                    v1::Tally::Entry& entry) {
+  std::string& packed = *entry.mutable_packed();
+  const size_t bytes = entry.number_bytes(), before = packed.size();
+  ResizeUninitialized(packed, before + numbers.size() * bytes + kOverlapBytes);
+  char* const to = packed.data() + before;
+  size_t i = 0;
+#if defined(__x86_64__)
+  if (HasAvx2()) i = StoreLowBytesAvx2(numbers, bytes, to);
+#endif
+  for (; i < numbers.size(); ++i) {
+    std::memcpy(to + i * bytes, numbers.data() + i, sizeof(uint64_t));
+  }
+  packed.resize(packed.size() - kOverlapBytes);
+}
+
+// Gives the entry's numbers at least so many bytes.
+void WidenTo(uint32_t bytes, v1::Tally::Entry& entry) {
+  const uint32_t before = entry.number_bytes();
+  if (bytes <= before) return;
+  entry.set_number_bytes(bytes);
+  std::string& packed = *entry.mutable_packed();
+  if (before == 0) return;
+  std::vector<uint64_t> numbers(packed.size() / before);
+  packed.append(kOverlapBytes, '\0');
+  AddLowBytes(packed.data(), before, /*subtract=*/false,
+              absl::MakeSpan(numbers));
+  packed.clear();
+  AppendLowBytes(numbers, entry);
 }
 
 }  // namespace
 
-void PackLowBytes(absl::Span<const uint64_t> numbers, uint32_t bytes,
-                  v1::Tally::Entry& entry) {
-  PackBlocks(numbers, bytes, entry, [bytes](auto block, char* to) {
-#pragma GCC unroll 4
-    for (const uint64_t number : block) {
-      std::memcpy(to, &number, sizeof number);
-      to += bytes;
+void SignExtend(absl::Span<uint64_t> numbers, uint32_t bytes) {
+  WithWideVectors([=] {
+    using Vector [[gnu::vector_size(32)]] = uint64_t;
+    const uint64_t sign = uint64_t{1} << (8 * bytes - 1);
+    uint64_t* at = numbers.begin();
+    for (Vector x; numbers.end() - at >= 4; at += 4) {
+      std::memcpy(&x, at, sizeof x);
+      x = ((x & (2 * sign - 1)) ^ sign) - sign;
+      std::memcpy(at, &x, sizeof x);
     }
-    return to;
+    for (; at < numbers.end(); ++at) *at = SignExtend(*at, bytes);
   });
 }
 
-void PackNonZero(absl::Span<const uint64_t> numbers, v1::Tally::Entry& entry) {
-  const size_t before = entry.number_bytes();
-  const size_t bytes = std::max<size_t>(before, BytesToHold(numbers));
-  if (bytes > before) {
-    std::string& packed = *entry.mutable_packed();
-    const std::string narrow = packed;
-    packed.clear();
-    for (size_t at = 0; at < narrow.size(); at += before) {
-      const bool negative = (narrow[at + before - 1] & 0x80) != 0;
-      packed.append(narrow, at, before)
-          .append(bytes - before, negative ? '\xff' : '\0');
+void PackLowBytes(absl::Span<const uint64_t> numbers, uint32_t bytes,
+                  v1::Tally::Entry& entry) {
+  entry.set_width(1);
+  entry.set_count(entry.count() + static_cast<uint32_t>(numbers.size()));
+  WidenTo(bytes, entry);
+  AppendLowBytes(numbers, entry);
+}
+
+void PackNonZeroAndClear(absl::Span<uint64_t> numbers,
+                         v1::Tally::Entry& entry) {
+  entry.set_width(1);
+  entry.set_count(entry.count() + static_cast<uint32_t>(numbers.size()));
+  WidenTo(1, entry);
+  constexpr size_t kBlocks = 16;  // They stay in the first-level cache.
+  while (!numbers.empty()) {
+    uint64_t present[kBlocks];
+    alignas(32) uint64_t gathered[kBlocks * kPackedBlock];
+    size_t blocks = 0, count = 0;
+    for (; blocks < kBlocks && !numbers.empty(); ++blocks) {
+      const absl::Span<uint64_t> block = numbers.subspan(0, kPackedBlock);
+      numbers.remove_prefix(block.size());
+      present[blocks] = NonZeroPairs(block);
+      for (uint64_t left = present[blocks]; left != 0; left &= left - 1) {
+        uint64_t* const pair =
+            block.data() + size_t{2} * std::countr_zero(left);
+        std::memcpy(gathered + count, pair, 2 * sizeof *pair);
+        std::memset(pair, 0, 2 * sizeof *pair);
+        count += 2;
+      }
     }
+    entry.mutable_present()->append(reinterpret_cast<const char*>(present),
+                                    blocks * sizeof *present);
+    WidenTo(BytesToHold({gathered, count}), entry);
+    AppendLowBytes({gathered, count}, entry);
   }
-  std::string& present = *entry.mutable_present();
-  PackBlocks(numbers, bytes, entry, [bytes, &present](auto block, char* to) {
-    const uint64_t* const x = block.data();
-    uint64_t pairs = NonZeroPairs(block);
-    present.append(reinterpret_cast<const char*>(&pairs), sizeof pairs);
-    for (; pairs != 0; pairs &= pairs - 1, to += 2 * bytes) {
-      const uint64_t* const pair = x + size_t{2} * std::countr_zero(pairs);
-      std::memcpy(to, pair, sizeof *pair);
-      std::memcpy(to + bytes, pair + 1, sizeof *pair);
-    }
-    return to;
-  });
 }
 
 bool IsValidPacking(const v1::Tally::Entry& entry) {
@@ -174,13 +241,18 @@ bool IsValidPacking(const v1::Tally::Entry& entry) {
   if (!present.empty()) {
     const size_t blocks = (count + kPackedBlock - 1) / kPackedBlock;
     if (count % 2 != 0 || present.size() != 8 * blocks) return false;
-    for (size_t i = 0; i < blocks; ++i) {
-      const uint64_t pairs = LoadWord(&present[8 * i]);
-      if (i * kPackedBlock + size_t{2} * std::bit_width(pairs) > count) {
-        return false;
-      }
-      stored += size_t{2} * std::popcount(pairs);
+    const uint64_t last = LoadWord(&present[present.size() - 8]);
+    if ((blocks - 1) * kPackedBlock + size_t{2} * std::bit_width(last) >
+        count) {
+      return false;
     }
+    stored = WithWideVectors([&present] {  // AVX2 implies POPCNT.
+      size_t pairs = 0;
+      for (size_t at = 0; at < present.size(); at += 8) {
+        pairs += std::popcount(LoadWord(&present[at]));
+      }
+      return 2 * pairs;
+    });
   }
   return entry.width() == 1 && entry.words().empty() &&
          entry.number_bytes() <= 8 &&
@@ -200,34 +272,26 @@ void AddLowBytes(const char* from, uint32_t bytes, bool subtract,
 }
 
 void AddPacked(const v1::Tally::Entry& entry, uint64_t* sums) {
-  WithNumberBytes(entry.number_bytes(), [&entry, sums](auto bytes) {
-    const char* from = entry.packed().data();
-    const char* end = from + entry.packed().size();
-    char tail[2 * kBlockBytes] = {};  // A copy that may be read past its end.
-    const auto next = [&from, bytes] {
-      return SignExtend(LoadWord(std::exchange(from, from + bytes)), bytes);
-    };
-    for (size_t first = 0; first < entry.count(); first += kPackedBlock) {
-      if (std::cmp_less(end - from, kBlockBytes)) {
-        std::copy(from, end, tail);
-        from = tail;
-        end = std::end(tail);
-      }
-      uint64_t* const sum = sums + first;
-      if (entry.present().empty()) {
-        const size_t count = std::min(kPackedBlock, entry.count() - first);
-        AddLowBytes(from, bytes, /*subtract=*/false, {sum, count});
-        from += count * bytes;
-        continue;
-      }
-      uint64_t pairs = LoadWord(&entry.present()[first / kPackedBlock * 8]);
-      for (; pairs != 0; pairs &= pairs - 1) {
-        uint64_t* const pair = sum + size_t{2} * std::countr_zero(pairs);
-        pair[0] += next();
-        pair[1] += next();
-      }
+  const uint32_t bytes = entry.number_bytes();
+  const char* from = entry.packed().data();
+  const char* end = from + entry.packed().size();
+  char tail[2 * kBlockBytes] = {};  // A copy that may be read past its end.
+  for (size_t first = 0; first < entry.count(); first += kPackedBlock) {
+    if (std::cmp_less(end - from, kBlockBytes)) {
+      std::copy(from, end, tail);
+      from = tail;
+      end = std::end(tail);
     }
-  });
+    if (entry.present().empty()) {
+      const size_t count = std::min(kPackedBlock, entry.count() - first);
+      AddLowBytes(from, bytes, /*subtract=*/false, {sums + first, count});
+      from += count * bytes;
+    } else {
+      from = AddPairs(from, bytes,
+                      LoadWord(&entry.present()[first / kPackedBlock * 8]),
+                      sums + first);
+    }
+  }
 }
 
 }  // namespace parley

@@ -19,6 +19,9 @@ inline uint64_t SignExtend(uint64_t number, uint32_t bytes) {
                                unused);
 }
 
+// Does the same to each number.
+void SignExtend(absl::Span<uint64_t> numbers, uint32_t bytes);
+
 // Returns the words that an entry has once it is unpacked.
 inline size_t WordsIn(const v1::Tally::Entry& entry) {
   return entry.number_bytes() > 0 ? entry.count() : entry.words().size();
@@ -30,13 +33,13 @@ void PackLowBytes(absl::Span<const uint64_t> numbers, uint32_t bytes,
 
 // Appends an even count of numbers, omitting pairs of zeros and widening the
 // entry if needed. The entry must hold whole blocks.
-void PackNonZero(absl::Span<const uint64_t> numbers, v1::Tally::Entry& entry);
+void PackNonZeroAndClear(absl::Span<uint64_t> numbers, v1::Tally::Entry& entry);
 
 // Returns whether the fields of a packed entry fit together.
 bool IsValidPacking(const v1::Tally::Entry& entry);
 
-// Adds or subtracts one number of `bytes` bytes for each sum. It may read 16
-// bytes beyond them.
+// Adds or subtracts one number of `bytes` bytes for each sum. Unless that is 8,
+// it may read 16 bytes beyond them.
 void AddLowBytes(const char* from, uint32_t bytes, bool subtract,
                  absl::Span<uint64_t> sums);
 

@@ -1,7 +1,6 @@
 #include "common/privacy/tally.h"
 
 #include <algorithm>
-#include <cstring>
 #include <set>
 #include <utility>
 
@@ -20,21 +19,11 @@ constexpr uint32_t kRealWidth = 35;
 void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
                 Tally::Entry& entry) {
   PARLEY_CHECK(other.size() == entry.words.size());
-  const uint64_t flip = subtract ? ~uint64_t{0} : 0;
   if (entry.width == 1) {  // Histograms are long, and need no carries.
-    uint64_t* const words = entry.words.data();
-    size_t i = 0;
-    using Vector [[gnu::vector_size(16)]] = uint64_t;
-#pragma GCC unroll 4
-    for (Vector x, y; i + 2 <= other.size(); i += 2) {
-      std::memcpy(&x, words + i, sizeof x);
-      std::memcpy(&y, other.data() + i, sizeof y);
-      x += (y ^ flip) - flip;
-      std::memcpy(words + i, &x, sizeof x);
-    }
-    if (i < other.size()) words[i] += (other[i] ^ flip) - flip;
-    return;
+    return AddLowBytes(reinterpret_cast<const char*>(other.data()),
+                       sizeof(uint64_t), subtract, absl::MakeSpan(entry.words));
   }
+  const uint64_t flip = subtract ? ~uint64_t{0} : 0;
   for (size_t first = 0; first < other.size(); first += entry.width) {
     unsigned __int128 sum = subtract;
     for (size_t i = first; i < first + entry.width; ++i) {
@@ -90,7 +79,8 @@ absl::StatusOr<Tally> Tally::FromProto(const v1::Tally& message) {
   Tally tally;
   for (const v1::Tally::Entry& entry : message.entries()) {
     Entry& read = tally.entries_[entry.name()];
-    read = {entry.width(), {entry.words().begin(), entry.words().end()}};
+    const absl::Span<const uint64_t> words = entry.words();
+    read = {entry.width(), {words.begin(), words.end()}};
     if (entry.number_bytes() == 0) continue;
     read.words.resize(entry.count());
     AddPacked(entry, read.words.data());

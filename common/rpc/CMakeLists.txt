@@ -18,6 +18,7 @@ add_library(parley_rpc STATIC
   tls/kit.cc
   library_log.cc
   listener.cc
+  long_field.cc
   process.cc
   proxy.cc
   tls/psk_tls.cc

@@ -316,23 +316,29 @@ grpc::ByteBuffer EncodeSessionMessage(v1::ClientMessage message,
 }
 
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
-                                  v1::ClientMessage* message) {
+                                  v1::ClientMessage* message, LongField field) {
   const size_t size = buffer->Valid() ? buffer->Length() : 0;
-  if (size > kMaxControlBytes) {
+  if (size + field.size() > kMaxControlBytes) {
     return absl::InvalidArgumentError(
         absl::StrCat("protocol error (is the other side a different Parley "
                      "version?): a control message has more than ",
                      kMaxControlBytes, " bytes"));
   }
-  if (Parse(buffer, message)) return absl::OkStatus();
+  if (Parse(buffer, message)) {
+    field.MoveInto(message);
+    return absl::OkStatus();
+  }
   return absl::InvalidArgumentError(
       "protocol error (is the other side a different Parley version?): cannot "
       "parse the message as a ClientMessage");
 }
 
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
-                                  v1::ServerMessage* message) {
-  if (Parse(buffer, message)) return absl::OkStatus();
+                                  v1::ServerMessage* message, LongField field) {
+  if (Parse(buffer, message)) {
+    field.MoveInto(message);
+    return absl::OkStatus();
+  }
   return absl::InvalidArgumentError(
       "protocol error (is the other side a different Parley version?): cannot "
       "parse the message as a ServerMessage");

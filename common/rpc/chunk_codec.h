@@ -12,6 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "common/rpc/long_field.h"
 #include "common/wire/chunk.h"
 #include "common/wire/inline_chunks.h"
 #include "parley/v1/coordinator.pb.h"
@@ -58,13 +59,15 @@ grpc::ByteBuffer EncodeSessionMessage(v1::ServerMessage message,
 grpc::ByteBuffer EncodeSessionMessage(v1::ClientMessage message,
                                       const Attachments& attached);
 
-// The numbers of chunks in it are copied. InvalidArgument: it is none, or has
-// more than kMaxControlBytes.
+// `field` may have been cut from the buffer. Returns InvalidArgument if the
+// message is malformed or has more than kMaxControlBytes.
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
-                                  v1::ClientMessage* message);
+                                  v1::ClientMessage* message,
+                                  LongField field = {});
 // Of a coordinator, which is trusted: no bound but gRPC's.
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
-                                  v1::ServerMessage* message);
+                                  v1::ServerMessage* message,
+                                  LongField field = {});
 
 }  // namespace parley
 

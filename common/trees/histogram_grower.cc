@@ -67,6 +67,7 @@ class SplitScreen {
           std::memcpy(&pair, slots + int64_t{2} * (at + i), sizeof pair);
           return pair;
         };
+        __builtin_prefetch(slots + int64_t{2} * (at + kSlotsAhead));
         const GradientPair a = sum + slot(0), b = a + slot(1);
         const GradientPair c = b + slot(2), d = c + slot(3);
         if (!Rejects(__builtin_shufflevector(a, c, 0, 1, 2, 3),
@@ -81,6 +82,8 @@ class SplitScreen {
   }
 
  private:
+  static constexpr int kSlotsAhead = 128;  // They are prefetched.
+
   using Words [[gnu::vector_size(32)]] = uint64_t;
   using Reals [[gnu::vector_size(32)]] = double;
 

@@ -199,29 +199,40 @@ absl::StatusOr<Tally> TreeSite::SumHistograms(const v1::TreeRound& round,
     return absl::InvalidArgumentError("it asks for too many histograms");
   }
   if (!loss_) ComputePairs();
-  v1::Tally::Entry* const entry = packed ? packed->add_entries() : nullptr;
-  std::vector<uint64_t> words;
-  if (entry) entry->mutable_packed()->reserve(nodes * size * sizeof(uint64_t));
-  words.reserve(entry ? size + kPackedBlock : nodes * size);
-  for (int output = 0; output < round.trees_size(); ++output) {
-    for (const int node : round.trees(output).nodes()) {
-      words.resize(words.size() + size);
-      train_.binned->AddToHistogram(train_.partitions[output].RowsOf(node),
-                                    pairs_.data() + output * rows(),
-                                    &words[words.size() - size]);
-      if (entry == nullptr) continue;
-      // It is packed while it is in the cache.
-      const int64_t rest = std::ssize(words) % int64_t{kPackedBlock};
-      PackNonZero({words.data(), words.size() - rest}, *entry);
-      words.erase(words.begin(), words.end() - rest);
-    }
-  }
+  const auto add = [this](int output, int node, uint64_t* histogram) {
+    train_.binned->AddToHistogram(train_.partitions[output].RowsOf(node),
+                                  pairs_.data() + output * rows(), histogram);
+  };
   Tally tally;
-  if (entry == nullptr) {
+  if (packed == nullptr) {
+    std::vector<uint64_t> words;
+    words.reserve(nodes * size);
+    for (int output = 0; output < round.trees_size(); ++output) {
+      for (const int node : round.trees(output).nodes()) {
+        words.resize(words.size() + size);
+        add(output, node, &words[words.size() - size]);
+      }
+    }
     tally = TallyOfSums(std::move(words));
-  } else {
-    entry->set_name(kSumsEntry);
-    PackNonZero(words, *entry);
+  } else {  // Each histogram is packed while it is in the cache.
+    v1::Tally::Entry& entry = *packed->add_entries();
+    entry.set_name(kSumsEntry);
+    entry.mutable_packed()->reserve((nodes * size + kPackedBlock) *
+                                    sizeof(uint64_t));
+    std::vector<uint64_t>& words = zeros_;
+    words.resize(size + kPackedBlock);
+    size_t rest = 0;  // The words that do not fill a block yet.
+    for (int output = 0; output < round.trees_size(); ++output) {
+      for (const int node : round.trees(output).nodes()) {
+        add(output, node, &words[rest]);
+        const size_t whole = (rest + size) / kPackedBlock * kPackedBlock;
+        rest += size - whole;
+        if (whole == 0) continue;
+        PackNonZeroAndClear({words.data(), whole}, entry);
+        std::swap_ranges(words.data(), words.data() + rest, &words[whole]);
+      }
+    }
+    PackNonZeroAndClear({words.data(), rest}, entry);
   }
   if (settings_.weighted) tally.SetReals(kTreeWeightsEntry, {total_weight_});
   return tally;

@@ -77,7 +77,8 @@ class TreeSite {
   std::optional<SortedFeatures> sorted_;  // While the bins are being found.
   // The training rows' derivatives at their margins, output by output.
   std::vector<GradientPair> pairs_;
-  std::optional<double> loss_;  // Set if `pairs_` is up to date.
+  std::vector<uint64_t> zeros_;  // Room for a histogram, which packing clears.
+  std::optional<double> loss_;   // Set if `pairs_` is up to date.
   std::vector<double> shares_;  // With persons: 1 / the rows of a row's person.
 };
 

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -35,6 +36,9 @@ class ChunkSource {
   virtual std::optional<ChunkView> Next() = 0;
 };
 
+// Receives data into the memory that it is given.
+using FillBuffer = absl::FunctionRef<void(char*)>;
+
 // Takes chunks in order. One thread at a time; calls must not block on peers.
 class ChunkSink {
  public:
@@ -46,6 +50,10 @@ class ChunkSink {
   // further call is made.
   virtual absl::Status Write(const ChunkHeader& header,
                              absl::Span<const absl::string_view> pieces) = 0;
+  // If the sink would store its next `size` bytes unchanged, it calls `fill`
+  // with their place, which stays the same until Write. That still checks them,
+  // but need not copy them. Only `fill` may write there.
+  virtual void LendBuffer(size_t /*size*/, FillBuffer /*fill*/) {}
   // True: all bytes are here, so that it does not matter any more whether the
   // peer ended the transfer or broke it off. False also where nobody can tell.
   virtual bool whole() const { return false; }

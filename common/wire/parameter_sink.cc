@@ -89,6 +89,15 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
   return size;
 }
 
+void ParameterSink::LendBuffer(size_t size, FillBuffer fill) {
+  if (whole()) return;
+  const PayloadTarget& target = targets_[payload_];
+  if (target.encoding == NativeEncoding(target.into->dtype()) &&
+      size <= BytesOf(target) - offset_) {
+    fill(target.into->data() + offset_);
+  }
+}
+
 absl::Status ParameterSink::Write(const ChunkHeader& header,
                                   absl::Span<const absl::string_view> pieces) {
   if (payload_ == targets_.size()) {
@@ -99,7 +108,7 @@ absl::Status ParameterSink::Write(const ChunkHeader& header,
   PARLEY_ASSIGN_OR_RETURN(const uint64_t size,
                           CheckChunk(header, pieces, payload_, offset_,
                                      BytesOf(target) - offset_, number));
-  // What is refused from here on is overwritten by the next transfer.
+  // The next transfer overwrites a chunk that was stored but refused.
   const DType dtype = target.into->dtype();
   char* const begin = target.into->data() + offset_ / number * SizeOf(dtype);
   FiniteCheck finite(NativeEncoding(dtype));
@@ -108,7 +117,7 @@ absl::Status ParameterSink::Write(const ChunkHeader& header,
     char* to = begin;
     for (absl::string_view piece : pieces) {
       finite.Add(piece);
-      copy(piece.size(), piece.data(), to);
+      if (piece.data() != to) copy(piece.size(), piece.data(), to);
       to += piece.size();
     }
   } else {

@@ -11,7 +11,7 @@ DirectService::Wants DirectService::wants() const {
                                          : Wants::kNothing;
 }
 
-absl::Status DirectService::OnFrame(const IncomingFrame& frame) {
+absl::Status DirectService::OnFrame(IncomingFrame frame) {
   if (state_ == State::kIdle) return OnRequest(frame);
   if (frame.kind == FrameKind::kEnd) {
     End(sink_->Finish().status());

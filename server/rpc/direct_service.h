@@ -35,7 +35,10 @@ class DirectService final : public DirectConnection {
 
   std::optional<OutgoingFrame> NextFrame() override;
   Wants wants() const override;
-  absl::Status OnFrame(const IncomingFrame& frame) override;
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    if (sink_ != nullptr) sink_->LendBuffer(size, fill);
+  }
+  absl::Status OnFrame(IncomingFrame frame) override;
   void OnClosed(const absl::Status& why) override;
 
   absl::Status OnRequest(const IncomingFrame& frame);

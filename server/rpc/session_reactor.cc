@@ -177,8 +177,8 @@ bool SessionReactor::SwitchToDirect() {
     sends_direct_ = reads_direct_ = true;
     queue_.push_back({DirectMessages::Marker(), /*ahead=*/false});
     // The callbacks may use the coordinator after the call has ended.
-    direct_->Read([self = self_](
-                      grpc::ByteBuffer& bytes) { return self->Receive(bytes); },
+    direct_->Read(v1::ClientMessage::descriptor(),
+                  std::bind_front(&SessionReactor::Receive, self_),
                   [self = self_,
                    live = std::make_unique<LiveCalls::Ref>(live_->calls())] {
                     self->OnConnectionLost();
@@ -284,9 +284,10 @@ void SessionReactor::OnReadDone(bool ok) {
   }
 }
 
-bool SessionReactor::Receive(grpc::ByteBuffer& bytes) {
+bool SessionReactor::Receive(grpc::ByteBuffer& bytes, LongField field) {
   v1::ClientMessage message;
-  const absl::Status read = DecodeSessionMessage(&bytes, &message);
+  const absl::Status read =
+      DecodeSessionMessage(&bytes, &message, std::move(field));
   bytes.Clear();
   if (!read.ok()) {
     Break(read);

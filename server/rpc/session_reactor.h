@@ -85,7 +85,7 @@ class SessionReactor final
   void Send(v1::ServerMessage message, bool ahead);
   void Enqueue(Waiting message);
   // Handles a message from either connection. Returns false to read no more.
-  bool Receive(grpc::ByteBuffer& bytes);
+  bool Receive(grpc::ByteBuffer& bytes, LongField field = {});
   // Returns the session's only direct connection for messages, or null.
   std::shared_ptr<DirectConnection> AcceptDirect(LiveCalls* calls);
   // Moves both directions to that connection. Returns false if there is none.

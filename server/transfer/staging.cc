@@ -110,6 +110,14 @@ absl::Status StagedUpdate::Check(const ChunkHeader& chunk,
   return absl::OkStatus();
 }
 
+void StagedUpdate::LendBuffer(uint64_t ticket, size_t size, FillBuffer fill) {
+  MutexLock lock(mu_);
+  if (ticket == ticket_ &&
+      Check({static_cast<uint32_t>(payload_), offset_}, size).ok()) {
+    fill(region_.data() + begins_[payload_] + offset_);
+  }
+}
+
 absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
                                  absl::Span<const absl::string_view> pieces) {
   uint64_t size = 0;
@@ -131,7 +139,7 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
       const absl::string_view part = piece.substr(at, kCheckedAtOnce);
       checksum.Add(part);
       if (!p.masked() && !p.coded()) finite.Add(part);
-      copy(part.size(), part.data(), to);
+      if (part.data() != to) copy(part.size(), part.data(), to);
       to += part.size();
     }
   }

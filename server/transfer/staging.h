@@ -54,6 +54,7 @@ class StagedUpdate {
   // These are as in ChunkSink, for the writer that holds `ticket`.
   absl::Status Write(uint64_t ticket, const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces);
+  void LendBuffer(uint64_t ticket, size_t size, FillBuffer fill);
   absl::StatusOr<uint64_t> Finish(uint64_t ticket);
 
  private:
@@ -66,7 +67,7 @@ class StagedUpdate {
   std::vector<uint64_t> begins_;  // of the payloads, in the region
   uint64_t total_ = 0;
 
-  mutable Mutex mu_;  // held while a chunk is copied: writers do not overlap
+  mutable Mutex mu_;  // held while a chunk is stored: writers do not overlap
   uint64_t ticket_ GUARDED_BY(mu_) = 0;
   size_t payload_ GUARDED_BY(mu_) = 0;   // Of the next chunk.
   uint64_t offset_ GUARDED_BY(mu_) = 0;  // Of the next chunk.

@@ -74,6 +74,9 @@ class UpdateWriter final : public ChunkSink {
 
   absl::Status Write(const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces) override;
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    update_->LendBuffer(ticket_, size, fill);
+  }
   bool whole() const override { return update_->staged() == update_->bytes(); }
   absl::StatusOr<uint64_t> Finish() override;
 

@@ -83,6 +83,7 @@ int Main(int argc, char** argv) {
     }
     all[i].transport = std::make_unique<CoordinatorClient>(dial);
     options.incarnation = static_cast<uint64_t>(first + i);
+    options.trains_on_any_thread = true;  // As in parley-client.
     options.software = "idle-clients";
     options.log = [](LogLevel level, absl::string_view text) {
       if (level != LogLevel::kInfo) Log(level, text);

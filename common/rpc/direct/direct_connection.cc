@@ -42,8 +42,9 @@ void DirectConnection::Begin(
   if (!socket.ok()) return Close(socket.status());
   socket_ = *std::move(socket);
   self_ = shared_from_this();
-  const absl::Status watched = thread_->Watch(socket_->fd(), this);
-  if (!watched.ok()) return Close(watched);
+  const absl::StatusOr<uint64_t> watched = thread_->Watch(socket_->fd(), this);
+  if (!watched.ok()) return Close(watched.status());
+  watch_key_ = *watched;
   thread_->PostAfter(kOpenTimeout, [weak = weak_from_this()] {
     const auto self = weak.lock();
     if (self == nullptr || self->opened_) return;
@@ -54,7 +55,7 @@ void DirectConnection::Begin(
 
 void DirectConnection::Close(const absl::Status& why) {
   if (closed_.exchange(true)) return;
-  if (socket_ != nullptr) thread_->Forget(socket_->fd());
+  if (socket_ != nullptr) thread_->Forget(socket_->fd(), watch_key_);
   socket_.reset();
   outgoing_.reset();
   DropIncoming();
@@ -104,14 +105,16 @@ absl::StatusOr<bool> DirectConnection::ReadFrame() {
     return false;
   }
   while (readable_) {
-    PARLEY_ASSIGN_OR_RETURN(const size_t count, socket_->Read(reader_.Space()));
+    absl::StatusOr<size_t> read = 0;
+    reader_.Fill(*this, [&](absl::Span<char> to) { read = socket_->Read(to); });
+    PARLEY_ASSIGN_OR_RETURN(const size_t count, read);
     readable_ = count > 0;
     has_read_ |= readable_;
-    PARLEY_ASSIGN_OR_RETURN(const std::optional<IncomingFrame> frame,
+    PARLEY_ASSIGN_OR_RETURN(std::optional<IncomingFrame> frame,
                             reader_.Advance(count, wanted == Wants::kChunks));
     if (!frame) continue;
     if (opened_) {
-      PARLEY_RETURN_IF_ERROR(OnFrame(*frame));
+      PARLEY_RETURN_IF_ERROR(OnFrame(*std::move(frame)));
     } else if (frame->kind == FrameKind::kHello) {
       opened_ = true;
     } else {

@@ -24,7 +24,8 @@ namespace parley {
 // connection's thread. The object keeps itself alive from Dial or Accept until
 // it is closed. The public methods are thread-safe and do not block.
 class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
-                         private IoThread::Watcher {
+                         private IoThread::Watcher,
+                         private FrameReader::Receiver {
  public:
   static constexpr absl::Duration kOpenTimeout = absl::Seconds(10);
 
@@ -68,7 +69,7 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   virtual std::optional<OutgoingFrame> NextFrame() = 0;
   virtual Wants wants() const = 0;
   // An error closes the connection.
-  virtual absl::Status OnFrame(const IncomingFrame& frame) = 0;
+  virtual absl::Status OnFrame(IncomingFrame frame) = 0;
   // The last call; no frame is referenced any more. `why` is not OK.
   virtual void OnClosed(const absl::Status& why) = 0;
 
@@ -88,6 +89,7 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   std::atomic<bool> closed_ = false;
 
   std::unique_ptr<DirectSocket> socket_;
+  uint64_t watch_key_ = 0;
   bool accepted_ = false;
   bool shook_hands_ = false;
   bool has_read_ = false;

@@ -48,6 +48,7 @@ DirectMessages::Backlog DirectMessages::Enqueue(OutgoingFrame frame,
     if (may_wait && std::exchange(flush_is_set_, true)) return backlog;
   }
   if (!may_wait) {
+    const Handoff::Scope handoff;
     Post([] {});
     return backlog;
   }
@@ -76,10 +77,11 @@ std::optional<OutgoingFrame> DirectMessages::NextFrame() {
   return all;
 }
 
-void DirectMessages::Read(std::function<bool(grpc::ByteBuffer&)> on_message,
-                          Closure on_loss) {
-  Post([this, on_message = std::move(on_message),
+void DirectMessages::Read(const google::protobuf::Descriptor* type,
+                          OnMessage on_message, Closure on_loss) {
+  Post([this, type, on_message = std::move(on_message),
         on_loss = std::move(on_loss)]() mutable {
+    type_ = type;
     on_message_ = std::move(on_message);
     on_loss_ = std::move(on_loss);
     if (closed()) return StopReading(/*lost=*/true);
@@ -108,14 +110,16 @@ void DirectMessages::AfterReading(Closure then) {
   });
 }
 
-absl::Status DirectMessages::OnFrame(const IncomingFrame& frame) {
+absl::Status DirectMessages::OnFrame(IncomingFrame frame) {
   if (frame.kind == FrameKind::kHello) return absl::OkStatus();
   if (frame.kind == FrameKind::kEnd) {
     StopReading(/*lost=*/false);
     return absl::OkStatus();
   }
+  const Handoff::Scope handoff;
   grpc::ByteBuffer message(&frame.body, 1);
-  return frame.kind == FrameKind::kMessage && on_message_(message)
+  return frame.kind == FrameKind::kMessage &&
+                 on_message_(message, std::move(frame.field))
              ? absl::OkStatus()
              : OutOfPlace();
 }

@@ -45,7 +45,9 @@ class DirectMessages final : public DirectConnection {
 
   // Starts to read. `on_message` returns false to close the connection.
   // `on_loss` is called if that closes before the other side's SendEnd.
-  void Read(std::function<bool(grpc::ByteBuffer&)> on_message, Closure on_loss);
+  using OnMessage = std::function<bool(grpc::ByteBuffer&, LongField)>;
+  void Read(const google::protobuf::Descriptor* type, OnMessage on_message,
+            Closure on_loss);
   // Calls `then` after the last callback of Read. Closes the connection if the
   // other side's messages do not end within 2 s. Call it at most once.
   void AfterReading(Closure then);
@@ -58,7 +60,10 @@ class DirectMessages final : public DirectConnection {
   Wants wants() const override {
     return on_message_ ? Wants::kChunks : Wants::kNothing;
   }
-  absl::Status OnFrame(const IncomingFrame& frame) override;
+  const google::protobuf::Descriptor* message_type() const override {
+    return type_;
+  }
+  absl::Status OnFrame(IncomingFrame frame) override;
   void OnClosed(const absl::Status&) override { StopReading(/*lost=*/true); }
 
   Backlog Enqueue(OutgoingFrame frame, bool may_wait);
@@ -68,7 +73,8 @@ class DirectMessages final : public DirectConnection {
   const absl::Duration period_;
 
   // Only the connection's thread uses these.
-  std::function<bool(grpc::ByteBuffer&)> on_message_;
+  const google::protobuf::Descriptor* type_ = nullptr;
+  OnMessage on_message_;
   Closure on_loss_;
   Closure after_reading_;
 

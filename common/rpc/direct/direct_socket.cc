@@ -134,6 +134,18 @@ absl::StatusOr<bool> DirectSocket::Handshake() {
 
 absl::StatusOr<size_t> DirectSocket::Read(absl::Span<char> into) {
   if (tls_ != nullptr) return tls_->Read(into);
+  if (unread_.empty()) {
+    if (into.size() >= sizeof read_ahead_) return Receive(into);
+    PARLEY_ASSIGN_OR_RETURN(const size_t count,
+                            Receive(absl::MakeSpan(read_ahead_)));
+    unread_ = {read_ahead_, count};
+  }
+  const size_t count = unread_.copy(into.data(), into.size());
+  unread_.remove_prefix(count);
+  return count;
+}
+
+absl::StatusOr<size_t> DirectSocket::Receive(absl::Span<char> into) {
   const ssize_t count = recv(fd_, into.data(), into.size(), 0);
   if (count > 0) return count;
   if (count == 0) {

@@ -53,12 +53,16 @@ class DirectSocket {
 
  private:
   explicit DirectSocket(int fd);
+  absl::StatusOr<size_t> Receive(absl::Span<char> into);
   absl::StatusOr<size_t> Send(absl::Span<iovec> pieces, bool more);
 
   const int fd_;
   std::string unsent_;           // the ticket's id, and what is encrypted
   size_t sent_ = 0;              // bytes of unsent_
   std::unique_ptr<PskTls> tls_;  // may be null
+  // Short frames share one system call.
+  char read_ahead_[2048];
+  absl::string_view unread_;  // within read_ahead_
 };
 
 }  // namespace parley

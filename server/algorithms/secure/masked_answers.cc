@@ -51,8 +51,7 @@ absl::StatusOr<Tally> MaskedAnswers::OpenFollowUp(const v1::Task& task,
   Tally tally = sum_.Take();
   PARLEY_RETURN_IF_ERROR(CheckUnmasked(tally, clients));
   if (Tally::Entry* const entry = FindNarrowEntry(task, tally)) {
-    const uint32_t bytes = task.sum_bytes();
-    for (uint64_t& number : entry->words) number = SignExtend(number, bytes);
+    SignExtend(absl::MakeSpan(entry->words), task.sum_bytes());
   }
   return tally;
 }

@@ -30,6 +30,9 @@ class HeldSink final : public ChunkSink {
                      absl::Span<const absl::string_view> pieces) override {
     return sink_->Write(header, pieces);
   }
+  void LendBuffer(size_t size, FillBuffer fill) override {
+    sink_->LendBuffer(size, fill);
+  }
   bool whole() const override { return sink_->whole(); }
   absl::StatusOr<uint64_t> Finish() override { return sink_->Finish(); }
 

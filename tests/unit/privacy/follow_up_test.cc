@@ -173,10 +173,12 @@ v1::Tally Packed(const Tally& tally) {
   v1::Tally message;
   v1::Tally::Entry& entry = *message.add_entries();
   entry.set_name("a");
-  const auto words = absl::MakeConstSpan(tally.entries().at("a").words);
+  std::vector<uint64_t> copy = tally.entries().at("a").words;
+  const auto words = absl::MakeSpan(copy);
   for (size_t at = 0; at <= words.size(); at += kPackedBlock) {
-    PackNonZero(words.subspan(at, kPackedBlock), entry);
+    PackNonZeroAndClear(words.subspan(at, kPackedBlock), entry);
   }
+  EXPECT_THAT(copy, testing::Each(0));
   return message;
 }
 

@@ -49,8 +49,11 @@ class DirectByHand {
   // Not OK: closed.
   absl::StatusOr<IncomingFrame> Read() {
     while (true) {
-      PARLEY_ASSIGN_OR_RETURN(const size_t count,
-                              socket_->Read(reader_.Space()));
+      struct : FrameReader::Receiver {
+      } nobody;
+      absl::StatusOr<size_t> read;
+      reader_.Fill(nobody, [&](auto to) { read = socket_->Read(to); });
+      PARLEY_ASSIGN_OR_RETURN(const size_t count, read);
       PARLEY_ASSIGN_OR_RETURN(const auto frame, reader_.Advance(count, true));
       if (frame) return *frame;
       if (count == 0) Wait(POLLIN);

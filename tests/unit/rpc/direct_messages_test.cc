@@ -153,7 +153,8 @@ TEST(DirectMessages, SendsSignsOfLifeAndGivesUpOnSilence) {
   LiveCalls calls;
   const auto messages = DirectMessages::Create(&calls, absl::Milliseconds(1));
   messages->Accept(ends[0], {});
-  messages->Read([](auto&) { return true; }, [&lost] { lost.set_value(); });
+  messages->Read(
+      nullptr, [](auto&, auto) { return true; }, [&lost] { lost.set_value(); });
   lost.get_future().wait();
   char bytes[100];
   EXPECT_EQ(read(ends[1], bytes, sizeof bytes), 4 * 4);  // Four HELLO frames.
