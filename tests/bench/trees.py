@@ -92,6 +92,14 @@ def federate(programs: str, files: Sequence[pathlib.Path], settings: str,
             return cpu_seconds(resource.RUSAGE_CHILDREN) - used, server.rounds()
 
 
+def bare(programs: str, files: Sequence[pathlib.Path], masked: bool) -> tuple[float, float]:
+    """Returns the CPU seconds of bare/bare_trees.cc, and the loss of 99 trees."""
+    used = cpu_seconds(resource.RUSAGE_CHILDREN)
+    loss = subprocess.check_output(
+        [f"{programs}/bare_trees", "masked" if masked else "plain", *files])
+    return cpu_seconds(resource.RUSAGE_CHILDREN) - used, float(loss)
+
+
 def pooled(files: Sequence[pathlib.Path]) -> tuple[float, float, float]:
     """Returns XGBoost's CPU seconds with and without reading, and the loss of 99 trees."""
     start = cpu_seconds(resource.RUSAGE_SELF)
@@ -110,9 +118,11 @@ def speed(args: argparse.Namespace, folder: pathlib.Path) -> None:
     for count in [args.rows] if args.rows else [20_000, 200_000]:
         files = write_sites(folder, count, 30)
         baselines, runs = [], collections.defaultdict(list)
+        floors = collections.defaultdict(list)
         for _ in range(args.turns):
             baselines.append(pooled(files))
             for name, privacy in kinds.items():
+                floors[name].append(bare(args.bin, files, bool(privacy)))
                 runs[name].append(federate(
                     args.bin, files, f"model {{ trees {{}} }} stop {{ rounds: 100 }} {privacy}"))
         whole, training, losses = zip(*baselines)
@@ -125,6 +135,10 @@ def speed(args: argparse.Namespace, folder: pathlib.Path) -> None:
             row(name, f"{np.median(seconds):.1f}", f"{ratio(seconds, whole):.2f}",
                 f"{ratio(seconds, training):.2f}", f"{rounds[-1]['train_loss']:.4f}",
                 f"{sum(line['bytes_up'] for line in rounds) / 1e6:.0f}", rounds[-1]["model_hash"])
+            seconds = [used for used, _ in floors[name]]
+            row("its sums on bare sockets", f"{np.median(seconds):.1f}",
+                f"{ratio(seconds, whole):.2f}", f"{ratio(seconds, training):.2f}",
+                f"{floors[name][0][1]:.4f}", "", "")
 
 
 def trips(args: argparse.Namespace, folder: pathlib.Path) -> None:

@@ -1,3 +1,5 @@
 add_executable(bare_rounds bare_rounds.cc grpc_rounds.cc socket_rounds.cc)
 target_compile_options(bare_rounds PRIVATE -O3 -march=native)
 target_link_libraries(bare_rounds PRIVATE parley_base parley_kernels parley_rpc parley_wire)
+add_executable(bare_trees bare_trees.cc)
+target_link_libraries(bare_trees PRIVATE parley_data parley_privacy parley_rpc parley_trees)
