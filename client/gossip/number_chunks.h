@@ -22,6 +22,9 @@ class NumberSource final : public ChunkSource {
                int64_t end, uint32_t payload = 0,
                int64_t chunk_bytes = kPeerChunkBytes);
   std::optional<ChunkView> Next() override;
+  void ShareChecksums(std::shared_ptr<SharedChecksums> checksums) {
+    source_->ShareChecksums(std::move(checksums));
+  }
 
  private:
   const std::shared_ptr<const ParameterVector> numbers_;  // shared: see above

@@ -396,6 +396,7 @@ void PeerState::SumSegment(const gossip_effect::SumSegment& sum) {
     for (int i = 0; i < peers_; ++i) omegas_[i] = sum.omegas[i];
     omegas_[self_] = omega_;
     mixed_ = std::move(spare_);
+    sum_checksums_ = std::make_shared<SharedChecksums>();
   }
   const int64_t elements = mixed_->elements();
   const Range piece = PieceOf(Segment(self_, elements), sum.piece);
@@ -513,9 +514,11 @@ std::shared_ptr<ChunkSource> PeerState::Source(int peer,
     const bool ring = step.use() == v1::AVERAGE;
     const unsigned links = ring ? 1 : peers_ - 1;
     const bool summed = step.step() >= (ring ? 1 : Pieces());
-    return std::make_shared<NumberSource>(
+    auto source = std::make_shared<NumberSource>(
         summed ? mixed_ : sent_, range.begin, range.end, /*payload=*/0,
         kPeerChunkBytes / std::bit_floor(links));
+    if (summed && !ring) source->ShareChecksums(sum_checksums_);
+    return source;
   }
   if (step.use() == v1::EXCHANGE) {
     if (EdgeStates* const states = algorithm_->edge_states()) {

@@ -20,6 +20,7 @@
 #include "common/model/parameters.h"
 #include "common/report/conservation.h"
 #include "common/wire/chunk.h"
+#include "common/wire/payload_source.h"
 #include "parley/v1/peer.pb.h"
 
 namespace parley {
@@ -155,7 +156,7 @@ class PeerState {
   ParameterVector base_;  // of pairs: x where Δ began
   // Σ Δ, from a fused Train until Mix. delta_ then holds x + Δ until Prepare.
   std::optional<double> trained_sum_;
-  bool mean_due_ = false;  // mixed_ holds the peers' total, for MixMean
+  bool mean_due_ = false;        // mixed_ holds the peers' total, for MixMean
   bool delta_is_model_ = false;  // MixMean has copied x there for the trainer.
   // Describes x from MixMean until x changes. While it does, the next Train
   // finds a copy of x in delta_, unless TrainerMapsDelta().
@@ -177,6 +178,8 @@ class PeerState {
   std::map<int, Flow> flows_;
   Flow gone_;
   Flow added_;
+  // All peers of an all-to-all average get the same sum of this peer's segment.
+  std::shared_ptr<SharedChecksums> sum_checksums_;
 };
 
 }  // namespace parley
