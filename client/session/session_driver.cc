@@ -408,6 +408,8 @@ class SessionDriver::Impl {
   void Perform(session_effect::MakeTrainer& e) {
     bench_.reset();
     has_loop_ = e.registered.config().has_loop();
+    trains_on_copy_ = !e.registered.config().privacy().has_dp() &&
+                      !e.registered.config().personal().has_ditto();
     if (options_.on_joined) options_.on_joined(e.registered);
     const uint64_t trainer = e.trainer;
     v1::RunRequest request = BeginRecord(e.registered);
@@ -739,7 +741,7 @@ class SessionDriver::Impl {
         *std::exchange(deferred_download_, std::nullopt);
     absl::Status taken =
         CheckMessageSize(job_->task(), options_.max_model_bytes);
-    if (taken.ok()) taken = job_->TakeChunks(spec_, loop);
+    if (taken.ok()) taken = job_->TakeChunks(spec_, loop, trains_on_copy_);
     if (!absl::IsNotFound(taken)) {
       return Post(session_event::TransferEnded{e.transfer, taken});
     }
@@ -854,6 +856,7 @@ class SessionDriver::Impl {
   bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;
   bool has_loop_ = false;                 // The joined run has `loop`.
+  bool trains_on_copy_ = false;           // As in TaskJob::TakeChunks.
   std::shared_ptr<const v1::Site> site_;  // The limits of the joined run.
   std::shared_ptr<SpareVectors> spares_;  // from the first task on
   std::shared_ptr<Workbench> bench_;      // shared with the work under way

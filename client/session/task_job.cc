@@ -40,13 +40,19 @@ absl::StatusOr<ChunkSink*> TaskJob::Sink(const ParameterSpec& spec,
   return download_.Sink(spec, loop);
 }
 
-absl::Status TaskJob::TakeChunks(const ParameterSpec& spec, LoopModel* loop) {
+absl::Status TaskJob::TakeChunks(const ParameterSpec& spec, LoopModel* loop,
+                                 bool trains_on_copy) {
   if (chunks_.empty() && !download_.IsEmpty()) {
     return absl::NotFoundError("the task carries no inline data");
   }
   InlineChunks chunks;
   chunks.Swap(&chunks_);
   PARLEY_ASSIGN_OR_RETURN(ChunkSink* const sink, Sink(spec, loop));
+  if (trains_on_copy && chunks.size() == 1 &&
+      handler_.result == TaskHandler::Result::kUpdate) {
+    PARLEY_ASSIGN_OR_RETURN(const bool adopted, download_.Adopt(chunks[0]));
+    if (adopted) return absl::OkStatus();
+  }
   return WriteAll(chunks, *sink);
 }
 

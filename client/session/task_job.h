@@ -41,8 +41,11 @@ class TaskJob : public std::enable_shared_from_this<TaskJob> {
   uint64_t received() const { return download_.received(); }
 
   // Takes in the chunks that came with the task, once. NotFound: a download
-  // is needed; else errors as Sink's and the sink's own.
-  absl::Status TakeChunks(const ParameterSpec& spec, LoopModel* loop = nullptr);
+  // is needed; else errors as Sink's and the sink's own. If training gives the
+  // trainer only a copy of the model, the model may stay in its message, where
+  // it is less aligned than a trainer may expect.
+  absl::Status TakeChunks(const ParameterSpec& spec, LoopModel* loop = nullptr,
+                          bool trains_on_copy = false);
 
   // Runs the bench's stages, and passes on their errors. The result lacks the
   // fields that are not known here: task, base_version, contributors and
@@ -83,7 +86,7 @@ class TaskJob : public std::enable_shared_from_this<TaskJob> {
   std::shared_ptr<v1::Tally> tally_;
   bool gave_chunks_ = false;
   std::atomic<bool> cancelled_ = false;
-  std::atomic<double> fraction_ = -1;  // below 0: not known
+  std::atomic<double> fraction_ = -1;   // below 0: not known
   std::atomic<bool> discreet_ = false;  // The run has a private stage.
   int64_t local_steps_ = 0;
   int64_t update_elements_ = 0;  // In each payload of the result.

@@ -48,6 +48,23 @@ absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec,
   return &sink_.emplace(std::move(targets));
 }
 
+absl::StatusOr<bool> TaskDownload::Adopt(v1::Chunk& chunk) {
+  if (!sink_ || payloads_.size() != 1 || payloads_[0].is_slice()) return false;
+  ParameterVector& model = payloads_[0];
+  const size_t size = chunk.data().size();
+  if (task_.payloads(0).encoding() != NativeEncoding(model.dtype()) ||
+      std::cmp_not_equal(size, model.bytes())) {
+    return false;
+  }
+  spares_.Keep(std::exchange(
+      model,
+      ParameterVector::Adopt(model.dtype(), std::move(*chunk.mutable_data()))));
+  PARLEY_RETURN_IF_ERROR(
+      sink_->Write({chunk.payload(), chunk.offset(), chunk.checksum()},
+                   {absl::string_view(model.data(), size)}));
+  return true;
+}
+
 uint64_t TaskDownload::received() const {
   if (chain_) return chain_->bytes().size();
   return sink_ ? sink_->received() : 0;

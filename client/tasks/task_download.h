@@ -30,6 +30,9 @@ class TaskDownload {
   // `loop`, the sink writes into its model.
   absl::StatusOr<ChunkSink*> Sink(const ParameterSpec& spec,
                                   LoopModel* loop = nullptr);
+  // If the chunk is the whole model in its dtype, takes its memory, checks it
+  // as the sink does, and returns true. Call Sink first.
+  absl::StatusOr<bool> Adopt(v1::Chunk& chunk);
   uint64_t received() const;  // In bytes.
 
   // Brings the bench's held model up to date, and decodes a compressed model.

@@ -181,6 +181,17 @@ ParameterVector ParameterVector::Uninitialized(DType dtype, int64_t elements) {
   return vector;
 }
 
+ParameterVector ParameterVector::Adopt(DType dtype, std::string bytes) {
+  bytes.reserve(sizeof bytes);  // Only a string on the heap is aligned.
+  const auto whole = std::make_shared<std::string>(std::move(bytes));
+  ParameterVector slice;
+  slice.dtype_ = dtype;
+  slice.elements_ = static_cast<int64_t>(whole->size() / SizeOf(dtype));
+  slice.data_.reset(whole->data());
+  slice.data_.get_deleter().whole = whole;
+  return slice;
+}
+
 ParameterVector ParameterVector::Slice(std::shared_ptr<ParameterVector> whole,
                                        int64_t begin, int64_t end) {
   PARLEY_CHECK(0 <= begin && begin <= end && end <= whole->elements());

@@ -82,6 +82,8 @@ class ParameterVector {
   // it alive. It is aligned only for its dtype, and has no descriptor.
   static ParameterVector Slice(std::shared_ptr<ParameterVector> whole,
                                int64_t begin, int64_t end);
+  // Returns such a slice of all of `bytes`, without copying them.
+  static ParameterVector Adopt(DType dtype, std::string bytes);
 
   DType dtype() const { return dtype_; }
   int64_t elements() const { return elements_; }
@@ -123,9 +125,9 @@ class ParameterVector {
     Free() : Free(-1, 0) {}
     Free(int file, size_t size) : descriptor(file), bytes(size) {}
     void operator()(char* p) const;
-    int descriptor;  // of shared memory, or -1
-    size_t bytes;    // of shared memory
-    std::shared_ptr<ParameterVector> whole;  // Set for a slice.
+    int descriptor;               // of shared memory, or -1
+    size_t bytes;                 // of shared memory
+    std::shared_ptr<void> whole;  // Set for a slice.
   };
   void Expect(DType dtype) const;
 

@@ -38,8 +38,8 @@ InlineChunks ReadAll(ChunkSource& source) {
   return chunks;
 }
 
-absl::Status WriteAll(const InlineChunks& chunks, ChunkSink& sink) {
-  for (const ChunkView& chunk : ViewsOf(chunks)) {
+absl::Status WriteAll(absl::Span<const ChunkView> chunks, ChunkSink& sink) {
+  for (const ChunkView& chunk : chunks) {
     PARLEY_RETURN_IF_ERROR(sink.Write(chunk.header, {chunk.data}));
   }
   return sink.Finish().status();

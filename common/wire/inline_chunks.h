@@ -34,7 +34,10 @@ InlineChunks ReadAll(ChunkSource& source);
 
 // As a transfer of its own would bring them, to the last. Errors as ChunkSink's
 // Write and Finish.
-absl::Status WriteAll(const InlineChunks& chunks, ChunkSink& sink);
+absl::Status WriteAll(absl::Span<const ChunkView> chunks, ChunkSink& sink);
+inline absl::Status WriteAll(const InlineChunks& chunks, ChunkSink& sink) {
+  return WriteAll(ViewsOf(chunks), sink);
+}
 
 }  // namespace parley
 

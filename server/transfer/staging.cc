@@ -46,6 +46,15 @@ StagedUpdate::StagedUpdate(const v1::UpdateReady& header, Region region,
   }
 }
 
+void StagedUpdate::MaybeAdopt(std::string& chunk) {
+  // The bytes of a short string would move with it.
+  if (begins_.size() == 1 && !header_.payloads(0).coded() &&
+      !region_.on_disk() && chunk.size() == total_ && total_ > sizeof chunk) {
+    adopted_ = std::move(chunk);
+    data_ = adopted_.data();
+  }
+}
+
 uint64_t StagedUpdate::staged() const {
   MutexLock lock(mu_);
   return staged_;
@@ -114,7 +123,7 @@ void StagedUpdate::LendBuffer(uint64_t ticket, size_t size, FillBuffer fill) {
   MutexLock lock(mu_);
   if (ticket == ticket_ &&
       Check({static_cast<uint32_t>(payload_), offset_}, size).ok()) {
-    fill(region_.data() + begins_[payload_] + offset_);
+    fill(data_ + begins_[payload_] + offset_);
   }
 }
 
@@ -132,7 +141,7 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
   const v1::Payload& p = header_.payloads(payload_);
   FiniteCheck finite(p.encoding());
   ChecksumStream checksum;
-  char* to = region_.data() + begins_[payload_] + offset_;
+  char* to = data_ + begins_[payload_] + offset_;
   const StreamCopy copy = CopyToFill(total_);
   for (absl::string_view piece : pieces) {
     for (size_t at = 0; at < piece.size(); at += kCheckedAtOnce) {
@@ -159,7 +168,7 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
   }
   if (p.coded() && decoder_ != nullptr && offset_ + size == p.bytes()) {
     PARLEY_RETURN_IF_ERROR(decoder_->DecodeInPlace(
-        header_.task().round(), region_.data() + begins_[payload_], p.bytes()));
+        header_.task().round(), data_ + begins_[payload_], p.bytes()));
   }
   // From here on the chunk counts.
   staged_ += size;

@@ -37,13 +37,16 @@ class StagedUpdate {
   const v1::UpdateReady& header() const { return header_; }
   // Returns a payload's bytes, which are final once the update is complete. A
   // coded payload has been decoded by then.
-  const char* payload(int index) const {
-    return region_.data() + begins_[index];
-  }
+  const char* payload(int index) const { return data_ + begins_[index]; }
 
   uint64_t bytes() const { return total_; }  // over all payloads
   // Returns how many of these have been received and verified.
   uint64_t staged() const;
+
+  // If `chunk` is a whole long update that needs no decoding, takes its memory
+  // in place of the region's. Views of it stay valid, and Write must still
+  // check them. Call it before Begin.
+  void MaybeAdopt(std::string& chunk);
 
   // Starts a transfer at `offset`, counted over all payloads, and returns its
   // ticket. Discards the bytes beyond it and aborts any earlier writer. Returns
@@ -63,6 +66,8 @@ class StagedUpdate {
 
   const v1::UpdateReady header_;
   const Region region_;
+  std::string adopted_;
+  char* data_ = region_.data();  // Or that of `adopted_`.
   UpdateDecoder* const decoder_;
   std::vector<uint64_t> begins_;  // of the payloads, in the region
   uint64_t total_ = 0;

@@ -193,6 +193,8 @@ void TransferDriver::Perform(effect::StageChunks& e) {
   if (ended.status.ok()) {
     announced_.erase(e.update);
     const std::shared_ptr<StagedUpdate> update = staging_.Find(e.update);
+    const std::vector<ChunkView> chunks = ViewsOf(e.chunks);
+    update->MaybeAdopt(*e.chunks[0].mutable_data());
     const absl::StatusOr<uint64_t> ticket = update->Begin(0);
     PARLEY_CHECK(ticket.ok());
     UpdateWriter writer(update, *ticket, std::make_shared<TransferState>(),
@@ -200,7 +202,7 @@ void TransferDriver::Perform(effect::StageChunks& e) {
                           ended.status = status;
                           ended.bytes_moved = moved;
                         });
-    (void)WriteAll(e.chunks, writer);  // The writer reports any error.
+    (void)WriteAll(chunks, writer);  // The writer reports any error.
     ended.staged = update->staged();
   }
   host_.OnTransferEvent(std::move(ended));

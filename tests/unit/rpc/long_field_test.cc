@@ -154,5 +154,22 @@ TEST_F(LongFields, OnlyTheLatestUploadMayWriteAnUpdate) {
   EXPECT_EQ(place(latest, 400), update.payload(0));
 }
 
+TEST_F(LongFields, AnUpdateAdoptsItsOnlyChunkAndStillChecksIt) {
+  RegionPool pool({.memory_bytes = 1 << 22});
+  v1::UpdateReady header;
+  header.add_payloads()->set_bytes(data_.size());
+  header.mutable_payloads(0)->set_encoding(v1::ENCODING_FLOAT32);
+  StagedUpdate update(header, pool.Take(data_.size()).value());
+  std::string damaged = data_;
+  damaged[7] = '?';
+  const absl::string_view view = damaged;
+  update.MaybeAdopt(damaged);
+  EXPECT_EQ(static_cast<const void*>(update.payload(0)), view.data());
+  const ChunkHeader chunk = {.checksum = Checksum(data_)};
+  EXPECT_TRUE(absl::IsDataLoss(update.Write(*update.Begin(0), chunk, {view})));
+  EXPECT_EQ(update.Write(*update.Begin(0), chunk, {data_}), absl::OkStatus());
+  EXPECT_TRUE(absl::string_view(update.payload(0), update.staged()) == data_);
+}
+
 }  // namespace
 }  // namespace parley
