@@ -14,7 +14,7 @@
 namespace parley {
 namespace {
 
-// With more events or closures than this, two threads are faster than one.
+// Deferred work waits for at most this many events or closures.
 constexpr size_t kMaxHandoffBatch = 8;
 
 }  // namespace
