@@ -18,7 +18,7 @@ constexpr int kFirstBits = 31;  // The first question counts the two signs.
 uint32_t KeyOfValue(float x) {
   // No edge may be infinite, and −0 equals 0.
   const auto bits = std::bit_cast<uint32_t>(std::clamp(x, -3e38F, 3e38F) + 0);
-  return (bits & kSignBit) != 0 ? ~bits : bits | kSignBit;
+  return bits ^ (-(bits >> 31) | kSignBit);  // Negative numbers flip all bits.
 }
 
 float ValueOfKey(uint32_t key) {

@@ -54,20 +54,24 @@ class SplitScreen {
 
   bool is_set() const { return required_ > 0; }
 
-  // Adds the slots from `bin` on to `left`, four at a time, as long as it can
-  // reject a split after each of them. Returns the first bin that it has not
-  // added.
+  // Adds the slots from `bin` on to `left`, several at a time, as long as it
+  // can reject a split after each of them. Returns the first bin that it has
+  // not added.
   int Skip(const uint64_t* slots, int bin, int bins, NodeSums& left) const {
     return WithWideVectors([=, *this, &left]() {
       GradientPair sum = {left.gradient, left.hessian};
       int at = bin;
-      for (; at + 4 <= bins; at += 4) {
+      while (at + 4 <= bins) {
+        if (at % kRange == 0 && at + kRange <= bins &&
+            SkipRange(slots + int64_t{2} * at, sum)) {
+          at += kRange;
+          continue;
+        }
         const auto slot = [&](int i) {
           GradientPair pair;
           std::memcpy(&pair, slots + int64_t{2} * (at + i), sizeof pair);
           return pair;
         };
-        __builtin_prefetch(slots + int64_t{2} * (at + kSlotsAhead));
         const GradientPair a = sum + slot(0), b = a + slot(1);
         const GradientPair c = b + slot(2), d = c + slot(3);
         if (!Rejects(__builtin_shufflevector(a, c, 0, 1, 2, 3),
@@ -75,6 +79,7 @@ class SplitScreen {
           break;
         }
         sum = d;
+        at += 4;
       }
       left = {sum[0], sum[1]};
       return at;
@@ -83,9 +88,38 @@ class SplitScreen {
 
  private:
   static constexpr int kSlotsAhead = 128;  // They are prefetched.
+  static constexpr int kRange = 16;
 
   using Words [[gnu::vector_size(32)]] = uint64_t;
   using Reals [[gnu::vector_size(32)]] = double;
+
+  // Adds kRange slots to `left` if it can reject a split after each of them.
+  // Their partial sums lie in the rectangle that their negative and their
+  // positive numbers span. The score is convex, so it is highest at a corner.
+  // This assumes valid sums: no Hessian is negative, and nothing overflows.
+  bool SkipRange(const uint64_t* slots, GradientPair& left) const {
+    using Signed [[gnu::vector_size(32)]] = int64_t;
+    Words all = {}, negative = {};
+#pragma GCC unroll 16
+    for (int64_t i = 0; i < kRange; i += 2) {
+      if (i % 4 == 0) __builtin_prefetch(slots + 2 * (i + kSlotsAhead));
+      Words two;
+      std::memcpy(&two, slots + 2 * i, sizeof two);
+      all += two;
+      negative +=
+          two & reinterpret_cast<Words>(reinterpret_cast<Signed>(two) < 0);
+    }
+    all += __builtin_shufflevector(all, all, 2, 3, 0, 1);
+    negative += __builtin_shufflevector(negative, negative, 2, 3, 0, 1);
+    const Words start = __builtin_shufflevector(left, left, 0, 1, 0, 1);
+    const Words low = start + negative, high = start + all - negative;
+    if (!Rejects(__builtin_shufflevector(low, high, 0, 1, 2, 7),
+                 __builtin_shufflevector(high, low, 0, 1, 2, 7))) {
+      return false;
+    }
+    left += __builtin_shufflevector(all, all, 0, 1);
+    return true;
+  }
 
   // Takes the gradients and Hessians on the left of four splits.
   bool Rejects(const Words& two, const Words& others) const {
@@ -188,6 +222,8 @@ class HistogramGrower final : public Grower {
   int64_t Asked() const {
     return std::min(std::ssize(open_), kMaxTreeWords / words_);
   }
+
+  bool CanSplit(double hessian) const { return hessian >= 2 * least_hessian_; }
 
   double HessianOf(NodeSums sums) const {
     return static_cast<double>(static_cast<int64_t>(sums.hessian)) *
@@ -294,6 +330,7 @@ class HistogramGrower final : public Grower {
     GrownTree& tree = trees_[output];
     const StepBounds bounds = bounds_[node];
     MakeLeaf(all, bounds, tree.nodes[node]);
+    if (!CanSplit(HessianOf(all))) return 0;
     const Choice best = BestSplit(histogram, all, bounds);
     const double gain = best.gain * gradient_scale_ * gradient_scale_;
     // XGBoost's threshold would leave tiny targets without any split.
@@ -324,8 +361,7 @@ class HistogramGrower final : public Grower {
     }
     const double on_left = HessianOf(best.left);
     const double on_right = HessianOf(all - best.left);
-    if (left < settings_.nodes() / 2 &&
-        std::max(on_left, on_right) >= 2 * least_hessian_) {
+    if (left < settings_.nodes() / 2 && CanSplit(std::max(on_left, on_right))) {
       return on_left <= on_right ? left : left + 1;
     }
     return 0;

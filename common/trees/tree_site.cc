@@ -174,10 +174,11 @@ void TreeSite::ComputePairs() {
   pairs_.resize(train_.margins.size());
   const double to_gradient = std::exp2(-start_.gradient_exponent());
   const double to_hessian = std::exp2(-start_.hessian_exponent());
-  const auto store = [&](size_t row, absl::Span<const MarginDerivatives> all) {
+  GradientPair* const pairs = pairs_.data();
+  const auto store = [=](size_t row, absl::Span<const MarginDerivatives> all) {
     for (size_t output = 0; output < all.size(); ++output) {
       // A Hessian of at least 1 tells a slot with rows from an empty one.
-      pairs_[output * count + row] = GradientPair{
+      pairs[output * count + row] = GradientPair{
           Truncated(all[output].gradient * to_gradient),
           std::max<uint64_t>(Truncated(all[output].hessian * to_hessian), 1)};
     }
