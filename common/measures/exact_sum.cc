@@ -26,13 +26,14 @@ void ExactSum::Add(double x) {
   uint64_t mantissa = bits & ((uint64_t{1} << 52) - 1);
   if (exponent > 0) mantissa |= uint64_t{1} << 52;
   if (mantissa == 0) return;
-  const int place = exponent > 0 ? exponent - 1 : 0;  // of its last bit
-  const auto shifted = static_cast<unsigned __int128>(mantissa) << place % 32;
-  const int64_t sign = std::signbit(x) ? -1 : 1;
+  const unsigned place = exponent > 0 ? exponent - 1 : 0;  // of its last bit
+  const uint64_t low = mantissa << place % 32;
+  const uint64_t high = mantissa >> (32 - place % 32);
+  const int64_t sign = std::bit_cast<int64_t>(bits) >> 63 | 1;
   int64_t* const digit = &digits_[place / 32];
-  digit[0] += sign * static_cast<int64_t>(shifted & (kBase - 1));
-  digit[1] += sign * static_cast<int64_t>(shifted >> 32 & (kBase - 1));
-  digit[2] += sign * static_cast<int64_t>(shifted >> 64);
+  digit[0] += sign * static_cast<int64_t>(low & (kBase - 1));
+  digit[1] += sign * static_cast<int64_t>(high & (kBase - 1));
+  digit[2] += sign * static_cast<int64_t>(high >> 32);
   if (++uncarried_ >= kMostUncarried) {
     Carry(digits_);
     uncarried_ = 0;

@@ -77,15 +77,15 @@ void ForeignValues::AddNumber(Column& column, absl::string_view field,
   column.dates += date ? 1 : 0;
   column.sum += date ? 0 : x;
   column.square_sum += date ? 0 : x * x;
+  if (!column.has_scale ||
+      std::fabs(x - as.offset()) <= kFarScales * as.scale()) {
+    return;
+  }
   // A rare flag or small count among zeros is many deviations from their mean.
   const bool sparse = as.fill() >= 0 && as.fill() < as.scale();
   const bool flag =
       x == std::floor(x) && x >= 0 && as.fill() <= 1 && x <= (sparse ? 20 : 1);
-  if (!column.has_scale || flag ||
-      std::fabs(x - as.offset()) <= kFarScales * as.scale()) {
-    return;
-  }
-  if (++column.foreign == 1) column.example = std::string(field);
+  if (!flag && ++column.foreign == 1) column.example = std::string(field);
 }
 
 void ForeignValues::AddCategory(Column& column, absl::string_view field,
