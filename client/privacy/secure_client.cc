@@ -356,13 +356,12 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   Masks masks = follows_up
                     ? member.MaskFollowUp(request.follow_up(), context.Digest())
                     : member.Mask(context.Digest());
-  masks.Apply(tally);
+  *masked.answer.mutable_tally() = masks.ToMaskedProto(std::move(tally));
   // Nobody can remove this mask, so the sum of the payloads is pure noise.
   if (voids) masks.AddOwn(RandomKey(), /*subtract=*/false);
   for (NamedPayload& payload : masked.payloads) {
     masks.Apply(payload.name, payload.values, layout_.elements);
   }
-  *masked.answer.mutable_tally() = tally.ToProto();
   masked.answer.mutable_secure()->set_binding(masks.binding());
   return masked;
 }

@@ -122,13 +122,13 @@ absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
 }
 
 absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
-                                              Tally sum, int32_t clients) {
+                                              Tally sum, int32_t clients,
+                                              Tally& own) {
   v1::UpdateReady answer;
   answer.set_contributors(clients);
   answer.set_weight(RealOf(sum, kWeightEntry));
   answer.set_state_lost(sum.Counts(kStateLostEntry) != std::vector<int64_t>{0});
   bool valid = answer.weight() > 0 && std::isfinite(answer.weight());
-  Tally own;
   for (auto& [entry_name, entry] : sum.entries()) {
     absl::string_view name = entry_name;
     if (absl::ConsumePrefix(&name, kTallyPrefix)) {
@@ -143,7 +143,6 @@ absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
     return absl::InvalidArgumentError(
         "the clients' total weight or one of their metrics is invalid");
   }
-  *answer.mutable_tally() = own.ToProto();
   if (config.model().has_custom()) return answer;
   PARLEY_ASSIGN_OR_RETURN(
       std::string measures,

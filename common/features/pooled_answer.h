@@ -37,8 +37,10 @@ absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
 
 // Returns the total weight, the weighted means of the scalars that all clients
 // have, and the other sums. Returns InvalidArgument if `sum` is malformed.
+// The task's own tally goes into `own` instead of the answer.
 absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
-                                              Tally sum, int32_t clients);
+                                              Tally sum, int32_t clients,
+                                              Tally& own);
 
 // Returns the entry of such a tally of which a follow-up sum has only the
 // lowest Task.sum_bytes bytes, or null.

@@ -82,9 +82,22 @@ std::string DerivePairKey(absl::string_view secret, absl::string_view info,
       secret, absl::StrCat(info, ":", std::min(a, b), ":", std::max(a, b)));
 }
 
-void Masks::Apply(Tally& tally) const {
+v1::Tally Masks::ToMaskedProto(Tally tally) const {
+  PackedEntries packed;
+  Apply(tally, &packed);
+  v1::Tally message = tally.ToProto();
+  for (v1::Tally::Entry& entry : *message.mutable_entries()) {
+    if (auto node = packed.extract(entry.name())) {
+      entry.set_count(node.mapped().count());
+      entry.mutable_packed()->swap(*node.mapped().mutable_packed());
+    }
+  }
+  return message;
+}
+
+void Masks::Apply(Tally& tally, PackedEntries* packed) const {
   constexpr size_t kBlockWords = kMaskBlockBytes / sizeof(uint64_t);
-  alignas(64) char bytes[kMaskBlockBytes + 16] = {};
+  alignas(64) char bytes[kMaskBlockBytes];
   std::vector<uint64_t> words;
   for (size_t first = 0; first < masks_.size(); first += kMaskBatch) {
     const auto batch = absl::MakeConstSpan(masks_).subspan(first, kMaskBatch);
@@ -101,13 +114,21 @@ void Masks::Apply(Tally& tally) const {
         }
         continue;
       }
+      v1::Tally::Entry* to = nullptr;
+      if (packed && entry.bytes < 8 && first + batch.size() == masks_.size()) {
+        to = &(*packed)[name];
+        to->mutable_packed()->reserve((entry.words.size() + kPackedBlock) *
+                                      entry.bytes);
+      }
       for (size_t at = 0; at < entry.words.size(); at += kBlockWords) {
         const auto block = absl::MakeSpan(entry.words).subspan(at, kBlockWords);
         for (size_t i = 0; i < batch.size(); ++i) {
           streams[i].Fill(bytes, block.size() * entry.bytes);
-          AddLowBytes(bytes, entry.bytes, batch[i].subtract, block);
+          AddUnsigned(bytes, entry.bytes, batch[i].subtract, block);
         }
+        if (to) PackLowBytes(block, entry.bytes, *to);
       }
+      if (to) entry.words.clear();
     }
   }
 }

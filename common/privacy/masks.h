@@ -4,6 +4,7 @@
 #define PARLEY_COMMON_PRIVACY_MASKS_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -44,7 +45,9 @@ class Masks {
   // `other` has for it. `secret` is what their mask keys agree on.
   void AddPair(absl::string_view secret, uint32_t own, uint32_t other);
 
-  void Apply(Tally& tally) const;
+  void Apply(Tally& tally) const { Apply(tally, nullptr); }
+  // Does the work of Apply and Tally::ToProto in one pass over the numbers.
+  v1::Tally ToMaskedProto(Tally tally) const;
   // Treats the numbers of `payload` as integers.
   void Apply(absl::string_view name, ParameterVector& payload,
              int64_t elements) const;
@@ -54,6 +57,10 @@ class Masks {
     std::string key;
     bool subtract;
   };
+
+  // Unless `packed` is null, moves the narrow entries' numbers there.
+  using PackedEntries = std::map<std::string, v1::Tally::Entry>;
+  void Apply(Tally& tally, PackedEntries* packed) const;
 
   std::string binding_;
   std::vector<Mask> masks_;

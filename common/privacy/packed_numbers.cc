@@ -29,31 +29,33 @@ uint64_t LoadWord(const char* from) {
   return word;
 }
 
+uint64_t LowBytesMask(size_t bytes) { return ~uint64_t{0} >> (64 - 8 * bytes); }
+
 #if defined(__x86_64__)
-// Does the work of AddLowBytes for a multiple of four sums, and returns it.
-[[gnu::target("avx2")]] size_t AddLowBytesAvx2(const char* from, size_t bytes,
-                                               bool subtract,
-                                               absl::Span<uint64_t> sums) {
+// Does the work of Combine from the sum `i` on, and returns the first one that
+// is left. It reads up to 16 bytes before and after their numbers.
+template <typename Operation>
+[[gnu::target("avx2"), gnu::flatten]] size_t CombineAvx2(
+    const char* from, size_t bytes, size_t i, absl::Span<uint64_t> sums,
+    Operation operation) {
   using Vector [[gnu::vector_size(32)]] = uint64_t;
-  const uint64_t sign = uint64_t{1} << (8 * bytes - 1);
-  // These choose the bytes of two numbers. An index of 0xff chooses a zero.
-  const uint64_t zeros = ~(2 * sign - 1), first = 0x0706050403020100;
-  const uint64_t second = first + bytes * 0x0101010101010101;
-  const Vector order = Vector{first, second, first, second} | zeros;
-  const uint64_t flip = subtract ? ~uint64_t{0} : 0;
-  const uint64_t toggle = sign ^ flip;  // For the sign extension and negation.
-  size_t i = 0;
-#pragma GCC unroll 2
-  for (Vector sum; i + 4 <= sums.size(); i += 4, from += 4 * bytes) {
-    const auto x = reinterpret_cast<Vector>(_mm256_shuffle_epi8(
-        _mm256_loadu2_m128i(
-            reinterpret_cast<const __m128i_u*>(from + 2 * bytes),
-            reinterpret_cast<const __m128i_u*>(from)),
-        reinterpret_cast<__m256i>(order)));
+  // One load has two numbers at the end of its lower half, and two at the start
+  // of its upper half. An index of 0xff chooses a zero.
+  const Vector starts = {16 - 2 * bytes, 16 - bytes, 0, bytes};
+  const Vector order =
+      (starts * 0x0101010101010101 + 0x0706050403020100) | ~LowBytesMask(bytes);
+  for (; i + 8 <= sums.size(); i += 8) {
     __builtin_prefetch(sums.data() + i + kPrefetchBytes / 8);
-    std::memcpy(&sum, sums.data() + i, sizeof sum);
-    sum += (x ^ toggle) - toggle;
-    std::memcpy(sums.data() + i, &sum, sizeof sum);
+#pragma GCC unroll 2
+    for (size_t half = 0; half < 8; half += 4) {
+      __m256i x;
+      Vector sum;
+      std::memcpy(&x, from + (i + half + 2) * bytes - 16, sizeof x);
+      std::memcpy(&sum, sums.data() + i + half, sizeof sum);
+      operation(sum, reinterpret_cast<Vector>(_mm256_shuffle_epi8(
+                         x, reinterpret_cast<__m256i>(order))));
+      std::memcpy(sums.data() + i + half, &sum, sizeof sum);
+    }
   }
   return i;
 }
@@ -97,6 +99,40 @@ uint64_t LoadWord(const char* from) {
   return ~zeros;
 }
 #endif
+
+// Calls operation(sum, number) with an unsigned number of `bytes` bytes for
+// each sum. Both arguments may be vectors.
+template <typename Operation>
+void Combine(const char* from, size_t bytes, absl::Span<uint64_t> sums,
+             Operation operation) {
+  size_t i = 0;
+#if defined(__x86_64__)
+  // So many numbers at either end keep the wide loads within the array. The
+  // first margin is rounded up to a vector, which keeps the sums aligned.
+  const size_t margin = (sizeof(__m128i) - 1) / bytes - 1;
+  if (HasAvx2() && sums.size() >= 2 * margin + 8) {
+    for (; i < (margin + 3) / 4 * 4; ++i) {
+      operation(sums[i], LoadWord(from + i * bytes) & LowBytesMask(bytes));
+    }
+    i = CombineAvx2(from, bytes, i, sums.first(sums.size() - margin),
+                    operation);
+  }
+#endif
+  for (; i * bytes + sizeof(uint64_t) <= sums.size() * bytes; ++i) {
+    operation(sums[i], LoadWord(from + i * bytes) & LowBytesMask(bytes));
+  }
+  for (; i < sums.size(); ++i) {
+    uint64_t number = 0;
+    std::memcpy(&number, from + i * bytes, bytes);
+    operation(sums[i], number);
+  }
+}
+
+void AddSigned(const char* from, size_t bytes, absl::Span<uint64_t> sums) {
+  const uint64_t sign = uint64_t{1} << (8 * bytes - 1);
+  Combine(from, bytes, sums,
+          [sign](auto& sum, const auto& x) { sum += (x ^ sign) - sign; });
+}
 
 // Returns a block's word in `present`.
 uint64_t NonZeroPairs(absl::Span<const uint64_t> block) {
@@ -174,9 +210,7 @@ void WidenTo(uint32_t bytes, v1::Tally::Entry& entry) {
   std::string& packed = *entry.mutable_packed();
   if (before == 0) return;
   std::vector<uint64_t> numbers(packed.size() / before);
-  packed.append(kOverlapBytes, '\0');
-  AddLowBytes(packed.data(), before, /*subtract=*/false,
-              absl::MakeSpan(numbers));
+  AddSigned(packed.data(), before, absl::MakeSpan(numbers));
   packed.clear();
   AppendLowBytes(numbers, entry);
 }
@@ -259,21 +293,21 @@ bool IsValidPacking(const v1::Tally::Entry& entry) {
          entry.packed().size() == stored * entry.number_bytes();
 }
 
-void AddLowBytes(const char* from, uint32_t bytes, bool subtract,
+void AddUnsigned(const char* from, uint32_t bytes, bool subtract,
                  absl::Span<uint64_t> sums) {
-  size_t i = 0;
-#if defined(__x86_64__)
-  if (HasAvx2()) i = AddLowBytesAvx2(from, bytes, subtract, sums);
-#endif
-  for (; i < sums.size(); ++i) {
-    const uint64_t number = SignExtend(LoadWord(from + i * bytes), bytes);
-    sums[i] += subtract ? -number : number;
+  if (subtract) {
+    Combine(from, bytes, sums, [](auto& sum, const auto& x) { sum -= x; });
+  } else {
+    Combine(from, bytes, sums, [](auto& sum, const auto& x) { sum += x; });
   }
 }
 
 void AddPacked(const v1::Tally::Entry& entry, uint64_t* sums) {
   const uint32_t bytes = entry.number_bytes();
   const char* from = entry.packed().data();
+  if (entry.present().empty()) {
+    return AddSigned(from, bytes, {sums, entry.count()});
+  }
   const char* end = from + entry.packed().size();
   char tail[2 * kBlockBytes] = {};  // A copy that may be read past its end.
   for (size_t first = 0; first < entry.count(); first += kPackedBlock) {
@@ -282,15 +316,9 @@ void AddPacked(const v1::Tally::Entry& entry, uint64_t* sums) {
       from = tail;
       end = std::end(tail);
     }
-    if (entry.present().empty()) {
-      const size_t count = std::min(kPackedBlock, entry.count() - first);
-      AddLowBytes(from, bytes, /*subtract=*/false, {sums + first, count});
-      from += count * bytes;
-    } else {
-      from = AddPairs(from, bytes,
-                      LoadWord(&entry.present()[first / kPackedBlock * 8]),
-                      sums + first);
-    }
+    from = AddPairs(from, bytes,
+                    LoadWord(&entry.present()[first / kPackedBlock * 8]),
+                    sums + first);
   }
 }
 

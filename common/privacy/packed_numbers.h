@@ -38,9 +38,8 @@ void PackNonZeroAndClear(absl::Span<uint64_t> numbers, v1::Tally::Entry& entry);
 // Returns whether the fields of a packed entry fit together.
 bool IsValidPacking(const v1::Tally::Entry& entry);
 
-// Adds or subtracts one number of `bytes` bytes for each sum. Unless that is 8,
-// it may read 16 bytes beyond them.
-void AddLowBytes(const char* from, uint32_t bytes, bool subtract,
+// Adds or subtracts one unsigned number of `bytes` bytes for each sum.
+void AddUnsigned(const char* from, uint32_t bytes, bool subtract,
                  absl::Span<uint64_t> sums);
 
 // Adds the numbers of a valid packed entry to as many sums.

@@ -20,7 +20,7 @@ void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
                 Tally::Entry& entry) {
   PARLEY_CHECK(other.size() == entry.words.size());
   if (entry.width == 1) {  // Histograms are long, and need no carries.
-    return AddLowBytes(reinterpret_cast<const char*>(other.data()),
+    return AddUnsigned(reinterpret_cast<const char*>(other.data()),
                        sizeof(uint64_t), subtract, absl::MakeSpan(entry.words));
   }
   const uint64_t flip = subtract ? ~uint64_t{0} : 0;

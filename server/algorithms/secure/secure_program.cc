@@ -217,9 +217,13 @@ class SecureProgram final : public RoundProgram {
     const int32_t clients = sum.survivors_size();
     const auto clipped = opened.tally.Counts(kClippedEntry);
     const auto units = opened.tally.Reals(kUnitEntry);
+    Tally own;
     PARLEY_ASSIGN_OR_RETURN(
         v1::UpdateReady answer,
-        AnswerOfTally(config_, std::move(opened.tally), clients));
+        AnswerOfTally(config_, std::move(opened.tally), clients, own));
+    if (phase_.accumulator == nullptr || !phase_.accumulator->MaybeAdopt(own)) {
+      *answer.mutable_tally() = own.ToProto();
+    }
     if (!clipped.empty() && clipped[0] != 0) {
       context_.out.Warn(absl::StrCat(
           phase_.title, ": ", clipped[0], " of ", clients,

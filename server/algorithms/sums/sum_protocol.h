@@ -24,6 +24,8 @@ struct SumQuestion {
   // For each site that gets other bytes. The run must not have a secure sum.
   std::map<std::string, std::string> by_site = {};
   uint32_t sum_bytes = 0;  // As in Task.
+  // If it is set, Check requires only that kSumsEntry has so many counts.
+  int64_t words = 0;
 };
 
 // The answers to a question.

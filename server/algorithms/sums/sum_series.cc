@@ -15,6 +15,8 @@ SumSeries::SumSeries(const SumProtocol* protocol,
 std::string SumSeries::AddQuestion(step::RunPhase& phase) {
   SumQuestion question = protocol_.Question();
   keeps_answers_ = question.keeps_answers;
+  words_ = question.words;
+  adopted_ = false;
   sum_ = {};
   answers_.clear();
   phase.task.set_question(std::move(question.bytes));
@@ -25,7 +27,7 @@ std::string SumSeries::AddQuestion(step::RunPhase& phase) {
   if (protocol_.done()) return "";
   phase.task.set_sum_bytes(question.sum_bytes);
   phase.check = [this, next = std::move(phase.check)](v1::UpdateReady& answer) {
-    PARLEY_RETURN_IF_ERROR(protocol_.Check(answer));
+    if (!adopted_) PARLEY_RETURN_IF_ERROR(protocol_.Check(answer));
     return next ? next(answer) : absl::OkStatus();
   };
   phase.accumulator = this;
@@ -54,7 +56,17 @@ absl::StatusOr<SiteSum> SumSeries::Close(const Round& round, v1::TaskKind kind,
                  .sites = sites_};
 }
 
+bool SumSeries::MaybeAdopt(Tally& total) {
+  const auto sums = total.entries().find(kSumsEntry);
+  adopted_ = words_ > 0 && !keeps_answers_ && sums != total.entries().end() &&
+             sums->second.width == 1 &&
+             std::ssize(sums->second.words) == words_;
+  if (adopted_) sum_.Add(std::move(total));
+  return adopted_;
+}
+
 absl::Status SumSeries::Accumulate(const v1::UpdateReady& answer) {
+  if (std::exchange(adopted_, false)) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(sum_.Accumulate(answer));
   if (keeps_answers_) answers_[answer.task().client()] = answer;
   return absl::OkStatus();

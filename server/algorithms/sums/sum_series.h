@@ -39,9 +39,12 @@ class SumSeries final : private Accumulator {
 
  private:
   absl::Status Accumulate(const v1::UpdateReady& answer) override;
+  bool MaybeAdopt(Tally& total) override;
 
   const SumProtocol& protocol_;
   std::vector<std::string> sites_;
+  int64_t words_ = 0;  // As in SumQuestion.
+  bool adopted_ = false;
   bool keeps_answers_ = false;
   TallySum sum_;
   std::map<std::string, v1::UpdateReady> answers_;

@@ -55,7 +55,8 @@ class TreesProtocol final : public ModelProtocol, private SumHistory {
   SumQuestion Question() const override {
     return {.bytes = booster_.question(),
             .purpose = absl::StrCat("trees", booster_.sums_taken()),
-            .sum_bytes = sum_bytes_};
+            .sum_bytes = sum_bytes_,
+            .words = booster_.words()};
   }
 
   absl::Status Check(const v1::UpdateReady& answer) const override {

@@ -73,9 +73,10 @@ void RunSite(int fd, const char* file, int self, int sites, bool masked) {
       for (int other = 0; other < sites; ++other) {
         if (other != self) masks.AddPair("no secret", self, other);
       }
-      masks.Apply(sums);
+      *answer.mutable_tally() = masks.ToMaskedProto(std::move(sums));
+    } else if (!sums.entries().empty()) {
+      *answer.mutable_tally() = sums.ToProto();
     }
-    if (!sums.entries().empty()) *answer.mutable_tally() = sums.ToProto();
     answer.set_weight(static_cast<double>(site.rows()));
     (*answer.mutable_scalars())["loss"] = site.loss().value_or(0);
     const std::string bulk = std::exchange(BulkOf(answer), {});

@@ -8,6 +8,7 @@
 #include "common/base/random.h"
 #include "common/features/pooled_answer.h"
 #include "common/files/file_io.h"
+#include "common/privacy/masks.h"
 #include "common/privacy/packed_numbers.h"
 #include "common/wire/checksum.h"
 #include "tests/support/status_matchers.h"
@@ -209,6 +210,43 @@ TEST(PackedTally, AddsUpWithTalliesOfReleasedClients) {
     ASSERT_OK(sum.Add(Packed(tally)));
     for (uint64_t& x : tally.entries()["a"].words) x *= 3;
     ASSERT_EQ(sum, tally);
+  }
+}
+
+// The buffers have no spare byte, so AddressSanitizer checks the wide loads.
+TEST(PackedTally, AddsNumbersOfAnyWidthAndCount) {
+  Rng rng(1, "", 0, "bytes");
+  for (uint32_t bytes = 1; bytes <= 8; ++bytes) {
+    for (size_t count = 0; count < 80; ++count) {
+      std::vector<char> from(count * bytes);
+      std::vector<uint64_t> sums(count, 7), expected = sums;
+      for (size_t i = 0; i < from.size(); ++i) {
+        const uint64_t byte = rng.Below(256);
+        from[i] = static_cast<char>(byte);
+        expected[i / bytes] += byte << (i % bytes * 8);
+      }
+      AddUnsigned(from.data(), bytes, /*subtract=*/false, absl::MakeSpan(sums));
+      ASSERT_EQ(sums, expected);
+      AddUnsigned(from.data(), bytes, /*subtract=*/true, absl::MakeSpan(sums));
+      ASSERT_EQ(sums, std::vector<uint64_t>(count, 7));
+    }
+  }
+}
+
+TEST(PackedTally, IsMaskedAlikeInOnePassAndInTwo) {
+  for (const uint32_t others : {0, 3, 130}) {
+    Masks masks("binding");
+    for (uint32_t i = 0; i < others; ++i) masks.AddPair("secret", 1, 2 * i);
+    Tally tally;
+    tally.entries() = {{"a", {1, {1, 2}}},
+                       {"b", {1, std::vector<uint64_t>(2501, 9), 5}},
+                       {"c", {1, {}, 3}},
+                       {"d", {2, {3, 4}}}};
+    const v1::Tally message = masks.ToMaskedProto(tally);
+    masks.Apply(tally);
+    EXPECT_TRUE(message.SerializeAsString() ==
+                tally.ToProto().SerializeAsString())
+        << others;
   }
 }
 

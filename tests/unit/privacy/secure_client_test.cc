@@ -29,8 +29,9 @@ TEST(SecureClient, SendsOnlyMaskedNumbersWhoseSumOpens) {
   EXPECT_EQ(sent.local_steps(), 0);
   EXPECT_TRUE(sent.scalars().empty());
   EXPECT_NE(Tally::FromProto(sent.tally())->Counts(kClientsEntry)[1], 0);
+  Tally own;
   ASSERT_OK_AND_ASSIGN(const auto total,
-                       AnswerOfTally(sum.config, sum.tally, 3));
+                       AnswerOfTally(sum.config, sum.tally, 3, own));
   EXPECT_EQ(total.weight(), 3);
   EXPECT_THAT(total.scalars(), ElementsAre(Pair("loss", 1)));
 }
