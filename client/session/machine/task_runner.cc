@@ -5,7 +5,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "client/session/discretion.h"
 #include "client/session/machine/same_work.h"
 #include "client/session/site.h"
@@ -224,13 +223,7 @@ void TaskRunner::OnComputed(v1::UpdateReady result) {
     // A site that refuses a sum's clients still offers keys for the next sum,
     // so the steps of a secure sum do not reset the count.
     over_limit_ = 0;
-    const auto& scalars = result.scalars();
-    step_->Log(
-        LogLevel::kInfo,
-        absl::StrCat("done: ", JobName(), ", ",
-                     SecondsText(absl::Seconds(result.seconds())),
-                     scalars.empty() ? "" : ", ",
-                     absl::StrJoin(scalars, ", ", absl::PairFormatter(" "))));
+    LogResult(result);
   }
   result.set_base_version(job_->work.model_version());
   result.set_contributors(1);
@@ -239,6 +232,25 @@ void TaskRunner::OnComputed(v1::UpdateReady result) {
   job_->stage = Stage::kComputed;
   MaybeSendAnswer();
   MaybeTrainAhead();
+}
+
+void TaskRunner::LogResult(const v1::UpdateReady& result) {
+  std::string metrics;
+  for (const auto& [name, value] : result.scalars()) {
+    absl::StrAppend(&metrics, ", ", name, " ", value);
+  }
+  const v1::Task& work = job_->work;
+  if (work.kind() != v1::TRAIN || work.question().empty() ||
+      !work.payloads().empty()) {
+    return step_->Log(
+        LogLevel::kInfo,
+        absl::StrCat("done: ", JobName(), ", ",
+                     SecondsText(absl::Seconds(result.seconds())), metrics));
+  }
+  // Trees ask a question for each level, and do not say which is the last.
+  const std::string line = absl::StrCat("started: ", JobName(), metrics);
+  if (std::exchange(last_started_, line) != line)
+    step_->Log(LogLevel::kInfo, line);
 }
 
 // Sends the job's result or failure, if it has one. Repeating it is harmless.
@@ -286,6 +298,7 @@ void TaskRunner::OnDisconnected() {
 
 void TaskRunner::OnJoined(JoinedRun::Change change) {
   using Change = JoinedRun::Change;
+  last_started_.clear();
   if (job_ && change == Change::kTerm && IsReusable()) {
     job_->wanted = false;
   } else if (job_ && change != Change::kNone) {

@@ -102,6 +102,7 @@ class TaskRunner {
   void Resume();
   void EndTransfer(const absl::Status& status);
   void OnComputed(v1::UpdateReady result);
+  void LogResult(const v1::UpdateReady& result);
   void MaybeSendAnswer();
   void Fail(const absl::Status& error);
   void ReleaseTensors();
@@ -121,7 +122,8 @@ class TaskRunner {
   int over_limit_ = 0;  // Tasks in a row.
   // The round whose result a secure sum has measured but not yet masked.
   std::optional<int64_t> measured_round_;
-  int64_t ahead_round_ = 0;  // The round that is being trained ahead, or 0.
+  std::string last_started_;  // A line that LogResult does not repeat.
+  int64_t ahead_round_ = 0;   // The round that is being trained ahead, or 0.
 };
 
 }  // namespace parley::session_internal
