@@ -50,7 +50,8 @@ absl::Status TaskJob::TakeChunks(const ParameterSpec& spec, LoopModel* loop,
   PARLEY_ASSIGN_OR_RETURN(ChunkSink* const sink, Sink(spec, loop));
   if (trains_on_copy && chunks.size() == 1 &&
       handler_.result == TaskHandler::Result::kUpdate) {
-    PARLEY_ASSIGN_OR_RETURN(const bool adopted, download_.Adopt(chunks[0]));
+    PARLEY_ASSIGN_OR_RETURN(const bool adopted,
+                            download_.MaybeAdopt(chunks[0]));
     if (adopted) return absl::OkStatus();
   }
   return WriteAll(chunks, *sink);

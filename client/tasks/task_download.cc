@@ -48,7 +48,7 @@ absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec,
   return &sink_.emplace(std::move(targets));
 }
 
-absl::StatusOr<bool> TaskDownload::Adopt(v1::Chunk& chunk) {
+absl::StatusOr<bool> TaskDownload::MaybeAdopt(v1::Chunk& chunk) {
   if (!sink_ || payloads_.size() != 1 || payloads_[0].is_slice()) return false;
   ParameterVector& model = payloads_[0];
   const size_t size = chunk.data().size();

@@ -32,7 +32,7 @@ class TaskDownload {
                                   LoopModel* loop = nullptr);
   // If the chunk is the whole model in its dtype, takes its memory, checks it
   // as the sink does, and returns true. Call Sink first.
-  absl::StatusOr<bool> Adopt(v1::Chunk& chunk);
+  absl::StatusOr<bool> MaybeAdopt(v1::Chunk& chunk);
   uint64_t received() const;  // In bytes.
 
   // Brings the bench's held model up to date, and decodes a compressed model.

@@ -77,6 +77,7 @@ struct TaskHandler {
 
 struct TaskInput {
   const v1::Task& task;
+  // Before you pass one to a trainer, see TaskJob::TakeChunks on alignment.
   std::vector<ParameterVector>& payloads;  // As task.payloads() lists them.
   TrainTask for_trainer;
   Workbench& bench;

@@ -36,7 +36,8 @@ class StagedUpdate {
 
   const v1::UpdateReady& header() const { return header_; }
   // Returns a payload's bytes, which are final once the update is complete. A
-  // coded payload has been decoded by then.
+  // coded payload has been decoded by then. After MaybeAdopt, they are aligned
+  // only for their dtype.
   const char* payload(int index) const { return data_ + begins_[index]; }
 
   uint64_t bytes() const { return total_; }  // over all payloads
