@@ -11,5 +11,6 @@ add_subdirectory(identity EXCLUDE_FROM_ALL)
 add_subdirectory(margin EXCLUDE_FROM_ALL)
 add_subdirectory(noise EXCLUDE_FROM_ALL)
 add_subdirectory(secure_floor EXCLUDE_FROM_ALL)
-add_custom_target(benches DEPENDS bare_rounds bare_trees step_bench bulk_bench exchange_bench identity_bench margin_bench
+add_custom_target(benches DEPENDS bare_average bare_rounds bare_trees
+  step_bench bulk_bench exchange_bench identity_bench margin_bench
   codec_bench noise_bench secure_floor parley parley-server idle-clients idle-peer packet-relay)

@@ -15,7 +15,7 @@ average" is the p50 of exact_average over that of the row: how many times faster
 
 --gloo prints another table: both plans of the exact average, torch.distributed's
 gloo (gloo_average.py) and one-peer gossip, one after another on four fixed paths.
-PYTHON is an interpreter that has PyTorch.
+PYTHON is an interpreter that has PyTorch. The last row is bare/bare_average.cc.
 
 Without --rate and --delay over loopback, where the processor is the network. With
 them over network namespaces: network.py says what is modelled. A star marks rows
@@ -224,6 +224,11 @@ def compare_with_gloo(args: argparse.Namespace) -> None:
         path = f"{rate / 1e6:g} Mb/s, {1e3 * delay:g} ms" if rate else "loopback"
         print(f"| {peers}, {mib:g} MiB, {path} | {gloo:.3f} | {ours:.3f} | {gloo / ours:.2f} | "
               f"{ring:.3f} | {gossip:.3f} | {100 * results[0][1]:.0f} % |", flush=True)
+        if not rate:
+            bare = float(subprocess.check_output(
+                [f"{args.bin}/bare_average", *map(str, (parameters, peers, rounds))],
+                timeout=PATIENCE))
+            print(f"| the same on bare sockets | | {bare:.3f} | {gloo / bare:.2f} | | | |")
 
 
 def predict(bin_dir, graph, peers, size, rate, latency):
@@ -277,6 +282,8 @@ def main():
     args = parser.parse_args()
     if args.congestion and not args.gloo:
         parser.error("--congestion needs --gloo")
+    if args.gloo and not os.path.exists(f"{args.bin}/bare_average"):
+        parser.error("--gloo needs the programs of the build target `benches`")
     namespaces = args.rate is not None or args.delay is not None
     reason = network.why_not() if namespaces or args.gloo else ""
     if reason:
