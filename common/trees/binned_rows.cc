@@ -6,7 +6,6 @@
 #include <numeric>
 #include <utility>
 
-#include "common/kernels/wide_vectors.h"
 #include "common/trees/dense_rows.h"
 
 namespace parley {
@@ -33,39 +32,27 @@ bool FitsIntoBytes(const Batch<float>& rows, const v1::TreeStart& start) {
   return fits;
 }
 
-// Adds `pair` to N different slots. All loads come first, so that none of them
-// waits for a store.
-template <size_t N>
-void AddToSlots(GradientPair pair, const uint16_t* slots, uint64_t* histogram) {
-  uint64_t* at[N];
-  GradientPair sums[N];
-#pragma GCC unroll 8
-  for (size_t i = 0; i < N; ++i) {
-    at[i] = histogram + size_t{2} * slots[i];
-    std::memcpy(&sums[i], at[i], sizeof pair);
-    sums[i] += pair;
-  }
-#pragma GCC unroll 8
-  for (size_t i = 0; i < N; ++i) std::memcpy(at[i], &sums[i], sizeof pair);
-}
-
-void AddRowsToSlots(const uint16_t* slots, size_t features,
-                    absl::Span<const uint32_t> rows, const GradientPair* pairs,
-                    uint64_t* histogram) {
+template <typename Code>
+void AddRowsToSlots(const Code* codes, absl::Span<char* const> slots,
+                    absl::Span<const uint32_t> rows,
+                    const GradientPair* pairs) {
   constexpr size_t kAhead = 12;  // Rows that are on their way into the cache.
-  constexpr int kAtOnce = 6;     // Their addresses fit into registers.
-  for (const uint32_t* row = rows.begin(); row != rows.end(); ++row) {
-    const size_t ahead = row[std::min<size_t>(kAhead, rows.end() - row - 1)];
+  const size_t features = slots.size();
+  for (size_t i = 0; i < rows.size(); ++i) {
+    const size_t ahead = rows[std::min(i + kAhead, rows.size() - 1)];
     __builtin_prefetch(pairs + ahead);
-    __builtin_prefetch(slots + ahead * features);
-    __builtin_prefetch(slots + ahead * features + features - 1);
-    const GradientPair pair = pairs[*row];
-    const uint16_t* slot = slots + *row * features;
-    const uint16_t* const end = slot + features;
-    for (; slot != end - features % kAtOnce; slot += kAtOnce) {
-      AddToSlots<kAtOnce>(pair, slot, histogram);
+    __builtin_prefetch(codes + ahead * features);
+    __builtin_prefetch(codes + ahead * features + features - 1);
+    const GradientPair pair = pairs[rows[i]];
+    const Code* const row = codes + rows[i] * features;
+#pragma GCC unroll 8
+    for (size_t f = 0; f < features; ++f) {
+      char* const slot = slots[f] + row[f] * sizeof pair;
+      GradientPair sum;
+      std::memcpy(&sum, slot, sizeof sum);
+      sum += pair;
+      std::memcpy(slot, &sum, sizeof sum);
     }
-    for (; slot != end; ++slot) AddToSlots<1>(pair, slot, histogram);
   }
 }
 
@@ -81,31 +68,23 @@ std::vector<int32_t> FirstSlots(const v1::TreeStart& start) {
 
 BinnedRows::BinnedRows(const Batch<float>& rows, const v1::TreeStart& start)
     : rows_(rows.rows), first_slots_(FirstSlots(start)) {
-  if (!FitsIntoBytes(rows, start)) bins_.emplace<std::vector<uint16_t>>();
+  if (!FitsIntoBytes(rows, start)) codes_.emplace<Codes<uint16_t>>();
   std::vector<absl::Span<const float>> edges;
-  for (int f = 0; f < start.features_size(); ++f) {
-    edges.emplace_back(start.features(f).edges());
-    if (f == 0 || first_slots_[f + 1] - bands_.back().first_slot > 1 << 16) {
-      bands_.push_back({first_slots_[f]});
-    }
-    ++bands_.back().features;
+  for (const auto& feature : start.features()) {
+    edges.emplace_back(feature.edges());
   }
-  for (Band& band : bands_) band.slots.resize(rows_ * band.features);
-  const auto fill = [&]<typename Bin>(std::vector<Bin>& bins) {
-    bins.resize(rows_ * edges.size());
+  const auto fill = [&]<typename Code>(Codes<Code>& codes) {
+    codes.by_row.resize(rows.rows * edges.size());
+    codes.by_feature.resize(codes.by_row.size());
     ForEachDenseRow(rows, [&](int64_t row, const float* values) {
-      size_t f = 0;
-      for (Band& band : bands_) {
-        for (size_t i = 0; i < band.features; ++i, ++f) {
-          const int bin = BinOfValue(edges[f], values[f]);
-          bins[f * rows_ + row] = static_cast<Bin>(bin);
-          band.slots[row * band.features + i] =
-              static_cast<uint16_t>(first_slots_[f] - band.first_slot + bin);
-        }
+      for (size_t f = 0; f < edges.size(); ++f) {
+        const auto code = static_cast<Code>(BinOfValue(edges[f], values[f]));
+        codes.by_row[row * edges.size() + f] = code;
+        codes.by_feature[f * rows.rows + row] = code;
       }
     });
   };
-  std::visit(fill, bins_);
+  std::visit(fill, codes_);
 }
 
 bool BinnedRows::HasBin(int feature, int bin) const {
@@ -116,12 +95,16 @@ bool BinnedRows::HasBin(int feature, int bin) const {
 void BinnedRows::AddToHistogram(absl::Span<const uint32_t> rows,
                                 const GradientPair* pairs,
                                 uint64_t* histogram) const {
-  for (const Band& band : bands_) {
-    WithWideVectors([&] {
-      AddRowsToSlots(band.slots.data(), band.features, rows, pairs,
-                     histogram + int64_t{2} * band.first_slot);
-    });
+  std::vector<char*> slots;
+  for (size_t f = 0; f + 1 < first_slots_.size(); ++f) {
+    slots.push_back(
+        reinterpret_cast<char*>(histogram + int64_t{2} * first_slots_[f]));
   }
+  std::visit(
+      [&](const auto& codes) {
+        AddRowsToSlots(codes.by_row.data(), slots, rows, pairs);
+      },
+      codes_);
 }
 
 size_t BinnedRows::Split(const v1::TreeOutline::Split& split,
@@ -131,20 +114,20 @@ size_t BinnedRows::Split(const v1::TreeOutline::Split& split,
   std::vector<uint8_t> goes_left(missing + 1);
   std::fill_n(goes_left.begin(), split.bin() + 1, 1);
   goes_left[missing] = split.missing_left() ? 1 : 0;
-  const auto divide = [&](const auto& bins) {
-    const auto* const column = bins.data() + feature * rows_;
-    uint32_t* const front = rows.data();
-    size_t seen = 0, left = 0;
-#pragma GCC unroll 4
+  const auto divide = [&](const auto& codes) {
+    const auto* const column = codes.by_feature.data() + feature * rows_;
+    uint32_t* left = rows.data();
+    uint32_t* right = scratch;
     for (const uint32_t row : rows) {
       const size_t is_left = goes_left[column[row]];
-      front[left] = scratch[seen++ - left] = row;
+      *left = *right = row;
       left += is_left;
+      right += 1 - is_left;
     }
-    std::copy_n(scratch, seen - left, front + left);
-    return left;
+    std::copy(scratch, right, left);
+    return static_cast<size_t>(left - rows.data());
   };
-  return std::visit(divide, bins_);
+  return std::visit(divide, codes_);
 }
 
 bool RowPartition::Follow(const BinnedRows& rows, const v1::TreeOutline& tree,

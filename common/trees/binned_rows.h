@@ -41,19 +41,16 @@ class BinnedRows {
                uint32_t* scratch) const;
 
  private:
-  // Consecutive features whose slots can be numbered in 16 bits. A histogram
-  // then needs no lookup for each feature.
-  struct Band {
-    int32_t first_slot;
-    size_t features = 0;
-    std::vector<uint16_t> slots = {};  // Row by row, relative to `first_slot`.
+  // Histograms read whole rows, and splits read one feature.
+  template <typename Code>
+  struct Codes {
+    std::vector<Code> by_row;
+    std::vector<Code> by_feature;
   };
 
   int64_t rows_;
   std::vector<int32_t> first_slots_;
-  std::vector<Band> bands_;
-  // The bins feature by feature, which is how splits read them.
-  std::variant<std::vector<uint8_t>, std::vector<uint16_t>> bins_;
+  std::variant<Codes<uint8_t>, Codes<uint16_t>> codes_;
 };
 
 // Which rows are in each node of one tree. Thread-compatible.
