@@ -248,9 +248,9 @@ void TaskRunner::LogResult(const v1::UpdateReady& result) {
                      SecondsText(absl::Seconds(result.seconds())), metrics));
   }
   // Trees ask a question for each level, and do not say which is the last.
-  const std::string line = absl::StrCat("started: ", JobName(), metrics);
-  if (std::exchange(last_started_, line) != line)
-    step_->Log(LogLevel::kInfo, line);
+  if (std::exchange(logged_round_, job_->id.round()) != job_->id.round()) {
+    step_->Log(LogLevel::kInfo, absl::StrCat("started: ", JobName(), metrics));
+  }
 }
 
 // Sends the job's result or failure, if it has one. Repeating it is harmless.
@@ -298,7 +298,7 @@ void TaskRunner::OnDisconnected() {
 
 void TaskRunner::OnJoined(JoinedRun::Change change) {
   using Change = JoinedRun::Change;
-  last_started_.clear();
+  logged_round_.reset();
   if (job_ && change == Change::kTerm && IsReusable()) {
     job_->wanted = false;
   } else if (job_ && change != Change::kNone) {

@@ -122,8 +122,8 @@ class TaskRunner {
   int over_limit_ = 0;  // Tasks in a row.
   // The round whose result a secure sum has measured but not yet masked.
   std::optional<int64_t> measured_round_;
-  std::string last_started_;  // A line that LogResult does not repeat.
-  int64_t ahead_round_ = 0;   // The round that is being trained ahead, or 0.
+  std::optional<int64_t> logged_round_;  // LogResult has reported its start.
+  int64_t ahead_round_ = 0;  // The round that is being trained ahead, or 0.
 };
 
 }  // namespace parley::session_internal
