@@ -96,7 +96,7 @@ class TreesTest(SiteCase):
         summary = self.summary(server.folder)
         self.assertEqual((summary["rows"], summary["sites"]),
                          (600, [{"site": name, "rounds": 6} for name in SITES]))
-        self.assertEqual((self.folder / "east.log").read_text().count("training of round 2,"), 1)
+        self.assertEqual((self.folder / "east.log").read_text().count("training of round 2"), 1)
         final = next((self.folder / "east").rglob("*.safetensors"))
         self.assertEqual(self.hash_of(final), self.hash_of(pooled))
         self.assertEqual(len(self.parley("predict", str(final), "new.csv").splitlines()), 401)
