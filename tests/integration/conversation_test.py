@@ -12,8 +12,10 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import functools
+import json
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import unittest
@@ -27,11 +29,11 @@ sys.path.insert(0, str(HERE.parent / "support"))
 from conversations import (  # noqa: E402
     PATIENCE, Line, Script, Service, data_of, hash_model, read_conversation)
 from folders import TestFolder  # noqa: E402
-from processes import Server  # noqa: E402
+from processes import Server, rounds_of  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = HERE.parent / "released"
-RECORDED = [path for release in ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+RECORDED = [path for release in ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
             for path in sorted((RELEASED / release / "conversations").glob("*.txt"))]
 # Others each time, for people, or unknown to the release that hears it, which
 # passes it over.
@@ -145,7 +147,8 @@ class ConversationTest(unittest.TestCase):
                 self.all_at_once(plays)
                 self.assertEqual([server.wait(), *(p.wait(PATIENCE) for p in peers)],
                                  [0] * (1 + len(peers)))
-                self.assertEqual(hash_model(model), said.model)
+                if said.model != "-":  # A validation leaves no model.
+                    self.assertEqual(hash_model(model), said.model)
 
     def test_our_clients_with_a_released_coordinator(self) -> None:
         for path in RECORDED:
@@ -169,6 +172,27 @@ class ConversationTest(unittest.TestCase):
                 self.assertEqual([p.wait(PATIENCE) for p in processes], [0] * len(processes))
                 if exchanges(clients):  # else it is the coordinator's
                     self.assertEqual(hash_model(self.model(names[0])), said.model)
+
+    def test_released_peers_finish_their_run_with_our_resumed_coordinator(self) -> None:
+        release, name = RELEASED / "0.5.0", "interrupted_gossip"
+        run = shutil.copytree(release / name, self.folder / name)
+        with contextlib.ExitStack() as stack:
+            server = stack.enter_context(Server(BIN, release / f"{name}.textproto", run,
+                                                "--resume", "--log", f"{run}.log"))
+            plays = []
+            for lines in read_conversation(release / f"{name}.txt").by_client().values():
+                client = ReleasedClient(server.address)
+                script = stack.enter_context(Script(">", client.hear, client.amend))
+                plays.append((script, functools.partial(script.play, lines, client.dial_by)))
+            self.all_at_once(plays)
+            self.assertEqual(server.wait(), 0)
+        self.assertNotIn("damaged", pathlib.Path(f"{run}.log").read_text())
+        before, rounds = rounds_of(release / name), rounds_of(run)
+        self.assertEqual(rounds[:len(before)], before)
+        last = json.loads((release / "expected.json").read_text())["last_round"][name]
+        self.assertEqual({key: rounds[-1][key] for key in last}, last)
+        self.assertEqual([(r["round"], len(r["counted"])) for r in rounds],
+                         [(i + 1, len(plays)) for i in range(last["round"])])
 
     def all_at_once(self, plays: list[tuple[Script, Callable[[], None]]]) -> None:
         with concurrent.futures.ThreadPoolExecutor(len(plays)) as pool:

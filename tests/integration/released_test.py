@@ -127,5 +127,9 @@ class Released04Test(ReleasedTest):
     test_local_tensors_go_on = None  # type: ignore[assignment]  # It has no such run.
 
 
+class Released05Test(Released04Test):
+    release = "0.5.0"
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -15,6 +15,7 @@ from __future__ import annotations
 import itertools
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import threading
@@ -71,6 +72,14 @@ data { train { regression { rows: 60 features: 3 } } partition { parts: 2 } }
     "formula": """model { logistic {} } local { newton {} } cohort { min: 2 }
 data { formula: "sick ~ smoker + I(discharged - admitted)" where: "age > 40" }
 """,
+    # Releases after 0.4 have these runs, whose peers send each other different payloads.
+    "gossip_push_sum": GOSSIP.replace("ring {} }", "one_peer_exponential {} } push_sum {}"),
+    "gossip_tracking": GOSSIP.replace("ring {} }", "ring {} } gradient_tracking {}"),
+    "gossip_choco": GOSSIP.replace("softmax {}", "mlp { hidden: 16 }")
+    .replace("ring {} }", "ring {} } choco { compress { ratio: 4 } }"),
+    "gossip_outer": GOSSIP.replace("ring {} }", "ring {} } average_every: 2 "
+                                   "outer { step_size: 0.7 momentum: 0.5 }"),
+    "gossip_ring_average": GOSSIP,  # Its peers have PARLEY_ALL_TO_ALL=0.
 }
 
 
@@ -84,7 +93,7 @@ class Relay:
         self.address = ""
         self.lines: list[Line] = []
 
-    def _keep(self, line: Line) -> None:
+    def keep(self, line: Line) -> None:
         if not passes(line.message):
             with self._mutex:
                 self.lines.append(line)
@@ -101,32 +110,33 @@ class Relay:
                     if call == "Session" and message.register.peer_address:
                         self._peers[who] = message.register.peer_address
                         message.register.peer_address = self.address
-                    self._keep(Line(who, call, ">", message))
+                    self.keep(Line(who, call, ">", message))
                     yield message
             except grpc.RpcError:
                 pass  # hung up
-            self._keep(Line(who, call, ">", None))
+            self.keep(Line(who, call, ">", None))
 
         with grpc.insecure_channel(to) as channel:
             for message in dial(channel, call, said()):
-                self._keep(Line(who, call, "<", message))
+                self.keep(Line(who, call, "<", message))
                 yield message
-        self._keep(Line(who, call, "<", None))
+        self.keep(Line(who, call, "<", None))
 
 
-def record(bin_dir: str, folder: pathlib.Path, name: str) -> None:
+def record(bin_dir: str, folder: pathlib.Path, name: str, text: str) -> None:
     run_file = folder / f"{name}.textproto"
-    run_file.write_text(RUNS[name])
+    run_file.write_text(text)
+    env = os.environ | ({"PARLEY_ALL_TO_ALL": "0"} if name == "gossip_ring_average" else {})
     with TestFolder() as temp, Server(bin_dir, str(run_file), f"{temp}/run") as server:
         relay = Relay(server.address)
         with Service(relay.answer) as service:
             relay.address = service.address
-            saves = name in ("gossip", "final_model")
+            saves = name.startswith("gossip") or name == "final_model"
             clients = [subprocess.Popen(
                 [f"{bin_dir}/parley-client", "--server", service.address,
                  "--name", f"client-{i + 1:04}", "--data", data_of(run_file, i),
-                 *(["--save-model", f"{temp}/{i}.safetensors"] if saves else [])])
-                for i in range(1 if name == "final_model" else 2)]
+                 *(["--save-model", f"{temp}/{i}.safetensors"] if saves else [])], env=env)
+                for i in range(1 if name in ("final_model", "validation") else 2)]
             codes = [client.wait() for client in clients] + [server.wait()]
         if any(codes):
             sys.exit(f"{name}: exit codes {codes}")
@@ -134,15 +144,23 @@ def record(bin_dir: str, folder: pathlib.Path, name: str) -> None:
         model = pathlib.Path(temp, "0.safetensors")
         if not model.exists():
             model = server.folder / "model.safetensors"
-        said = Conversation(relay.lines, hash_model(model))
+        said = Conversation(relay.lines, "-" if name == "validation" else hash_model(model))
+    # A peer hangs up if it is dialled before it knows the membership. A replay cannot repeat that.
+    if sum(line.call == "Exchange" and line.message is not None and line.message.HasField("hello")
+           for line in said.lines) > 2:
+        return record(bin_dir, folder, name, text)
     (folder / f"{name}.txt").write_text(str(said))
 
 
 def main(bin_dir: str, folder: str) -> None:
     os.environ["PARLEY_ISA"] = "avx2"  # whose numbers all machines have that run the tests
     pathlib.Path(folder).mkdir(parents=True, exist_ok=True)
-    for name in RUNS:
-        record(bin_dir, pathlib.Path(folder), name)
+    # Its run file contains the model of an earlier run. With a second client, the tasks' phases
+    # would depend on which client arrives first.
+    validation = pathlib.Path(folder, "../validation/written.textproto").read_text()
+    runs = {**RUNS, "validation": re.sub(r"cohort {[^}]*}", "cohort { min: 1 }", validation)}
+    for name, text in runs.items():
+        record(bin_dir, pathlib.Path(folder), name, text)
 
 
 if __name__ == "__main__":
