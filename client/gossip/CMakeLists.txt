@@ -9,6 +9,8 @@ add_library(parley_client_gossip STATIC
   algorithms/gradient_tracking.cc
   algorithms/outer_step.cc
   byte_chunks.cc
+  checkpoints/checkpoint_store.cc
+  checkpoints/resume_point.cc
   edge_plan.cc
   ensemble.cc
   exact_average.cc
@@ -18,9 +20,11 @@ add_library(parley_client_gossip STATIC
   machine/all_to_all.cc
   machine/average_ledger.cc
   machine/average_round.cc
+  machine/checkpoint_ballot.cc
   machine/edge_ledger.cc
   machine/edge_round.cc
   machine/epoch.cc
+  machine/evaluation_round.cc
   machine/gossip_machine.cc
   machine/model_copier.cc
   machine/neighbour_links.cc
@@ -39,6 +43,7 @@ add_library(parley_client_gossip STATIC
   peer_dialer.cc
   peer_report.cc
   peer_state.cc
+  row_weigher.cc
   vectors.cc
 )
 target_link_libraries(parley_client_gossip PUBLIC

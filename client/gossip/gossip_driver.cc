@@ -9,12 +9,15 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "client/gossip/lane.h"
 #include "client/gossip/link_events.h"
 #include "common/base/lifetime.h"
 #include "common/base/log_budget.h"
 #include "common/base/printable.h"
+#include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -27,7 +30,47 @@ GossipMachineOptions ForTheAverage(GossipMachineOptions options) {
   options.first_round = options.rounds + 1;
   options.start_wait = std::min(
       options.start_wait, GossipMachine::kAloneAfter * options.edge_timeout);
+  options.resumes = options.saves = false;
+  options.settings.Clear();
   return options;
+}
+
+v1::PeerCheckpoint HeadOf(int64_t epoch, int64_t graph_epoch, int64_t round,
+                          const std::vector<std::string>& names, int index) {
+  v1::PeerCheckpoint head;
+  head.set_epoch(epoch);
+  head.set_round(round);
+  head.set_graph_epoch(graph_epoch);
+  head.set_index(index);
+  head.set_peers(static_cast<int>(names.size()));
+  head.set_names_hash(Checksum(absl::StrJoin(names, " ")));
+  return head;
+}
+
+// Loads the checkpoint to resume from, or records that the run is at its start.
+absl::Status Restore(CheckpointStore& store, GossipDriverOptions& options,
+                     PeerState& state) {
+  GossipMachineOptions& machine = options.machine;
+  const v1::PeerCheckpoint now = HeadOf(
+      machine.hello.epoch(), options.graph_epoch, machine.first_round - 1,
+      machine.names.list(), machine.hello.index());
+  const auto visit = [&state](StateVisitor& visitor) { state.Visit(visitor); };
+  if (const auto& from = options.resumes_from) {
+    PARLEY_RETURN_IF_ERROR(store.Load(*from, visit));
+    state.OnLoaded(machine.first_round,
+                   from->round() == now.round() &&
+                       from->graph_epoch() == now.graph_epoch() &&
+                       from->names_hash() == now.names_hash());
+    machine.resumes = true;
+    machine.rows = state.rows();
+  } else if (!machine.joins && now.round() == 0) {
+    // Training goes on without checkpoints, as it does if a later one fails.
+    const auto file = store.Write(now, visit);
+    const absl::Status saved =
+        file.ok() ? store.Commit(now, **file) : file.status();
+    if (!saved.ok()) LogWarning("cannot save a checkpoint: ", saved.message());
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -49,6 +92,7 @@ class GossipDriver::Impl {
         timer_(seams.clock, &sequence_, [this] { Wake(); }),
         training_(seams.work, seams.control, &sequence_),
         mixing_(seams.work, seams.control, &sequence_),
+        saving_(seams.work, seams.control, &sequence_),
         sequence_(seams.control) {
     if (!TraitsOf(options_.algorithm).pairs) return;
     pairwise_.emplace(options_.machine, seams.plan, options_.algorithm.seed,
@@ -156,7 +200,25 @@ class GossipDriver::Impl {
   }
   void Perform(gossip_effect::HangUp& e) { links_.erase(e.link); }
   void Perform(gossip_effect::Send& e) {
+    if (const v1::PeerHello* hello = HelloIn(e.message);
+        hello != nullptr && hello->has_resume_point()) {
+      StateCheckpoints(*(e.message.has_hello()
+                             ? e.message.mutable_hello()
+                             : e.message.mutable_reverse_hello())
+                            ->mutable_resume_point());
+    }
     if (PeerLink* link = LinkOf(e.link)) link->Send(e.message);
+  }
+  // A peer that has joined since has only older ones, and repeats those of the
+  // peer that it follows.
+  void StateCheckpoints(v1::ResumePoint& point) const {
+    const std::vector<v1::PeerCheckpoint> heads = seams_.checkpoints->List();
+    if (heads.empty()) return;
+    point.set_oldest(std::max(point.oldest(), heads.front().round()));
+    point.set_newest(std::max(point.newest(), heads.back().round()));
+  }
+  void Perform(gossip_effect::MetPeer& e) {
+    if (options_.on_met) options_.on_met(e.hello);
   }
   void Perform(gossip_effect::Arm& e) {
     if (PeerLink* link = LinkOf(e.link)) {
@@ -208,14 +270,21 @@ class GossipDriver::Impl {
     });
   }
   void Train(int64_t round) {
-    training_.Run([this, round]() -> Closure {
-      TrainTask task;
-      task.round = round;
-      task.client = options_.machine.hello.name();
+    TrainTask task;
+    task.round = round;
+    task.client = options_.machine.hello.name();
+    if (seams_.checkpoints != nullptr) {
+      task.state_round = round - 1;
+      task.keep_state_rounds = {machine_.checkpoint_round(), last_saved_};
+      for (const v1::PeerCheckpoint& head : seams_.checkpoints->List()) {
+        task.keep_state_rounds.push_back(head.round());
+      }
+    }
+    training_.Run([this, task = std::move(task)]() -> Closure {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
       return [this, result = std::move(result)] {
         if (result.ok()) round_.trained = *result;
-        Handle(gossip_event::Trained{result.status()});
+        Handle(gossip_event::Trained{result.status(), round_.trained.examples});
       };
     });
   }
@@ -238,6 +307,9 @@ class GossipDriver::Impl {
       if (!frees_staging) return [this] { FinishIfQuiet(); };
       return [this] { Handle(gossip_event::Staged{}); };
     });
+  }
+  void Perform(gossip_effect::Weigh& e) {
+    ChangeState([this, e] { state_->Weigh(e); });
   }
   void Perform(gossip_effect::Fold& e) {
     ChangeState([this, e] { state_->Fold(e); }, /*frees_staging=*/true);
@@ -286,9 +358,64 @@ class GossipDriver::Impl {
       }
       return [this, round, status, measured = std::move(measured)]() mutable {
         round_.measured = std::move(measured);
+        round_.evaluation_follows =
+            !pairs_ && status.ok() && machine_.IsEvaluated();
         TellRound(round);
         Handle(gossip_event::Mixed{status});
       };
+    });
+  }
+
+  void Perform(gossip_effect::EndEvaluation& e) {
+    mixing_.Run([this, e]() -> Closure {
+      return [this, average = state_->EndEvaluation(e.complete)]() mutable {
+        options_.on_evaluation(std::move(average));
+        FinishIfQuiet();
+      };
+    });
+  }
+  void Perform(gossip_effect::KeepBest& e) {
+    ChangeState([this, e] { state_->KeepBest(e.round); });
+  }
+
+  // The next round waits while the state is written, but not for the disk.
+  void Perform(gossip_effect::Save& e) {
+    last_saved_ = e.round;
+    const int64_t epoch = machine_.epoch();
+    const bool first = epoch == options_.machine.hello.epoch();
+    mixing_.Run([this, head = HeadOf(
+                           epoch, first ? options_.graph_epoch : epoch, e.round,
+                           machine_.names(), machine_.self())]() -> Closure {
+      const absl::Time begin = seams_.clock->Now();
+      auto file = seams_.checkpoints->Write(
+          head, [this](StateVisitor& visitor) { state_->Visit(visitor); });
+      return [this, head, begin, pause = seams_.clock->Now() - begin,
+              file = std::move(file)]() mutable {
+        Commit(head, std::move(file), begin, pause);
+      };
+    });
+  }
+  void Commit(const v1::PeerCheckpoint& head,
+              absl::StatusOr<std::unique_ptr<FileReplacer>> file,
+              absl::Time begin, absl::Duration pause) {
+    saving_.Run([this, head, file = std::move(file), begin,
+                 pause]() -> Closure {
+      const absl::Status status =
+          file.ok() ? seams_.checkpoints->Commit(head, **file) : file.status();
+      return [this, round = head.round(), status, begin, pause] {
+        if (!status.ok()) {
+          Say(LogLevel::kWarning,
+              absl::StrCat("cannot save a checkpoint of round ", round, ": ",
+                           status.message()));
+        }
+        Handle(gossip_event::Saved{round, pause, seams_.clock->Now() - begin});
+      };
+    });
+  }
+  void Perform(gossip_effect::Prune& e) {
+    saving_.Run([this, e, epoch = machine_.epoch()]() -> Closure {
+      seams_.checkpoints->Prune(epoch, e.stable, e.before);
+      return [this] { FinishIfQuiet(); };
     });
   }
 
@@ -306,10 +433,11 @@ class GossipDriver::Impl {
     round_ = GossipRound();
   }
 
-  void Perform(gossip_effect::Say& e) {
-    std::string text = Printable(e.text, kMostSaid);
+  void Perform(gossip_effect::Say& e) { Say(e.level, e.text); }
+  void Say(LogLevel level, absl::string_view line) {
+    std::string text = Printable(line, kMostSaid);
     if (!log_budget_.Take(seams_.clock->Now(), &text)) return;
-    options_.log ? options_.log(e.level, text) : Log(e.level, text);
+    options_.log ? options_.log(level, text) : Log(level, text);
   }
   void Perform(gossip_effect::Unreachable& e) {
     if (options_.on_unreachable) options_.on_unreachable(e);
@@ -335,7 +463,9 @@ class GossipDriver::Impl {
   }
 
   void FinishIfQuiet() {
-    if (!exit_ || training_.busy() || mixing_.busy() || !done_) return;
+    if (!exit_ || training_.busy() || mixing_.busy() || saving_.busy() ||
+        !done_)
+      return;
     links_.clear();
     if (exit_->ok() && !machine_.left() && state_->omega() == 0 &&
         machine_.round() > machine_.rounds()) {
@@ -366,6 +496,7 @@ class GossipDriver::Impl {
   std::map<uint64_t, std::unique_ptr<Connection>> links_;
   GossipRound round_;
   absl::Time round_began_;
+  int64_t last_saved_ = 0;  // It may not be in the store yet.
   LogBudget log_budget_;
   WakeTimer timer_;
 
@@ -374,6 +505,7 @@ class GossipDriver::Impl {
 
   Lane training_;
   Lane mixing_;
+  Lane saving_;        // syncs and deletes checkpoints
   Sequence sequence_;  // last: goes first
 };
 
@@ -414,9 +546,19 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
   options.machine.flows = traits.flows || !schedule.symmetric();
   if (traits.averages) options.machine.average_every = 1;
   options.machine.hello.set_schedule_hash(schedule.hash());
+  options.machine.saves = seams.checkpoints != nullptr;
+  options.machine.holds_average = HoldsAverage(options.algorithm);
+  if (options.algorithm.weighs_rows) {
+    using RowWeights = GossipMachineOptions::RowWeights;
+    options.machine.weights =
+        traits.averages ? RowWeights::kMean : RowWeights::kLargest;
+  }
   auto state = std::make_unique<PeerState>(
       options.algorithm, std::move(options.start), hello.index(),
       static_cast<int>(peers), options.machine.joins && options.machine.flows);
+  if (seams.checkpoints != nullptr) {
+    PARLEY_RETURN_IF_ERROR(Restore(*seams.checkpoints, options, *state));
+  }
   return std::unique_ptr<GossipDriver>(new GossipDriver(
       std::make_unique<Impl>(std::move(options), seams, std::move(state))));
 }
@@ -432,8 +574,12 @@ void GossipDriver::ChangeMembership(GossipMembership membership) {
 void GossipDriver::EndAfter(int64_t round) {
   impl_->Post(gossip_event::EndsEarly{round});
 }
-void GossipDriver::Stop(std::string reason) {
-  impl_->Post(gossip_event::StopRequested{std::move(reason)});
+void GossipDriver::Judge(gossip_event::Judged verdict) { impl_->Post(verdict); }
+void GossipDriver::SetMinimum(gossip_event::MinimumChanged minimum) {
+  impl_->Post(minimum);
+}
+void GossipDriver::Stop(std::string reason, bool restarts) {
+  impl_->Post(gossip_event::StopRequested{std::move(reason), restarts});
 }
 void GossipDriver::Leave(std::string reason) {
   impl_->Post(gossip_event::LeaveRequested{std::move(reason)});

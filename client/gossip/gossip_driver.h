@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "client/gossip/algorithms/algorithm.h"
+#include "client/gossip/checkpoints/checkpoint_store.h"
 #include "client/gossip/edge_plan.h"
 #include "client/gossip/machine/gossip_machine.h"
 #include "client/gossip/pairwise/pairwise_machine.h"
@@ -45,6 +47,7 @@ struct GossipRound {
   double neighbour_distance = 0;
   absl::Duration elapsed;                // of the round
   AverageDirectionReport measured = {};  // by RoundWatcher::AfterRound
+  bool evaluation_follows = false;       // on_evaluation is called next.
 };
 
 struct GossipDriverOptions {
@@ -54,9 +57,17 @@ struct GossipDriverOptions {
   AlgorithmOptions algorithm;
   SharedStrings addresses;  // of all peers
   ParameterVector start;    // this peer's initial model
+  int64_t graph_epoch = 0;  // of the first schedule
+  // The checkpoint in GossipDriverSeams::checkpoints to start from, if any.
+  std::optional<v1::PeerCheckpoint> resumes_from;
   // Both run on the node's sequence and must not block. `state` does not change
   // during the call.
   std::function<void(const GossipRound&, const PeerState& state)> on_round;
+  // Runs like on_round, with the peers' average after that round, or with null
+  // if they have not computed it. Needed if machine.settings ask for either.
+  std::function<void(std::shared_ptr<const ParameterVector>)> on_evaluation;
+  // Runs like on_round. Needed if machine.hello has a resume_point.
+  std::function<void(const v1::PeerHello&)> on_met;
   // Runs like on_round, if the unreachable neighbours change. May be null.
   std::function<void(const gossip_effect::Unreachable&)> on_unreachable;
   std::function<void(LogLevel, absl::string_view)> log;  // null: Log()
@@ -68,11 +79,12 @@ struct GossipDriverSeams {
   Clock* clock = nullptr;
   // Runs short closures that decide and send. Post must not run them inline.
   Executor* control = nullptr;
-  // Runs long closures that train and mix, two at a time.
+  // Runs long closures that train, mix and sync files, three at a time.
   Executor* work = nullptr;
   std::shared_ptr<EdgePlan> plan;  // of the first epoch; used on `control`
   Trainer* trainer = nullptr;
-  RoundWatcher* watcher = nullptr;  // may be null
+  RoundWatcher* watcher = nullptr;         // may be null
+  CheckpointStore* checkpoints = nullptr;  // may be null
 };
 
 // Create the driver, pass it to the transport that accepts links, Start it, and
@@ -80,7 +92,8 @@ struct GossipDriverSeams {
 class GossipDriver final : public PeerAcceptor {
  public:
   // Returns InvalidArgument if the algorithm does not support the schedule or a
-  // late join, or if the peer counts disagree.
+  // late join, or if the peer counts disagree. Passes on the errors of
+  // CheckpointStore::Load.
   static absl::StatusOr<std::unique_ptr<GossipDriver>> Create(
       GossipDriverOptions options, GossipDriverSeams seams);
   // Stops a running driver and waits for it. On a single-threaded executor,
@@ -93,7 +106,8 @@ class GossipDriver final : public PeerAcceptor {
   // permanently; or else the trainer's error.
   using Done = absl::AnyInvocable<void(absl::Status) &&>;
   void Start(Done done);
-  void Stop(std::string reason);
+  // `restarts` is as in gossip_event::StopRequested.
+  void Stop(std::string reason, bool restarts = false);
   // Leaves gracefully: completes the current round and any averages, then hands
   // over its mass in one more round if edges are flows. `done` gets OK and
   // left() is true; state() keeps what could not be handed over. Acts as Stop
@@ -104,8 +118,11 @@ class GossipDriver final : public PeerAcceptor {
   void ChangeMembership(GossipMembership membership);
 
   // Makes `round` the last one before the average, or the current round if
-  // `round` has passed. Not for ad_psgd. Thread-safe.
+  // `round` has passed or the algorithm is ad_psgd. Thread-safe.
   void EndAfter(int64_t round);
+  // These pass on what the coordinator says. Thread-safe.
+  void Judge(gossip_event::Judged verdict);
+  void SetMinimum(gossip_event::MinimumChanged minimum);
 
   PeerLinkListener* Accept(PeerOrigin origin,
                            std::unique_ptr<PeerLink> link) override;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/time/time.h"
 #include "client/gossip/edge_plan.h"
 #include "common/base/log.h"
 #include "parley/v1/peer.pb.h"
@@ -58,6 +59,7 @@ struct Prepared {};
 // Answers Train.
 struct Trained {
   absl::Status status;
+  double rows = 0;  // TrainResult::examples
 };
 // Answers Fold, KeepDoubt, TakeModel, OpenAllToAll and SumSegment: the staging
 // buffer is free again.
@@ -78,8 +80,26 @@ struct MembershipChanged {
 struct EndsEarly {
   int64_t last_round;
 };
+// Answers Save, once the checkpoint is on the disk or could not be written.
+struct Saved {
+  int64_t round;
+  absl::Duration pause;  // for which the peer could not train
+  absl::Duration total;  // until the file was synced
+};
+// As v1::PeerVerdict.
+struct Judged {
+  int64_t round;
+  int64_t best_round;
+};
+// The coordinator's minimum number of peers, and whether the run is below it.
+struct MinimumChanged {
+  int peers;
+  bool paused;
+};
 struct StopRequested {
   std::string reason;
+  // The peer is about to start again, so its neighbours must keep dialling.
+  bool restarts = false;
 };
 // The peer leaves after its next gossip round; a second one: at once.
 struct LeaveRequested {
@@ -88,14 +108,14 @@ struct LeaveRequested {
 
 }  // namespace gossip_event
 
-using GossipEvent =
-    std::variant<gossip_event::Started, gossip_event::Accepted,
-                 gossip_event::Received, gossip_event::PayloadEnded,
-                 gossip_event::Closed, gossip_event::Prepared,
-                 gossip_event::Trained, gossip_event::Staged,
-                 gossip_event::Mixed, gossip_event::TimerFired,
-                 gossip_event::MembershipChanged, gossip_event::EndsEarly,
-                 gossip_event::StopRequested, gossip_event::LeaveRequested>;
+using GossipEvent = std::variant<
+    gossip_event::Started, gossip_event::Accepted, gossip_event::Received,
+    gossip_event::PayloadEnded, gossip_event::Closed, gossip_event::Prepared,
+    gossip_event::Trained, gossip_event::Staged, gossip_event::Mixed,
+    gossip_event::TimerFired, gossip_event::MembershipChanged,
+    gossip_event::EndsEarly, gossip_event::Saved, gossip_event::Judged,
+    gossip_event::MinimumChanged, gossip_event::StopRequested,
+    gossip_event::LeaveRequested>;
 
 namespace gossip_effect {
 
@@ -143,6 +163,11 @@ struct Train {
 struct Prepare {
   int64_t round;
   bool plain = false;
+};
+// Multiplies the change that the local steps have made (gossip.weights).
+struct Weigh {
+  double factor;
+  double rows;  // of this peer, for its checkpoints
 };
 // Adds what was staged to what the round mixes in, with the edge's weight;
 // `omega` came with it. Of an average: the segment of this step.
@@ -208,6 +233,29 @@ struct ChangeEpoch {
 struct Mix {
   int64_t round;
 };
+// Ends the evaluation that follows a round. If it is `complete`, the peer holds
+// the average of all models, or their sum.
+struct EndEvaluation {
+  bool complete;
+};
+// Keeps that average as the best model.
+struct KeepBest {
+  int64_t round;
+};
+// Writes a checkpoint of the state after `round`.
+struct Save {
+  int64_t round;
+};
+// All peers have the checkpoint `stable` of this epoch, unless it is 0. The
+// others before the round `before` are of no further use.
+struct Prune {
+  int64_t stable;
+  int64_t before;
+};
+// A peer of this run has stated where it has resumed (PeerHello.resume_point).
+struct MetPeer {
+  v1::PeerHello hello;
+};
 struct Say {
   LogLevel level;
   std::string text;
@@ -237,6 +285,8 @@ using GossipEffect = std::variant<
     gossip_effect::KeepDoubt, gossip_effect::Settle,
     gossip_effect::CloseAverage, gossip_effect::TakeModel,
     gossip_effect::TakeNothing, gossip_effect::ChangeEpoch, gossip_effect::Mix,
+    gossip_effect::Weigh, gossip_effect::EndEvaluation, gossip_effect::KeepBest,
+    gossip_effect::Save, gossip_effect::Prune, gossip_effect::MetPeer,
     gossip_effect::Say, gossip_effect::Unreachable, gossip_effect::Exit>;
 
 }  // namespace parley

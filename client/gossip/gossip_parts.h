@@ -38,6 +38,17 @@ struct GossipMachineOptions {
   // or others may not know that it did not, for those who are gone to come
   // back, or for an epoch that goes on without them.
   absl::Duration epoch_wait = absl::ZeroDuration();
+  // The peer starts from its checkpoint of the round before `first_round`.
+  bool resumes = false;
+  bool saves = false;  // It has a place for checkpoints.
+  // The number of rounds by which its trainer must know of a checkpoint.
+  int checkpoint_notice = 0;
+  v1::PeerSettings settings = {};
+  int64_t evaluate_every = 0;  // evaluation.every
+  bool holds_average = false;  // As HoldsAverage.
+  // By what a peer's rows are divided to weigh its local change.
+  enum class RowWeights { kNone, kLargest, kMean } weights = RowWeights::kNone;
+  double rows = 0;  // Of this peer, if its checkpoint states them.
 };
 
 // Whether two steps are the same one.
@@ -91,6 +102,7 @@ struct Neighbour : PeerContact {
   uint64_t chunks = 0;   // moved by this link, as of the last poll
   std::optional<v1::PeerStep> ready;  // its unanswered request for a payload
   bool all_to_all = false;            // whether it supports that plan
+  bool completed = false;  // whether it has left after all its rounds
 
   bool IsReadyFor(const v1::PeerStep& step) const {
     return up && ready && SameStep(*ready, step);

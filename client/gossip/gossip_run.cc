@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/flags.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/features/run_gossip.h"
@@ -20,8 +21,8 @@
 namespace parley {
 namespace {
 
-uint64_t RunId(v1::RunConfig config, const ParameterVector& start,
-               const Membership& membership) {
+// Serializes all that peers must have alike in their run files.
+std::string CommonSettings(v1::RunConfig config) {
   config.mutable_data()->clear_train();
   config.mutable_data()->clear_test();
   config.mutable_data()->clear_held_out_by_content();  // Older peers lack it.
@@ -37,6 +38,12 @@ uint64_t RunId(v1::RunConfig config, const ParameterVector& start,
     out.SetSerializationDeterministic(true);
     (void)config.SerializeToCodedStream(&out);
   }
+  return text;
+}
+
+uint64_t RunId(const v1::RunConfig& config, const ParameterVector& start,
+               const Membership& membership) {
+  std::string text = CommonSettings(config);
   absl::StrAppend(&text, "\n", start.Hash(), "\n", membership.epoch);
   for (const GossipPeer& peer : membership.peers) {
     absl::StrAppend(&text, "\n", peer.name, " ", peer.address);
@@ -86,13 +93,14 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(run.spec, ModelSpecOf(config));
   GossipDriverOptions& node = run.node;
   node.algorithm = AlgorithmOptionsOf(config);
+  node.graph_epoch = membership.graph_epoch.value_or(membership.epoch);
   node.algorithm.tensors = TravellingSpec(run.spec).tensors();
   PARLEY_ASSIGN_OR_RETURN(
       run.schedule,
       Schedule::Create(
           GossipTopologyOf(config),
           {.seed = config.seed(),
-           .epoch = membership.epoch,
+           .epoch = node.graph_epoch,
            .peers = static_cast<int64_t>(membership.peers.size())}));
   PARLEY_ASSIGN_OR_RETURN(node.start, StartOf(config));
   std::vector<std::string> names, addresses;
@@ -104,6 +112,9 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
   node.addresses = std::move(addresses);
   node.machine.rounds = config.stop().rounds();
   node.machine.average_every = config.gossip().average_every();
+  node.machine.evaluate_every = config.evaluation().every();
+  // A loop saves its optimizer's state in the round of the checkpoint.
+  node.machine.checkpoint_notice = config.has_loop() ? 1 : 0;
   node.machine.edge_timeout = absl::Seconds(config.gossip().edge_seconds());
   v1::PeerHello& hello = node.machine.hello;
   hello.set_protocol_version(kProtocolVersion);
@@ -118,6 +129,25 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
   hello.set_all_to_all(all_to_all);
   hello.set_software(absl::StrCat("parley ", kVersion));
   return run;
+}
+
+void ResumeFromNewest(const CheckpointStore& checkpoints,
+                      GossipDriverOptions* node) {
+  const std::vector<v1::PeerCheckpoint> held = checkpoints.List();
+  if (held.empty() || held.back().round() == 0) return;
+  node->resumes_from = held.back();
+  node->machine.first_round = held.back().round() + 1;
+  LogInfo("resuming from this peer's checkpoint of step ", held.back().round());
+}
+
+uint64_t TrainingHash(v1::RunConfig config) {
+  config.clear_stop();
+  config.clear_limits();
+  config.clear_checkpoints();
+  config.clear_cohort();
+  config.clear_tags();
+  config.mutable_gossip()->clear_evaluate_average();
+  return Checksum(CommonSettings(std::move(config)));
 }
 
 }  // namespace parley

@@ -30,6 +30,10 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
            "data.columns in the run file, and rename columns that differ with "
            "csv:FILE,rename=OLD=NEW";
   }
+  if (ours.has_resume_point() && !InSameEpoch(ours, theirs)) {
+    return "a peer has restarted, and the peers have yet to agree on the "
+           "checkpoint to resume from";
+  }
   if (theirs.epoch() != ours.epoch()) {
     return absl::StrCat(
         "peers joined or left, and one side does not know yet (expected peer "

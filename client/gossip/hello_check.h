@@ -15,6 +15,12 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                                const v1::PeerHello& theirs,
                                const std::vector<std::string>& names);
 
+// Returns whether two peers have the same peer list and resume point.
+inline bool InSameEpoch(const v1::PeerHello& a, const v1::PeerHello& b) {
+  return a.epoch() == b.epoch() &&
+         a.resume_point().round() == b.resume_point().round();
+}
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_GOSSIP_HELLO_CHECK_H_

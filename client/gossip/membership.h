@@ -3,6 +3,7 @@
 #define PARLEY_CLIENT_GOSSIP_MEMBERSHIP_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,7 @@ struct GossipPeer {
 // The peers of one epoch, by index. A static list is epoch 0 and stays.
 struct Membership {
   int64_t epoch = 0;
+  std::optional<int64_t> graph_epoch = {};  // If it is not `epoch`.
   std::vector<GossipPeer> peers;
 };
 

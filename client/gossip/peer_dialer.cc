@@ -164,10 +164,11 @@ bool PeerDialer<Neighbour>::Fits(uint64_t link, const v1::PeerHello& hello) {
         accepted &&
         CrossesOwnDial(hello.index(), stranger->second.deadline - kDialTimeout);
     if (crossed) Drop(link);
+    if (options_.hello->has_resume_point()) Do(gossip_effect::MetPeer{hello});
     return !crossed;
   }
   // Who is in another epoch may be in ours soon.
-  const bool retry = hello.epoch() != options_.hello->epoch();
+  const bool retry = !InSameEpoch(hello, *options_.hello);
   if (retry) HearOfEpoch(link, hello);
   if (accepted && hello.average_only()) {  // not worth a warning
     SendGoodbye(link, reason, retry);
@@ -197,7 +198,10 @@ void PeerDialer<Neighbour>::HearOfEpoch(uint64_t link,
       return;
     }
     n.answered = true;
-    if (hello.epoch() > options_.hello->epoch()) {
+    // Peers from a list follow each other, so neither is ahead for good.
+    const bool listed = options_.hello->has_resume_point();
+    if (listed) Do(gossip_effect::MetPeer{hello});
+    if (!listed && hello.epoch() > options_.hello->epoch()) {
       n.ahead = true;
     } else if (accepted) {
       Do(gossip_effect::Send{link, options_.hello_to(n)});
@@ -317,8 +321,17 @@ int PeerDialer<Neighbour>::Closed(uint64_t link) {
 }
 
 template <typename Neighbour>
-void PeerDialer<Neighbour>::TellLeaving(absl::string_view reason) {
+void PeerDialer<Neighbour>::Broadcast(const v1::PeerMessage& message) {
+  for (const auto& [peer, n] : *options_.neighbours) {
+    if (n.up && !n.optional) Do(gossip_effect::Send{n.link, message});
+  }
+}
+
+template <typename Neighbour>
+void PeerDialer<Neighbour>::TellLeaving(absl::string_view reason,
+                                        bool completed) {
   v1::PeerMessage message;
+  message.mutable_leave()->set_completed(completed);
   message.mutable_leave()->set_reason(std::string(reason));
   for (const auto& [peer, n] : *options_.neighbours) {
     if (n.up) Do(gossip_effect::Send{n.link, message});

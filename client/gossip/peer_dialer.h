@@ -122,7 +122,9 @@ class PeerDialer {
   // The neighbour whose link it was, for Lost; −1: none.
   int Closed(uint64_t link);
   // Tells all neighbours whose links are up that this peer leaves.
-  void TellLeaving(absl::string_view reason);
+  void TellLeaving(absl::string_view reason, bool completed = false);
+  // Sends `message` over all links that are up, except the optional ones.
+  void Broadcast(const v1::PeerMessage& message);
   // Whether there was a link, which now is to be Lost.
   bool HangUp(int peer);
   // The link is gone, and dialled again later. Says so if it was up and there

@@ -13,8 +13,12 @@
 namespace parley {
 namespace {
 
+bool IsOnRing(const v1::PeerStep& step) {
+  return step.use() == v1::AVERAGE || step.use() == v1::EVALUATED_AVERAGE;
+}
+
 bool IsSegment(const v1::PeerStep& step) {
-  return step.use() == v1::AVERAGE || step.use() == v1::ALL_TO_ALL;
+  return IsOnRing(step) || step.use() == v1::ALL_TO_ALL;
 }
 
 // One that nobody else holds, of so many elements.
@@ -38,7 +42,8 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
                      int self, int peers, bool joins)
     : algorithm_(MakeAlgorithm(options, self, start.dtype(), start.elements())),
       traits_(TraitsOf(options)),
-      fused_(traits_.averages && !options.outer),
+      fused_(HoldsAverage(options) && !options.weighs_rows),
+      holds_average_(HoldsAverage(options)),
       self_(self),
       peers_(peers),
       x_(std::move(start)),
@@ -89,6 +94,11 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   return result;
 }
 
+void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
+  rows_ = weigh.rows;
+  if (weigh.factor != 1) ScaleBy(weigh.factor, &delta_);
+}
+
 // ------------------------------------------------------------------ rounds
 
 void PeerState::Prepare(int64_t round, bool plain) {
@@ -118,7 +128,7 @@ void PeerState::Prepare(int64_t round, bool plain) {
 }
 
 void PeerState::Fold(const gossip_effect::Fold& fold) {
-  if (fold.step.use() == v1::AVERAGE) {
+  if (IsOnRing(fold.step)) {
     return FoldSegment(fold.step, fold.omega);
   }
   Flow& flow = flows_[fold.peer];
@@ -347,6 +357,45 @@ ParameterVector PeerState::Model() const {
   return model;
 }
 
+// -------------------------------------------- evaluations and checkpoints
+
+std::shared_ptr<const ParameterVector> PeerState::EndEvaluation(bool complete) {
+  average_.reset();
+  if (!complete) return nullptr;
+  if (holds_average_ || peers_ == 1) {
+    if (omega_ != 0) average_ = std::make_shared<ParameterVector>(Model());
+  } else if (const double omega = MeanOmega(); omega != 0) {
+    // This rounds as the final average does.
+    ScaleBy(1.0 / peers_, &Mixed());
+    if (omega != 1) ScaleBy(1 / omega, mixed_.get());
+    average_ = std::move(mixed_);
+  }
+  return average_;
+}
+
+void PeerState::KeepBest(int64_t round) {
+  best_ = std::move(average_);
+  best_round_ = best_ == nullptr ? 0 : round;
+}
+
+void PeerState::Visit(StateVisitor& visitor) {
+  visitor.Number(&omega_);
+  visitor.Number(&rows_);
+  visitor.Number(&best_round_);
+  visitor.Vector(&x_);
+  algorithm_->Visit(visitor);
+  if (best_round_ == 0) return;
+  if (best_ == nullptr) {
+    best_ = std::make_shared<ParameterVector>(x_.dtype(), x_.elements());
+  }
+  visitor.Vector(best_.get());
+}
+
+void PeerState::OnLoaded(int64_t next_round, bool same) {
+  if (!same) algorithm_->BeginEpoch(self_, next_round);
+  added_ = balance();
+}
+
 // ---------------------------------------------------------------- averages
 
 PeerState::Range PeerState::Segment(int index, int64_t elements) const {
@@ -473,7 +522,7 @@ std::shared_ptr<PayloadSink> PeerState::Staging(const gossip_effect::Arm& arm) {
   int64_t elements = sent_ ? sent_->elements() : x_.elements();
   if (step.use() == v1::COPY_MODEL) {
     elements = x_.elements() * traits_.copied_models;
-  } else if (step.use() == v1::AVERAGE) {
+  } else if (IsOnRing(step)) {
     const Range range = SegmentOf(arm.peer, self_, step);
     elements = range.end - range.begin;
   }
@@ -511,7 +560,7 @@ std::shared_ptr<ChunkSource> PeerState::Source(int peer,
     const Range range = SegmentOf(self_, peer, step);
     // Links that share the bandwidth get smaller chunks, so that each of them
     // shows progress as often as a single link would.
-    const bool ring = step.use() == v1::AVERAGE;
+    const bool ring = IsOnRing(step);
     const unsigned links = ring ? 1 : peers_ - 1;
     const bool summed = step.step() >= (ring ? 1 : Pieces());
     auto source = std::make_shared<NumberSource>(
@@ -531,7 +580,7 @@ std::shared_ptr<ChunkSource> PeerState::Source(int peer,
 double PeerState::OmegaOf(const v1::PeerStep& step) const {
   if (step.use() == v1::FLOW) return omega_;
   if ((step.use() == v1::ALL_TO_ALL && step.step() == 0) ||
-      (step.use() == v1::AVERAGE && step.step() < peers_ - 1)) {
+      (IsOnRing(step) && step.step() < peers_ - 1)) {
     const auto known = omegas_.find((self_ - step.step() + peers_) % peers_);
     return known == omegas_.end() ? 0 : known->second;
   }

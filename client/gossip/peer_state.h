@@ -57,6 +57,8 @@ class PeerState {
   // numbers that are infinite or none.
   absl::StatusOr<TrainResult> Train(Trainer* trainer, const TrainTask& task);
 
+  void Weigh(const gossip_effect::Weigh& weigh);
+
   // What round `round` sends; `plain`: see gossip_effect.
   void Prepare(int64_t round, bool plain);
   // See gossip_effect. Of pairs x changes at once.
@@ -74,6 +76,22 @@ class PeerState {
   void TakeModel();
   void TakeNothing();
   void ChangeEpoch(const gossip_effect::ChangeEpoch& change);
+
+  // Returns the peers' average, or null if it is not `complete` or no peer has
+  // a model. It stays until the next call, for KeepBest.
+  std::shared_ptr<const ParameterVector> EndEvaluation(bool complete);
+  void KeepBest(int64_t round);
+  // The best model is null, and its round 0, until one has been kept.
+  std::shared_ptr<const ParameterVector> best() const { return best_; }
+  int64_t best_round() const { return best_round_; }
+
+  // Visits all that a checkpoint holds. Call it only between rounds. Doubts and
+  // the audit's totals are not part of it.
+  void Visit(StateVisitor& visitor);
+  // Call it after loading. Unless the peers and their graph are the `same` as
+  // in the checkpoint, the algorithm continues as in a new epoch.
+  void OnLoaded(int64_t next_round, bool same);
+  double rows() const { return rows_; }  // As in the latest Weigh.
 
   // Where the payload of a step is to be put, and where it comes from. Both
   // stay valid whatever happens to the state. What an edge brings is mixed in
@@ -143,10 +161,11 @@ class PeerState {
 
   const std::unique_ptr<Algorithm> algorithm_;
   const AlgorithmTraits traits_;
-  // Whether the algorithm is exact_average without an outer step. Its rounds
-  // take the fused passes of average_kernels.h, which give the algorithm's
-  // bits.
+  // Whether the algorithm is exact_average without an outer step or weights.
+  // Its rounds take the fused passes of average_kernels.h, which give the
+  // algorithm's bits.
   const bool fused_;
+  const bool holds_average_;  // As HoldsAverage.
   int self_;
   int peers_;
 
@@ -173,6 +192,10 @@ class PeerState {
   std::map<int, double> given_;  // weights, by peer
   double neighbour_distance_ = 0;
   std::map<int, double> omegas_;  // of an average, by peer; absent means 0
+
+  double rows_ = 0;
+  std::shared_ptr<ParameterVector> average_, best_;
+  int64_t best_round_ = 0;
 
   std::multimap<int, Kept> doubts_;
   std::map<int, Flow> flows_;

@@ -1,23 +1,20 @@
 #include "client/program/gossip_peer.h"
 
 #include <cstdlib>
-#include <deque>
-#include <filesystem>
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "client/gossip/gossip_driver.h"
 #include "client/gossip/gossip_run.h"
-#include "client/gossip/peer_report.h"
 #include "client/program/last_said.h"
 #include "client/program/outcome.h"
+#include "client/program/peer_endpoint.h"
 #include "client/program/peer_evaluator.h"
+#include "client/program/peer_folder.h"
+#include "client/program/peer_metrics.h"
 #include "client/program/peer_watcher.h"
 #include "client/program/shared_trainer.h"
 #include "client/program/unreachable_text.h"
@@ -35,14 +32,9 @@
 #include "common/config/run_text.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/ineffective_settings.h"
+#include "common/features/run_gossip.h"
 #include "common/files/file_io.h"
-#include "common/files/output.h"
 #include "common/files/safetensors.h"
-#include "common/measures/model_measures.h"
-#include "common/report/conservation.h"
-#include "common/report/evaluations.h"
-#include "common/report/metrics_log.h"
-#include "common/report/run_warnings.h"
 #include "common/rpc/address.h"
 #include "common/setup/earlier_model.h"
 #include "common/setup/facts.h"
@@ -56,9 +48,7 @@
 namespace parley {
 namespace {
 
-constexpr char kRunFile[] = "run.textproto";
 constexpr char kModelFile[] = "model.safetensors";
-constexpr absl::Duration kSayEvery = absl::Seconds(10);
 // Connections beside the peers' own: health checks, and peers that dial again.
 constexpr int kFurtherConnections = 64;
 
@@ -103,176 +93,6 @@ absl::Status CheckPeers(const Membership& membership, const std::string& path) {
   return absl::OkStatus();
 }
 
-// What the peer says for the audit: its own share of it, and what whoever has
-// all peers' says needs for the rest.
-void AddBalance(const PeerState& state, RoundReport* report) {
-  const PeerBooks books = BooksOf(/*peer=*/0, state);
-  report->metrics[kMass] = books.has.omega;
-  report->metrics[kMassAdded] = books.added->omega;
-  report->metrics[kSum] = books.has.sum;
-  report->metrics[kSumAdded] = books.added->sum;
-  report->metrics[kBalanceError] = OwnBalanceError(books);
-  double doubts = 0;
-  for (const PeerBooks::Edge& edge : books.edges) {
-    doubts += edge.in_doubt ? 1 : 0;
-    report->flows.push_back({edge.peer, edge.flow.sum, edge.flow.omega,
-                             edge.in_doubt, edge.doubt.sum, edge.doubt.omega});
-  }
-  report->metrics[kInDoubt] = doubts;
-}
-
-// Writes the metrics, and tells a person now and then.
-class Reporter {
- public:
-  // `classes` of the model, or 0.
-  Reporter(std::unique_ptr<MetricsLog> log, std::string name, int64_t rounds,
-           int64_t classes, PeerEvaluator* evaluator, RunWarnings* warnings)
-      : log_(std::move(log)),
-        name_(std::move(name)),
-        rounds_(rounds),
-        classes_(classes),
-        evaluator_(evaluator),
-        warnings_(warnings) {}
-
-  // Called on the node's sequence. `averaged`: the state has the average that
-  // the run ends with.
-  void OnRound(const GossipRound& round, const PeerState& state,
-               bool averaged) {
-    RoundReport report;
-    report.round = round.round;
-    report.asked = report.counted = {name_};
-    report.metrics = round.trained.metrics;
-    if (const auto loss = report.metrics.extract("loss")) {
-      report.train_loss = loss.mapped();
-    }
-    report.metrics[kUsedEdges] = round.used_edges;
-    report.metrics[kLostEdges] = round.lost_edges;
-    report.metrics[kNeighbourDistance] = round.neighbour_distance;
-    AddBalance(state, &report);
-    report.average_direction = round.measured;
-    report.bytes_up = round.bytes_sent;
-    report.bytes_down = round.bytes_received;
-    report.seconds = {{"round", absl::ToDoubleSeconds(round.elapsed)}};
-    report.model_hash = state.ModelHash();
-    elapsed_ += round.elapsed;
-    report.elapsed_seconds = absl::ToDoubleSeconds(elapsed_);
-    if (round.round <= rounds_) Say(report, round);
-    std::optional<ParameterVector> model;
-    const int64_t number = round.round;
-    if (evaluator_->Evaluates(round.round) ||
-        (evaluator_->evaluates() && round.round >= rounds_)) {
-      model = state.Model();
-    }
-    evaluator_->Tell(number, std::move(model),
-                     [this, report = std::move(report),
-                      averaged](PeerEvaluator::Findings found) mutable {
-                       Write(std::move(report), std::move(found), averaged);
-                     });
-  }
-
-  // What was told and is not in the file yet, as the disk was full.
-  void WriteRounds() {
-    while (!unwritten_.empty()) {
-      const absl::Status status = log_->Append(unwritten_.front());
-      const bool waits = IsDiskFull(status);
-      if (!status.ok() && (!waits || unwritten_.size() == 1)) {
-        LogError(status.message());
-      }
-      if (waits) return;
-      unwritten_.pop_front();
-    }
-  }
-
- private:
-  void Write(RoundReport report, PeerEvaluator::Findings found, bool averaged) {
-    if (found.held_out) {
-      std::map<std::string, double> numbers =
-          std::move(found.held_out->metrics);
-      HeldOut(*found.held_out, &numbers, &report.held_out.confusion);
-      report.held_out = EvaluationOf(numbers, report.held_out.confusion);
-      report.evaluations = {
-          EvaluationBy(name_, found.held_out->examples, numbers)};
-      Say(report.round, "held-out rows", report.held_out);
-    }
-    if (!found.test_set.empty()) {
-      EvaluationReport& of = averaged ? report.test_set : report.peers;
-      of = EvaluationOf(found.test_set, std::move(found.confusion));
-      if (!averaged) {
-        report.evaluations = {
-            EvaluationBy(name_, 1, std::move(found.test_set))};
-      }
-      Say(report.round, "data.test", of);
-    }
-    if (const auto warning = warnings_->Add(report)) LogWarning(*warning);
-    unwritten_.push_back(std::move(report));
-    WriteRounds();
-  }
-
-  // What a trainer measured beside means, where it did.
-  void HeldOut(const TrainResult& found, std::map<std::string, double>* numbers,
-               std::vector<int64_t>* confusion) const {
-    const auto bytes = found.blobs.find(kMeasuresBlob);
-    if (bytes == found.blobs.end()) return;
-    const absl::StatusOr<ModelMeasures> measures =
-        ModelMeasures::FromBytes(bytes->second, classes_);
-    if (!measures.ok()) return;  // a custom model's own
-    numbers->merge(measures->Numbers());
-    *confusion = measures->confusion();
-  }
-
-  static void Say(int64_t round, const char* rows,
-                  const EvaluationReport& found) {
-    LogInfo(absl::StrFormat("round %d: evaluation on %s", round, rows),
-            found.loss ? absl::StrFormat("  loss %.4g", *found.loss) : "",
-            found.accuracy
-                ? absl::StrFormat("  accuracy %.1f %%", 100 * *found.accuracy)
-                : "");
-  }
-
-  void Say(const RoundReport& report, const GossipRound& round) {
-    const absl::Time now = absl::Now();
-    if (now < say_at_ && round.round < rounds_) return;
-    say_at_ = now + kSayEvery;
-    LogInfo(absl::StrFormat("round %d/%d", report.round, rounds_),
-            report.train_loss
-                ? absl::StrFormat("  loss %.4g", *report.train_loss)
-                : "",
-            "  model exchanges ", round.used_edges,
-            round.lost_edges > 0 ? absl::StrCat(", failed ", round.lost_edges)
-                                 : "");
-  }
-
-  const std::unique_ptr<MetricsLog> log_;
-  const std::string name_;
-  const int64_t rounds_;
-  const int64_t classes_;
-  PeerEvaluator* const evaluator_;
-  RunWarnings* const warnings_;
-  std::deque<RoundReport> unwritten_;  // touched where evaluator_ tells
-  absl::Duration elapsed_;
-  absl::Time say_at_;
-};
-
-// Before the data is loaded.
-absl::Status CheckFolder(const std::string& folder) {
-  std::error_code error;
-  if (std::filesystem::exists(absl::StrCat(folder, "/", kMetricsFile), error)) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(folder, " already contains a run; choose another --dir"));
-  }
-  return CheckOutputFolder(folder);
-}
-
-absl::StatusOr<std::unique_ptr<MetricsLog>> PrepareFolder(
-    const GossipPart& part) {
-  PARLEY_RETURN_IF_ERROR(MakeFolders(part.folder));
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(absl::StrCat(part.folder, "/", kWrittenFile), part.written));
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(absl::StrCat(part.folder, "/", kRunFile),
-                                     PrintRun(part.config)));
-  return MetricsLog::Open(absl::StrCat(part.folder, "/", kMetricsFile));
-}
-
 // Without a coordinator there is no survey. If the run does not list its
 // columns, each peer takes those of its file, and its neighbours compare their
 // hash.
@@ -289,6 +109,247 @@ absl::Status NameOwnColumns(GossipPart* part, v1::PeerHello* hello) {
   }
   return absl::OkStatus();
 }
+
+// Returns the first setting that needs a coordinator, or an empty string.
+std::string SettingForCoordinator(const v1::RunConfig& config) {
+  if (const auto goals = GoalsOf(config.stop()); !goals.empty()) {
+    return absl::StrCat("stop.", goals.front()->name);
+  }
+  return config.stop().has_patience()       ? "stop.patience"
+         : config.stop().wall_seconds() > 0 ? "stop.wall_seconds"
+         : ChoosesBest(config)              ? "a best round in checkpoints"
+         : config.gossip().send_result()    ? "gossip.send_result"
+                                            : "";
+}
+
+// Runs the peer's driver, and starts it again whenever the peers go back to a
+// checkpoint. All methods are for the program's main thread.
+class ListedPeer {
+ public:
+  // Borrows all but `hello`, which has what is the same in every start.
+  ListedPeer(const GossipPart* part, v1::PeerHello hello, PeerFolder* folder,
+             Trainer* trainer, Clock* clock, StopSignals* signals)
+      : part_(*part),
+        hello_(std::move(hello)),
+        folder_(*folder),
+        trainer_(trainer),
+        clock_(clock),
+        signals_(signals),
+        transport_(part->dial),
+        point_(folder->first_point()) {}
+  ~ListedPeer() { gate_.Open(nullptr); }
+
+  // `run` serves the first start.
+  absl::Status Run(GossipRun run, ServiceManager* manager) {
+    spec_ = run.spec;
+    const int peers = static_cast<int>(part_.membership.peers.size());
+    PARLEY_RETURN_IF_ERROR(Prepare(std::move(run)));
+    PARLEY_ASSIGN_OR_RETURN(
+        const std::unique_ptr<PeerServer> server,
+        PeerServer::Start(
+            {.address = part_.listen,
+             .security = part_.dial.security,
+             .lookahead_bytes = part_.dial.lookahead_bytes,
+             // A link that it dials may have a direct connection, too.
+             .max_connections = 2 * peers + kFurtherConnections},
+            &gate_));
+    LogInfo("peer ", part_.index, " of ", peers, ", ", hello_.name(),
+            ", listening on ", part_.listen);
+    ServiceBeat beat(manager, &control_, [this] { return said_.text(); });
+    while (true) {
+      Outcome outcome(signals_);
+      const Outcome::End end = Train(outcome, beat);
+      if (end == Outcome::End::kStopped) return outcome.status();
+      PARLEY_RETURN_IF_ERROR(outcome.status());
+      if (node_->left() || (restarts_ && end == Outcome::End::kLeft)) {
+        LogInfo("left the run; the other peers continue");
+        return absl::OkStatus();
+      }
+      if (!restarts_) return Finish();
+      node_.reset();
+      PARLEY_ASSIGN_OR_RETURN(
+          run, MakeGossipRun(part_.config, part_.membership, hello_.name()));
+      PARLEY_RETURN_IF_ERROR(Prepare(std::move(run)));
+    }
+  }
+
+ private:
+  absl::Status Prepare(GossipRun run) {
+    const v1::RunConfig& config = part_.config;
+    GossipDriverOptions& node = run.node;
+    hello_.set_incarnation(NewIncarnation());
+    node.machine.hello = hello_;
+    node.machine.settings =
+        PeerSettingsOf(config, static_cast<int>(node.addresses.size()));
+    // There are no epochs, but a link that breaks in the average at the end
+    // comes back, as a peer may: it is tried again.
+    node.machine.epoch_wait = 2 * node.machine.edge_timeout;
+    PARLEY_RETURN_IF_ERROR(folder_.StartAt(point_, &node));
+    restarts_ = false;
+    LogStart(node);
+    PARLEY_ASSIGN_OR_RETURN(
+        metrics_, PeerMetrics::Open(config, hello_.name(), part_.folder,
+                                    point_.joins_after.value_or(
+                                        node.machine.first_round - 1)));
+    evaluator_.emplace(config, hello_.name(), &trainer_, &work_,
+                       node.machine.settings.evaluates_average());
+    node.log = said_.log();
+    node.on_unreachable = [this](const auto& report) { OnUnreachable(report); };
+    node.on_round = [this](const auto& round, const auto& state) {
+      OnRound(round, state);
+    };
+    node.on_evaluation = [this](auto average) {
+      evaluator_->OnAverage(std::move(average));
+    };
+    node.on_met = [this](const v1::PeerHello& hello) { OnMet(hello); };
+    GossipDriverSeams seams = {.transport = &transport_,
+                               .clock = clock_,
+                               .control = &control_,
+                               .work = &work_,
+                               .plan = std::make_shared<EdgePlan>(run.schedule),
+                               .trainer = &trainer_,
+                               .checkpoints = folder_.checkpoints()};
+    PARLEY_ASSIGN_OR_RETURN(
+        watcher_, MakePeerWatcher(
+                      {config, part_.folder, part_.max_model_bytes, part_.site},
+                      run, seams));
+    seams.watcher = watcher_.get();
+    PARLEY_ASSIGN_OR_RETURN(node_,
+                            GossipDriver::Create(std::move(node), seams));
+    return absl::OkStatus();
+  }
+
+  void LogStart(const GossipDriverOptions& node) {
+    loss_.clear();
+    if (point_.joins_after) {
+      loss_ =
+          "this peer had no checkpoint as recent as the others', so it "
+          "continued from another peer's model";
+      LogWarning(loss_);
+      WarnOfTracking();
+    } else if (node.resumes_from && node.machine.hello.has_resume_point()) {
+      LogInfo("resuming after round ", point_.round);
+    }
+  }
+
+  Outcome::End Train(Outcome& outcome, ServiceBeat& beat) {
+    node_->Start(
+        [&outcome](absl::Status status) { outcome.Set(std::move(status)); });
+    gate_.Open(node_.get());
+    const Outcome::End end = outcome.Wait(
+        beat,
+        [this](const std::string& reason) {
+          LogInfo(
+              "finishing a last round with the other peers before leaving (a "
+              "second signal exits immediately): ",
+              reason);
+          node_->Leave(reason);
+          return true;
+        },
+        [this](const std::string& reason) { node_->Stop(reason); });
+    gate_.Open(nullptr);
+    if (end != Outcome::End::kByItself || restarts_) evaluator_->Stop();
+    evaluator_.reset();  // waits for what is still to be told
+    return end;
+  }
+
+  // These three run on the node's sequence.
+  void OnUnreachable(const gossip_effect::Unreachable& report) const {
+    const std::string text =
+        UnreachableText(report, [this](const std::string& neighbour) {
+          for (const auto& peer : part_.membership.peers) {
+            if (peer.name == neighbour) return peer.address;
+          }
+          return std::string();
+        });
+    // Peers from a list may be started minutes apart, so this is no warning.
+    if (!text.empty()) LogInfo("this peer ", text);
+  }
+  void OnRound(const GossipRound& round, const PeerState& state) {
+    if (round.lost_edges > 0) WarnOfTracking();
+    part_.record_round(round.bytes_sent);
+    metrics_->OnRound(round, state, Averaged(), *evaluator_);
+  }
+  void OnMet(const v1::PeerHello& hello) {
+    if (Averaged()) return;
+    const auto next = Reconcile(point_, folder_.CheckpointRounds(), hello);
+    if (!next) return;
+    point_ = *next;
+    restarts_ = true;
+    node_->Stop("the peers are going back to a checkpoint", /*restarts=*/true);
+  }
+
+  // These algorithms keep a sum over all peers at zero. It is restored if all
+  // go back to a checkpoint, or by a coordinator's new peer list.
+  void WarnOfTracking() {
+    const v1::Gossip& gossip = part_.config.gossip();
+    if (!gossip.has_gradient_tracking() && !gossip.has_d2()) return;
+    if (std::exchange(warned_of_tracking_, true)) return;
+    LogWarning(
+        "an exchange with a neighbour failed; unless all peers resume from a "
+        "checkpoint before it, a peer that has died or restarted makes "
+        "gradient_tracking and d2 converge to a wrong model without a "
+        "coordinator: start a new run, or use a coordinator or d_sgd");
+  }
+
+  bool Averaged() const {
+    return node_->machine().committed_average() > node_->machine().rounds();
+  }
+
+  absl::Status Finish() {
+    const ParameterVector model = node_->state().Model();
+    const std::string path = absl::StrCat(part_.folder, "/", kModelFile);
+    PARLEY_RETURN_IF_ERROR(WriteWhenThereIsRoom(
+        [&] {
+          return WriteSafetensors(path, spec_, model,
+                                  Averaged() ? 1 : node_->state().omega());
+        },
+        [this] { return signals_->Wait(absl::Seconds(1)) == 0; }));
+    for (const std::string& warning : metrics_->Finish()) LogWarning(warning);
+    if (!loss_.empty()) LogWarning(loss_);
+    const bool robust = TraitsOf(AlgorithmOptionsOf(part_.config)).robust;
+    if (!robust && !Averaged()) {
+      return absl::UnavailableError(absl::StrCat(
+          "all rounds are done, but the peers could not compute the final "
+          "average of their models; start all peers again to resume. This "
+          "peer's own model is in ",
+          path,
+          "; to average it with the other peers' models, run: "
+          "parley model average ",
+          ShellWord(path), " FILE... --out ", kModelFile));
+    }
+    PARLEY_RETURN_IF_ERROR(folder_.MarkFinished(node_->machine().rounds()));
+    LogInfo(
+        "all rounds are done; ",
+        robust ? "this peer's own model" : "the average of all peers' models",
+        " is in ", path);
+    return absl::OkStatus();
+  }
+
+  const GossipPart& part_;
+  v1::PeerHello hello_;
+  PeerFolder& folder_;
+  SharedTrainer trainer_;
+  Clock* const clock_;
+  StopSignals* const signals_;
+  ParameterSpec spec_;
+  LastSaid said_;
+  ThreadPool control_{1};
+  ThreadPool work_{4};  // the node's three lanes, and evaluations
+  GrpcPeerTransport transport_;
+  PeerGate gate_;
+
+  // While a node runs, these belong to its sequence.
+  ResumePoint point_;
+  bool restarts_ = false;
+  bool warned_of_tracking_ = false;
+  std::string loss_;  // What the latest start has lost.
+
+  std::unique_ptr<PeerMetrics> metrics_;
+  std::optional<PeerEvaluator> evaluator_;
+  std::unique_ptr<RoundWatcher> watcher_;
+  std::unique_ptr<GossipDriver> node_;
+};
 
 }  // namespace
 
@@ -323,11 +384,17 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   }
   part.folder = flags.folder;
   PARLEY_ASSIGN_OR_RETURN(const WrittenRun run, LoadWrittenRun(flags.run_file));
-  if (const auto goals = GoalsOf(run.config.stop()); !goals.empty()) {
+  if (const std::string setting = SettingForCoordinator(run.config);
+      !setting.empty()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(flags.run_file, ": stop.", goals.front()->name,
-                     " requires a coordinator to stop the peers; remove the "
+        absl::StrCat(flags.run_file, ": ", setting,
+                     " requires a coordinator; remove the "
                      "field, or start parley-server with this run file"));
+  }
+  if (own_data &&
+      run.config.gossip().weights() == v1::Gossip::WEIGHTS_UNSPECIFIED &&
+      !run.config.gossip().has_clipped_gossip()) {
+    LogInfo("all peers count equally, whatever their rows; see gossip.weights");
   }
   for (const std::string& warning : IneffectiveSettings(run.config)) {
     LogWarning(warning);
@@ -355,7 +422,7 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
 
 absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
                            StopSignals* signals, ServiceManager* manager) {
-  PARLEY_RETURN_IF_ERROR(CheckFolder(part.folder));
+  PARLEY_RETURN_IF_ERROR(PeerFolder::Check(part.folder, part.config));
   const std::string name = part.membership.peers[part.index].name;
   PARLEY_ASSIGN_OR_RETURN(GossipRun run,
                           MakeGossipRun(part.config, part.membership, name));
@@ -365,6 +432,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
         " bytes, which exceeds --max-model-bytes ", part.max_model_bytes));
   }
   PARLEY_RETURN_IF_ERROR(AllowsRun(part.site, part.config, run.spec));
+  const uint64_t training_hash = TrainingHash(part.config);
   absl::StatusOr<std::unique_ptr<Trainer>> made;
   PrepareUnlessStopped(*signals, "loading data", EXIT_SUCCESS, [&] {
     const absl::Status named = NameOwnColumns(&part, &run.node.machine.hello);
@@ -375,140 +443,24 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   const std::unique_ptr<Trainer> trainer =
       TrainWithin(part.site, clock.get(), *std::move(made));
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
-  PARLEY_RETURN_IF_ERROR(trainer->Begin({.spec = run.spec}));
+  PARLEY_RETURN_IF_ERROR(trainer->Begin(
+      {.spec = run.spec, .state_folder = part.folder + "/trainer"}));
   PARLEY_RETURN_IF_ERROR(AllowsSteps(part.site, trainer->PlannedSteps()));
+  PARLEY_ASSIGN_OR_RETURN(
+      const std::unique_ptr<PeerFolder> folder,
+      PeerFolder::Open(part.folder, training_hash, PrintRun(part.config),
+                       part.written));
   v1::Registered recorded;
   *recorded.mutable_config() = part.config;
   *recorded.mutable_spec() = SpecToProto(run.spec);
-  recorded.set_run_id(NewIncarnation());  // A peer's run cannot be resumed.
+  recorded.set_run_id(folder->run_id());
   PARLEY_RETURN_IF_ERROR(part.record_start(recorded));
-  LastSaid said;
-  run.node.log = said.log();
-  run.node.on_unreachable = [&](const gossip_effect::Unreachable& report) {
-    const std::string text =
-        UnreachableText(report, [&](const std::string& neighbour) {
-          for (const auto& peer : part.membership.peers) {
-            if (peer.name == neighbour) return peer.address;
-          }
-          return std::string();
-        });
-    // Peers from a list may be started minutes apart, so this is no warning.
-    if (!text.empty()) LogInfo("this peer ", text);
-  };
-  ThreadPool control(1), work(3);  // the node's two lanes, and evaluations
-  const int64_t rounds = run.node.machine.rounds;
-  run.node.machine.hello.set_index(part.index);
-  run.node.machine.hello.set_name(name);
-  run.node.machine.hello.set_incarnation(NewIncarnation());
-  SharedTrainer shared(trainer.get());
-  const auto plan = std::make_shared<EdgePlan>(run.schedule);
-  GrpcPeerTransport transport(part.dial);
-  GossipDriverSeams seams = {.transport = &transport,
-                             .clock = clock.get(),
-                             .control = &control,
-                             .work = &work,
-                             .plan = plan,
-                             .trainer = &shared};
-  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<RoundWatcher> watcher,
-                          MakePeerWatcher({part.config, part.folder,
-                                           part.max_model_bytes, part.site},
-                                          run, seams));
-  seams.watcher = watcher.get();
-  PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<MetricsLog> metrics,
-                          PrepareFolder(part));
-  RunWarnings warnings(part.config);
-  // Reset once the node is done, before what it tells is gone.
-  std::optional<PeerEvaluator> evaluator(std::in_place, part.config, name,
-                                         &shared, &work);
-  Reporter reporter(std::move(metrics), name, rounds,
-                    StatedFacts(part.config.model()).classes, &*evaluator,
-                    &warnings);
-  // There are no epochs, but a link that breaks in the average at the end comes
-  // back, as a peer may: it is tried again.
-  run.node.machine.epoch_wait = 2 * run.node.machine.edge_timeout;
-  GossipDriver* running = nullptr;
-  // These algorithms keep a sum over all peers at zero. Only a coordinator's
-  // new peer list restores it once a peer has lost its part.
-  bool warns_of_loss = part.config.gossip().has_gradient_tracking() ||
-                       part.config.gossip().has_d2();
-  run.node.on_round = [&](const GossipRound& round, const PeerState& state) {
-    if (round.lost_edges > 0 && std::exchange(warns_of_loss, false)) {
-      LogWarning(
-          "an exchange with a neighbour failed; if that peer has died or "
-          "restarted, "
-          "gradient_tracking and d2 converge to a wrong model without a "
-          "coordinator: "
-          "start all peers again, or use a coordinator or d_sgd");
-    }
-    part.record_round(round.bytes_sent);
-    reporter.OnRound(round, state,
-                     running->machine().committed_average() > rounds);
-  };
-
-  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<GossipDriver> node,
-                          GossipDriver::Create(std::move(run.node), seams));
-  PARLEY_ASSIGN_OR_RETURN(
-      const std::unique_ptr<PeerServer> server,
-      PeerServer::Start(
-          {.address = part.listen,
-           .security = part.dial.security,
-           .lookahead_bytes = part.dial.lookahead_bytes,
-           // A link that it dials may have a direct connection, too.
-           .max_connections = 2 * plan->peers() + kFurtherConnections},
-          node.get()));
-  LogInfo("peer ", part.index, " of ", plan->peers(), ", ", name,
-          ", listening on ", part.listen);
-
-  running = node.get();
-  Outcome outcome(signals);
-  node->Start(
-      [&outcome](absl::Status status) { outcome.Set(std::move(status)); });
-  ServiceBeat beat(manager, &control, [&said] { return said.text(); });
-  const Outcome::End end = outcome.Wait(
-      beat,
-      [&node](const std::string& reason) {
-        LogInfo(
-            "finishing a last round with the other peers before leaving (a "
-            "second signal exits immediately): ",
-            reason);
-        node->Leave(reason);
-        return true;
-      },
-      [&node](const std::string& reason) { node->Stop(reason); });
-  if (end != Outcome::End::kByItself) evaluator->Stop();
-  evaluator.reset();  // waits for what is still to be told
-  if (end == Outcome::End::kStopped) return outcome.status();
-  PARLEY_RETURN_IF_ERROR(outcome.status());
-  if (node->left()) {
-    LogInfo("left the run; the other peers continue");
-    return absl::OkStatus();
-  }
-  const ParameterVector model = node->state().Model();
-  const bool averaged = node->machine().committed_average() > rounds;
-  const std::string path = absl::StrCat(part.folder, "/", kModelFile);
-  PARLEY_RETURN_IF_ERROR(WriteWhenThereIsRoom(
-      [&] {
-        return WriteSafetensors(path, run.spec, model,
-                                averaged ? 1 : node->state().omega());
-      },
-      [signals] { return signals->Wait(absl::Seconds(1)) == 0; }));
-  reporter.WriteRounds();
-  for (const std::string& warning : warnings.Get()) LogWarning(warning);
-  if (TraitsOf(AlgorithmOptionsOf(part.config)).robust) {
-    LogInfo("all rounds are done; this peer's own model is in ", path);
-    return absl::OkStatus();
-  }
-  if (!averaged) {
-    return absl::UnavailableError(absl::StrCat(
-        "all rounds are done, but the peers could not compute the final "
-        "average of their models; this peer's own model is in ",
-        path,
-        "; to average it with the other peers' models, run: "
-        "parley model average ",
-        ShellWord(path), " FILE... --out ", kModelFile));
-  }
-  LogInfo("all rounds are done; the average of all peers' models is in ", path);
-  return absl::OkStatus();
+  v1::PeerHello hello = run.node.machine.hello;
+  hello.set_index(part.index);
+  hello.set_name(name);
+  return ListedPeer(&part, std::move(hello), folder.get(), trainer.get(),
+                    clock.get(), signals)
+      .Run(std::move(run), manager);
 }
 
 }  // namespace parley

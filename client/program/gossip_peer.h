@@ -64,8 +64,9 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
 // Blocks until all rounds are done or a signal comes: at the first one the peer
 // hands over to the others and leaves, at a second one it ends at once. Writes
 // metrics.jsonl, written.textproto, run.textproto and at the end
-// model.safetensors to the folder, which may hold no run yet. Unavailable: that
-// is the model of this peer alone, as the average of all failed.
+// model.safetensors to the folder, or resumes the run that is there.
+// Unavailable: that is the model of this peer alone, as the average of all
+// failed.
 absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
                            StopSignals* signals, ServiceManager* manager);
 

@@ -12,8 +12,10 @@ constexpr int kMostWaiting = 3;  // models
 }  // namespace
 
 PeerEvaluator::PeerEvaluator(v1::RunConfig config, std::string client,
-                             Trainer* trainer, Executor* work)
+                             Trainer* trainer, Executor* work,
+                             bool evaluates_average)
     : config_(std::move(config)),
+      evaluates_average_(evaluates_average),
       client_(std::move(client)),
       trainer_(trainer),
       sequence_(work) {}
@@ -23,26 +25,37 @@ bool PeerEvaluator::Evaluates(int64_t round) const {
   return evaluates() && every > 0 && round % every == 0;
 }
 
-void PeerEvaluator::Tell(int64_t round, std::optional<ParameterVector> model,
-                         absl::AnyInvocable<void(Findings) &&> tell) {
-  if (model && waiting_ >= kMostWaiting) {
-    model.reset();
+void PeerEvaluator::Tell(const GossipRound& round,
+                         std::optional<ParameterVector> model, Callback tell) {
+  pending_ = {round.round, std::move(model), std::move(tell)};
+  if (!round.evaluation_follows) OnAverage(nullptr);
+}
+
+void PeerEvaluator::OnAverage(std::shared_ptr<const ParameterVector> average) {
+  Pending pending = std::exchange(pending_, {});
+  if ((pending.model || average) && waiting_ >= kMostWaiting) {
+    pending.model.reset();
+    average.reset();
     if (!said_.exchange(true)) {
       LogWarning(
           "evaluation cannot keep up with training, so some evaluations are "
           "skipped; raise evaluation.every");
     }
   }
-  if (model) ++waiting_;
-  sequence_.Post([this, round, model = std::move(model),
-                  tell = std::move(tell)]() mutable {
-    Findings found;
-    if (model) {
-      if (!stopped_) found = Evaluate(round, *model);
-      model.reset();
-      --waiting_;
+  const bool evaluates = pending.model || average;
+  if (evaluates) ++waiting_;
+  sequence_.Post([this, evaluates, pending = std::move(pending),
+                  average = std::move(average)]() mutable {
+    Findings own;
+    std::optional<Findings> of_average;
+    if (pending.model && !stopped_) {
+      own = Evaluate(pending.round, *pending.model, !evaluates_average_);
     }
-    std::move(tell)(std::move(found));
+    if (average && !stopped_) of_average = Evaluate(pending.round, *average);
+    pending.model.reset();
+    average.reset();
+    if (evaluates) --waiting_;
+    std::move(pending.tell)(std::move(own), std::move(of_average));
   });
 }
 

@@ -1,5 +1,5 @@
-// Evaluates a peer's own models on data.test and on its held-out rows, beside
-// the rounds.
+// Evaluates a peer's own models and the peers' average on data.test and on its
+// held-out rows, beside the rounds.
 #ifndef PARLEY_CLIENT_PROGRAM_PEER_EVALUATOR_H_
 #define PARLEY_CLIENT_PROGRAM_PEER_EVALUATOR_H_
 
@@ -35,9 +35,10 @@ class PeerEvaluator {
 
   // `config` is filled and checked, its facts stated. `trainer`, which has the
   // held-out rows, is borrowed, and `client` the name that it knows. `work`
-  // does the evaluations, one at a time.
+  // does the evaluations, one at a time. If the run `evaluates_average`, the
+  // held-out rows are used for that alone.
   PeerEvaluator(v1::RunConfig config, std::string client, Trainer* trainer,
-                Executor* work);
+                Executor* work, bool evaluates_average);
 
   // Whether evaluation.every names the round and there is something to evaluate
   // on at all.
@@ -48,9 +49,13 @@ class PeerEvaluator {
 
   // On `work`, in the order of the calls: evaluates a copy of the round's
   // `model`, where there is one, and calls `tell`. Where evaluating is slower
-  // than the rounds, models that would pile up are let go.
-  void Tell(int64_t round, std::optional<ParameterVector> model,
-            absl::AnyInvocable<void(Findings) &&> tell);
+  // than the rounds, models that would pile up are let go. If an evaluation
+  // follows the round, all this waits for OnAverage, whose model may be null.
+  using Callback = absl::AnyInvocable<void(Findings own,
+                                           std::optional<Findings> average) &&>;
+  void Tell(const GossipRound& round, std::optional<ParameterVector> model,
+            Callback tell);
+  void OnAverage(std::shared_ptr<const ParameterVector> average);
   // After all that, to call these from.
   void Post(Closure f) { sequence_.Post(std::move(f)); }
 
@@ -64,7 +69,15 @@ class PeerEvaluator {
   void Stop() { stopped_ = true; }
 
  private:
+  struct Pending {
+    int64_t round = 0;
+    std::optional<ParameterVector> model;
+    Callback tell;
+  };
+
   const v1::RunConfig config_;
+  const bool evaluates_average_;
+  Pending pending_;  // Of the caller of Tell and OnAverage.
   const std::string client_;
   Trainer* const trainer_;
   std::atomic<bool> stopped_ = false;

@@ -5,11 +5,14 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
+#include "client/program/peer_endpoint.h"
 #include "client/session/peer_host.h"
 #include "common/base/clock.h"
+#include "common/base/executor.h"
 #include "common/rpc/channel.h"
 #include "parley/v1/site.pb.h"
 
@@ -29,7 +32,7 @@ struct RendezvousPeerOptions {
   // it (common/files/peer_models.h); where it is empty, in `state`, or where
   // the program was started if that is, too: nobody else has that model.
   std::string save_model;
-  std::string state;
+  std::string state;  // It also holds the checkpoints.
   bool no_results = false;
   // As PeerWatcherOptions.
   int64_t max_model_bytes = 0;
@@ -37,6 +40,11 @@ struct RendezvousPeerOptions {
   Clock* clock = nullptr;  // borrowed
   // Counts the peers that are at work; may be null. Borrowed.
   std::atomic<int>* at_work = nullptr;
+  // If these are null, the peer uses gRPC and its own threads. The executors
+  // are borrowed, and as in GossipDriverSeams.
+  std::function<std::unique_ptr<PeerEndpoint>()> make_endpoint = nullptr;
+  Executor* control = nullptr;
+  Executor* work = nullptr;
 };
 
 // Where TLS is used, a peer has to prove the name that the membership says.

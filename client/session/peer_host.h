@@ -14,12 +14,16 @@
 
 namespace parley {
 
-// Of one run. Listen and Begin block; all calls come one after another but for
-// Stop, Leave and Update, which come at any time after Begin and do not block.
+// Of one run. Open, Listen and Begin block, and come one after another. The
+// other calls come at any time after Begin and do not block.
 class PeerHost {
  public:
   virtual ~PeerHost() = default;
 
+  // Finds this client's checkpoints of the run. Calls `on_status` before it
+  // returns, and on the peer's own threads whenever they change.
+  virtual absl::Status Open(const v1::Registered& run, const std::string& name,
+                            std::function<void(v1::PeerStatus)> on_status) = 0;
   // Begins to listen, once; returns where others are to dial this peer, which
   // `server`, the coordinator's address, may have a say in.
   virtual absl::StatusOr<std::string> Listen(const std::string& server) = 0;
@@ -45,6 +49,9 @@ class PeerHost {
   // Some peers are elsewhere now, or the next epoch begins. This client is in
   // it, as the same peer.
   virtual void Update(const v1::Membership& membership) = 0;
+  virtual void Judge(const v1::PeerVerdict& verdict) = 0;
+  // Returns no data unless the peer is done and the run has gossip.send_result.
+  virtual v1::ResultPiece ReadResult(const v1::ResultRequest& request) = 0;
   // Hands over what the peer has, and ends.
   virtual void Leave(const std::string& reason) = 0;
   virtual void Stop(const std::string& reason) = 0;

@@ -125,7 +125,8 @@ bool RunRecorder::Record(v1::ClientMessage& message,
     failed.set_reason(kNotRecorded);
     *message.mutable_task_failed() = std::move(failed);
     return false;
-  } else if (message.has_peer_reports() || message.has_peer_done()) {
+  } else if (message.has_peer_reports() || message.has_peer_done() ||
+             message.has_result_piece()) {
     Count(rounds_, 0, bytes).IgnoreError();  // The peer's start made the entry.
   }
   return true;

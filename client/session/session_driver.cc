@@ -251,7 +251,7 @@ class SessionDriver::Impl {
   void Perform(session_effect::FetchResults& e) {
     if (e.fleet) return FetchFleetModel(e.run, *e.fleet);
     if (!served_ || served_->name() != e.run || !options_.save_model.empty() ||
-        served_->has_gossip() || ChecksIn(*served_)) {
+        ChecksIn(*served_)) {
       return;
     }
     RunWork(Kind::kResults, [this, config = *served_]() -> Closure {
@@ -456,6 +456,9 @@ class SessionDriver::Impl {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
                 trainer =
                     TrainWithin(options.site, seams_.clock, std::move(trainer));
+                if (absl::Status opened = OpenPeer(registered); !opened.ok()) {
+                  bench = std::move(opened);
+                }
               }
               return [this, trainer, offer, holds,
                       served = DescribeFilesRead(request),
@@ -571,6 +574,14 @@ class SessionDriver::Impl {
 
   // -------------------------------------------------------- effects: the peer
 
+  // On `work`.
+  absl::Status OpenPeer(const v1::Registered& run) {
+    if (seams_.peer == nullptr) return absl::OkStatus();  // Listening fails.
+    return seams_.peer->Open(run, options_.name, [this](v1::PeerStatus status) {
+      Post(session_event::PeerStatusChanged{std::move(status)});
+    });
+  }
+
   void Perform(session_effect::ListenForPeers& e) {
     if (seams_.peer == nullptr) {
       return Post(session_event::PeerListens{absl::FailedPreconditionError(
@@ -590,6 +601,7 @@ class SessionDriver::Impl {
     }
     next_peer_ = std::move(e);  // an earlier one is to end first
     peer_update_.reset();
+    peer_verdict_.reset();
     if (peer_ == Peer::kNone) StartNextPeer();
   }
 
@@ -650,6 +662,7 @@ class SessionDriver::Impl {
       return seams_.peer->Stop("the client is shutting down");
     }
     if (peer_update_) seams_.peer->Update(*peer_update_);
+    if (peer_verdict_) seams_.peer->Judge(*peer_verdict_);
     if (peer_leaves_) seams_.peer->Leave(*peer_leaves_);
   }
 
@@ -676,6 +689,17 @@ class SessionDriver::Impl {
     }
     (next_peer_ ? next_peer_->membership : peer_update_.emplace()) =
         e.membership;
+  }
+
+  // A peer that is just starting may already have reported a round.
+  void Perform(session_effect::JudgePeer& e) {
+    if (next_peer_) return;
+    if (peer_ == Peer::kRuns) return seams_.peer->Judge(e.verdict);
+    peer_verdict_ = e.verdict;
+  }
+
+  void Perform(session_effect::ReadResult& e) {
+    Post(session_event::ResultRead{seams_.peer->ReadResult(e.request)});
   }
 
   void Perform(session_effect::LeavePeer& e) {
@@ -866,10 +890,11 @@ class SessionDriver::Impl {
   std::optional<ActiveTransfer> transfer_;
   uint64_t transfer_id_ = 0;
   Peer peer_ = Peer::kNone;
-  uint64_t peer_number_ = 0;                   // others are to end
-  uint64_t begins_ = 0;                        // the last that has begun
-  std::optional<v1::Membership> peer_update_;  // while it begins
-  std::optional<std::string> peer_leaves_;     // the same
+  uint64_t peer_number_ = 0;                     // others are to end
+  uint64_t begins_ = 0;                          // the last that has begun
+  std::optional<v1::Membership> peer_update_;    // while it begins
+  std::optional<v1::PeerVerdict> peer_verdict_;  // the same
+  std::optional<std::string> peer_leaves_;       // the same
   std::optional<session_effect::StartPeer> next_peer_;  // when peer_ has ended
   std::deque<WorkItem> backlog_;
   bool working_ = false;

@@ -136,6 +136,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (options.survey) hello.add_features(kSurveyFeature);
   if (all) hello.add_features(kMeasuresFeature);
   if (gossips) hello.add_features(kPeerModelsFeature);
+  if (gossips) hello.add_features(kPeerStatusFeature);
   hello.add_features(kPartChangeFeature);
   hello.add_features(kVoidSumsFeature);
   // A follow-up sum is repeated after a crash, and only a client that remembers

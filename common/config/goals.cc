@@ -117,6 +117,14 @@ void HideCoordinatorSettings(v1::RunConfig* config) {
     // Without patience, `best: false` would conflict with best_by.
     config->mutable_checkpoints()->clear_best();
   }
+  if (config->has_gossip()) {
+    config->clear_cohort();
+    config->clear_checkpoints();
+    config->mutable_stop()->clear_wall_seconds();
+    v1::Gossip& gossip = *config->mutable_gossip();
+    if (!gossip.evaluate_average()) gossip.clear_evaluate_average();
+    if (gossip.weights() == v1::Gossip::EQUAL) gossip.clear_weights();
+  }
   if (!config->evaluation().custom()) return;
   config->mutable_evaluation()->clear_custom();
   config->mutable_checkpoints()->clear_best_by();

@@ -55,9 +55,9 @@ bool ChoosesBest(const v1::RunConfig& config);
 // If it does, its results take precedence over those of the clients.
 bool EvaluatesCentrally(const v1::RunConfig& config);
 
-// Removes stop.patience, evaluation.custom, the settings that need them, and
-// parts of privacy.dp. Only the coordinator acts on these, and older clients
-// would refuse the run.
+// Removes stop.patience, evaluation.custom, the settings that need them, parts
+// of privacy.dp, and what gossip peers get as PeerSettings. Only the
+// coordinator acts on these, and older clients would refuse the run.
 void HideCoordinatorSettings(v1::RunConfig* config);
 
 // The aggregation.custom.name of the strategy that a script provides.

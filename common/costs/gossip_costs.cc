@@ -111,6 +111,14 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
   costs->payloads_per_peer = share * ring + (1 - share) * gossip;
   costs->bytes_per_peer = static_cast<int64_t>(
       costs->payloads_per_peer * static_cast<double>(costs->payload_bytes));
+  const v1::PeerSettings settings =
+      PeerSettingsOf(config, static_cast<int>(costs->clients));
+  if (const int64_t every = config.evaluation().every();
+      settings.evaluates_average() && every > 0 && !HoldsAverage(algorithm)) {
+    costs->bytes_per_peer = Plus(
+        costs->bytes_per_peer,
+        static_cast<int64_t>(ring * static_cast<double>(model_bytes)) / every);
+  }
   costs->bytes_in_all = Times(Times(costs->bytes_per_peer, costs->clients),
                               config.stop().rounds());
   if (StartsInFull(algorithm)) {
@@ -123,7 +131,9 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
   // Local steps hold the gradient, and what their options add.
   costs->peer_vectors = PeerVectors(traits, MostNeighbours(*schedule)) + 1 +
                         features::CostOf(config).client_models +
-                        (config.evaluation().central() ? 1 : 0);
+                        (config.evaluation().central() ? 1 : 0) +
+                        (settings.evaluates_average() ? 1 : 0) +
+                        (settings.keeps_best() ? 1 : 0);
   costs->client_memory = Plus(
       Times(model_bytes, costs->peer_vectors),
       CompressionBytes(algorithm, costs->payload_bytes, model_bytes / size));

@@ -59,6 +59,7 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
   const v1::Gossip& gossip = config.gossip();
   AlgorithmOptions options;
   options.seed = config.seed();
+  options.weighs_rows = gossip.weights() == v1::Gossip::ROWS;
   if (gossip.algorithm_case() != v1::Gossip::ALGORITHM_NOT_SET) {
     options.kind = NameOf(*v1::Gossip::descriptor(), gossip.algorithm_case());
   }

@@ -40,6 +40,7 @@ struct AlgorithmOptions {
   double ratio = 0;
   std::vector<TensorSpec> tensors = {};
   std::optional<OuterStepOptions> outer = {};  // d_sgd, exact_average
+  bool weighs_rows = false;                    // gossip.weights: ROWS
 };
 
 // Every algorithm must set each field that has no default.
@@ -80,6 +81,11 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options);
 // that its contraction factor is defined.
 inline bool MixesWhatItSends(const AlgorithmTraits& traits) {
   return !traits.edge_states && !traits.pairs;
+}
+
+// Returns whether each peer's model is the exact average after every round.
+inline bool HoldsAverage(const AlgorithmOptions& options) {
+  return TraitsOf(options).averages && !options.outer;
 }
 
 // Like AlgorithmOf, for options.compressor.

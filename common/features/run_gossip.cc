@@ -5,6 +5,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/features/run_topology.h"
 
@@ -93,6 +94,36 @@ void CheckAdaptiveConsensus(const v1::RunConfig& config,
   }
 }
 
+bool Evaluates(const v1::RunConfig& config) {
+  return config.evaluation().central() || config.evaluation().federated();
+}
+
+void CheckEvaluatedAverage(const v1::RunConfig& config,
+                           Complaints& complaints) {
+  if (!config.gossip().has_evaluate_average()) return;
+  if (config.gossip().evaluate_average() && !Evaluates(config)) {
+    complaints.Conflict("gossip.evaluate_average",
+                        "needs an evaluation: set data.test or data.held_out");
+  } else if (!config.gossip().evaluate_average() && RanksRounds(config)) {
+    complaints.Conflict("gossip.evaluate_average",
+                        "must not be false with stop.patience or a best round, "
+                        "which judge the peers' average");
+  }
+}
+
+void CheckMinimum(const v1::RunConfig& config, Complaints& complaints) {
+  const int peers = config.data().partition().parts();
+  for (const auto& [path, value] :
+       {std::pair("cohort.min", config.cohort().min()),
+        std::pair("cohort.min_to_continue",
+                  config.cohort().min_to_continue())}) {
+    if (peers == 0 || value <= peers || !complaints.InRange(path)) continue;
+    complaints.Conflict(
+        path, absl::StrCat("is ", value, ": must be <= the number of peers (",
+                           peers, ")"));
+  }
+}
+
 }  // namespace
 
 TopologyOptions GossipTopologyOf(const v1::RunConfig& config) {
@@ -123,12 +154,42 @@ double ContractionInRound(const v1::RunConfig& config, int64_t round,
   return 1 - step + step * rho;
 }
 
+int MinimumPeers(const v1::RunConfig& config, int peers) {
+  const v1::Cohort& cohort = config.cohort();
+  if (cohort.has_min_to_continue()) return cohort.min_to_continue();
+  return cohort.has_min() ? cohort.min() : (peers + 1) / 2;
+}
+
+bool RanksRounds(const v1::RunConfig& config) {
+  return ChoosesBest(config) || config.stop().has_patience();
+}
+
+v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers,
+                                bool all_support) {
+  v1::PeerSettings settings;
+  if (config.checkpoints().has_every()) {
+    settings.set_checkpoint_every(config.checkpoints().every());
+  }
+  settings.set_minimum_peers(MinimumPeers(config, peers));
+  if (!all_support || !Evaluates(config)) return settings;
+  const v1::Gossip& gossip = config.gossip();
+  const bool judges = RanksRounds(config) || !GoalsOf(config.stop()).empty();
+  settings.set_awaits_verdicts(judges);
+  settings.set_evaluates_average(gossip.has_evaluate_average()
+                                     ? gossip.evaluate_average()
+                                     : judges && !gossip.has_clipped_gossip());
+  settings.set_keeps_best(ChoosesBest(config));
+  return settings;
+}
+
 void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
   if (!config.has_gossip()) return;
   const v1::Gossip& gossip = config.gossip();
   CheckAlgorithm(gossip, AlgorithmOptionsOf(config), complaints);
   CheckAdaptiveConsensus(config, complaints);
   CheckOuterStep(gossip, complaints);
+  CheckEvaluatedAverage(config, complaints);
+  CheckMinimum(config, complaints);
   if (const int32_t peers = config.data().partition().parts();
       peers > config.limits().clients() &&
       complaints.InRange("limits.clients") &&

@@ -5,6 +5,7 @@
 #include "common/config/complaints.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/topology/topology.h"
+#include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -19,6 +20,17 @@ double ContractionInRound(const v1::RunConfig& config, int64_t round,
 
 // A part of CheckRules (rules.h): the rules on the values of `gossip`.
 void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints);
+
+// Returns the number of peers below which a run of `peers` peers pauses.
+int MinimumPeers(const v1::RunConfig& config, int peers);
+
+// Returns whether the run has stop.patience or keeps its best round.
+bool RanksRounds(const v1::RunConfig& config);
+
+// Returns what the run asks of `peers` peers. If they do not `all_support` it,
+// that is nothing that they would have to do together.
+v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers,
+                                bool all_support = true);
 
 }  // namespace parley
 

@@ -340,11 +340,25 @@ absl::StatusOr<std::unique_ptr<MetricsLog>> MetricsLog::Open(
   PARLEY_ASSIGN_OR_RETURN(const auto reader, FileReader::Open(path));
   PARLEY_ASSIGN_OR_RETURN(const uint64_t end, reader->EndOfLastLine());
   if (end < file->size()) PARLEY_RETURN_IF_ERROR(file->Cut(end));
-  return absl::WrapUnique(new MetricsLog(std::move(file)));
+  return absl::WrapUnique(new MetricsLog(path, std::move(file)));
 }
 
 absl::Status MetricsLog::Append(const RoundReport& report) {
   return file_->Append(ToJsonLine(report) + "\n");
+}
+
+absl::StatusOr<double> MetricsLog::DropAfter(int64_t round) {
+  uint64_t end = 0;
+  double seconds = 0;
+  PARLEY_RETURN_IF_ERROR(ForEachRoundFromEnd(
+      path_, [&](const absl::StatusOr<RoundReport>& report, LinePlace place) {
+        if (!report.ok() || report->round > round) return true;
+        end = place.end;
+        seconds = report->elapsed_seconds;
+        return false;
+      }));
+  PARLEY_RETURN_IF_ERROR(file_->Cut(end));
+  return seconds;
 }
 
 absl::Status ForEachRound(const std::string& path,

@@ -36,11 +36,15 @@ class MetricsLog {
 
   // Writes the line whole, or nothing of it.
   absl::Status Append(const RoundReport& report);
+  // Removes the lines of the rounds after `round`. Returns the elapsed_seconds
+  // of the last line that remains, or 0.
+  absl::StatusOr<double> DropAfter(int64_t round);
 
  private:
-  explicit MetricsLog(std::unique_ptr<FileAppender> file)
-      : file_(std::move(file)) {}
+  MetricsLog(std::string path, std::unique_ptr<FileAppender> file)
+      : path_(std::move(path)), file_(std::move(file)) {}
 
+  const std::string path_;
   const std::unique_ptr<FileAppender> file_;
 };
 

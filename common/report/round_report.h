@@ -104,6 +104,12 @@ inline constexpr char kContraction[] = "contraction";
 inline constexpr char kNeighbourDistance[] = "neighbour_distance";
 inline constexpr char kUsedEdges[] = "used_edges";
 inline constexpr char kLostEdges[] = "lost_edges";
+// The rows of the largest peer divided by those of the smallest, if that is at
+// least kUnequalRows.
+inline constexpr char kRowsRatio[] = "rows_ratio";
+inline constexpr double kUnequalRows = 3;
+// It is 1 if RoundReport::held_out describes the peers' average.
+inline constexpr char kHeldOutOfAverage[] = "held_out_of_average";
 
 struct RoundReport {
   int64_t round = 0;  // from 1
@@ -121,7 +127,7 @@ struct RoundReport {
   // Of the new model, on data.test. Of a gossip run: of the peers' average.
   EvaluationReport test_set;
   // Of the new model, on the clients' held-out rows. Of a gossip run: of the
-  // peers' own models, each on its own rows.
+  // peers' own models, each on its own rows, unless kHeldOutOfAverage is set.
   EvaluationReport held_out;
   // Of a gossip run: of the peers' own models, on data.test.
   EvaluationReport peers;

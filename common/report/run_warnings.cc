@@ -71,9 +71,16 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       has_squared_loss_(HasSquaredLoss(config.model())),
       dp_(config.privacy().dp()),
       divergence_(config),
-      has_personal_models_(HasPersonalModels(config)) {
+      has_personal_models_(HasPersonalModels(config)),
+      warns_of_sizes_(
+          config.has_gossip() && !config.gossip().has_clipped_gossip() &&
+          config.gossip().weights() == v1::Gossip::WEIGHTS_UNSPECIFIED) {
   if (ChoosesBest(config)) ranking_.emplace(config);
-  if (config.has_loop() && !config.has_gossip()) site_rounds_.emplace();
+  // The metrics of ad_psgd omit peers that are merely slow.
+  if (config.has_gossip() ? !config.gossip().has_ad_psgd()
+                          : config.has_loop()) {
+    site_rounds_.emplace();
+  }
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
     awaited_[absl::StrCat("stop.", goal->name)] = goal->name;
   }
@@ -90,7 +97,8 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
 
 std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   round_ = report.round;
-  if (site_rounds_) {
+  if (site_rounds_ && !report.counted.empty()) {
+    ++counted_rounds_;
     for (const std::string& site : report.asked)
       site_rounds_->try_emplace(site);
     for (const std::string& site : report.counted) ++(*site_rounds_)[site];
@@ -103,7 +111,15 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   std::erase_if(awaited_, [&report](const auto& setting) {
     return NumbersOf(report.quality()).contains(setting.second);
   });
-  return divergence_.Add(report);
+  if (auto diverges = divergence_.Add(report)) return diverges;
+  const std::optional<double> ratio = FindValue(report.metrics, kRowsRatio);
+  if (!ratio || !std::exchange(warns_of_sizes_, false)) return std::nullopt;
+  unequal_sizes_ = absl::StrFormat(
+      "the largest peer has %.1f times the rows of the smallest, but all peers "
+      "count equally, so the model is not that of the pooled rows; set "
+      "gossip.weights to ROWS, or to EQUAL if that is intended",
+      *ratio);
+  return unequal_sizes_;
 }
 
 const BestRound* RunWarnings::chosen() const {
@@ -153,12 +169,12 @@ std::string RunWarnings::MissedRounds() const {
   if (!site_rounds_) return "";
   std::string sites;
   for (const auto& [site, rounds] : *site_rounds_) {
-    if (rounds == round_) continue;
+    if (rounds == counted_rounds_) continue;
     absl::StrAppend(&sites, sites.empty() ? "" : ", ", site, " (", rounds, ")");
   }
   if (sites.empty()) return "";
-  return absl::StrCat("these sites counted in only some of the ", round_,
-                      " rounds: ", sites);
+  return absl::StrCat("these sites counted in only some of the ",
+                      counted_rounds_, " rounds: ", sites);
 }
 
 std::string RunWarnings::JudgeNoised() const {
@@ -200,6 +216,7 @@ std::vector<std::string> RunWarnings::Get() const {
     warnings.push_back(missed);
   }
   if (round_ == 0) return warnings;
+  if (unequal_sizes_) warnings.push_back(*unequal_sizes_);
   if (const auto verdict = divergence_.Verdict()) warnings.push_back(*verdict);
   for (const auto& [setting, measure] : awaited_) {
     warnings.push_back(absl::StrCat(

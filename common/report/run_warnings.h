@@ -18,8 +18,9 @@ namespace parley {
 // Takes a run's rounds in order, and warns if training diverges, if the final
 // model is worse than a constant predictor, if `stop` or `checkpoints.best_by`
 // names a measure that no evaluation reported, or if the best round was chosen
-// from evaluations that differ in their sites. With `loop`, it also names the
-// sites that have missed rounds. Thread-compatible.
+// from evaluations that differ in their sites. With `loop` or gossip, it also
+// names the sites that have missed rounds, and peers of very different sizes.
+// Thread-compatible.
 class RunWarnings {
  public:
   explicit RunWarnings(const v1::RunConfig& config);
@@ -56,8 +57,11 @@ class RunWarnings {
   bool has_personal_models_;
   EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;
-  // With `loop`, in how many rounds each site has counted.
+  // With `loop` or gossip, in how many rounds each site has counted.
   std::optional<std::map<std::string, int64_t>> site_rounds_;
+  int64_t counted_rounds_ = 0;  // Those in `site_rounds_`.
+  bool warns_of_sizes_;         // A gossip run does not set gossip.weights.
+  std::optional<std::string> unequal_sizes_;
 };
 
 }  // namespace parley

@@ -26,6 +26,7 @@ inline constexpr int kStallLeases = 2;
 inline constexpr int kMaxExceptRuns = 100;  // of a Register
 // So many bytes of payloads may travel within their Task or UpdateReady.
 inline constexpr int64_t kInlineBytes = 512 << 10;
+inline constexpr int kMaxPeerCheckpoints = 8;  // In a PeerStatus.
 inline constexpr char kModelPayload[] = "model";
 inline constexpr char kControlPayload[] = "control";  // SCAFFOLD's variate
 inline constexpr char kMessagePayload[] = "message";  // Opaque bytes.
@@ -41,6 +42,8 @@ inline constexpr char kMeasuresFeature[] = "measures";
 
 // The same for diagnostics.average_direction and gossip.keep_ensemble.
 inline constexpr char kPeerModelsFeature[] = "peer_models";
+// The client sends PeerStatus, and follows PeerSettings.
+inline constexpr char kPeerStatusFeature[] = "peer_status";
 
 // The client accepts a second Registered with another part before round 1.
 inline constexpr char kPartChangeFeature[] = "part_change";

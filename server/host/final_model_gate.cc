@@ -63,6 +63,9 @@ absl::Status FinalModelGate::ReadRun(const std::string& folder) {
     for (const v1::TaskOutcome& outcome : record.round_committed().outcomes()) {
       sites_.insert(outcome.client());
     }
+    for (const auto& peer : record.membership().member()) {
+      sites_.insert(peer.name());
+    }
   };
   PARLEY_RETURN_IF_ERROR(
       ScanJournal(absl::StrCat(folder, "/", kJournalFile), take).status());

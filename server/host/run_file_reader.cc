@@ -111,6 +111,23 @@ std::string FirstBest(const v1::RunConfig& config, bool over) {
       "checkpoints { best: true }");
 }
 
+std::string WhyNoGossipModel(const v1::RunConfig& config, bool best,
+                             bool over) {
+  if (config.gossip().has_clipped_gossip()) {
+    return "with clipped_gossip, each peer keeps its own model";
+  }
+  if (best && !ChoosesBest(config)) {
+    return "a gossip run keeps a best model only if its file sets "
+           "checkpoints.best, best_by or stop.patience";
+  }
+  if (!config.gossip().send_result()) {
+    return "the result of a gossip run stays in its sites' folders, unless the "
+           "run file has gossip { send_result: true }";
+  }
+  return over ? "no peer has sent it; see the run's status"
+              : "a peer sends it when the run finishes or is stopped";
+}
+
 // What there is instead of a file that is not there, and when it comes.
 std::string WhyMissing(const std::string& folder, v1::RunFile file) {
   if (!IsThere(folder, kJournalFile)) {
@@ -126,12 +143,12 @@ std::string WhyMissing(const std::string& folder, v1::RunFile file) {
       return over ? "the run ended before completing its first round"
                   : "the first line is written when round 1 completes";
     case v1::RUN_FILE_MODEL:
-      if (gossip) return "in a gossip run, each peer keeps its own model";
+      if (gossip) return WhyNoGossipModel(*config, /*best=*/false, over);
       if (over) return "the run ended before completing its first round";
       return config.ok() ? FirstModel(*config)
                          : "the model is written with the first checkpoint";
     case v1::RUN_FILE_BEST_MODEL:
-      if (gossip) return "in a gossip run, each peer keeps its own model";
+      if (gossip) return WhyNoGossipModel(*config, /*best=*/true, over);
       return config.ok()
                  ? FirstBest(*config, over)
                  : "the file is written after the first evaluated round";

@@ -45,8 +45,6 @@ v1::ServerMessage MakeWelcome(const v1::RunConfig& config,
   welcome.set_protocol_version(kProtocolVersion);
   *welcome.mutable_config() = config;
   HideCoordinatorSettings(welcome.mutable_config());
-  // Peers of Parley 0.1 check what they get, and refuse it beside gossip.
-  if (config.has_gossip()) welcome.mutable_config()->clear_cohort();
   welcome.set_lease_ms(static_cast<int64_t>(lease_seconds * 1000));
   welcome.set_heartbeat_ms(
       std::max<int64_t>(1, static_cast<int64_t>(lease_seconds * 1000 / 3)));

@@ -1,13 +1,18 @@
 add_library(parley_server_rendezvous STATIC
   epoch_keeper.cc
   gossip_end.cc
+  gossip_figures.cc
+  gossip_judge.cc
   gossip_progress.cc
   peer_evaluations.cc
   peer_report_check.cc
   peer_table.cc
   rendezvous_driver.cc
   rendezvous_machine.cc
+  rendezvous_machine_membership.cc
   rendezvous_machine_rounds.cc
+  result_collector.cc
+  resume_planner.cc
   round_ledger.cc
   start_file.cc
 )

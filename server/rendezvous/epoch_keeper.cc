@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/features/run_gossip.h"
@@ -55,6 +56,16 @@ absl::Duration EpochKeeper::Pause(const Return& known) const {
   return std::min(kMostReturn, kReturn * (1 << std::min(known.times - 1, 20)));
 }
 
+// After a power cut the members may be gone too, although their leases still
+// run. A peer with a state folder then waits, so that all can resume together.
+bool EpochKeeper::MayJoin(const PeerEntry& entry) const {
+  return !entry.keeps_checkpoints() ||
+         absl::c_any_of(peers_.entries(), [&entry](const PeerEntry& member) {
+           return !member.lost && member.has_model() &&
+                  member.heard_at > entry.heard_at;
+         });
+}
+
 const absl::Status& EpochKeeper::Fits(int peers) {
   const auto known = fits_.find(peers);
   if (known != fits_.end()) return known->second;
@@ -63,6 +74,7 @@ const absl::Status& EpochKeeper::Fits(int peers) {
 
 std::optional<EpochKeeper::Next> EpochKeeper::Decide(int64_t latest,
                                                      bool rounds_over,
+                                                     int minimum,
                                                      absl::Time now) {
   wake_at_ = absl::InfiniteFuture();
   const auto nothing = [this] {
@@ -76,6 +88,7 @@ std::optional<EpochKeeper::Next> EpochKeeper::Decide(int64_t latest,
   const int staying = peers_.peers() - peers_.lost();
   std::vector<PeerEntry> joiners;
   for (const PeerEntry& entry : peers_.waiting()) {
+    if (!MayJoin(entry)) continue;
     const Return& known = returns_[entry.name];
     const absl::Time at = known.admitted + Pause(known);
     if (now >= at) {
@@ -102,11 +115,21 @@ std::optional<EpochKeeper::Next> EpochKeeper::Decide(int64_t latest,
   // Those that wait for a lost one do so in the round after the latest.
   const int64_t first_round =
       std::min(latest + (peers_.lost() > 0 ? 1 : 2), rounds_ + 1);
+  const bool may_resume =
+      absl::c_any_of(peers_.entries(), [](const PeerEntry& entry) {
+        return entry.lost && entry.keeps_checkpoints();
+      });
+  if (rounds_over && (!may_resume || !joiners.empty())) minimum = 1;
   if (first_round > rounds_) joiners.clear();  // they would have nothing to do
   // The first to come are the first to be let in, where not all can be.
   while (true) {
     const int peers = staying + static_cast<int>(joiners.size());
     if (joiners.empty() && peers_.lost() == 0) break;
+    if (peers < minimum) {
+      if (wanted >= minimum) break;
+      stays_.clear();  // The run's status says that it waits for peers.
+      return std::nullopt;
+    }
     // What is left then is the exact average, whatever the graph is.
     if (rounds_over || Fits(peers).ok()) {
       return Make(joiners, first_round, now);

@@ -43,8 +43,10 @@ class EpochKeeper {
   };
   // The next epoch, where it is time for one: it is taken as made; none once a
   // peer is done. `latest` is the round that the peers have told of;
-  // `rounds_over`: all that are there have told of the last one.
-  std::optional<Next> Decide(int64_t latest, bool rounds_over, absl::Time now);
+  // `rounds_over`: all that are there have told of the last one. An epoch has
+  // at least `minimum` peers, unless nothing is left to train or to wait for.
+  std::optional<Next> Decide(int64_t latest, bool rounds_over, int minimum,
+                             absl::Time now);
 
   // The run ends before all its rounds are done.
   void EndAfter(int64_t round) { rounds_ = round; }
@@ -62,6 +64,7 @@ class EpochKeeper {
   };
 
   absl::Duration Pause(const Return& known) const;
+  bool MayJoin(const PeerEntry& entry) const;
   const absl::Status& Fits(int peers);
   void StayWith(int staying, int wanted);
   Next Make(const std::vector<PeerEntry>& joiners, int64_t first_round,

@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/features/gossip_algorithm.h"
@@ -66,19 +67,34 @@ std::string SayLost(const PeerTable& peers) {
   return Printable(lost);
 }
 
-std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust) {
+std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum) {
   if (peers.done() == 0 || peers.done() + peers.lost() < peers.peers()) {
     return std::nullopt;
   }
-  const std::string lost = SayLost(peers);
-  const std::string rounds =
-      lost.empty() ? "all rounds are done"
-                   : absl::StrCat(peers.done(), " of ",
-                                  peers.peers() + peers.gone().size(),
-                                  " peers completed all rounds: ", lost);
-  if (robust) return RunEnd(v1::FINISHED, rounds + kOwnModelsNote);
-  const int models = ModelsOf(peers);
-  if (models == 1) return RunEnd(v1::FINISHED, rounds);
+  const v1::Membership::Notes& notes = peers.notes();
+  const bool early = peers.last_round() > 0;
+  // Coordinators of 0.5 and earlier did not record the reason.
+  std::string rounds =
+      !early ? ""
+      : notes.end_reason().empty()
+          ? "a target set in the run file's stop section was reached"
+          : notes.end_reason();
+  if (const std::string lost = SayLost(peers); !lost.empty()) {
+    absl::StrAppend(&rounds, early ? "; " : "", peers.done(), " of ",
+                    peers.peers() + peers.gone().size(),
+                    " peers completed all rounds: ", lost);
+  }
+  if (rounds.empty()) rounds = "all rounds are done";
+  for (const auto& loss : notes.loss())
+    absl::StrAppend(&rounds, "; ", loss.text());
+  const v1::RunState well = notes.stopped() ? v1::STOPPED : v1::FINISHED;
+  if (robust) return RunEnd(well, rounds + kOwnModelsNote);
+  if (ModelsOf(peers) == 1) {
+    if (peers.done() >= minimum || !NoneHasAverage(peers))
+      return RunEnd(well, rounds);
+    return RunEnd(v1::FAILED,
+                  rounds + "; but too few remain, and they have no average");
+  }
   // What the run is for is one.
   return RunEnd(v1::FAILED, absl::StrCat(rounds, "; but ", SayModels(peers)));
 }
@@ -93,6 +109,11 @@ void AddEvaluations(const PeerTable& peers, const v1::RunConfig& config,
   const bool robust = TraitsOf(AlgorithmOptionsOf(config)).robust;
   PeerEvaluations evaluations;
   HeldOutMeasures measures;
+  const bool of_average =
+      !robust && absl::c_all_of(peers.entries(), [](const PeerEntry& entry) {
+        return !entry.done ||
+               (entry.done->averaged() && entry.done->has_average());
+      });
   for (const PeerEntry& entry : peers.entries()) {
     if (!entry.done) continue;
     const v1::PeerDone& done = *entry.done;
@@ -104,12 +125,17 @@ void AddEvaluations(const PeerTable& peers, const v1::RunConfig& config,
                          {done.confusion().begin(), done.confusion().end()});
       }
     }
-    PeerEvaluations::Numbers held_out = done.held_out();
-    (void)measures.Take(config.model(), done.measures(), &held_out);
-    evaluations.Add(entry.name, done.own_evaluation(), held_out,
-                    done.held_out_rows());
+    const auto add = [&](const auto& found) {
+      PeerEvaluations::Numbers held_out = found.held_out();
+      (void)measures.Take(config.model(), found.measures(), &held_out);
+      evaluations.Add(entry.name, done.own_evaluation(), held_out,
+                      found.held_out_rows());
+    };
+    of_average ? add(done.average()) : add(done);
   }
   std::move(evaluations).WriteTo(measures, last);
+  if (of_average && !last->held_out.empty())
+    last->metrics[kHeldOutOfAverage] = 1;
   if (const int models = ModelsOf(peers); models > 1) {
     last->metrics[kModels] = models;
   }

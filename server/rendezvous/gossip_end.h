@@ -20,8 +20,9 @@ inline constexpr char kOwnModelsNote[] =
 
 // Once some peers are done and all others of the present epoch lost; names all
 // that were lost, in whatever epoch. FAILED: those that are done have several
-// models, unless the algorithm is `robust`. `peers` has begun.
-std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust);
+// models, unless the algorithm is `robust`, or are fewer than `minimum` and
+// have no average. `peers` has begun.
+std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum);
 
 // How many different models those that are done have; and whether none of them
 // has the exact average of all.

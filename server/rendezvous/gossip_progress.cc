@@ -1,14 +1,8 @@
 #include "server/rendezvous/gossip_progress.h"
 
 #include <algorithm>
-#include <cmath>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "common/report/evaluations.h"
-#include "common/report/gossip_facts.h"
-#include "common/report/run_status.h"
 #include "server/rendezvous/gossip_end.h"
 
 namespace parley {
@@ -16,54 +10,7 @@ namespace {
 
 constexpr int kMaxClients = 200;  // of a status
 
-// How far apart the peers' own models are on data.test; empty: one alone.
-std::string SpreadOf(const RoundReport& report) {
-  const auto range = [&](auto member) {
-    std::vector<double> values;
-    for (const ClientEvaluation& evaluation : report.evaluations) {
-      if (evaluation.*member) values.push_back(*(evaluation.*member));
-    }
-    std::sort(values.begin(), values.end());
-    return values;
-  };
-  const auto accuracies = range(&ClientEvaluation::accuracy);
-  if (accuracies.size() > 1) {
-    return absl::StrFormat("peers' accuracy ranges from %.1f to %.1f %%",
-                           100 * accuracies.front(), 100 * accuracies.back());
-  }
-  const auto losses = range(&ClientEvaluation::loss);
-  if (losses.size() < 2) return "";
-  return absl::StrFormat("peers' loss ranges from %.4g to %.4g", losses.front(),
-                         losses.back());
-}
-
 }  // namespace
-
-void GossipProgress::Take(const RoundReport& report) {
-  // Of the local steps until something was evaluated.
-  if (report.train_loss) loss_ = report.train_loss;
-  for (const EvaluationReport* found :
-       {&report.held_out, &report.peers, &report.test_set}) {
-    for (const auto& [name, value] : NumbersOf(*found)) found_[name] = value;
-  }
-  if (!report.evaluations.empty()) spread_ = SpreadOf(report);
-  const auto number = [&](const char* name) -> std::optional<double> {
-    const auto it = report.metrics.find(name);
-    if (it == report.metrics.end()) return std::nullopt;
-    return it->second;
-  };
-  if (const auto distance = number(kConsensusDistance)) distance_ = distance;
-  if (const auto shrunk = number(kContraction); shrunk && *shrunk > 0) {
-    log_contraction_ += std::log(*shrunk);
-    ++contractions_;
-    if (const auto rho = number(kRho)) {
-      log_rho_ += std::log(*rho);
-      ++rhos_;
-    }
-  }
-  bytes_up_ += report.bytes_up;
-  bytes_down_ += report.bytes_down;
-}
 
 v1::RunStatus GossipProgress::Status(const std::optional<RunEnd>& end,
                                      size_t registered) const {
@@ -89,7 +36,8 @@ v1::RunStatus GossipProgress::Status(const std::optional<RunEnd>& end,
   } else {
     status.set_state(v1::RUNNING);
     status.set_phase("gossip");
-    status.set_detail(unreachable_.empty() ? spread_ : Unreachable());
+    status.set_detail(unreachable_.empty() ? figures_.caption()
+                                           : Unreachable());
     status.set_round(std::min(ledger_.told() + 1, rounds_));
     int32_t done = 0;
     for (const PeerEntry& entry : peers_.entries()) {
@@ -98,19 +46,7 @@ v1::RunStatus GossipProgress::Status(const std::optional<RunEnd>& end,
     status.set_asked(peers_.peers());
     status.set_done(done);
   }
-  if (loss_) status.set_loss(*loss_);
-  SetEvaluation(EvaluationOf(found_), &status);
-  if (distance_) status.set_consensus_distance(*distance_);
-  if (contractions_ > 0) {
-    status.set_contraction(
-        std::exp(log_contraction_ / static_cast<double>(contractions_)));
-    if (rhos_ == contractions_) {
-      status.set_expected_contraction(
-          std::exp(log_rho_ / static_cast<double>(rhos_)));
-    }
-  }
-  status.set_bytes_up(bytes_up_);
-  status.set_bytes_down(bytes_down_);
+  figures_.WriteTo(&status);
   status.set_clients(static_cast<int32_t>(registered));
   DescribePeers(&status);
   return status;

@@ -11,6 +11,7 @@
 
 #include "common/report/round_report.h"
 #include "parley/v1/admin.pb.h"
+#include "server/rendezvous/gossip_figures.h"
 #include "server/rendezvous/peer_table.h"
 #include "server/rendezvous/round_ledger.h"
 
@@ -32,7 +33,7 @@ class GossipProgress {
         ledger_(*ledger) {}
 
   // A round was told.
-  void Take(const RoundReport& report);
+  void Take(const RoundReport& report) { figures_.Take(report); }
   // Records a peer's notice of unreachable neighbours, or removes it if `text`
   // is empty.
   void SetUnreachable(const std::string& name, std::string text);
@@ -52,16 +53,8 @@ class GossipProgress {
   const PeerTable& peers_;
   const RoundLedger& ledger_;
 
-  std::optional<double> loss_;  // of the local steps, until one is evaluated
-  std::map<std::string, double> found_;  // by the latest evaluations
-  std::optional<double> distance_;
+  GossipFigures figures_;
   std::map<std::string, std::string> unreachable_;  // notices, by peer
-  std::string spread_;          // of the peers' own models, in words
-  double log_contraction_ = 0;  // summed up over `contractions_` rounds
-  int64_t contractions_ = 0;
-  double log_rho_ = 0;  // the same, of ρ
-  int64_t rhos_ = 0;    // of those rounds had one
-  uint64_t bytes_up_ = 0, bytes_down_ = 0;
 };
 
 }  // namespace parley

@@ -1,5 +1,6 @@
 #include "server/rendezvous/peer_evaluations.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/report/evaluations.h"
@@ -31,6 +32,14 @@ void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
   if (report->evaluations.size() > kMaxEvaluations) {
     report->evaluations.resize(kMaxEvaluations);
   }
+}
+
+void NoteUnequalRows(std::vector<double> rows, RoundReport* report) {
+  std::erase_if(rows, [](double count) { return count < 1; });
+  if (rows.empty()) return;
+  const auto [fewest, most] = std::ranges::minmax(rows);
+  if (most >= kUnequalRows * fewest)
+    report->metrics[kRowsRatio] = most / fewest;
 }
 
 }  // namespace parley

@@ -30,6 +30,10 @@ class PeerEvaluations {
   std::vector<ClientEvaluation> test_set_, held_out_;
 };
 
+// Sets kRowsRatio if the peers' `rows` call for it. Peers without any are left
+// out.
+void NoteUnequalRows(std::vector<double> rows, RoundReport* report);
+
 }  // namespace parley
 
 #endif  // PARLEY_SERVER_RENDEZVOUS_PEER_EVALUATIONS_H_

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/base/status_macros.h"
+#include "common/features/run_gossip.h"
 #include "common/report/measured_peers.h"
 #include "common/wire/protocol.h"
 
@@ -66,6 +67,11 @@ absl::Status CheckHeldOutOf(const Message& message) {
   PARLEY_RETURN_IF_ERROR(CheckScalars(message.held_out()));
   if (IsSize(message.held_out_rows())) return absl::OkStatus();
   return absl::InvalidArgumentError("held_out_rows must be finite and >= 0");
+}
+
+absl::Status CheckEvaluation(const v1::PeerEvaluation& evaluation) {
+  PARLEY_RETURN_IF_ERROR(CheckScalars(evaluation.test_set()));
+  return CheckHeldOutOf(evaluation);
 }
 
 // So that sums over all edges of all peers stay finite.
@@ -148,6 +154,7 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
   }
   PARLEY_RETURN_IF_ERROR(CheckScalars(report.evaluation()));
   PARLEY_RETURN_IF_ERROR(CheckHeldOutOf(report));
+  PARLEY_RETURN_IF_ERROR(CheckEvaluation(report.average()));
   if (report.sent_sketch_size() != report.mixed_sketch_size() ||
       report.sent_sketch_size() > kMaxSketchNumbers) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -172,7 +179,25 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
 absl::Status CheckPeerDone(const v1::PeerDone& done) {
   PARLEY_RETURN_IF_ERROR(CheckScalars(done.evaluation()));
   PARLEY_RETURN_IF_ERROR(CheckScalars(done.own_evaluation()));
+  PARLEY_RETURN_IF_ERROR(CheckEvaluation(done.average()));
   return CheckHeldOutOf(done);
+}
+
+absl::Status CheckPeerStatus(const v1::PeerStatus& status) {
+  constexpr int64_t kMaxNumber = int64_t{1} << 40;
+  const auto in_range = [](int64_t n) { return n >= 0 && n < kMaxNumber; };
+  const auto is_valid = [&](const v1::PeerCheckpoint& held) {
+    return in_range(held.epoch()) && in_range(held.round()) &&
+           in_range(held.graph_epoch()) && held.index() >= 0 &&
+           held.index() < held.peers();
+  };
+  if (status.checkpoint_size() <= kMaxPeerCheckpoints &&
+      in_range(status.running_epoch()) &&
+      absl::c_all_of(status.checkpoint(), is_valid)) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "the peer lists too many checkpoints, or one with a number out of range");
 }
 
 absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
@@ -195,7 +220,17 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
         "run ", config.name(), " already has ", peers.peers(),
         " peers, which is its limit, and cannot admit '", request.name(), "'"));
   }
+  if (const v1::PeerSettings settings = PeerSettingsOf(
+          config, peers.peers(), peers.notes().all_have_status());
+      settings.evaluates_average() &&
+      !absl::c_linear_search(request.features(), kPeerStatusFeature)) {
+    return absl::FailedPreconditionError(
+        "the run's peers evaluate their average (gossip.evaluate_average), "
+        "which this client does not support: use parley-client of the same "
+        "Parley version as the coordinator");
+  }
   if (request.peer_address().empty()) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(CheckPeerStatus(request.peer_status()));
   return CheckAddress(request.peer_address());
 }
 

@@ -23,6 +23,7 @@ inline constexpr int kMaxPeerScalars = 1000;
 absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
                              int64_t rounds, int64_t epoch);
 absl::Status CheckPeerDone(const v1::PeerDone& done);
+absl::Status CheckPeerStatus(const v1::PeerStatus& status);
 
 // Whether the run can have this client as a peer, beside what any run asks of
 // one. InvalidArgument: an address that is none; FailedPrecondition: come as

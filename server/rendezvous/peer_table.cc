@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "common/topology/topology.h"
 
 namespace parley {
@@ -16,13 +17,24 @@ PeerTable::PeerTable(int peers, bool stays,
   begun_ = true;
   epoch_ = membership->epoch();
   last_round_ = membership->last_round();
+  if (membership->has_graph_epoch()) graph_epoch_ = membership->graph_epoch();
+  notes_ = membership->notes();
+  for (const v1::Membership::Member& former : notes_.former()) {
+    gone_[former.name()] = "has left or was lost";
+  }
   for (const v1::Membership::Member& member : membership->member()) {
     PeerEntry entry;
     entry.name = member.name();
     entry.address = member.address();
     entry.incarnation = member.incarnation();
     entry.since = member.since();
-    entry.joined = told_rounds >= membership->first_round();
+    entry.joined =
+        member.has_resumes_from() || told_rounds >= membership->first_round();
+    if (member.has_resumes_from()) entry.resumes_from = member.resumes_from();
+    if (member.has_part()) entry.part = member.part();
+    if (member.has_status()) {
+      entry.status.emplace().set_keeps_checkpoints(member.keeps_checkpoints());
+    }
     entries_.push_back(std::move(entry));
   }
   Note(membership->first_round());
@@ -46,13 +58,25 @@ bool PeerTable::Takes(const std::string& name) const {
          gathering_.size() < static_cast<size_t>(planned_);
 }
 
+PeerEntry* PeerTable::Find(const std::string& name) {
+  for (PeerEntry& entry : waiting_) {
+    if (entry.name == name) return &entry;
+  }
+  const int index = IndexOf(name);
+  return index < 0 ? nullptr : &entries_[index];
+}
+
 PeerTable::Change PeerTable::Register(const v1::Register& request,
-                                      std::optional<int32_t> part) {
+                                      std::optional<int32_t> part,
+                                      absl::Time time) {
   PeerEntry now;
   now.name = request.name();
   now.part = part;
   now.incarnation = request.incarnation();
   now.address = request.peer_address();
+  now.connected = true;
+  now.heard_at = time;
+  if (request.has_peer_status()) now.status = request.peer_status();
   if (!begun()) {
     gathering_[now.name] = std::move(now);
     return Change::kNone;
@@ -61,7 +85,13 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
   if (const int index = IndexOf(now.name); index >= 0) {
     PeerEntry& entry = entries_[index];
     if (stays_ && done() == 0) entry.incarnation = now.incarnation;
-    if (entry.incarnation == now.incarnation) {
+    // The same process may have ended its peer while it had no coordinator, or
+    // be in an epoch that a restored coordinator does not know.
+    const v1::PeerStatus& status = request.peer_status();
+    const bool out_of_step =
+        !stays_ && (status.has_running_epoch() ? status.running_epoch() > epoch_
+                                               : now.has_checkpoints());
+    if (entry.incarnation == now.incarnation && !out_of_step) {
       // It has taken the name back from one that was to follow it.
       std::erase_if(waiting_,
                     [&](const PeerEntry& e) { return e.name == now.name; });
@@ -69,13 +99,15 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
       entry.process = PeerEntry::kMayLive;
       entry.reason.clear();
       entry.part = part;
+      entry.connected = true;
+      if (listens) entry.status = now.status;
       const bool moved = listens && entry.address != now.address;
       if (moved) entry.address = now.address;
       return moved ? Change::kMoved : Change::kNone;
     }
     if (!entry.done) {
       // What the earlier process had is gone with it.
-      entry.lost = true;
+      if (!std::exchange(entry.lost, true)) entry.lost_at = time;
       entry.reason = "was restarted";
       entry.process = std::max(entry.process, PeerEntry::kReplaced);
     }
@@ -86,6 +118,10 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
   const bool known_so = known != waiting_.end() &&
                         known->incarnation == now.incarnation &&
                         known->address == now.address;
+  if (known_so) {
+    known->connected = true;
+    known->status = now.status;
+  }
   if (known_so || (!listens && known == waiting_.end())) return Change::kNone;
   if (!listens) {
     if (known->incarnation != now.incarnation) waiting_.erase(known);
@@ -105,12 +141,13 @@ void PeerTable::ChangePart(const std::string& name, int32_t part) {
   entry.address.clear();
 }
 
-void PeerTable::Lose(const std::string& name, const std::string& reason) {
+void PeerTable::Lose(const std::string& name, const std::string& reason,
+                     absl::Time now) {
   gathering_.erase(name);
   std::erase_if(waiting_, [&](const PeerEntry& e) { return e.name == name; });
   const int index = IndexOf(name);
   if (index < 0) return;
-  entries_[index].lost = true;
+  if (!std::exchange(entries_[index].lost, true)) entries_[index].lost_at = now;
   entries_[index].reason = reason;
 }
 
@@ -125,12 +162,14 @@ bool PeerTable::Begin() {
                    });
   begun_ = true;
   Note(1);
+  NoteCommonStart();
   return true;
 }
 
 void PeerTable::Advance(std::vector<PeerEntry> members, int64_t first_round) {
   const std::vector<PeerEntry> before = std::exchange(entries_, {});
   ++epoch_;
+  graph_epoch_.reset();
   for (PeerEntry& member : members) {
     const auto waits =
         std::find_if(waiting_.begin(), waiting_.end(), [&](const PeerEntry& e) {
@@ -145,8 +184,73 @@ void PeerTable::Advance(std::vector<PeerEntry> members, int64_t first_round) {
   }
   Note(first_round);
   for (const PeerEntry& entry : before) {
-    if (IndexOf(entry.name) < 0) gone_[entry.name] = entry.reason;
+    if (IndexOf(entry.name) >= 0) continue;
+    gone_[entry.name] = entry.reason;
+    v1::Membership::Member& former = *notes_.add_former();
+    former.set_name(entry.name);
+    if (entry.part) former.set_part(*entry.part);
   }
+  auto& former = *notes_.mutable_former();
+  former.erase(std::remove_if(former.begin(), former.end(),
+                              [this](const v1::Membership::Member& member) {
+                                return IndexOf(member.name()) >= 0;
+                              }),
+               former.end());
+  if (former.size() > planned_)
+    former.DeleteSubrange(0, former.size() - planned_);
+}
+
+void PeerTable::Resume(std::vector<PeerEntry> members,
+                       const v1::PeerCheckpoint& cut, bool exact) {
+  for (const PeerEntry& member : members) {
+    if (!member.status) continue;
+    // After a restore, the peers know of later epochs than the journal does.
+    epoch_ = std::max(epoch_, member.status->running_epoch());
+    for (const v1::PeerCheckpoint& held : member.status->checkpoint()) {
+      epoch_ = std::max(epoch_, held.epoch());
+    }
+  }
+  std::vector<PeerEntry> before = entries_;
+  Advance(std::move(members), cut.round() + 1);
+  for (PeerEntry& entry : entries_) {
+    entry.since = epoch_;
+    entry.joined = entry.resumes_from.has_value();
+    entry.awaits_verdict.reset();
+  }
+  // Those that have joined since the cut have to join again.
+  for (PeerEntry& entry : before) {
+    if (entry.lost || !entry.connected || IndexOf(entry.name) >= 0) continue;
+    entry.joined = false;
+    entry.resumes_from.reset();
+    waiting_.push_back(std::move(entry));
+  }
+  if (exact) graph_epoch_ = cut.graph_epoch();
+  while (!notes_.loss().empty() &&
+         notes_.loss().rbegin()->round() > cut.round()) {
+    notes_.mutable_loss()->RemoveLast();
+  }
+  NoteCommonStart();
+}
+
+void PeerTable::NoteCommonStart() {
+  notes_.set_all_have_status(absl::c_all_of(
+      entries_,
+      [](const PeerEntry& entry) { return entry.status.has_value(); }));
+}
+
+void PeerTable::EndAfter(int64_t round, std::string reason, bool stopped) {
+  last_round_ = round;
+  notes_.set_end_reason(std::move(reason));
+  notes_.set_stopped(stopped);
+}
+
+void PeerTable::NoteLoss(int64_t round, std::string text) {
+  if (notes_.loss_size() > kMaxLosses) return;
+  v1::Membership::Notes::Loss& loss = *notes_.add_loss();
+  loss.set_round(round);
+  loss.set_text(notes_.loss_size() > kMaxLosses
+                    ? "further restarts are in the coordinator's log"
+                    : std::move(text));
 }
 
 void PeerTable::Note(int64_t first_round) {
@@ -165,6 +269,8 @@ v1::Membership PeerTable::membership() const {
   membership.set_epoch(epoch_);
   membership.set_first_round(epochs_.at(epoch_).first_round);
   membership.set_last_round(last_round_);
+  if (graph_epoch_) membership.set_graph_epoch(*graph_epoch_);
+  *membership.mutable_notes() = notes_;
   for (size_t i = 0; i < entries_.size(); ++i) {
     v1::Membership::Member& member = *membership.add_member();
     member.set_index(static_cast<int32_t>(i));
@@ -172,6 +278,11 @@ v1::Membership PeerTable::membership() const {
     member.set_address(entries_[i].address);
     member.set_incarnation(entries_[i].incarnation);
     member.set_since(entries_[i].since);
+    if (entries_[i].resumes_from)
+      *member.mutable_resumes_from() = *entries_[i].resumes_from;
+    if (entries_[i].part) member.set_part(*entries_[i].part);
+    member.set_has_status(entries_[i].status.has_value());
+    member.set_keeps_checkpoints(entries_[i].keeps_checkpoints());
   }
   return membership;
 }

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/time/time.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/coordinator.pb.h"
 
@@ -29,6 +30,20 @@ struct PeerEntry {
   enum Process { kMayLive, kReplaced, kLeft } process = kMayLive;
   std::optional<v1::PeerDone> done;
 
+  bool connected = false;  // It has a session with this coordinator.
+  absl::Time heard_at =
+      absl::InfinitePast();  // Of one that waits: when it came.
+  absl::Time lost_at = absl::InfinitePast();
+  std::optional<v1::PeerStatus> status;  // Peers of 0.5 and earlier have none.
+  std::optional<v1::PeerCheckpoint> resumes_from;
+  std::optional<int64_t> awaits_verdict;  // on that round
+
+  bool keeps_checkpoints() const {
+    return status && status->keeps_checkpoints();
+  }
+  bool has_checkpoints() const {
+    return status && status->checkpoint_size() > 0;
+  }
   // One that joins has none before its first round.
   bool has_model() const { return since == 0 || joined; }
 };
@@ -38,6 +53,7 @@ class PeerTable {
  public:
   // So many epochs are remembered.
   static constexpr size_t kMaxEpochs = 100;
+  static constexpr int kMaxLosses = 10;
 
   // Of a run of `peers` peers; `membership`, and the rounds that all have told
   // of, where it has begun. Where it
@@ -59,12 +75,15 @@ class PeerTable {
     kWaits,  // to be taken in by another epoch
   };
   // A client registered.
-  Change Register(const v1::Register& request, std::optional<int32_t> part);
+  Change Register(const v1::Register& request, std::optional<int32_t> part,
+                  absl::Time time);
+  // Returns the process that has registered last under this name, or null.
+  PeerEntry* Find(const std::string& name);
   // Before the run begins, a peer gets another part. It is not ready until it
   // has loaded that part and registers again.
   void ChangePart(const std::string& name, int32_t part);
   // Before the beginning it is forgotten, later noted. It may come back.
-  void Lose(const std::string& name, const std::string& reason);
+  void Lose(const std::string& name, const std::string& reason, absl::Time now);
 
   // Where all are there: gives each its index, by part or by name, and begins
   // epoch 0.
@@ -72,10 +91,19 @@ class PeerTable {
   // The next epoch. Whoever is not among `members` is gone; those that wait and
   // are among them come in with it.
   void Advance(std::vector<PeerEntry> members, int64_t first_round);
+  // An epoch in which all `members` start again after the round of `cut`. If
+  // that is `exact`, they keep its graph.
+  void Resume(std::vector<PeerEntry> members, const v1::PeerCheckpoint& cut,
+              bool exact);
+  // Returns the membership as the journal has it.
   v1::Membership membership() const;
+  int64_t graph_epoch() const { return graph_epoch_.value_or(epoch_); }
   int64_t epoch() const { return epoch_; }
   // Peers are told so with the membership. 0: after all rounds.
-  void EndAfter(int64_t round) { last_round_ = round; }
+  void EndAfter(int64_t round, std::string reason = "", bool stopped = false);
+  const v1::Membership::Notes& notes() const { return notes_; }
+  // Records for the run's result what a restart has cost.
+  void NoteLoss(int64_t round, std::string text);
   int64_t last_round() const { return last_round_; }
 
   // By index; of a run that has begun.
@@ -114,12 +142,15 @@ class PeerTable {
   };
 
   void Note(int64_t first_round);  // the present epoch
+  void NoteCommonStart();
 
   const int planned_;
   const bool stays_;
   bool begun_ = false;
   int64_t epoch_ = 0;
+  std::optional<int64_t> graph_epoch_;
   int64_t last_round_ = 0;
+  v1::Membership::Notes notes_;
   std::map<std::string, PeerEntry> gathering_;
   std::vector<PeerEntry> entries_;
   std::map<std::string, int> index_of_;

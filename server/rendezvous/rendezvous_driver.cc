@@ -1,14 +1,19 @@
 #include "server/rendezvous/rendezvous_driver.h"
 
+#include <cstring>
 #include <optional>
 #include <utility>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
+#include "common/files/safetensors.h"
 #include "common/report/gossip_facts.h"
+#include "common/report/round_ranking.h"
+#include "common/setup/model_notes.h"
 #include "common/setup/start.h"
 #include "common/wire/spec.h"
 #include "server/registry/registry.h"
@@ -18,19 +23,25 @@
 namespace parley {
 namespace {
 
-// How the run in the folder ended, where no peer of it will come again.
+// Returns the status with which the run in the folder has ended, if it has.
 std::optional<v1::RunStatus> EndedBefore(const BasicDriverOptions& options) {
   if (!options.resume) return std::nullopt;
   const auto text = ReadWhole(absl::StrCat(options.folder, "/", kStatusFile));
   if (!text.ok()) return std::nullopt;
   absl::StatusOr<v1::RunStatus> status = ReadStatusJson(*text);
-  if (!status.ok() || status->rounds() != options.config.stop().rounds()) {
-    return std::nullopt;
-  }
-  if (status->state() != v1::FINISHED && status->models() == 0) {
-    return std::nullopt;
-  }
+  if (!status.ok()) return std::nullopt;
   return *std::move(status);
+}
+
+// Returns whether that run has nothing left to do, or no peers that could.
+bool StaysEnded(const v1::RunStatus& ended, const RunStore& store,
+                const v1::RunConfig& config) {
+  if (ended.state() == v1::FINISHED) return !store.stop_changed();
+  return ended.models() > 0 && ended.rounds() == config.stop().rounds() &&
+         (!store.membership() ||
+          absl::c_none_of(store.membership()->member(), [](const auto& member) {
+            return member.keeps_checkpoints();
+          }));
 }
 
 }  // namespace
@@ -53,7 +64,8 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   PARLEY_ASSIGN_OR_RETURN(const GossipFacts facts,
                           GossipFactsOf(options.config));
   machine.contraction = facts.contraction;
-  machine.ended = EndedBefore(options);  // the store removes the file
+  // The store removes the file.
+  const std::optional<v1::RunStatus> ended = EndedBefore(options);
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<RunStore> store,
                           RunStore::Open({.folder = options.folder,
                                           .config = options.config,
@@ -72,9 +84,17 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   machine.submitted_by = options.submitted_by;
   machine.membership = store->membership();
   machine.told_rounds = store->committed_rounds();
+  machine.elapsed = store->elapsed();
+  machine.awaits_downloads = options.on_dismissed != nullptr;
+  if (ended && StaysEnded(*ended, *store, options.config)) {
+    machine.ended = ended;
+  } else if (ended && ended->state() == v1::FINISHED && machine.membership) {
+    machine.membership->clear_last_round();
+  }
   std::unique_ptr<RendezvousDriver> driver(new RendezvousDriver(
       std::move(options), std::move(store), std::move(machine)));
   PARLEY_RETURN_IF_ERROR(driver->OpenFiles());
+  driver->Rejudge();
   return driver;
 }
 
@@ -82,6 +102,7 @@ RendezvousDriver::RendezvousDriver(BasicDriverOptions options,
                                    std::unique_ptr<RunStore> store,
                                    RendezvousMachineOptions machine)
     : BasicDriver(std::move(options), std::move(store)),
+      spec_(machine.spec),
       machine_(std::move(machine)) {}
 
 RendezvousDriver::~RendezvousDriver() {
@@ -116,8 +137,50 @@ void RendezvousDriver::OnRoom() {
 }
 
 void RendezvousDriver::Perform(effect::TellRound& e) {
-  e.report.elapsed_seconds = Seconds();
   Append(e.report);
+  // Peers resume from their own checkpoints, and do not report those rounds
+  // again.
+  if (clock()->Now() < sync_at_) return;
+  sync_at_ = absl::InfiniteFuture();
+  WriteFile([this] { return store()->SyncAll(); },
+            [this](const absl::Status& synced) {
+              if (!synced.ok()) Fail(synced);
+              sync_at_ = clock()->Now() + absl::Seconds(1);
+            });
+}
+
+void RendezvousDriver::Perform(effect::RollBack& e) {
+  DropRoundsAfter(e.round);
+  Rejudge();
+}
+
+void RendezvousDriver::Rejudge() {
+  machine_.Rejudge([this](const RendezvousMachine::TakeRound& take) {
+    // A damaged line only leaves the later rounds unranked.
+    ForEachRound(store()->Path(kMetricsFile), take).IgnoreError();
+  });
+}
+
+void RendezvousDriver::Perform(effect::TakeResultPiece& e) {
+  if (e.offset == 0) {
+    result_ =
+        std::make_shared<ParameterVector>(spec_.dtype(), spec_.elements());
+  }
+  std::memcpy(result_->data() + e.offset, e.data.data(), e.data.size());
+}
+
+void RendezvousDriver::Perform(effect::SaveResult& e) {
+  FileNotes notes = ModelNotes(config());
+  notes[kRoundNote] = absl::StrCat(e.round);
+  if (e.best) notes[kBestNote] = "true";
+  WriteFile(
+      [this, path = store()->Path(e.best ? kBestFile : kModelFile),
+       model = std::move(result_), notes = std::move(notes)] {
+        return WriteSafetensors(path, spec_, *model, notes);
+      },
+      [this](const absl::Status& written) {
+        if (!written.ok()) Fail(written);
+      });
 }
 
 // `parley run` has its peers keep their models in the run's folder.

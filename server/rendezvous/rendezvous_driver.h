@@ -15,7 +15,7 @@
 namespace parley {
 
 // Create, Start, let transports bring clients. Thread-safe. Transports must be
-// gone before it is destroyed. Refuses all transfers: no parameter passes here.
+// gone before it is destroyed. Refuses all transfers.
 class RendezvousDriver final : public BasicDriver {
  public:
   // InvalidArgument: a model that gossip cannot mix. Others as RunStore::Open.
@@ -29,12 +29,18 @@ class RendezvousDriver final : public BasicDriver {
 
   void Bring(RunEvent event) override;
   void OnRoom() override;
+  void Rejudge();
   using BasicDriver::Perform;
   void Perform(effect::Send& e);
   void Perform(effect::Record& e);
   void Perform(effect::TellRound& e);
   void Perform(effect::OfferAverage& e);
+  void Perform(effect::RollBack& e);
+  void Perform(effect::TakeResultPiece& e);
+  void Perform(effect::SaveResult& e);
   void Perform(effect::EndRun& e);
+
+  const ParameterSpec spec_;
 
   // On the sequence only.
   RendezvousMachine machine_;
@@ -42,7 +48,9 @@ class RendezvousDriver final : public BasicDriver {
   // What follows from a record that there is no room for.
   bool holds_ = false;
   std::vector<effect::Send> held_;
-  std::string advice_;  // to go with the reason of the end
+  std::string advice_;                       // to go with the reason of the end
+  std::shared_ptr<ParameterVector> result_;  // while its pieces arrive
+  absl::Time sync_at_ = absl::InfinitePast();  // of the metrics
 };
 
 }  // namespace parley

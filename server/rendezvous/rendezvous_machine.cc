@@ -20,20 +20,26 @@ namespace {
 
 constexpr size_t kMaxNoticeBytes = 1000;
 
-// Parts stay with the peers that had them. In later epochs indices do not tell
-// them: peers that come back say themselves which they have.
+// Parts stay with the peers that had them. Journals of 0.5 and earlier state
+// them only through the indices of the first epoch; after that, peers that come
+// back say themselves which they have.
 RegistryOptions ToRegistryOptions(const RendezvousMachineOptions& options) {
   RegistryOptions registry = RegistryOptionsOf(options.config, options.run,
                                                options.term, options.token_key);
   absl::c_copy(options.model_features,
                std::back_inserter(registry.required_features));
-  if (registry.parts == 0 || !options.membership ||
-      options.membership->epoch() > 0) {
-    return registry;
+  if (registry.parts == 0 || !options.membership) return registry;
+  const v1::Membership& membership = *options.membership;
+  std::map<int32_t, std::string> owners;
+  for (const auto* members :
+       {&membership.notes().former(), &membership.member()}) {
+    for (const v1::Membership::Member& member : *members) {
+      if (!member.has_part() && membership.epoch() > 0) continue;
+      owners[member.has_part() ? member.part() : member.index()] =
+          member.name();
+    }
   }
-  for (const v1::Membership::Member& member : options.membership->member()) {
-    registry.reserved_parts[member.name()] = member.index();
-  }
+  for (const auto& [part, name] : owners) registry.reserved_parts[name] = part;
   return registry;
 }
 
@@ -65,7 +71,7 @@ RendezvousMachine::Impl::Impl(RendezvousMachineOptions options)
       ledger_(MakeLedger(options_.told_rounds)),
       progress_(options_.run, rounds_, WantedText(options_.config), &peers_,
                 &ledger_) {
-  if (peers_.last_round() > 0) epochs_.EndAfter(peers_.last_round());
+  epochs_.EndAfter(LastRound());
   if (peers_.epoch() > 0) {
     NoteContraction(options_.membership->first_round());
   } else {
@@ -75,13 +81,17 @@ RendezvousMachine::Impl::Impl(RendezvousMachineOptions options)
 
 std::vector<RendezvousEffect> RendezvousMachine::Impl::Step(
     RendezvousEvent event, absl::Time now) {
+  if (works_ && now > out_.now) worked_ += now - out_.now;
   out_.now = std::max(out_.now, now);
   if (back_by_ == absl::InfinitePast()) {
     back_by_ = now + std::max(reception_.lease(), kComeBack);
     begun_at_ = now;
   }
   std::visit([&](auto& e) { On(e); }, event);
-  if (ended_) return out_.Take();
+  if (ended_) {
+    DismissIfDeserted();
+    return out_.Take();
+  }
   if (options_.ended && !end_) {
     end_ = {options_.ended->state(), options_.ended->detail()};
   }
@@ -92,18 +102,18 @@ std::vector<RendezvousEffect> RendezvousMachine::Impl::Step(
     end_ = {v1::FAILED, registry_.misfits().Text()};
   }
   BeginIfReady();
-  ChangeEpochIfDue();
+  if (!end_ && peers_.begun()) {
+    UpdateConnections();
+    ResumeIfDue();
+    UpdatePause();
+    ChangeEpochIfDue();
+    UpdatePause();
+    EndIfOutOfTime();
+  }
   TellRounds();
   if (!end_ && peers_.begun()) {
-    const bool robust = TraitsOf(AlgorithmOptionsOf(options_.config)).robust;
-    end_ = EndOf(peers_, robust);
-    if (end_ && peers_.last_round() > 0 && peers_.lost() == 0 &&
-        end_->first == v1::FINISHED) {
-      end_->second = reached_ + (robust ? kOwnModelsNote : "");
-    }
-    if (end_ && end_->first == v1::FAILED && NoneHasAverage(peers_)) {
-      out_.Add(effect::OfferAverage{});
-    }
+    SendVerdicts();
+    EndIfDone();
   }
   if (!end_) EndIfModelIsGone();
   if (end_) {
@@ -118,6 +128,36 @@ std::vector<RendezvousEffect> RendezvousMachine::Impl::Step(
   return out_.Take();
 }
 
+void RendezvousMachine::Impl::Rejudge(
+    absl::FunctionRef<void(const TakeRound&)> read) {
+  judge_ = GossipJudge(options_.config, Settings().evaluates_average());
+  if (!Settings().awaits_verdicts()) return;
+  read([this](const RoundReport& report) {
+    if (report.round <= ledger_.told()) judge_.Add(report);
+  });
+}
+
+// The peers end after a common round and average, unless this is a second
+// request or the coordinator is about to be restarted.
+void RendezvousMachine::Impl::On(event::StopRequested& e) {
+  if (ended_) return reception_.Hurry();
+  const bool at_once = e.resumes || e.state != v1::STOPPED || !peers_.begun() ||
+                       peers_.notes().stopped();
+  if (at_once) {
+    end_ = {e.state, e.reason};
+    resumes_ = e.resumes;
+    return;
+  }
+  if (!absl::c_all_of(peers_.entries(), [](const PeerEntry& entry) {
+        return entry.lost || entry.status.has_value();
+      })) {
+    stop_by_ = out_.now + absl::Minutes(1);
+  }
+  const int64_t last =
+      pause_.empty() ? SoonestLastRound() : std::max<int64_t>(LatestRound(), 1);
+  EndAfter(std::min(last, LastRound()), e.reason, /*stopped=*/true);
+}
+
 // ------------------------------------------------------------------ sessions
 
 void RendezvousMachine::Impl::On(event::MessageReceived& e) {
@@ -130,9 +170,20 @@ void RendezvousMachine::Impl::On(event::MessageReceived& e) {
   }
   OnNotice(client->name, e);
   if (ended_ && !message.has_leave()) return;
+  PeerEntry* const peer = peers_.Find(client->name);
+  if (peer != nullptr && !peers_.Waits(peer->name)) peer->heard_at = out_.now;
   switch (message.kind_case()) {
     case v1::ClientMessage::kHeartbeat:
+      if (peer == nullptr || !message.heartbeat().has_peer_status()) return;
+      if (const absl::Status valid =
+              CheckPeerStatus(message.heartbeat().peer_status());
+          !valid.ok()) {
+        return reception_.Strike(e.session, *session, valid.message());
+      }
+      peer->status = message.heartbeat().peer_status();
       return;
+    case v1::ClientMessage::kResultPiece:
+      return result_.OnPiece(client->name, message.result_piece());
     case v1::ClientMessage::kPeerReports:
       return OnReports(e.session, *session, message.peer_reports());
     case v1::ClientMessage::kPeerDone:
@@ -170,6 +221,7 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   if (fits.ok()) fits = CheckPeer(request, options_.config, peers_);
   if (fits.ok() && options_.membership && request.wants_part() &&
       !request.has_part() && peers_.IndexOf(request.name()) < 0 &&
+      !peers_.gone().contains(request.name()) &&
       back_by_ != absl::InfiniteFuture()) {
     // Only its peers know who has which part by now.
     fits = absl::UnavailableError(
@@ -185,8 +237,21 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
     out_.Say(absl::StrCat(client.name, " joined, ", registry_.size(), " of ",
                           peers_.peers(), " peers"));
   }
-  const PeerTable::Change change = peers_.Register(request, client.part);
+  const PeerTable::Change change =
+      peers_.Register(request, client.part, out_.now);
   if (!peers_.begun() || request.peer_address().empty()) return;
+  if (Settings().awaits_verdicts())
+    peers_.Find(client.name)->awaits_verdict = 0;
+  if (const v1::PeerStatus& status = request.peer_status();
+      options_.config.gossip().has_ad_psgd() && request.has_peer_status() &&
+      !status.has_running_epoch() && ledger_.told() > 0) {
+    const int64_t saved =
+        status.checkpoint().empty() ? 0 : status.checkpoint().rbegin()->round();
+    NoteRestart(client.name, ledger_.told(),
+                saved == 0 ? "the initial model"
+                           : absl::StrCat("its own step ", saved));
+    RecordMembership();
+  }
   switch (change) {
     case PeerTable::Change::kMoved:
       out_.Say(
@@ -199,42 +264,15 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
     case PeerTable::Change::kNone:
       break;
   }
-  v1::ServerMessage message;
-  *message.mutable_membership() = peers_.membership();
-  out_.Send(client, std::move(message));
+  SendMembership(client.name);
 }
 
 RoundLedger RendezvousMachine::Impl::MakeLedger(int64_t told_rounds) const {
   const bool pairs = TraitsOf(AlgorithmOptionsOf(options_.config)).pairs;
   RoundLedger ledger(peers_.MembersOf(1), rounds_, told_rounds,
                      /*in_step=*/!pairs, options_.config.model());
-  if (peers_.last_round() > 0) ledger.EndAfter(peers_.last_round());
+  ledger.EndAfter(LastRound());
   return ledger;
-}
-
-void RendezvousMachine::Impl::BeginIfReady() {
-  if (!peers_.begun() && peers_.ready() == peers_.peers()) {
-    for (const Client* client : reception_.SortParts()) {
-      peers_.ChangePart(client->name, *client->part);
-    }
-  }
-  if (!peers_.Begin()) return;
-  ledger_ = MakeLedger(0);
-  begun_at_ = out_.now;
-  out_.Say(absl::StrCat("all ", peers_.peers(), " peers are ready"));
-  TellMembership();
-}
-
-void RendezvousMachine::Impl::TellMembership() {
-  v1::JournalRecord record;
-  *record.mutable_membership() = peers_.membership();
-  v1::ServerMessage message;
-  *message.mutable_membership() = record.membership();
-  out_.Add(effect::Record{std::move(record)});
-  for (const PeerEntry& entry : peers_.entries()) {
-    const Client* const client = registry_.Find(entry.name);
-    if (client != nullptr) out_.Send(*client, message);
-  }
 }
 
 void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
@@ -249,28 +287,11 @@ void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
   reception_.OnLeave(id, leave);
 }
 
-// The model is in the peers' memory alone. Those that were replaced get some
-// time to take their names back.
-void RendezvousMachine::Impl::EndIfModelIsGone() {
-  const PeerEntry::Process best = peers_.lost() == peers_.peers()
-                                      ? peers_.BestWithModel()
-                                      : PeerEntry::kMayLive;
-  if (best == PeerEntry::kMayLive) {
-    model_gone_at_ = absl::InfiniteFuture();
-    return;
-  }
-  model_gone_at_ = std::min(model_gone_at_,
-                            out_.now + std::max(reception_.lease(), kComeBack));
-  if (best == PeerEntry::kReplaced && out_.now < model_gone_at_) return;
-  end_ = {v1::FAILED,
-          absl::StrCat("no remaining peer has the model: ", SayLost(peers_))};
-}
-
 void RendezvousMachine::Impl::Lose(const std::string& name,
                                    const std::string& reason) {
   registry_.Remove(name);
   registry_.Yield(name);
-  peers_.Lose(name, reason);
+  peers_.Lose(name, reason, out_.now);
   progress_.SetUnreachable(name, "");
   out_.Say(absl::StrCat(name, " ", reason, "; ", registry_.size(), " of ",
                         peers_.peers(), " peers are registered"));
@@ -285,8 +306,11 @@ void RendezvousMachine::Impl::Expire() {
     for (const PeerEntry& entry : peers_.entries()) {
       if (registry_.Find(entry.name) == nullptr && !entry.lost) {
         registry_.Yield(entry.name);
-        peers_.Lose(entry.name, "did not reconnect");
+        peers_.Lose(entry.name, "did not reconnect", out_.now);
       }
+    }
+    for (const auto& [name, reason] : peers_.gone()) {
+      if (registry_.Find(name) == nullptr) registry_.Yield(name);
     }
   }
 }
@@ -295,6 +319,11 @@ RendezvousMachine::RendezvousMachine(RendezvousMachineOptions options)
     : impl_(std::make_unique<Impl>(std::move(options))) {}
 
 RendezvousMachine::~RendezvousMachine() = default;
+
+void RendezvousMachine::Rejudge(
+    absl::FunctionRef<void(const TakeRound&)> read) {
+  impl_->Rejudge(read);
+}
 
 std::vector<RendezvousEffect> RendezvousMachine::Step(RendezvousEvent event,
                                                       absl::Time now) {

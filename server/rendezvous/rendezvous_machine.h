@@ -1,6 +1,6 @@
 // The rendezvous of a gossip run: who its peers are, where they are, what they
 // tell of their rounds, and when all are done. It has no part in the rounds
-// themselves, and sees no parameter. A pure state machine: no I/O, no threads,
+// themselves, and sees no parameter unless the run asks for its result. A pure state machine: no I/O, no threads,
 // no clock. What it wants done it returns as effects; what happens comes as
 // events.
 //
@@ -8,7 +8,7 @@
 // new epoch, whoever comes later, or was started anew, is let in by one: with a
 // part of the data that was freed or with data of its own. Where the run's
 // graph cannot be had for the peers that there are, the membership stays what
-// it is.
+// it is. Peers that return with checkpoints resume from them (ResumePlanner).
 #ifndef PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_MACHINE_H_
 #define PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_MACHINE_H_
 
@@ -17,6 +17,7 @@
 #include <optional>
 #include <string>
 #include <vector>
+#include <functional>
 
 #include "absl/time/time.h"
 #include "common/features/client_features.h"
@@ -25,6 +26,7 @@
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 #include "server/rendezvous/rendezvous_events.h"
+#include "absl/functional/function_ref.h"
 
 namespace parley {
 
@@ -43,6 +45,10 @@ struct RendezvousMachineOptions {
   // were told.
   std::optional<v1::Membership> membership;
   int64_t told_rounds = 0;
+  absl::Duration elapsed;  // that they took
+  // Whether the coordinator exits with the run, and so has to wait for the
+  // sites to download its report.
+  bool awaits_downloads = false;
   // Of a run that was over: as it ended. Its peers are gone, and it ends so
   // again.
   std::optional<v1::RunStatus> ended;
@@ -64,6 +70,12 @@ class RendezvousMachine {
   // The effects to perform, in order. `now` never goes back. TimerFired may
   // come at any time, and begins.
   std::vector<RendezvousEffect> Step(RendezvousEvent event, absl::Time now);
+
+  // Makes the judge start again, with the rounds that `read` passes to the
+  // function that it is given. Call it for a run that is taken up again, and
+  // for effect::RollBack.
+  using TakeRound = std::function<void(const RoundReport&)>;
+  void Rejudge(absl::FunctionRef<void(const TakeRound&)> read);
 
  private:
   class Impl;

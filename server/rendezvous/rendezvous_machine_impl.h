@@ -1,5 +1,6 @@
 // The rendezvous machine's insides; rendezvous_machine.cc has what concerns
-// sessions and registration, rendezvous_machine_rounds.cc the rest.
+// sessions and registration, rendezvous_machine_membership.cc the epochs, and
+// rendezvous_machine_rounds.cc the rest.
 #ifndef PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_MACHINE_IMPL_H_
 #define PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_MACHINE_IMPL_H_
 
@@ -11,13 +12,15 @@
 #include <tuple>
 #include <vector>
 
-#include "common/report/same_sites.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/epoch_keeper.h"
 #include "server/rendezvous/gossip_end.h"
+#include "server/rendezvous/gossip_judge.h"
 #include "server/rendezvous/gossip_progress.h"
 #include "server/rendezvous/peer_table.h"
 #include "server/rendezvous/rendezvous_machine.h"
+#include "server/rendezvous/result_collector.h"
+#include "server/rendezvous/resume_planner.h"
 #include "server/rendezvous/round_ledger.h"
 #include "server/run/outbox.h"
 #include "server/run/reception.h"
@@ -29,6 +32,7 @@ class RendezvousMachine::Impl {
   explicit Impl(RendezvousMachineOptions options);
 
   std::vector<RendezvousEffect> Step(RendezvousEvent event, absl::Time now);
+  void Rejudge(absl::FunctionRef<void(const TakeRound&)> read);
 
  private:
   void On(event::SessionOpened& e) { reception_.Open(e); }
@@ -39,10 +43,7 @@ class RendezvousMachine::Impl {
     registry_.misfits().Add(e.client, e.reason, /*asked=*/false);
   }
   void On(event::RunWritten& e);
-  void On(event::StopRequested& e) {
-    end_ = {e.state, e.reason};
-    resumes_ = e.resumes;
-  }
+  void On(event::StopRequested& e);
 
   void OnRegister(SessionId id, Session& session, const v1::Register& request);
   void OnNotice(const std::string& name, const event::MessageReceived& e);
@@ -54,24 +55,44 @@ class RendezvousMachine::Impl {
   void Lose(const std::string& name, const std::string& reason);
   void Expire();
   void EndIfModelIsGone();
+  void EndIfDone();
+  void DismissIfDeserted();
 
   // No peers' clients: once begun, peers go on without the coordinator.
   bool NobodyFits() {
     return !end_ && !peers_.begun() && registry_.misfits().nobody_fits();
   }
   void BeginIfReady();
+  v1::PeerSettings Settings() const;
+  void UpdateConnections();
+  void ResumeIfDue();
+  void RollBackTo(int64_t round);
+  void UpdatePause();
+  std::string WhyPaused(int* awaited);
   void ChangeEpochIfDue();
+  void NoteRestart(const std::string& name, int64_t round,
+                   const std::string& how);
   int64_t LatestRound() const;
+  // Under ad_psgd, the peers end early after different steps.
   int64_t LastRound() const {
-    return peers_.last_round() > 0 ? peers_.last_round() : rounds_;
+    return peers_.last_round() > 0 && !options_.config.gossip().has_ad_psgd()
+               ? peers_.last_round()
+               : rounds_;
   }
   bool RoundsAreOver() const;
-  void TellMembership();
+  void RecordMembership();
+  void SendMembership(const std::string& only_to = "");
+  void TellMembership();                      // Does both.
   void NoteContraction(int64_t first_round);  // of the present epoch
   void TellRounds();
   std::vector<std::string> AwaitedIn(int64_t round) const;
+  void Annotate(RoundReport& report) const;
   void Tell(RoundReport report);
-  void EndEarlyIfReached(const RoundReport& report);
+  void Judge(const RoundReport& report);
+  void SendVerdicts();
+  void EndIfOutOfTime();
+  int64_t SoonestLastRound() const;
+  void EndAfter(int64_t round, const std::string& reason, bool stopped);
   void EndRun();
   // With the end: the evaluations of the peers.
   void TellLastRound();
@@ -92,11 +113,20 @@ class RendezvousMachine::Impl {
   GossipProgress progress_;
   std::map<int64_t, std::optional<double>> contractions_;  // by first round
   absl::Time begun_at_;  // by this process, with the rounds that were told then
-  // What the run ends for before its rounds are done; of one that was resumed
-  // since it is not known what.
-  std::string reached_ =
-      "a target set in the run file's stop section was reached";
-  SameSites evaluators_;
+  int64_t begun_after_ = options_.told_rounds;
+  ResumePlanner planner_{&options_.config, &peers_};
+  GossipJudge judge_{options_.config, Settings().evaluates_average()};
+  int64_t judged_ = options_.told_rounds;
+  ResultCollector result_{static_cast<uint64_t>(options_.spec.bytes()), &peers_,
+                          &registry_, &reception_, &out_};
+  // The time in which peers could train, up to the previous step.
+  absl::Duration worked_ = options_.elapsed;
+  bool works_ = false;
+  std::string pause_;  // Why the peers do not train; empty if they do.
+  int awaited_ = 0;    // The peers that would end the pause.
+  absl::Time pause_ends_ = absl::InfiniteFuture();  // By itself.
+  // A stop that older peers may never complete ends without them.
+  absl::Time stop_by_ = absl::InfiniteFuture();
   std::optional<RunEnd> end_;
   std::set<std::string> diverged_;  // The peers that have left for that reason.
   bool ended_ = false;

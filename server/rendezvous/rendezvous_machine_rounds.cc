@@ -1,4 +1,4 @@
-// The rendezvous machine's rounds, epochs and end, and what people are told.
+// The rendezvous machine's rounds and end, and what people are told.
 #include <algorithm>
 #include <iterator>
 #include <set>
@@ -39,6 +39,12 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
     return reception_.Strike(
         id, session, "received progress reports, but the run has not started");
   }
+  // Its rounds are void, and may be of an epoch that a restore has lost.
+  if (const PeerEntry* peer = peers_.Find(session.client);
+      peer != nullptr && peer->status && peers_.Waits(peer->name) &&
+      peer->status->running_epoch() > peers_.epoch()) {
+    return;
+  }
   if (reports.report_size() == 0 || reports.report_size() > kMaxPeerReports) {
     return reception_.Strike(
         id, session,
@@ -60,6 +66,7 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
     if (const int peer = peers_.IndexOf(session.client); peer >= 0) {
       PeerEntry& entry = peers_.entries()[peer];
       entry.joined |= report.epoch() >= entry.since && report.omega() > 0;
+      if (report.awaits_verdict()) entry.awaits_verdict = report.round();
     }
     ledger_.Add(session.client, report, peers_.NamesIn(report.epoch()));
   }
@@ -85,6 +92,7 @@ void RendezvousMachine::Impl::OnDone(SessionId id, Session& session,
   // One that was dropped has come to an end without the others.
   const int peer = peers_.IndexOf(session.client);
   if (peer < 0 || peers_.entries()[peer].lost) return;
+  if (done.has_since() && done.since() != peers_.entries()[peer].since) return;
   if (!peers_.entries()[peer].has_model()) {
     Lose(session.client, "finished without ever receiving the model");
     return reception_.End(id, absl::OkStatus());
@@ -95,7 +103,11 @@ void RendezvousMachine::Impl::OnDone(SessionId id, Session& session,
 void RendezvousMachine::Impl::TellRounds() {
   if (!peers_.begun()) return;
   while (std::optional<RoundReport> report =
-             ledger_.Next([this](int64_t round) { return AwaitedIn(round); })) {
+             ledger_.Peek([this](int64_t round) { return AwaitedIn(round); })) {
+    Annotate(*report);
+    Judge(*report);
+    if (report->round >= LastRound()) return;  // TellLastRound tells it.
+    ledger_.Pop();
     Tell(*std::move(report));
   }
 }
@@ -103,15 +115,18 @@ void RendezvousMachine::Impl::TellRounds() {
 std::vector<std::string> RendezvousMachine::Impl::AwaitedIn(
     int64_t round) const {
   std::vector<std::string> awaited;
+  // A peer that joins cannot get past neighbours that await a verdict.
+  const bool judged = Settings().awaits_verdicts();
   for (const PeerEntry& entry : peers_.entries()) {
-    if (!entry.lost && !entry.done && peers_.FirstRoundOf(entry) <= round) {
+    if (!entry.lost && !entry.done && peers_.FirstRoundOf(entry) <= round &&
+        (!judged || entry.has_model())) {
       awaited.push_back(entry.name);
     }
   }
   return awaited;
 }
 
-void RendezvousMachine::Impl::Tell(RoundReport report) {
+void RendezvousMachine::Impl::Annotate(RoundReport& report) const {
   report.asked = peers_.MembersOf(report.round);
   for (const std::string& name : report.counted) {
     if (!absl::c_linear_search(report.asked, name)) {
@@ -140,6 +155,10 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
   if (!MixesWhatItSends(TraitsOf(AlgorithmOptionsOf(options_.config)))) {
     report.metrics.erase(kContraction);
   }
+  report.elapsed_seconds = absl::ToDoubleSeconds(worked_);
+}
+
+void RendezvousMachine::Impl::Tell(RoundReport report) {
   if (report.average_direction.empty() &&
       MeasuresAverageDirection(options_.config, report.round, rounds_)) {
     out_.Say(absl::StrCat("round ", report.round,
@@ -149,106 +168,118 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
   }
   progress_.Take(report);
   owes_ = true;
-  report.elapsed_seconds = absl::ToDoubleSeconds(out_.now - begun_at_);
-  EndEarlyIfReached(report);
   out_.Add(effect::TellRound{std::move(report)});
 }
 
-// Peers hear of it when they are further on than what they have told, and are
-// to end after the same round: as many later as they do in some seconds.
-void RendezvousMachine::Impl::EndEarlyIfReached(const RoundReport& report) {
-  if (end_ || peers_.last_round() > 0 || report.quality().empty()) return;
-  evaluators_.Add(report);
-  const std::string reached = evaluators_.Reached(
-      options_.config.stop(), report.round, NumbersOf(report.quality()));
-  if (reached.empty()) return;
+void RendezvousMachine::Impl::Judge(const RoundReport& report) {
+  if (report.round <= judged_) return;
+  judged_ = report.round;
+  const std::string reached = judge_.Add(report);
+  if (reached.empty() || end_ || peers_.last_round() > 0) return;
+  const int64_t last =
+      ledger_.AllAwaitVerdict() ? report.round : SoonestLastRound();
+  if (last < rounds_) EndAfter(last, reached, /*stopped=*/false);
+}
+
+// If some peers went on before the others, their exchanges could time out.
+void RendezvousMachine::Impl::SendVerdicts() {
+  std::vector<PeerEntry>& entries = peers_.entries();
+  if (absl::c_any_of(entries, [](const PeerEntry& entry) {
+        return !entry.lost && !entry.connected;
+      })) {
+    return;
+  }
+  for (PeerEntry& entry : entries) {
+    if (entry.lost || !entry.awaits_verdict || *entry.awaits_verdict > judged_)
+      continue;
+    entry.awaits_verdict.reset();
+    v1::ServerMessage message;
+    message.mutable_peer_verdict()->set_round(judged_);
+    message.mutable_peer_verdict()->set_best_round(judge_.best_round());
+    const Client& client = *registry_.Find(entry.name);
+    reception_.PayForTask(client.session);
+    out_.Send(client, std::move(message));
+  }
+}
+
+void RendezvousMachine::Impl::EndIfOutOfTime() {
+  const double limit = options_.config.stop().wall_seconds();
+  if (limit <= 0 || !works_ || peers_.last_round() > 0 ||
+      worked_ < absl::Seconds(limit)) {
+    return;
+  }
+  if (const int64_t last = SoonestLastRound(); last < rounds_) {
+    EndAfter(last, kOutOfTime, /*stopped=*/false);
+  }
+}
+
+// Peers are further on than what they have reported, and all have to learn of
+// the end before they pass it: as many rounds later as they do in some seconds.
+int64_t RendezvousMachine::Impl::SoonestLastRound() const {
   const double seconds = absl::ToDoubleSeconds(out_.now - begun_at_);
-  const auto done = static_cast<double>(report.round - options_.told_rounds);
-  const double soon = seconds > 0 ? done / seconds * kHearSeconds : 0;
-  const int64_t last = LatestRound() + 2 + static_cast<int64_t>(soon);
-  if (last >= rounds_) return;  // they end by themselves
-  reached_ = reached;
-  out_.Say(absl::StrCat(reached_, ": the peers will stop after round ", last));
-  peers_.EndAfter(last);
-  epochs_.EndAfter(last);
-  ledger_.EndAfter(last);
+  const int64_t latest = LatestRound();
+  const auto done =
+      static_cast<double>(std::max<int64_t>(latest - begun_after_, 0));
+  const double soon = done / std::max(seconds, 0.1) * kHearSeconds;
+  return latest + 2 + static_cast<int64_t>(soon);
+}
+
+void RendezvousMachine::Impl::EndAfter(int64_t round, const std::string& reason,
+                                       bool stopped) {
+  peers_.EndAfter(round, reason, stopped);
+  if (options_.config.gossip().has_ad_psgd()) {
+    out_.Say(reason + ": the peers will stop after their current steps");
+  } else {
+    out_.Say(absl::StrCat(reason, ": the peers will stop after round ", round));
+    epochs_.EndAfter(round);
+    ledger_.EndAfter(round);
+  }
+  if (stopped) pause_.clear();
+  owes_ = true;
   TellMembership();
 }
 
-// -------------------------------------------------------------------- epochs
-
-// Reports may come late, and one that says too much moves nobody: the median of
-// the peers that are there.
-int64_t RendezvousMachine::Impl::LatestRound() const {
-  std::vector<int64_t> latest;
-  for (const PeerEntry& entry : peers_.entries()) {
-    if (!entry.lost) latest.push_back(ledger_.latest(entry.name));
-  }
-  if (latest.empty()) return ledger_.told();
-  const auto middle = latest.begin() + (latest.size() - 1) / 2;
-  std::nth_element(latest.begin(), middle, latest.end());
-  return std::max(*middle, ledger_.told());
-}
-
-// Whether all peers that are there have told of the last one.
-bool RendezvousMachine::Impl::RoundsAreOver() const {
-  const std::vector<PeerEntry>& entries = peers_.entries();
-  return std::all_of(
-      entries.begin(), entries.end(), [this](const PeerEntry& entry) {
-        return entry.lost || ledger_.latest(entry.name) >= LastRound();
-      });
-}
-
-void RendezvousMachine::Impl::NoteContraction(int64_t first_round) {
-  const auto found =
-      ContractionOf(options_.config, peers_.epoch(), peers_.peers());
-  // A later epoch may begin with the same round, or an earlier one.
-  contractions_.erase(contractions_.lower_bound(first_round),
-                      contractions_.end());
-  contractions_[first_round] = found.ok() ? *found : std::nullopt;
-}
-
-void RendezvousMachine::Impl::ChangeEpochIfDue() {
-  if (end_) return;
-  std::optional<EpochKeeper::Next> next =
-      epochs_.Decide(LatestRound(), RoundsAreOver(), out_.now);
-  if (next) {
-    for (const PeerEntry& entry : next->members) {
-      const int before = peers_.IndexOf(entry.name);
-      if (before < 0 || peers_.entries()[before].lost) {
-        ledger_.WriteOff(entry.name, peers_.epoch() + 1);
-      }
-    }
-    peers_.Advance(std::move(next->members), next->first_round);
-    NoteContraction(next->first_round);
-    out_.Say(absl::StrCat("peers joined or left; using peer list version ",
-                          peers_.epoch(), " from round ", next->first_round,
-                          ": ", peers_.peers(), " peer",
-                          peers_.peers() == 1 ? "" : "s", "; ", next->what));
-    TellMembership();
-  }
-  if (stays_ == epochs_.stays()) return;
-  stays_ = epochs_.stays();
-  if (!stays_.empty()) out_.Warn(stays_);
-}
-
 // ----------------------------------------------------------------------- end
+
+void RendezvousMachine::Impl::EndIfDone() {
+  const bool robust = TraitsOf(AlgorithmOptionsOf(options_.config)).robust;
+  std::optional<RunEnd> end = EndOf(peers_, robust, Settings().minimum_peers());
+  if (!end) return;
+  if (end->first == v1::FAILED) {
+    if (NoneHasAverage(peers_)) out_.Add(effect::OfferAverage{});
+  } else if (options_.config.gossip().send_result()) {
+    if (!result_.Advance(LastRound())) return;
+    if (const std::string missing = result_.Missing(); !missing.empty()) {
+      absl::StrAppend(&end->second, "; but ", missing);
+    }
+  }
+  end_ = std::move(end);
+}
 
 void RendezvousMachine::Impl::TellLastRound() {
   if (!peers_.begun()) return;
   // What could still come will not.
   const auto nobody = [](int64_t) { return std::vector<std::string>(); };
   while (std::optional<RoundReport> report = ledger_.Next(nobody)) {
+    Annotate(*report);
     Tell(*std::move(report));
   }
+  // Without any peer's result, the run has not reached its last round.
+  if (peers_.done() == 0) return;
   std::optional<RoundReport> last = ledger_.TakeLast();
   if (!last) return;
+  Annotate(*last);
   AddEvaluations(peers_, options_.config, &*last);
   Tell(*std::move(last));
 }
 
 void RendezvousMachine::Impl::EndRun() {
   ended_ = true;
+  // A run that is resumed goes on beyond the round at which it was stopped.
+  if (peers_.notes().stopped() && !resumes_) {
+    peers_.EndAfter(0);
+    RecordMembership();
+  }
   const bool well = end_->first == v1::FINISHED;
   out_.Say(absl::StrCat("the run ended: ", end_->second),
            well ? LogLevel::kInfo : LogLevel::kWarning);
@@ -265,8 +296,17 @@ void RendezvousMachine::Impl::On(event::RunWritten& e) {
   if (e.state == v1::FAILED && ModelsOf(peers_) > 1) {
     goodbye.set_reason(SayModels(peers_));
   }
-  reception_.Close(std::move(goodbye));
-  out_.Add(effect::Dismissed{});  // whoever is away goes on by itself
+  // Each peer has the model already, and only downloads the report.
+  if (e.state == v1::FINISHED) goodbye.set_final_model(v1::Goodbye::OFFERED);
+  // Whoever is away goes on by itself.
+  reception_.Close(std::move(goodbye),
+                   {.time = {}, .delivers = options_.awaits_downloads});
+  if (reception_.Delivers())
+    out_.Add(effect::SetTimer{reception_.linger_until()});
+}
+
+void RendezvousMachine::Impl::DismissIfDeserted() {
+  if (reception_.TakeDeserted()) out_.Add(effect::Dismissed{});
 }
 
 // -------------------------------------------------------------------- people
@@ -299,6 +339,15 @@ void RendezvousMachine::Impl::TellStatus() {
   v1::RunStatus status =
       options_.ended.value_or(progress_.Status(end_, registry_.size()));
   if (!end_ && !waits_for_.empty()) status.set_detail(waits_for_);
+  if (!end_ && !pause_.empty()) {
+    status.set_detail(pause_);
+    status.set_awaited(awaited_);
+    for (v1::ClientStatus& client : *status.mutable_client()) {
+      if (client.state() != "lost") client.set_state("paused");
+    }
+  } else if (!end_ && peers_.notes().stopped()) {
+    status.set_detail("stopping: the peers are computing their average");
+  }
   if (!holds_.empty()) {
     status.set_detail(absl::StrCat(holds_, "; ", status.detail()));
     status.set_blocked(registry_.misfits().Unwilling() > 0);
@@ -315,7 +364,9 @@ void RendezvousMachine::Impl::TellStatus() {
 void RendezvousMachine::Impl::TellWaiting() {
   if (out_.now < changed_at_ + kSayEvery) return;
   changed_at_ = out_.now;
-  waits_for_ = progress_.WaitsFor(registry_.size());
+  waits_for_ = pause_.empty() ? progress_.WaitsFor(registry_.size()) : pause_;
+  // This keeps the peers from giving up on the final average.
+  if (!pause_.empty()) SendMembership();
   out_.Say(waits_for_);
   owes_ = true;
   TellStatus();
@@ -330,7 +381,14 @@ void RendezvousMachine::Impl::TellWaiting() {
 void RendezvousMachine::Impl::SetTimer() {
   absl::Time next = changed_at_ + kSayEvery;
   if (owes_) next = std::min(next, told_at_ + kStatusEvery);
-  next = std::min({next, back_by_, reception_.NextTimer(), epochs_.wake_at()});
+  next = std::min({next, back_by_, reception_.NextTimer()});
+  const absl::Time out_of_time =
+      out_.now + absl::Seconds(options_.config.stop().wall_seconds()) - worked_;
+  for (const absl::Time at :
+       {epochs_.wake_at(), planner_.wake_at(), result_.wake_at(), pause_ends_,
+        stop_by_, out_of_time}) {
+    if (at > out_.now) next = std::min(next, at);
+  }
   if (NobodyFits()) {
     next = std::min(next, registry_.misfits().gives_up_at());
   }

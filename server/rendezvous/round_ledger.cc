@@ -5,6 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "absl/algorithm/container.h"
+#include "common/report/evaluations.h"
 #include "common/report/measured_peers.h"
 #include "server/rendezvous/peer_evaluations.h"
 
@@ -96,6 +98,12 @@ void RoundLedger::Add(const std::string& peer, v1::PeerReport report,
   OpenRound& open = open_[round];
   const int number = NumberOf(peer);
   if (open.reports.contains(number)) return;
+  if (report.has_average()) {
+    v1::PeerEvaluation& average = *report.mutable_average();
+    report.mutable_held_out()->swap(*average.mutable_held_out());
+    report.mutable_measures()->swap(*average.mutable_measures());
+    report.set_held_out_rows(average.held_out_rows());
+  }
   // Of a model of another kind it would have no loss either.
   (void)open.measures.Take(model_, report.measures(),
                            report.mutable_held_out());
@@ -113,16 +121,31 @@ int64_t RoundLedger::latest(const std::string& peer) const {
 }
 
 std::optional<RoundReport> RoundLedger::Next(const Awaited& awaited) {
+  if (open_.empty() || open_.begin()->first >= rounds_) return std::nullopt;
+  std::optional<RoundReport> report = Peek(awaited);
+  if (report) Pop();
+  return report;
+}
+
+std::optional<RoundReport> RoundLedger::Peek(const Awaited& awaited) {
   if (open_.empty()) return std::nullopt;
-  const int64_t round = open_.begin()->first;
-  if (round >= rounds_) return std::nullopt;
+  auto& [round, open] = *open_.begin();
+  if (round > rounds_ || (round == rounds_ && open.peeked)) return std::nullopt;
   if (open_.size() <= kMaxOpen) {
     for (const std::string& peer : awaited(round)) {
       if (latest(peer) < round) return std::nullopt;
     }
   }
-  told_ = round;
-  return Tell(round, open_.extract(open_.begin()).mapped());
+  open.peeked = true;
+  return Tell(round, open);
+}
+
+void RoundLedger::Pop() { told_ = open_.extract(open_.begin()).key(); }
+
+bool RoundLedger::AllAwaitVerdict() const {
+  return absl::c_all_of(open_.begin()->second.reports, [](const auto& entry) {
+    return entry.second.awaits_verdict();
+  });
 }
 
 std::optional<RoundReport> RoundLedger::TakeLast() {
@@ -161,7 +184,17 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
   double seconds = 0, bound = 0;
   int64_t used = 0, lost = 0;
   PeerEvaluations evaluations;
+  std::vector<double> rows;
+  bool of_average = false;
   for (const auto& [peer, report] : reports) {
+    rows.push_back(report.examples());
+    of_average |= report.has_average();
+    if (const v1::PeerEvaluation& average = report.average();
+        told.test_set.empty() && !average.test_set().empty()) {
+      told.test_set = EvaluationOf(
+          {average.test_set().begin(), average.test_set().end()},
+          {average.confusion().begin(), average.confusion().end()});
+    }
     told.counted.push_back(names_[peer]);
     all.push_back(&report);
     if (report.has_average_direction()) {
@@ -198,9 +231,12 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
   told.metrics[kUsedEdges] = static_cast<double>(used);
   told.metrics[kLostEdges] = static_cast<double>(lost);
   // Over what a peer may have told under the same names.
-  for (const char* name : {kMassAdded, kSumAdded, kBalanceError}) {
+  for (const char* name :
+       {kMassAdded, kSumAdded, kBalanceError, kRowsRatio, kHeldOutOfAverage}) {
     told.metrics.erase(name);
   }
+  NoteUnequalRows(rows, &told);
+  if (of_average && !told.held_out.empty()) told.metrics[kHeldOutOfAverage] = 1;
   for (const auto& [name, value] : Audit(reports)) told.metrics[name] = value;
   told.seconds = {{"round", seconds}};
   AddTraffic(reports, &told);

@@ -60,6 +60,13 @@ class RoundLedger {
   // or that has waited for too long.
   using Awaited = std::function<std::vector<std::string>(int64_t round)>;
   std::optional<RoundReport> Next(const Awaited& awaited);
+  // The same in two steps. Peek also returns the last round, once, which must
+  // not be popped.
+  std::optional<RoundReport> Peek(const Awaited& awaited);
+  void Pop();
+  // Returns whether all peers that have reported the peeked round stand still
+  // until they get a verdict.
+  bool AllAwaitVerdict() const;
   // The last round that there are reports of, with what was told of the
   // average. Nothing: all is told, or nothing came.
   std::optional<RoundReport> TakeLast();
@@ -73,6 +80,7 @@ class RoundLedger {
   struct OpenRound {
     Reports reports;
     HeldOutMeasures measures;  // of all of them
+    bool peeked = false;
   };
 
   int NumberOf(const std::string& peer);

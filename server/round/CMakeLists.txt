@@ -8,7 +8,6 @@ add_library(parley_server_round_machine STATIC
   fleet/return_schedule.cc
   fleet/waiting_room.cc
   message_phase.cc
-  metric_watch.cc
   model_history.cc
   phase.cc
   round_context.cc

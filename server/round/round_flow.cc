@@ -92,7 +92,7 @@ TaskTable* RoundFlow::TasksOf(const v1::TaskId& task) const {
 
 void RoundFlow::Advance() {
   if (context_.out.now >= wall_end_) {
-    Stop({v1::FINISHED, "the time limit stop.wall_seconds was reached"});
+    Stop({v1::FINISHED, kOutOfTime});
   }
   while (!ended() && AdvanceOnce()) {
   }

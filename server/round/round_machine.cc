@@ -318,6 +318,7 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
     case v1::ClientMessage::kRegister:
     case v1::ClientMessage::kPeerReports:
     case v1::ClientMessage::kPeerDone:
+    case v1::ClientMessage::kResultPiece:
     case v1::ClientMessage::KIND_NOT_SET:
       reception_.Strike(e.session, *session,
                         "its type is not used in a federated run (is the "

@@ -18,7 +18,7 @@
 #include "common/model/parameters.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
-#include "server/round/metric_watch.h"
+#include "server/run/metric_watch.h"
 #include "server/round/round_events.h"
 
 namespace parley {

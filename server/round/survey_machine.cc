@@ -46,7 +46,6 @@ SurveyMachine::SurveyMachine(v1::RunConfig config,
               (dp.compose_survey() || !dp.has_compose_survey());
   // As in MakeWelcome.
   HideCoordinatorSettings(&config_);
-  if (config_.has_gossip()) config_.clear_cohort();
 }
 
 std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {

@@ -3,6 +3,7 @@ add_library(parley_server_run STATIC
   absentees.cc
   basic_driver.cc
   farewell.cc
+  metric_watch.cc
   reception.cc
   run_files.cc
   run_log.cc

@@ -59,7 +59,7 @@ absl::Status BasicDriver::OpenFiles() {
   if (rounds_before_ > 0) {
     // The totals and warnings are of the whole run, as far as it is readable.
     ForEachRound(store_->Path(kMetricsFile), [this](const RoundReport& round) {
-      warnings_.Add(round);
+      warnings_->Add(round);
       bytes_up_before_ += round.bytes_up;
       bytes_down_before_ += round.bytes_down;
     }).IgnoreError();
@@ -228,10 +228,24 @@ void BasicDriver::Append(const v1::JournalRecord& record) {
 }
 
 void BasicDriver::Append(const RoundReport& report) {
-  if (const auto warning = warnings_.Add(report)) {
+  if (const auto warning = warnings_->Add(report)) {
     Say(LogLevel::kWarning, *warning);
   }
   AppendTo(metrics_.get(), report);
+}
+
+void BasicDriver::DropRoundsAfter(int64_t round) {
+  if (metrics_ == nullptr) return;
+  const auto drop = [this, round]() -> absl::Status {
+    PARLEY_RETURN_IF_ERROR(metrics_->DropAfter(round).status());
+    warnings_.emplace(options_.config);
+    ForEachRound(store_->Path(kMetricsFile), [this](const RoundReport& report) {
+      warnings_->Add(report);
+    }).IgnoreError();
+    return absl::OkStatus();
+  };
+  if (!unwritten_.empty()) return unwritten_.push_back(drop);
+  if (const absl::Status status = drop(); !status.ok()) Fail(status);
 }
 
 void BasicDriver::SyncJournal() {
@@ -435,7 +449,7 @@ void BasicDriver::Perform(effect::EndRun& e) {
 
 void BasicDriver::FinishEnd() {
   if (!options_.is_replay) {
-    for (const auto& text : warnings_.Get()) Say(LogLevel::kWarning, text);
+    for (const auto& text : warnings_->Get()) Say(LogLevel::kWarning, text);
   }
   status_ = Status();
   RecordEnd();

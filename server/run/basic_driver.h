@@ -120,6 +120,8 @@ class BasicDriver : public RunDriver {
   void Append(const v1::JournalRecord& record);
   void SyncJournal();                      // with all that was appended
   void Append(const RoundReport& report);  // to metrics.jsonl
+  // Removes the lines of the later rounds from it, which are run again.
+  void DropRoundsAfter(int64_t round);
   // Has `write` done elsewhere, after all that came before it, and tells `done`
   // how it ended.
   void WriteFile(std::function<absl::Status()> write,
@@ -171,7 +173,8 @@ class BasicDriver : public RunDriver {
   const absl::Duration elapsed_before_;    // that those took
   const absl::Time started_;               // this time
   StatusBoard board_;
-  RunWarnings warnings_{options_.config};  // on the sequence only
+  // On the sequence only; never empty.
+  std::optional<RunWarnings> warnings_{options_.config};
   std::atomic<SessionId> last_session_ = 0;
   std::atomic<bool> closing_ = false;
 

@@ -356,7 +356,7 @@ void Reception::Close(v1::Goodbye goodbye, Linger linger) {
   holds_back_ = true;
   closed_ = std::move(goodbye);
   fleet_ = linger.fleet;
-  if (linger.time > absl::ZeroDuration()) {
+  if (linger.time > absl::ZeroDuration() || linger.delivers) {
     deliver_until_ =
         out_->now + kDeliveryTime +
         absl::Seconds(linger.model_bytes / kDeliveryBytesPerSecond);

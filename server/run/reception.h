@@ -25,9 +25,10 @@ namespace parley {
 // How a run that has ended waits for disconnected clients.
 struct Linger {
   absl::Duration time;
-  bool anybody = false;  // Wait even for clients that never registered.
+  bool anybody = false;     // Wait even for clients that never registered.
   int64_t model_bytes = 0;  // Of the final model that they may download.
   std::optional<v1::FinishedFleet> fleet = {};  // Offers it to every client.
+  bool delivers = false;  // Wait for downloads even if `time` is zero.
 };
 
 // What an offer says about a run besides its welcome.
@@ -145,7 +146,7 @@ class Reception {
   std::optional<v1::Goodbye> closed_;  // Set by Close.
   absl::Time linger_until_ = absl::InfinitePast();
   std::optional<v1::FinishedFleet> fleet_;  // Set by Close.
-  std::set<std::string> awaited_;  // Set by Close.
+  std::set<std::string> awaited_;           // Set by Close.
   absl::Time deliver_until_ = absl::InfinitePast();
   std::set<SessionId> downloading_;  // They are not in `sessions_`.
   bool awaits_anybody_ = false;

@@ -34,6 +34,10 @@ v1::RunConfig Decisive(v1::RunConfig config) {
   config.clear_limits();
   config.clear_checkpoints();
   config.clear_tags();
+  if (config.has_gossip()) {  // These leave the training as it is.
+    config.mutable_gossip()->clear_send_result();
+    config.mutable_gossip()->clear_evaluate_average();
+  }
   if (config.has_cohort()) {  // for whom it waits
     config.mutable_cohort()->clear_min();
     config.mutable_cohort()->clear_min_to_continue();
@@ -145,7 +149,11 @@ absl::Status RunStore::TakeUp() {
     // Clients may have charged a first round that the journal has lost.
     run_id_ = opened->run_id();
   }
-  if (opened != nullptr) term_ = opened->term() + 1;
+  if (opened != nullptr) {
+    term_ = opened->term() + 1;
+    stop_changed_ = !google::protobuf::util::MessageDifferencer::Equals(
+        opened->config().stop(), options_.config.stop());
+  }
   if (checkpoint_ != nullptr) {
     term_ = std::max(term_, checkpoint_->head().term() + 1);
   }
@@ -170,9 +178,7 @@ absl::Status RunStore::TakeUp() {
         ReadEarlierRounds(options_.folder, committed_rounds_));
     if (opened != nullptr && run->ended &&
         run->ended->state() == v1::RunState_Name(v1::FINISHED) &&
-        rounds.last > 0 && rounds.last == committed_rounds_ &&
-        google::protobuf::util::MessageDifferencer::Equals(
-            opened->config().stop(), options_.config.stop())) {
+        rounds.last > 0 && rounds.last == committed_rounds_ && !stop_changed_) {
       finished_ = run->ended->reason();
     }
     opened_ = std::move(rounds.opened);

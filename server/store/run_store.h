@@ -71,6 +71,8 @@ class RunStore {
   // Why the run in the folder had finished, by its journal; empty: it had not,
   // or is to go on, for its file has another `stop` now.
   const std::string& finished() const { return finished_; }
+  // Whether the run file has another `stop` than at the run's previous start.
+  bool stop_changed() const { return stop_changed_; }
   // Which clients had which parts of data.train.
   const PartHolders& parts() const { return parts_; }
   // Of a gossip run, whose rounds are those of metrics.jsonl: the peers go on
@@ -130,6 +132,7 @@ class RunStore {
   std::map<int64_t, v1::RoundOpened> opened_;
   std::map<std::string, double> next_values_;
   std::string finished_;
+  bool stop_changed_ = false;
   PartHolders parts_;
   std::optional<v1::Membership> membership_;
   std::unique_ptr<CheckpointReader> checkpoint_;

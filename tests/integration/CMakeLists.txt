@@ -7,7 +7,7 @@ parley_process_tests(reconnect)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 # Gossip.
 parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat gossip_outage
-  gossip_uplink pairwise peer_starts)
+  gossip_resume gossip_uplink pairwise peer_starts)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 # Data, statistics and studies.
 parley_process_tests(expressions)
@@ -25,7 +25,11 @@ set_property(TEST ${python_site} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 parley_process_tests(consortium consortium_upkeep queries)
 # What earlier releases wrote and sent.
-parley_process_tests(conversation released released_03 released_04)
+parley_process_tests(conversation released released_03 released_04 released_05)
+set(task_state integration.released_05.test_python_loop_continues_from_its_task_state)
+set_property(TEST ${task_state} APPEND PROPERTY FIXTURES_REQUIRED python_package)
+set_property(TEST ${task_state} APPEND PROPERTY
+  ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 # These have cases with exported models.
 parley_process_tests(final_model ONNXRUNTIME)
 parley_process_tests(check decentralization_exported exported exported_data exported_peers outbound

@@ -22,6 +22,7 @@ sys.path.insert(0, str(TOP / "tests/support"))
 from checklist import check_live_page, check_site_cannot_operate  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from images import IMAGE, answers, make_images, output_of  # noqa: E402
+from processes import rounds_of  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -38,6 +39,12 @@ data { held_out: 0.2 }
 local { sgd { batch_size: 16 epochs: 1 } step_size { initial: 0.1 } }
 cohort { min: 1 }
 stop { rounds: 3 }
+"""
+LONG = """
+model {{ mlp {{ hidden: 32 }} }}
+data {{ train {{ mixture {{ rows: 2000 features: 30 classes: 5 }} }} partition {{ parts: 2 }} }}
+local {{ sgd {{ batch_size: 32 steps: 40 }} step_size {{ initial: 0.01 }} }}
+{mode}
 """
 
 
@@ -215,6 +222,27 @@ class DockerTest(unittest.TestCase):
         self.follow_the_page("docker-compose")
 
     @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
+    def test_down_and_up_in_mid_run(self) -> None:
+        one_host = self.project("docker-compose", file=TOP / "docker/compose.yaml")
+        one_host("up", "-d")
+        one_host.await_coordinator()
+        for mode, rounds in (("", 3000), ("gossip { topology { ring {} } }", 12000)):
+            with self.subTest(mode=mode):
+                (one_host.folder / "runs/long.textproto").write_text(LONG.format(mode=mode))
+                words = ("submit", "--to", ".", "long.textproto", "--set", f"stop.rounds={rounds}")
+                undisturbed = one_host.parley(*words)
+                one_host.parley("watch", ".", "--run", undisturbed)
+                run = one_host.parley(*words)
+                folder = one_host.folder / "runs" / run
+                eventually(lambda folder=folder: len(rounds_of(folder)) >= 100)
+                one_host("down")
+                self.assertLess(len(rounds_of(folder)), rounds)
+                one_host("up", "-d")
+                one_host.await_coordinator()
+                self.assertIn("finished", one_host.parley("watch", ".", "--run", run))
+                self.assertEqual(rounds_of(folder)[-1]["model_hash"],
+                                 rounds_of(folder.with_name(undisturbed))[-1]["model_hash"])
+
     def test_a_site_whose_request_is_signed_by_hand(self) -> None:
         self.follow_the_page("docker-compose", invited=False)
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -13,7 +14,6 @@
 #include "client/gossip/peer_report.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
-#include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/curvature/average_direction_meter.h"
@@ -26,13 +26,15 @@
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "common/report/run_warnings.h"
-#include "common/report/same_sites.h"
 #include "common/setup/facts.h"
+#include "common/setup/model_notes.h"
 #include "common/setup/start.h"
 #include "common/survey/probe_data.h"
 #include "common/topology/spectrum.h"
 #include "server/aggregators/held_out_measures.h"
 #include "server/rendezvous/gossip_end.h"
+#include "server/rendezvous/gossip_figures.h"
+#include "server/rendezvous/gossip_judge.h"
 #include "server/rendezvous/peer_evaluations.h"
 #include "server/round/run_model.h"
 #include "server/run/run_files.h"
@@ -64,6 +66,9 @@ struct OpenRound {
   HeldOutMeasures measures = {};
   std::map<int, ParameterVector> to_measure = {};  // by peer
   ParameterVector first_model = {};                // of a robust algorithm
+  std::vector<double> rows = {};
+  int awaited_averages = 0;  // From the peers whose evaluation is to follow.
+  std::shared_ptr<const ParameterVector> average = {};  // if they computed it
 };
 
 // Takes what the peers tell and makes a line of metrics of each round.
@@ -81,7 +86,15 @@ class Recorder {
         in_step_(!TraitsOf(AlgorithmOptionsOf(options.config)).pairs),
         robust_(TraitsOf(AlgorithmOptionsOf(options.config)).robust),
         mixes_what_it_sends_(
-            MixesWhatItSends(TraitsOf(AlgorithmOptionsOf(options.config)))) {}
+            MixesWhatItSends(TraitsOf(AlgorithmOptionsOf(options.config)))),
+        settings_(
+            PeerSettingsOf(options.config, static_cast<int>(names_.size()))),
+        judge_(options.config, settings_.evaluates_average()) {}
+
+  // It is called after each complete round, and says whether the run has just
+  // been shortened.
+  std::function<void(int64_t round, bool shortened)> on_closed;
+  const v1::PeerSettings& settings() const { return settings_; }
 
   absl::Status Open() {
     if (options_.config.diagnostics().has_average_direction()) {
@@ -101,8 +114,6 @@ class Recorder {
     return absl::OkStatus();
   }
 
-  // The run has reached what it is for: the round that it ends after.
-  const std::string& reached() const { return reached_; }
   int64_t last_round() const { return last_round_; }
 
   // Of a peer that ends after `last`.
@@ -115,7 +126,7 @@ class Recorder {
 
   void Add(int peer, const GossipRound& told, const PeerState& state,
            absl::Duration elapsed) {
-    if (told.round > last_round_) return;
+    if (told.round > last_round_) return AddFinalAverage(peer, told);
     OpenRound& round = rounds_[told.round];
     const int64_t n = state.x().elements();
     round.models.Add(n, 1 / state.omega(), state.x());
@@ -135,16 +146,41 @@ class Recorder {
     round.report.metrics[kUsedEdges] += told.used_edges;
     round.report.metrics[kLostEdges] += told.lost_edges;
     round.books.push_back(BooksOf(peer, state));
-    if (honest && Evaluates(told.round)) Evaluate(peer, state, &round);
+    round.rows.push_back(told.trained.examples);
+    round.report.metrics[kNeighbourDistance] +=
+        told.neighbour_distance / static_cast<double>(names_.size());
+    if (round.report.seconds.empty()) round.report.seconds = {{"round", 0}};
+    double& seconds = round.report.seconds.front().second;
+    seconds = std::max(seconds, absl::ToDoubleSeconds(told.elapsed));
+    if (InFull()) AddEdges(peer, told, &round.report);
+    if (honest && Evaluates(told.round) && InFull()) {
+      const ParameterVector model = state.Model();
+      OpenRound::Found& found = round.evaluations[names_[peer]];
+      if (model_.evaluator != nullptr) {
+        const auto numbers = model_.evaluator->Evaluate(model);
+        found.test_set.insert(numbers.begin(), numbers.end());
+      }
+      if (!settings_.evaluates_average()) EvaluateHeldOut(peer, model, &round);
+    }
     if (robust_ && peer == 0) round.first_model = state.Model();
     if (MeasuresAverageDirection(options_.config, told.round, last_round_)) {
       round.to_measure[peer] = state.Model();
     }
-    if (round.models.count() < static_cast<int64_t>(names_.size())) return;
     round.report.round = told.round;
     round.report.elapsed_seconds = absl::ToDoubleSeconds(elapsed);
-    Close(round);
-    rounds_.erase(told.round);
+    if (told.evaluation_follows) {
+      ++round.awaited_averages;
+      evaluated_round_[peer] = told.round;
+    }
+    MaybeClose(told.round);
+  }
+
+  void AddAverage(int peer, std::shared_ptr<const ParameterVector> average) {
+    const auto round = rounds_.find(evaluated_round_[peer]);
+    if (round == rounds_.end()) return;
+    if (average != nullptr) round->second.average = std::move(average);
+    --round->second.awaited_averages;
+    MaybeClose(round->first);
   }
 
   const ParameterVector& mean() const { return mean_; }
@@ -152,7 +188,12 @@ class Recorder {
 
   // `note` says what is particular about the model.
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
-    if (last_report_) Tell(*last_report_, model);
+    if (last_) {
+      AddTraffic(final_average_, &last_->report);
+      last_->report.model_hash = model.Hash();
+      Evaluate(model, /*on_held_out=*/!robust_, &*last_);
+      Tell(last_->report);
+    }
     PARLEY_RETURN_IF_ERROR(error_);
     for (const std::string& warning : warnings_.Get()) Warn(warning);
     status_.set_run(options_.config.name());
@@ -160,10 +201,21 @@ class Recorder {
     status_.set_detail(absl::StrCat(
         reached_.empty() ? "all rounds are done" : reached_, note));
     status_.set_rounds(options_.config.stop().rounds());
+    status_.set_phase("gossip");
+    status_.set_asked(static_cast<int>(names_.size()));
+    status_.set_done(status_.asked());
+    status_.set_clients(status_.asked());
+    figures_.WriteTo(&status_);
     if (options_.folder.empty()) return absl::OkStatus();
     const std::string& folder = options_.folder;
     PARLEY_RETURN_IF_ERROR(WriteSafetensors(
         absl::StrCat(folder, "/", kModelFile), model_.spec, model));
+    if (best_.elements() > 0) {
+      PARLEY_RETURN_IF_ERROR(WriteSafetensors(
+          absl::StrCat(folder, "/", kBestFile), model_.spec, best_,
+          {{kRoundNote, absl::StrCat(judge_.best_round())},
+           {kBestNote, "true"}}));
+    }
     PARLEY_RETURN_IF_ERROR(ReplaceFile(absl::StrCat(folder, "/", kStatusFile),
                                        StatusJson(status_)));
     return WriteReport(options_.config, status_, folder);
@@ -182,45 +234,93 @@ class Recorder {
     return IsLast(round) || (every > 0 && round % every == 0);
   }
 
-  void Evaluate(int peer, const PeerState& state, OpenRound* round) {
-    if (static_cast<int>(names_.size()) > kMostPeersInFull) return;
-    const ParameterVector model = state.Model();
-    PeerEvaluations::Numbers test_set, held_out;
-    double rows = 0;
-    if (model_.evaluator != nullptr) {
-      const auto found = model_.evaluator->Evaluate(model);
-      test_set.insert(found.begin(), found.end());
-    }
-    if (options_.config.evaluation().federated()) {
-      std::unique_ptr<Trainer>& trainer = trainers_[peer];
-      // The world has made the same before.
-      if (trainer == nullptr) trainer = *make_trainer_(peer);
-      TrainTask task;
-      task.client = names_[peer];
-      const absl::StatusOr<TrainResult> found = trainer->Evaluate(task, model);
-      if (found.ok()) {
-        held_out.insert(found->metrics.begin(), found->metrics.end());
-        rows = found->examples;
-        const auto measures = found->blobs.find(kMeasuresBlob);
-        if (measures != found->blobs.end()) {
-          error_.Update(round->measures.Take(options_.config.model(),
-                                             measures->second, &held_out));
-        }
-      }
-    }
-    round->evaluations[names_[peer]] = {std::move(test_set),
-                                        std::move(held_out), rows};
+  bool InFull() const { return std::ssize(names_) <= kMostPeersInFull; }
+
+  static void AddEdges(int peer, const GossipRound& told, RoundReport* report) {
+    for (const auto& [to, bytes] : told.sent)
+      report->edges.push_back({peer, to, bytes});
   }
 
-  void EndIfReached(const RoundReport& report) {
-    if (!reached_.empty() || IsLast(report.round) || report.quality().empty())
-      return;
-    evaluators_.Add(report);
-    reached_ = evaluators_.Reached(options_.config.stop(), report.round,
-                                   NumbersOf(report.quality()));
-    if (reached_.empty()) return;
-    // Some peers are in a later round by now.
-    last_round_ = std::min(last_round_, report.round + 2);
+  // Its traffic counts in the last round.
+  void AddFinalAverage(int peer, const GossipRound& told) {
+    final_average_.bytes_up += told.bytes_sent;
+    final_average_.bytes_down += told.bytes_received;
+    if (InFull()) AddEdges(peer, told, &final_average_);
+  }
+
+  // Also puts the edges in order.
+  static void AddTraffic(const RoundReport& more, RoundReport* report) {
+    report->bytes_up += more.bytes_up;
+    report->bytes_down += more.bytes_down;
+    std::map<std::pair<int, int>, uint64_t> edges;
+    for (const auto* list : {&more.edges, &std::as_const(report->edges)}) {
+      for (const EdgeTraffic& edge : *list)
+        edges[{edge.from, edge.to}] += edge.bytes;
+    }
+    report->edges.clear();
+    for (const auto& [edge, bytes] : edges)
+      report->edges.push_back({edge.first, edge.second, bytes});
+  }
+
+  void EvaluateHeldOut(int peer, const ParameterVector& model,
+                       OpenRound* round) {
+    if (!options_.config.evaluation().federated()) return;
+    std::unique_ptr<Trainer>& trainer = trainers_[peer];
+    // The world has made the same before.
+    if (trainer == nullptr) trainer = *make_trainer_(peer);
+    TrainTask task;
+    task.client = names_[peer];
+    const absl::StatusOr<TrainResult> result = trainer->Evaluate(task, model);
+    if (!result.ok()) return;
+    OpenRound::Found& found = round->evaluations[names_[peer]];
+    found.held_out = {result->metrics.begin(), result->metrics.end()};
+    found.rows = result->examples;
+    const auto measures = result->blobs.find(kMeasuresBlob);
+    if (measures == result->blobs.end()) return;
+    error_.Update(round->measures.Take(options_.config.model(),
+                                       measures->second, &found.held_out));
+  }
+
+  // Evaluates the run's model, and puts all evaluations into the report.
+  void Evaluate(const ParameterVector& model, bool on_held_out,
+                OpenRound* round) {
+    RoundReport& report = round->report;
+    if (model_.evaluator != nullptr) {
+      report.test_set = EvaluationOf(model_.evaluator->Evaluate(model),
+                                     model_.evaluator->confusion());
+    }
+    if (on_held_out) round->measures = {};
+    for (int peer = 0; on_held_out && peer < std::ssize(names_); ++peer) {
+      if (!IsFaulty(options_.config, peer)) EvaluateHeldOut(peer, model, round);
+    }
+    PeerEvaluations evaluations;
+    for (const auto& [name, found] : round->evaluations) {
+      evaluations.Add(name, found.test_set, found.held_out, found.rows);
+    }
+    std::move(evaluations).WriteTo(round->measures, &report);
+    if (on_held_out && !report.held_out.empty())
+      report.metrics[kHeldOutOfAverage] = 1;
+  }
+
+  // Returns whether the run is now shorter.
+  bool Judge(const RoundReport& report, const ParameterVector& model) {
+    const std::string reached = judge_.Add(report);
+    if (settings_.keeps_best() && judge_.best_round() == report.round)
+      best_ = model.Clone();
+    if (!reached_.empty() || IsLast(report.round)) return false;
+    const double limit = options_.config.stop().wall_seconds();
+    if (!reached.empty()) {
+      reached_ = reached;
+      last_round_ = report.round;
+    } else if (limit > 0 && report.elapsed_seconds >= limit) {
+      // Some peers are in a later round by now.
+      const int64_t last =
+          in_step_ ? rounds_.rbegin()->first + 2 : report.round;
+      if (last >= last_round_) return false;
+      reached_ = kOutOfTime;
+      last_round_ = last;
+    }
+    return !reached_.empty();
   }
 
   void Measure(OpenRound& round) {
@@ -233,7 +333,10 @@ class Recorder {
     if (found.ok()) round.report.average_direction = *std::move(found);
   }
 
-  void Close(OpenRound& round) {
+  void MaybeClose(int64_t number) {
+    OpenRound& round = rounds_[number];
+    if (round.models.count() < std::ssize(names_) || round.awaited_averages > 0)
+      return;
     RoundReport& report = round.report;
     report.asked = report.counted = names_;
     report.clients = static_cast<int32_t>(names_.size());
@@ -247,36 +350,37 @@ class Recorder {
       report.metrics["rho"] =
           ContractionInRound(options_.config, report.round, *rho_);
     }
-    PeerEvaluations evaluations;
-    for (const auto& [name, found] : round.evaluations) {
-      evaluations.Add(name, found.test_set, found.held_out, found.rows);
-    }
-    std::move(evaluations).WriteTo(round.measures, &report);
+    NoteUnequalRows(round.rows, &report);
+    AddTraffic({}, &report);
     // All that are simulated live to the end.
     report.metrics.merge(AuditConservation(round.books, {}, in_step_));
     mean_ = robust_ ? std::move(round.first_model)
                     : round.models.Mean(model_.start.dtype());
     if (!round.to_measure.empty()) Measure(round);
-    if (IsLast(report.round)) {
-      last_report_ = std::move(report);
-    } else {
-      Tell(report, mean_);
+    report.model_hash = mean_.Hash();
+    const ParameterVector& model = round.average ? *round.average : mean_;
+    if (Evaluates(number))
+      Evaluate(model, settings_.evaluates_average(), &round);
+    // The mean costs nothing here, so it is evaluated unless the run objects.
+    if (const v1::Gossip& gossip = options_.config.gossip();
+        gossip.has_evaluate_average() && !gossip.evaluate_average()) {
+      report.test_set = {};
     }
+    const bool shortened = Judge(report, model);
+    if (IsLast(number)) {
+      last_ = std::move(round);
+    } else {
+      Tell(report);
+    }
+    rounds_.erase(number);
+    on_closed(number, shortened);
   }
 
-  void Tell(RoundReport& report, const ParameterVector& model) {
-    report.model_hash = model.Hash();
-    if (model_.evaluator != nullptr && Evaluates(report.round)) {
-      report.test_set = EvaluationOf(model_.evaluator->Evaluate(model),
-                                     model_.evaluator->confusion());
-    }
-    EndIfReached(report);
+  void Tell(const RoundReport& report) {
     if (const auto warning = warnings_.Add(report)) Warn(*warning);
     status_.set_round(std::max(status_.round(), report.round));
-    SetEvaluation(report.quality(), &status_);
+    figures_.Take(report);
     status_.set_seconds(report.elapsed_seconds);
-    status_.set_bytes_up(status_.bytes_up() + report.bytes_up);
-    status_.set_bytes_down(status_.bytes_down() + report.bytes_down);
     if (log_ != nullptr) error_.Update(log_->Append(report));
     if (options_.on_round) options_.on_round(report);
   }
@@ -287,15 +391,20 @@ class Recorder {
   const std::optional<double> rho_;
   const MakeTrainer& make_trainer_;
   int64_t last_round_;
-  SameSites evaluators_;
   std::string reached_;  // what it ends for before its rounds are done
   std::map<int, std::unique_ptr<Trainer>> trainers_;  // for held-out rows
   const bool in_step_;
   const bool robust_;
   const bool mixes_what_it_sends_;
+  const v1::PeerSettings settings_;
+  GossipJudge judge_;
+  GossipFigures figures_;
+  ParameterVector best_;
+  std::map<int, int64_t> evaluated_round_;  // The latest, by peer.
+  RoundReport final_average_;               // Its traffic.
   std::unique_ptr<MetricsLog> log_;
   std::map<int64_t, OpenRound> rounds_;
-  std::optional<RoundReport> last_report_;  // waits for the run's model
+  std::optional<OpenRound> last_;  // waits for the run's model
   std::optional<AverageDirectionMeter> meter_;
   std::optional<Ensemble> ensemble_;
   ParameterVector mean_;  // of a robust algorithm, the first peer's model
@@ -350,9 +459,12 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
   world.final_average = peers <= kMostAveragingPeers;
   world.edge_timeout = absl::Seconds(config.gossip().edge_seconds());
   // Peers that are ahead when the run ends early come to the average later.
-  if (!GoalsOf(config.stop()).empty()) {
+  if (config.stop().wall_seconds() > 0)
     world.epoch_wait = 10 * world.edge_timeout;
-  }
+  world.settings.set_awaits_verdicts(recorder.settings().awaits_verdicts());
+  world.settings.set_evaluates_average(world.final_average &&
+                                       recorder.settings().evaluates_average());
+  world.evaluate_every = config.evaluation().every();
   world.run = config.name();
   world.spec_hash = model.spec.Hash();
   world.pool = &pool;
@@ -369,17 +481,26 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
     return absl::Milliseconds(
         0.5 + Rng(config.seed(), names[peer], 0, "speed").Uniform());
   };
-  bool ending = false;
   GossipWorld* running = nullptr;
   world.on_round = [&](int peer, const GossipRound& told,
                        const PeerState& state) {
     recorder.Keep(peer, told.round, running->node(peer).machine().rounds(),
                   state);
     recorder.Add(peer, told, state, running->world().Now() - absl::UnixEpoch());
-    if (recorder.reached().empty() || ending) return;
-    ending = true;
-    for (int i = 0; i < peers; ++i) {
-      running->EndAfter(i, recorder.last_round());
+  };
+  world.on_evaluation = [&](int peer,
+                            std::shared_ptr<const ParameterVector> average) {
+    recorder.AddAverage(peer, std::move(average));
+  };
+  recorder.on_closed = [&](int64_t round, bool shortened) {
+    const bool judged = recorder.settings().awaits_verdicts();
+    for (int i = 0; i < peers && (judged || shortened); ++i) {
+      if (shortened) running->EndAfter(i, recorder.last_round());
+      if (!judged) continue;
+      if (shortened && round == recorder.last_round()) {
+        recorder.Keep(i, round, round, running->node(i).state());
+      }
+      running->Judge(i, {round, /*best_round=*/0});
     }
   };
   world.log = [&](int peer, LogLevel level, absl::string_view text) {

@@ -114,6 +114,13 @@ absl::Status GossipWorld::AddNode(int peer, int index, const Roster& roster) {
   node.machine.epoch_wait = options_.epoch_wait;
   node.machine.first_round = roster.first_round;
   node.machine.joins = roster.epoch > 0;
+  node.machine.settings = options_.settings;
+  node.machine.evaluate_every = options_.evaluate_every;
+  node.on_evaluation = [this,
+                        peer](std::shared_ptr<const ParameterVector> average) {
+    if (options_.on_evaluation)
+      options_.on_evaluation(peer, std::move(average));
+  };
   node.algorithm = options_.algorithm;
   node.start = options_.start(peer);
   if (options_.on_round) {

@@ -33,6 +33,8 @@ struct GossipWorldOptions {
   absl::Duration edge_timeout = absl::Seconds(15);
   absl::Duration start_wait = absl::InfiniteDuration();
   absl::Duration epoch_wait = absl::ZeroDuration();
+  v1::PeerSettings settings;
+  int64_t evaluate_every = 0;
   // Whether a peer supports only the ring for exact averages; null: none does.
   std::function<bool(int peer)> ring_only;
   std::string run = "run";
@@ -49,6 +51,9 @@ struct GossipWorldOptions {
   std::function<absl::Duration(int peer)> membership_after;
   // On the world's control executor.
   std::function<void(int peer, const GossipRound&, const PeerState&)> on_round;
+  // Likewise, as GossipDriverOptions::on_evaluation.
+  std::function<void(int peer, std::shared_ptr<const ParameterVector>)>
+      on_evaluation;
   std::function<void(int peer, LogLevel, absl::string_view)> log;
   // A run that takes longer, in virtual time, is stuck.
   absl::Duration limit = absl::InfiniteDuration();
@@ -71,6 +76,10 @@ class GossipWorld {
   void Leave(int peer) { nodes_[peer]->Leave("requested by the simulation"); }
   // Likewise: it hears that all end after that round.
   void EndAfter(int peer, int64_t round) { nodes_[peer]->EndAfter(round); }
+  // Likewise: it hears the verdict on that round.
+  void Judge(int peer, gossip_event::Judged verdict) {
+    nodes_[peer]->Judge(verdict);
+  }
   // Likewise: these are the members from a round on, by index. Those that were
   // none so far are started, and join.
   absl::Status ChangeMembership(const std::vector<int>& members, int64_t epoch,

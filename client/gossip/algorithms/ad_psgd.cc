@@ -23,6 +23,8 @@ class AdPsgd final : public Algorithm {
                ParameterVector* x) override {
     AddScaled(1, missed, x);
   }
+
+  void Visit(StateVisitor&) override {}
 };
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 
+#include "client/gossip/checkpoints/state_visitor.h"
 #include "client/gossip/payload_sink.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/model/parameters.h"
@@ -79,6 +80,10 @@ class Algorithm {
   // `self`. What has a sum over all peers that must stay as it is, or follows
   // other peers, begins anew: all peers of the new epoch do so.
   virtual void BeginEpoch(int self, int64_t round);
+
+  // Visits all that lasts from one round to the next. The order is part of the
+  // format of checkpoints (client/state/FORMAT.md).
+  virtual void Visit(StateVisitor& visitor) = 0;
 };
 
 std::unique_ptr<Algorithm> MakeAlgorithm(const AlgorithmOptions& options,

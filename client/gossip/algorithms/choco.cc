@@ -150,6 +150,28 @@ class Choco final : public Algorithm, public EdgeStates {
                                         full_came_);
   }
 
+  void Visit(StateVisitor& visitor) override {
+    visitor.Flag(&copies_start_);
+    visitor.Flag(&begins_);
+    visitor.Vector(public_.get());
+    // Each edge starts with its neighbour's index plus 1, and a 0 follows the
+    // last. There are no edges before loading.
+    for (auto next = edges_.begin();; ++next) {
+      int64_t neighbour = next == edges_.end() ? 0 : next->first + 1;
+      visitor.Number(&neighbour);
+      if (neighbour == 0) return;
+      next = edges_.try_emplace(static_cast<int>(neighbour - 1)).first;
+      Edge& edge = next->second;
+      if (edge.difference.elements() == 0) {
+        edge.difference =
+            ParameterVector(public_->dtype(), public_->elements());
+      }
+      visitor.Number(&edge.round);
+      visitor.Flag(&edge.in_doubt);
+      visitor.Vector(&edge.difference);
+    }
+  }
+
  private:
   struct Edge {
     ParameterVector difference = {};  // e

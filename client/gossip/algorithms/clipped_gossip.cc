@@ -85,6 +85,8 @@ class ClippedGossip final : public Algorithm, public EdgeStates {
     return static_cast<uint64_t>(own_->bytes());
   }
 
+  void Visit(StateVisitor& visitor) override { d_sgd_->Visit(visitor); }
+
  private:
   struct Arrival {
     double ClippedWeight(double radius) const {

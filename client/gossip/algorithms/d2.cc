@@ -55,6 +55,11 @@ class D2 final : public Algorithm {
     begun_ = false;
   }
 
+  void Visit(StateVisitor& visitor) override {
+    visitor.Flag(&begun_);
+    visitor.Vector(&last_);
+  }
+
  private:
   ParameterVector last_;
   bool begun_ = false;

@@ -37,6 +37,8 @@ class DSgd final : public Algorithm {
                     : momentum_ * SumOf(velocity_) + SumOf(delta);
   }
 
+  void Visit(StateVisitor& visitor) override { visitor.Vector(&velocity_); }
+
  private:
   const ParameterVector& Velocity(const ParameterVector& delta) {
     if (momentum_ == 0) return delta;

@@ -62,6 +62,11 @@ class GradientTracking final : public Algorithm {
     SetZero(&last_);
   }
 
+  void Visit(StateVisitor& visitor) override {
+    visitor.Vector(&y_);
+    visitor.Vector(&last_);
+  }
+
  private:
   ParameterVector y_;
   ParameterVector last_;  // Δ of the last round

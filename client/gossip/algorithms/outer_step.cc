@@ -53,6 +53,8 @@ class OuterStep final : public Algorithm {
   bool carries_on() const override { return true; }
   ParameterVector* copied_state() override { return &minus_m_; }
 
+  void Visit(StateVisitor& visitor) override { visitor.Vector(&minus_m_); }
+
  private:
   const double momentum_;
   // A step adds m_weight_·m + d_weight_·d to x.

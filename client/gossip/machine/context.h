@@ -37,6 +37,10 @@ struct Context {
   v1::PeerUse edge_use() const {
     return options.flows ? v1::FLOW : v1::EXCHANGE;
   }
+  // Returns the round with which the peers have started or resumed together.
+  int64_t common_first_round() const {
+    return options.resumes ? options.first_round : 1;
+  }
   // Returns how long to wait for a peer that has disappeared.
   absl::Duration absence_timeout() const {
     return kAbsenceTimeouts * options.edge_timeout;

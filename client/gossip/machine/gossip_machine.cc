@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "absl/functional/bind_front.h"
 #include "absl/strings/str_cat.h"
 
@@ -34,10 +35,16 @@ std::vector<GossipEffect> GossipMachine::Step(GossipEvent event,
   }
   // One step may pass through several phases, in this order.
   if (phase_ == Phase::kJoining) AdvanceJoining();
+  if (phase_ == Phase::kEvaluating) AdvanceEvaluating();
+  if (phase_ == Phase::kAwaitingVerdict) AdvanceAwaitingVerdict();
   if (phase_ == Phase::kBetweenRounds) AdvanceBetweenRounds();
   if (phase_ == Phase::kCopying) AdvanceCopying();
   if (phase_ == Phase::kRound) AdvanceRound();
   if (phase_ == Phase::kFinishing) AdvanceFinishing();
+  if (HasBegun() && phase_ != Phase::kOver && !departure_.requested()) {
+    // While the run waits for a peer, the cut that it may return to must stay.
+    ballot_.Advance(minimum_.paused ? epoch_.peers() : minimum_.peers);
+  }
   ReportWaiting();
   wake_at_ = NextWakeUp();
   return std::exchange(effects_, {});
@@ -47,6 +54,17 @@ std::optional<int64_t> GossipMachine::doubt(int peer) const {
   if (peer >= 0) return edge_ledger_.doubt(peer);
   if (!average_ledger_.doubt()) return std::nullopt;
   return average_ledger_.doubt()->step.round();
+}
+
+bool GossipMachine::IsEvaluated() const {
+  const v1::PeerSettings& settings = options_.settings;
+  if (!settings.evaluates_average() && !settings.awaits_verdicts())
+    return false;
+  // The final average has an evaluation of its own, but that comes too late for
+  // a verdict.
+  if (round() >= rounds())
+    return round() == rounds() && settings.awaits_verdicts();
+  return options_.evaluate_every > 0 && round() % options_.evaluate_every == 0;
 }
 
 // ------------------------------------------------------------------- events
@@ -82,6 +100,8 @@ void GossipMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
   shutdown_.OnLinkUp(peer);
   // A peer that is not a neighbour in the graph may be many rounds ahead.
   if (links_.Get(peer).optional) return;
+  ballot_.OnLinkUp(peer);
+  if (auto rows = weigher_.All()) links_.Send(peer, *std::move(rows));
   if (phase_ == Phase::kJoining) barrier_.OnHello(hello);
   // A peer that joins, or was cut off, continues in the others' round.
   const bool was_cut_off = phase_ == Phase::kBetweenRounds &&
@@ -90,8 +110,16 @@ void GossipMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
 }
 
 void GossipMachine::OnMessage(int peer, const v1::PeerMessage& message) {
+  // These do not show that the neighbour's round makes progress.
+  if (message.has_ballot()) return ballot_.OnBallot(message.ballot());
+  if (message.has_rows()) {
+    if (auto news = weigher_.Merge(message.rows()))
+      links_.dialer().Broadcast(*news);
+    return;
+  }
   edges_.OnActivity(peer);
   average_.OnActivity(peer);
+  evaluation_.OnActivity(peer);
   if (!links_.OnMessage(peer, message)) return;
   switch (message.kind_case()) {
     case v1::PeerMessage::kReady:
@@ -108,6 +136,7 @@ void GossipMachine::OnMessage(int peer, const v1::PeerMessage& message) {
       return average_.OnReceived(peer, message.received().step());
     case v1::PeerMessage::kDecision:
       edges_.OnDecision(peer, message.decision());
+      evaluation_.OnDecision(message.decision());
       return average_.OnDecision(message.decision());
     case v1::PeerMessage::kSettle:
       return message.settle().use() == v1::AVERAGE
@@ -134,7 +163,9 @@ void GossipMachine::On(const gossip_event::PayloadEnded& event) {
   const v1::PeerUse use = staging_.step().use();
   const bool wanted = use == v1::COPY_MODEL ? copier_.OnPayload()
                       : use == v1::AVERAGE  ? average_.OnRingPayload(peer)
-                                            : edges_.OnPayload(peer);
+                      : use == v1::EVALUATED_AVERAGE
+                          ? evaluation_.OnPayload(peer)
+                          : edges_.OnPayload(peer);
   if (!wanted) staging_.set_busy(false);
 }
 
@@ -146,6 +177,7 @@ void GossipMachine::OnLinkLost(int peer, uint64_t link, bool was_up) {
   const bool armed = staging_.OnLinkLost(link);
   edges_.OnLinkLost(peer);
   if (was_up) average_.OnLinkLost(peer, armed);
+  if (was_up) evaluation_.OnLinkLost(peer);
 }
 
 void GossipMachine::On(const gossip_event::Prepared&) {
@@ -159,6 +191,17 @@ void GossipMachine::On(const gossip_event::Trained& event) {
     links_.dialer().TellLeaving("local training failed");
     return Exit(event.status);
   }
+  if (auto own = weigher_.OnTrained(event.rows, now_)) {
+    links_.dialer().Broadcast(*own);
+  }
+  awaits_weight_ = true;
+  MaybeEndTraining();
+}
+
+void GossipMachine::MaybeEndTraining() {
+  if (!awaits_weight_ || !weigher_.IsReady(now_)) return;
+  awaits_weight_ = false;
+  if (const auto weigh = weigher_.Weigh()) context_.Emit(*weigh);
   trained_ = true;
   if (options_.trains_first && phase_ == Phase::kRound) {
     context_.Emit(gossip_effect::Prepare{round()});
@@ -178,16 +221,21 @@ void GossipMachine::On(const gossip_event::Mixed& event) {
   if (!event.status.ok()) return Exit(event.status);
   // If all rounds are averages, a peer that leaves has no gossip round to
   // await.
-  const bool leaves =
-      departure_.requested() &&
-      (averaging_ ? options_.average_every == 1
-                  : departure_.OnGossipRoundEnded(edges_.HasDelivered()));
+  leaves_ = departure_.requested() &&
+            (averaging_ ? options_.average_every == 1
+                        : departure_.OnGossipRoundEnded(edges_.HasDelivered()));
   edges_.End();
-  rounds_.CompleteRound();
-  links_.AddPlanned();
-  if (round() > rounds_.last()) return Finish(/*leaves_early=*/false);
-  if (leaves) return Finish(/*leaves_early=*/true);
-  Enter(Phase::kBetweenRounds);
+  if (!IsEvaluated()) return EndRound();
+  const bool alone = epoch_.peers() == 1;
+  const bool wanted = options_.settings.evaluates_average();
+  if (wanted && !alone && !options_.holds_average) {
+    Enter(Phase::kEvaluating);
+    prepared_ = false;
+    return evaluation_.Begin();
+  }
+  context_.Emit(
+      gossip_effect::EndEvaluation{wanted && (alone || average_.committed())});
+  Enter(Phase::kAwaitingVerdict);
 }
 
 void GossipMachine::On(const gossip_event::TimerFired& event) {
@@ -197,6 +245,7 @@ void GossipMachine::On(const gossip_event::TimerFired& event) {
     if (peer < 0) continue;
     moved = true;
     edges_.OnActivity(peer);
+    evaluation_.OnActivity(peer);
     if (phase_ == Phase::kCopying) copier_.OnActivity(link);
   }
   average_.OnPoll(moved);
@@ -225,12 +274,14 @@ void GossipMachine::On(gossip_event::MembershipChanged& event) {
 // is retried until all are there.
 void GossipMachine::On(const gossip_event::EndsEarly& event) {
   if (rounds_.IsFinal()) return;
-  const bool begun = phase_ == Phase::kRound || phase_ == Phase::kMixing;
+  const bool begun = phase_ == Phase::kRound || phase_ == Phase::kMixing ||
+                     phase_ == Phase::kEvaluating ||
+                     phase_ == Phase::kAwaitingVerdict;
   rounds_.EndAfter(std::max(event.last_round, begun ? round() : round() - 1));
 }
 
 void GossipMachine::On(const gossip_event::StopRequested& event) {
-  links_.dialer().TellLeaving(event.reason);
+  if (!event.restarts) links_.dialer().TellLeaving(event.reason);
   Exit(absl::OkStatus());
 }
 
@@ -246,7 +297,10 @@ void GossipMachine::On(const gossip_event::LeaveRequested& event) {
 
 void GossipMachine::AdvanceJoining() {
   if (epoch_.next()) ChangeEpoch();
-  if (ExitIfRefused() || !barrier_.Pass()) return;
+  if (ExitIfRefused()) return;
+  if (options_.resumes && now_ >= barrier_.Deadline() && PauseIfTooFew())
+    return;
+  if (!barrier_.Pass()) return;
   links_.dialer().BeginRun();
   // A peer that restarts while the others continue is like one that joins.
   if (barrier_.restarted()) {
@@ -264,6 +318,10 @@ void GossipMachine::AdvanceJoining() {
 // run ahead of all others, so it waits for a while.
 void GossipMachine::AdvanceBetweenRounds() {
   if (ExitIfRefused()) return;
+  if (PauseIfTooFew()) {
+    if (departure_.requested()) return Finish(/*leaves_early=*/true);
+    return copier_.Serve(edges_);
+  }
   bool connected = links_.all().empty() || epoch_.next().has_value();
   bool all_gone = true;
   for (const auto& [peer, n] : links_.all()) {
@@ -292,6 +350,7 @@ void GossipMachine::AdvanceCopying() {
 }
 
 void GossipMachine::AdvanceRound() {
+  MaybeEndTraining();
   copier_.Serve(edges_);
   average_.Advance(prepared_);
   if (!prepared_) return;
@@ -299,6 +358,22 @@ void GossipMachine::AdvanceRound() {
   if (staging_.busy() || !trained_ || !TransfersDone()) return;
   Enter(Phase::kMixing);
   context_.Emit(gossip_effect::Mix{round()});
+}
+
+void GossipMachine::AdvanceEvaluating() {
+  if (prepared_ && evaluation_.Advance()) Enter(Phase::kAwaitingVerdict);
+}
+
+void GossipMachine::AdvanceAwaitingVerdict() {
+  if (staging_.busy()) return;  // A cancelled sum may still be added to.
+  if (options_.settings.awaits_verdicts() && verdict_.round < round() &&
+      !departure_.requested()) {
+    return copier_.Serve(edges_);
+  }
+  if (options_.settings.keeps_best() && verdict_.best_round == round()) {
+    context_.Emit(gossip_effect::KeepBest{round()});
+  }
+  EndRound();
 }
 
 void GossipMachine::AdvanceFinishing() {
@@ -324,6 +399,7 @@ void GossipMachine::AdvanceFinishing() {
 
 void GossipMachine::Enter(Phase phase) {
   phase_ = phase;
+  too_few_ = false;
   phase_since_ = now_;
 }
 
@@ -353,6 +429,19 @@ void GossipMachine::BeginRound() {
   if (!options_.trains_first) context_.Emit(gossip_effect::Prepare{round()});
 }
 
+void GossipMachine::EndRound() {
+  // If a neighbour has saved an exchange that is in doubt here, or this peer
+  // has handed over its share, the checkpoints would not form a cut.
+  bool savable = !departure_.requested() && doubt(-1) != round();
+  for (const auto& [peer, n] : links_.all()) savable &= doubt(peer) != round();
+  ballot_.OnRoundEnded(savable);
+  rounds_.CompleteRound();
+  links_.AddPlanned();
+  if (round() > rounds_.last()) return Finish(/*leaves_early=*/false);
+  if (leaves_) return Finish(/*leaves_early=*/true);
+  Enter(Phase::kBetweenRounds);
+}
+
 // Runs between rounds. All links are dialled again, because the indices
 // determine who dials and who decides. Doubts about a peer that stays remain
 // open; those about one that is gone are written off.
@@ -370,6 +459,9 @@ void GossipMachine::ChangeEpoch() {
   links_.Renumber(change.index,
                   [this](int peer) { return edge_ledger_.HasHistory(peer); });
   edges_.OnNewEpoch();
+  weigher_.Renumber(change);
+  ballot_.OnNewEpoch(absl::c_linear_search(change.index, -1) ||
+                     absl::c_linear_search(change.begins_anew, true));
   staging_.Disarm();
   alone_ = false;
   context_.Emit(std::move(change));
@@ -401,6 +493,27 @@ bool GossipMachine::ExitIfRefused() {
   return !refused.ok();
 }
 
+// Returns whether the peer has to wait because too few others remain. The
+// coordinator announces no peer list that is below the minimum.
+bool GossipMachine::PauseIfTooFew() {
+  const bool too_few =
+      !rounds_.IsFinal() &&
+      (minimum_.paused || (minimum_.peers > 1 && !epoch_.next() &&
+                           links_.MostReachable() < minimum_.peers));
+  if (too_few && !too_few_) {
+    context_.Log(
+        LogLevel::kWarning,
+        absl::StrCat(
+            "pausing before round ", round(),
+            minimum_.paused
+                ? ", while the coordinator waits for other peers"
+                : absl::StrCat(
+                      " until at least ", minimum_.peers,
+                      " peers are reachable (cohort.min_to_continue)")));
+  }
+  return too_few_ = too_few;
+}
+
 void GossipMachine::Exit(absl::Status status) {
   Enter(Phase::kOver);
   context_.Emit(gossip_effect::Exit{std::move(status)});
@@ -413,6 +526,11 @@ void GossipMachine::ReportWaiting() {
   next_report_ = now_ + Dialer::kReportEvery;
   if (IsWaitingForLinks()) {
     context_.Log(LogLevel::kInfo, links_.dialer().Waiting());
+  } else if (phase_ == Phase::kAwaitingVerdict &&
+             now_ >= phase_since_ + Dialer::kReportEvery) {
+    context_.Log(LogLevel::kInfo,
+                 absl::StrCat("waiting for the coordinator to judge round ",
+                              round(), " (stop or checkpoints.best)"));
   } else if (IsTransferring() && barrier_.InGracePeriod() && !TransfersDone()) {
     context_.Log(LogLevel::kInfo,
                  "waiting for neighbours to start the first round; they are "
@@ -422,8 +540,13 @@ void GossipMachine::ReportWaiting() {
 
 absl::Time GossipMachine::NextWakeUp() const {
   if (phase_ == Phase::kOver) return absl::InfiniteFuture();
-  absl::Time at = links_.dialer().WakeAt();
-  if (phase_ == Phase::kJoining) {
+  absl::Time at = std::min(links_.dialer().WakeAt(), ballot_.WakeAt());
+  if (awaits_weight_) at = std::min(at, weigher_.deadline());
+  if (too_few_ || phase_ == Phase::kAwaitingVerdict) {
+    at = std::min(at, next_report_);
+  } else if (phase_ == Phase::kEvaluating) {
+    if (prepared_) at = std::min(at, evaluation_.Deadline());
+  } else if (phase_ == Phase::kJoining) {
     at = std::min({at, barrier_.Deadline(), next_report_});
     const absl::Time refusal_check = phase_since_ + options_.edge_timeout;
     if (now_ < refusal_check) at = std::min(at, refusal_check);

@@ -13,6 +13,9 @@
 //   ModelCopier           the model for a peer that joins
 //   EdgeRound             a gossip round; EdgeLedger keeps the outcomes
 //   AverageRound          an exact average; AverageLedger keeps the outcomes
+//   EvaluationRound       an average that is only evaluated
+//   CheckpointBallot      when all peers save, and what they may delete
+//   RowWeigher            the peers' rows, by which they may be weighted
 //   Departure             leaving before the run ends
 //   Shutdown              retrying the final average, and exiting
 //
@@ -34,9 +37,12 @@
 #include "client/gossip/gossip_events.h"
 #include "client/gossip/gossip_parts.h"
 #include "client/gossip/machine/average_round.h"
+#include "client/gossip/machine/checkpoint_ballot.h"
 #include "client/gossip/machine/edge_round.h"
+#include "client/gossip/machine/evaluation_round.h"
 #include "client/gossip/machine/model_copier.h"
 #include "client/gossip/machine/shutdown.h"
+#include "client/gossip/row_weigher.h"
 #include "common/base/random.h"
 
 namespace parley {
@@ -69,6 +75,7 @@ class GossipMachine {
   // Returns the number of training rounds, which EndsEarly may reduce.
   int64_t rounds() const { return rounds_.training_rounds(); }
   int64_t epoch() const { return epoch_.number(); }
+  int self() const { return epoch_.self(); }
   uint64_t schedule_hash() const { return epoch_.hello().schedule_hash(); }
   // Returns the names of the epoch's peers, by index.
   const std::vector<std::string>& names() const { return epoch_.names(); }
@@ -89,6 +96,10 @@ class GossipMachine {
   int64_t committed_average() const { return average_ledger_.committed(); }
   // Returns whether the peer ends before the run, as it was asked to leave.
   bool left() const { return departure_.completed(); }
+  // Returns whether EndEvaluation follows the Mix of the current round.
+  bool IsEvaluated() const;
+  // Returns the round of the next checkpoint, or 0 if none is agreed.
+  int64_t checkpoint_round() const { return ballot_.round(); }
 
  private:
   enum class Phase {
@@ -97,7 +108,9 @@ class GossipMachine {
     kCopying,  // waiting for a neighbour's model
     kRound,
     kMixing,
-    kBetweenRounds,  // lasts only while no neighbour is reachable
+    kEvaluating,
+    kAwaitingVerdict,
+    kBetweenRounds,  // lasts only while too few peers are reachable
     kFinishing,
     kOver
   };
@@ -114,6 +127,9 @@ class GossipMachine {
   void On(const gossip_event::TimerFired& event);
   void On(gossip_event::MembershipChanged& event);
   void On(const gossip_event::EndsEarly& event);
+  void On(const gossip_event::Saved& event) { ballot_.OnSaved(event); }
+  void On(const gossip_event::Judged& event) { verdict_ = event; }
+  void On(const gossip_event::MinimumChanged& event) { minimum_ = event; }
   void On(const gossip_event::StopRequested& event);
   void On(const gossip_event::LeaveRequested& event);
   void OnHello(uint64_t link, const v1::PeerHello& hello);
@@ -125,14 +141,19 @@ class GossipMachine {
   void AdvanceBetweenRounds();
   void AdvanceCopying();
   void AdvanceRound();
+  void AdvanceEvaluating();
+  void AdvanceAwaitingVerdict();
   void AdvanceFinishing();
 
   void Enter(Phase phase);
   void BeginRound();
+  void MaybeEndTraining();
+  void EndRound();
   void ChangeEpoch();
   void ApplySettlements();
   void Finish(bool leaves_early);
   bool ExitIfRefused();
+  bool PauseIfTooFew();
   void Exit(absl::Status status);
 
   bool HasBegun() const {
@@ -165,6 +186,9 @@ class GossipMachine {
   gossip_parts::AverageLedger average_ledger_{&context_, &links_};
   gossip_parts::AverageRound average_{&context_, &links_, &staging_,
                                       &average_ledger_, &barrier_};
+  gossip_parts::EvaluationRound evaluation_{&context_, &links_, &staging_};
+  gossip_parts::CheckpointBallot ballot_{&context_, &links_};
+  RowWeigher weigher_{options_};
   gossip_parts::Departure departure_;
   gossip_parts::Shutdown shutdown_{&context_, &links_, &edge_ledger_,
                                    &average_ledger_, &departure_};
@@ -174,7 +198,13 @@ class GossipMachine {
   bool averaging_ = false;  // whether the round is an exact average
   bool prepared_ = false;
   bool trained_ = false;
-  bool alone_ = false;  // whether it continues without reaching any neighbour
+  bool awaits_weight_ = false;  // The local steps are done, but not weighed.
+  bool leaves_ = false;         // after the round that has been mixed
+  gossip_event::Judged verdict_ = {0, 0};
+  gossip_event::MinimumChanged minimum_ = {options_.settings.minimum_peers(),
+                                           false};
+  bool too_few_ = false;  // whether it has paused for that reason
+  bool alone_ = false;    // whether it continues without reaching any neighbour
   absl::Time next_report_ = absl::InfiniteFuture();
   absl::Time wake_at_ = absl::InfiniteFuture();
 };

@@ -102,7 +102,7 @@ bool NeighbourLinks::Establish(uint64_t link, const v1::PeerHello& hello) {
 void NeighbourLinks::RecordRound(Neighbour& n, int64_t round) {
   if (n.optional) return;
   n.round = std::max(n.round, round);
-  saw_second_round_ |= n.round > 1;
+  saw_second_round_ |= n.round > context_.common_first_round();
 }
 
 bool NeighbourLinks::OnMessage(int peer, const v1::PeerMessage& message) {
@@ -125,7 +125,13 @@ bool NeighbourLinks::OnMessage(int peer, const v1::PeerMessage& message) {
     Close(peer, message.goodbye().reason());
     return false;
   }
-  if (message.has_leave()) neighbours_[peer].left = true;
+  if (message.has_leave()) {
+    Neighbour& n = neighbours_[peer];
+    n.left = true;
+    // Peers of 0.5 and earlier do not say why they leave.
+    n.completed = message.leave().completed() ||
+                  n.round >= context_.rounds.training_rounds();
+  }
   return !message.has_ready() || OnReady(peer, message.ready().step());
 }
 
@@ -189,6 +195,23 @@ bool NeighbourLinks::HasLeftEpoch(int peer) const {
   }
   return context_.epoch.NextIsDue(context_.rounds) ||
          context_.epoch.NextOmits(peer);
+}
+
+int NeighbourLinks::MostReachable() const {
+  int gone = 0;
+  bool isolated = !neighbours_.empty();
+  for (const auto& [peer, n] : neighbours_) {
+    const bool away = n.left ? !n.completed : !n.up;
+    // An optional link that was never up says nothing about its peer.
+    if (away &&
+        (n.met || (!n.optional &&
+                   context_.now >= n.since + context_.options.edge_timeout))) {
+      ++gone;
+    } else if (!n.optional) {
+      isolated = false;
+    }
+  }
+  return isolated ? 1 : context_.epoch.peers() - gone;
 }
 
 int64_t NeighbourLinks::LatestRound(int lead) const {

@@ -75,6 +75,9 @@ class NeighbourLinks {
   // one that requests no payload, `lead` is added to the round it last stated.
   int64_t LatestRound(int lead) const;
   // Returns whether a required neighbour has ever reported a round after 1.
+  // Returns the number of peers, with this one, that its links do not show to
+  // be gone.
+  int MostReachable() const;
   bool saw_second_round() const { return saw_second_round_; }
 
  private:

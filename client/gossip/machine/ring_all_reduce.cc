@@ -14,14 +14,14 @@ bool RingAllReduce::Advance() {
   if (in_ == Incoming::kWaiting && in_step_ < steps_ && predecessor.up &&
       !staging_.busy()) {
     in_ = Incoming::kMoving;
-    staging_.Request(from, context_.StepOf(v1::AVERAGE, in_step_));
+    staging_.Request(from, context_.StepOf(use_, in_step_));
   }
   // Each step sends the segment that the step before it received.
   if (out_step_ < steps_ && out_step_ <= in_step_ &&
-      successor.IsReadyFor(context_.StepOf(v1::AVERAGE, out_step_))) {
+      successor.IsReadyFor(context_.StepOf(use_, out_step_))) {
     links_.ClearRequest(to);
     context_.Emit(gossip_effect::SendPayload{
-        successor.link, to, context_.StepOf(v1::AVERAGE, out_step_++)});
+        successor.link, to, context_.StepOf(use_, out_step_++)});
   }
   return finished() && has_token_ && successor.up;
 }

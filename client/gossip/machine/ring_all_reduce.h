@@ -16,8 +16,8 @@ namespace parley::gossip_parts {
 class RingAllReduce {
  public:
   RingAllReduce(const Context* context, NeighbourLinks* links,
-                StagingBuffer* staging)
-      : context_(*context), links_(*links), staging_(*staging) {}
+                StagingBuffer* staging, v1::PeerUse use = v1::AVERAGE)
+      : context_(*context), links_(*links), staging_(*staging), use_(use) {}
 
   // Requests and sends all segments that can move now. Returns whether this
   // peer holds the sum and the token, and has a link over which to pass it on.
@@ -29,6 +29,11 @@ class RingAllReduce {
   void Abandon(absl::string_view why);
 
   bool has_moved() const { return in_step_ > 0 || out_step_ > 0; }
+  // Returns whether the predecessor has been asked for its last segment.
+  bool requested_all() const {
+    return in_step_ + (in_ == Incoming::kWaiting ? 0 : 1) == steps_;
+  }
+  bool sent_all() const { return out_step_ == steps_; }
   bool finished() const { return in_step_ == steps_ && out_step_ == steps_; }
 
  private:
@@ -37,6 +42,7 @@ class RingAllReduce {
   const Context& context_;
   NeighbourLinks& links_;
   StagingBuffer& staging_;
+  const v1::PeerUse use_;
   const int steps_ = 2 * (context_.epoch.peers() - 1);
   int in_step_ = 0;   // the next to be received
   int out_step_ = 0;  // the next to be sent

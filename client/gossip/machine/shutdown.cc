@@ -45,7 +45,7 @@ bool Shutdown::Advance() {
     if (in_doubt && context_.now < DoubtDeadline()) return false;
     if (LacksAverage()) averages_.CommitFinalDoubt();
     announced_ = true;
-    links_.dialer().TellLeaving(Reason());
+    links_.dialer().TellLeaving(Reason(), !departure_.completed());
   }
   for (const auto& [peer, n] : links_.all()) {
     if (context_.now < ReleasedAt(n)) return false;
@@ -80,6 +80,7 @@ void Shutdown::OnLinkUp(int peer) {
   if (!announced_) return;
   v1::PeerMessage message;
   message.mutable_leave()->set_reason(Reason());
+  message.mutable_leave()->set_completed(!departure_.completed());
   links_.Send(peer, std::move(message));
 }
 

@@ -32,7 +32,8 @@ class StartBarrier {
   // Ends the grace period if it is due. Call it after every event.
   void Update();
   bool InGracePeriod() const {
-    return context_.round() == 1 && others_began_ == absl::InfiniteFuture() &&
+    return context_.round() == context_.common_first_round() &&
+           others_began_ == absl::InfiniteFuture() &&
            grace_until_ != absl::InfinitePast();
   }
   // Returns when the grace period ends. A neighbour that is gone ends it early.

@@ -48,6 +48,9 @@ void PairwiseMachine::OnMessage(int peer, const v1::PeerMessage& message) {
     case v1::PeerMessage::kPairing:
       OthersBegan();
       return OnPairing(peer, message.pairing().kind());
+    case v1::PeerMessage::kRows:
+      if (auto news = weigher_.Merge(message.rows())) dialer_.Broadcast(*news);
+      return;
     case v1::PeerMessage::kLeave:
       n.left = true;
       // What it decided it has said before.

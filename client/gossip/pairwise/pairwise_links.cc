@@ -75,10 +75,12 @@ void PairwiseMachine::LinkUp(int peer, const v1::PeerHello& hello) {
     want_->since = now_;
     SendPairing(peer, v1::PeerPairing::ASK);
   }
-  // Started anew, it goes on where the others are by now.
+  if (auto rows = weigher_.All()) Send(peer, *std::move(rows));
+  // Started anew without a checkpoint, it goes on where the others are by now.
   if (phase_ == Phase::kJoining) {
     anew_ |= hello.round() > 1;
-    step_ = std::clamp(hello.round(), step_, options_.rounds);
+    if (!options_.resumes)
+      step_ = std::clamp(hello.round(), step_, options_.rounds);
   }
 }
 

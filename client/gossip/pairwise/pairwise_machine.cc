@@ -95,6 +95,13 @@ void PairwiseMachine::On(const gossip_event::Trained& event) {
     return Exit(event.status);
   }
   trained_ = true;
+  if (auto own = weigher_.OnTrained(event.rows, now_)) dialer_.Broadcast(*own);
+}
+
+void PairwiseMachine::On(const gossip_event::Saved& event) {
+  pace_.OnSaved(event);
+  save_at_ = now_ + pace_.interval();
+  Do(gossip_effect::Prune{event.round, event.round});
 }
 
 void PairwiseMachine::On(const gossip_event::Mixed& event) {
@@ -105,15 +112,10 @@ void PairwiseMachine::On(const gossip_event::Mixed& event) {
   mixing_ = false;
   used_.clear();
   lost_.clear();
+  MaybeSave();
   ++step_;
-  if (step_ <= options_.rounds && !leaving_) return BeginStep();
-  took_ = now_ - phase_since_;
-  phase_ = Phase::kAnswering;
-  phase_since_ = now_;
-  if (leaving_) return;
-  for (const auto& [peer, n] : neighbours_) {
-    SendPairing(peer, v1::PeerPairing::DONE);
-  }
+  between_steps_ = true;
+  BeginNextStep();
 }
 
 void PairwiseMachine::On(const gossip_event::TimerFired& event) {
@@ -186,7 +188,47 @@ void PairwiseMachine::JoinIfReady() {
   dialer_.BeginRun();
   phase_ = Phase::kSteps;
   phase_since_ = now_;
-  BeginStep();
+  save_at_ = now_ + pace_.interval();
+  between_steps_ = true;
+  BeginNextStep();
+}
+
+// Each peer saves by itself, because no cut through their steps is consistent.
+void PairwiseMachine::MaybeSave() {
+  const v1::PeerSettings& settings = options_.settings;
+  const int64_t every = settings.checkpoint_every();
+  const bool due = settings.has_checkpoint_every()
+                       ? every > 0 && step_ % every == 0 &&
+                             save_at_ != absl::InfiniteFuture()
+                       : now_ >= save_at_;
+  const bool last = step_ == options_.rounds || ends_early_ || leaving_;
+  if (!options_.saves || (!due && !last)) return;
+  save_at_ = absl::InfiniteFuture();
+  Do(gossip_effect::Save{step_});
+}
+
+void PairwiseMachine::BeginNextStep() {
+  if (step_ <= options_.rounds && !leaving_ && !ends_early_) {
+    between_steps_ = HasTooFewPeers();
+    if (!between_steps_) BeginStep();
+    return;
+  }
+  between_steps_ = false;
+  took_ = now_ - phase_since_;
+  phase_ = Phase::kAnswering;
+  phase_since_ = now_;
+  if (leaving_) return;
+  for (const auto& [peer, n] : neighbours_) {
+    SendPairing(peer, v1::PeerPairing::DONE);
+  }
+}
+
+bool PairwiseMachine::HasTooFewPeers() const {
+  const auto gone = absl::c_count_if(neighbours_, [this](const auto& entry) {
+    return Gone(entry.second, 0) && !entry.second.done;
+  });
+  const bool isolated = gone == std::ssize(neighbours_);
+  return minimum_.paused || (isolated ? 1 : peers_ - gone) < minimum_.peers;
 }
 
 void PairwiseMachine::BeginStep() {
@@ -212,8 +254,11 @@ std::optional<int> PairwiseMachine::Draw() const {
 
 void PairwiseMachine::Advance() {
   if (phase_ == Phase::kNew || phase_ == Phase::kOver) return;
-  if (phase_ == Phase::kSteps && trained_ && !want_ && !mixing_) {
+  if (between_steps_) BeginNextStep();
+  if (phase_ == Phase::kSteps && !between_steps_ && trained_ && !want_ &&
+      !mixing_ && weigher_.IsReady(now_)) {
     mixing_ = true;
+    if (const auto weigh = weigher_.Weigh()) Do(*weigh);
     Do(gossip_effect::Mix{step_});
   }
   StartExchange();
@@ -268,7 +313,7 @@ void PairwiseMachine::AdvanceEnd() {
         "completed all rounds, but timed out waiting for the neighbours to "
         "complete theirs; exiting");
   }
-  dialer_.TellLeaving("completed all rounds");
+  dialer_.TellLeaving("completed all rounds", /*completed=*/true);
   Exit(absl::OkStatus());
 }
 
@@ -303,6 +348,7 @@ void PairwiseMachine::SetWakeAt() {
     if (at > now_) wake_at_ = std::min(wake_at_, at);
   };
   wake(dialer_.WakeAt());
+  wake(weigher_.deadline());
   for (const auto& [peer, n] : neighbours_) {
     if (phase_ == Phase::kAnswering && !n.up) {
       wake(n.since + 2 * options_.edge_timeout);

@@ -26,11 +26,13 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "client/gossip/checkpoints/checkpoint_pace.h"
 #include "client/gossip/edge_plan.h"
 #include "client/gossip/gossip_events.h"
 #include "client/gossip/gossip_parts.h"
 #include "client/gossip/pairwise/pairwise_parts.h"
 #include "client/gossip/peer_dialer.h"
+#include "client/gossip/row_weigher.h"
 #include "common/base/random.h"
 #include "parley/v1/peer.pb.h"
 
@@ -99,12 +101,19 @@ class PairwiseMachine {
   void On(const gossip_event::Mixed& event);
   void On(const gossip_event::TimerFired& event);
   void On(const gossip_event::MembershipChanged& event);
-  void On(const gossip_event::EndsEarly&) {}  // no run of pairs does
+  // The peers have no rounds in common, so each ends with its current step.
+  void On(const gossip_event::EndsEarly&) { ends_early_ = true; }
+  void On(const gossip_event::Saved& event);
+  void On(const gossip_event::Judged&) {}  // No run of pairs is judged.
+  void On(const gossip_event::MinimumChanged& event) { minimum_ = event; }
   void On(const gossip_event::LeaveRequested& event);
   void On(const gossip_event::StopRequested& event);
   absl::Time BeginsBy() const;
   void OthersBegan();
   void JoinIfReady();
+  void MaybeSave();
+  void BeginNextStep();
+  bool HasTooFewPeers() const;
   void BeginStep();
   std::optional<int> Draw() const;
   void Advance();
@@ -177,7 +186,14 @@ class PairwiseMachine {
   Dialer dialer_;
 
   // The step.
-  int64_t step_ = 1;
+  int64_t step_ = options_.first_round;
+  bool between_steps_ = false;
+  bool ends_early_ = false;
+  gossip_event::MinimumChanged minimum_ = {options_.settings.minimum_peers(),
+                                           false};
+  RowWeigher weigher_{options_};
+  CheckpointPace pace_{options_.model_bytes};
+  absl::Time save_at_ = absl::InfiniteFuture();  // It is that while it saves.
   bool trained_ = false;
   bool mixing_ = false;
   std::optional<Want> want_;

@@ -53,7 +53,7 @@ std::string WhyNone(const v1::Membership& membership) {
                         " peers; the maximum is ", kMostPeers);
   }
   if (std::min({membership.epoch(), membership.first_round(),
-                membership.last_round()}) < 0) {
+                membership.last_round(), membership.graph_epoch()}) < 0) {
     return "the peer list has a negative version or round number";
   }
   absl::flat_hash_set<absl::string_view> names;

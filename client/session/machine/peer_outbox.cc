@@ -5,6 +5,8 @@
 namespace parley {
 
 void PeerOutbox::Add(v1::PeerReport report) {
+  // The coordinator's verdict pays for this message.
+  if (report.awaits_verdict()) not_before_ = absl::InfinitePast();
   reports_.push_back(std::move(report));
   if (reports_.size() <= kMaxReports) return;
   reports_.pop_front();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 
 namespace parley::session_internal {
@@ -33,12 +34,14 @@ void PeerRelay::Announce() {
   if (!link_->Is(LinkState::kJoined)) return;
   v1::ClientMessage message;
   *message.mutable_register_() = request_->message();
+  AddStatus(*message.mutable_register_());
   link_->Send(std::move(message));
 }
 
 void PeerRelay::OnMembership(v1::Membership membership) {
   if (stage_ < Stage::kWaiting) return;
   std::optional<int64_t> since;  // Is set if this client is a member.
+  epoch_ = membership.epoch();
   for (const v1::Membership::Member& member : membership.member()) {
     if (member.name() == run_->client().name()) since = member.since();
   }
@@ -70,9 +73,16 @@ void PeerRelay::MaybeStart() {
     return;
   }
   stage_ = Stage::kRunning;
+  const bool resumes =
+      absl::c_any_of(membership_.member(), [this](const auto& member) {
+        return member.name() == run_->client().name() &&
+               member.has_resumes_from();
+      });
   step_->Log(LogLevel::kInfo,
-             absl::StrCat(since_ > 0 ? "joining" : "starting", " gossip with ",
-                          membership_.member_size(),
+             absl::StrCat(resumes      ? "resuming"
+                          : since_ > 0 ? "joining"
+                                       : "starting",
+                          " gossip with ", membership_.member_size(),
                           " peers (peer list version ", membership_.epoch(),
                           ") at round ", membership_.first_round()));
   step_->Emit(session_effect::StartPeer{run_->registered(), membership_});
@@ -100,6 +110,37 @@ void PeerRelay::OnReported(v1::PeerReport report) {
              absl::StrCat("the metrics of more than ", PeerOutbox::kMaxReports,
                           " rounds are waiting to be sent to the coordinator; "
                           "dropping the oldest"));
+}
+
+void PeerRelay::OnStatusChanged(v1::PeerStatus status) {
+  status_ = std::move(status);
+  status_due_ = stage_ >= Stage::kWaiting;
+}
+
+v1::PeerStatus PeerRelay::Status() const {
+  v1::PeerStatus status = status_;
+  if (has_started()) status.set_running_epoch(epoch_);
+  return status;
+}
+
+void PeerRelay::AddStatus(v1::Register& message) const {
+  if (!message.peer_address().empty())
+    *message.mutable_peer_status() = Status();
+}
+
+void PeerRelay::OnVerdict(const v1::PeerVerdict& verdict) {
+  if (has_started()) step_->Emit(session_effect::JudgePeer{verdict});
+}
+
+void PeerRelay::OnResultRequest(const v1::ResultRequest& request) {
+  if (stage_ == Stage::kDone) step_->Emit(session_effect::ReadResult{request});
+}
+
+void PeerRelay::OnResultRead(v1::ResultPiece piece) {
+  if (!link_->Is(LinkState::kJoined)) return;
+  v1::ClientMessage message;
+  *message.mutable_result_piece() = std::move(piece);
+  link_->Send(std::move(message));
 }
 
 bool PeerRelay::StartHandover(const std::string& reason) {
@@ -135,14 +176,22 @@ std::optional<PeerRelay::Departure> PeerRelay::OnEnded(
 }
 
 void PeerRelay::Poll() {
+  if (status_due_ && step_->now() >= status_at_) {
+    status_due_ = false;
+    status_at_ = step_->now() + 2 * PeerOutbox::kPause;
+    v1::ClientMessage message;
+    *message.mutable_heartbeat()->mutable_peer_status() = Status();
+    link_->Send(std::move(message));
+  }
   while (auto message = outbox_.Next(step_->now())) {
     link_->Send(*std::move(message));
   }
 }
 
 absl::Time PeerRelay::wake_at() const {
-  return link_->Is(LinkState::kJoined) ? outbox_.next_at()
-                                       : absl::InfiniteFuture();
+  if (!link_->Is(LinkState::kJoined)) return absl::InfiniteFuture();
+  return status_due_ ? std::min(status_at_, outbox_.next_at())
+                     : outbox_.next_at();
 }
 
 absl::Time PeerRelay::give_up_at() const {

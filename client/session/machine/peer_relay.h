@@ -52,6 +52,12 @@ class PeerRelay {
 
   void OnReported(v1::PeerReport report);
   void OnReportsTaken(int64_t round) { outbox_.Taken(round); }
+  void OnStatusChanged(v1::PeerStatus status);
+  // Adds the peer's checkpoints to a Register that announces the peer.
+  void AddStatus(v1::Register& message) const;
+  void OnVerdict(const v1::PeerVerdict& verdict);
+  void OnResultRequest(const v1::ResultRequest& request);
+  void OnResultRead(v1::ResultPiece piece);
   // Asks the peer to hand over. Returns false if it is not in kRunning.
   bool StartHandover(const std::string& reason);
   // Returns a Departure if the peer has handed over or failed.
@@ -74,6 +80,7 @@ class PeerRelay {
   void Announce();
   void MaybeStart();
   void Stop();
+  v1::PeerStatus Status() const;
 
   StepContext* const step_;
   const JoinedRun* const run_;
@@ -84,6 +91,11 @@ class PeerRelay {
   v1::Membership membership_;  // The one to start with; unused afterwards.
   int64_t since_ = 0;          // The epoch that admitted this peer.
   PeerOutbox outbox_;
+  int64_t epoch_ = 0;  // The latest that the running peer has been given.
+  v1::PeerStatus status_;
+  bool status_due_ = false;  // The coordinator has an older one.
+  absl::Time status_at_ =
+      absl::InfinitePast();  // The earliest time to send it.
   std::string leave_reason_;
   absl::Time done_at_;
   bool averaged_ = false;  // The peer has the average of all peers' models.

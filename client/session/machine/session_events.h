@@ -64,6 +64,14 @@ struct Worked {
 struct PeerListens {
   absl::StatusOr<std::string> address;
 };
+// The peer's checkpoints, before TrainerMade and after each change.
+struct PeerStatusChanged {
+  v1::PeerStatus status;
+};
+// Answers ReadResult.
+struct ResultRead {
+  v1::ResultPiece piece;
+};
 // These two come from the peer that StartPeer started.
 struct PeerReported {
   v1::PeerReport report;
@@ -103,7 +111,8 @@ using SessionEvent =
                  session_event::PeerEnded, session_event::TimerFired,
                  session_event::InRuns, session_event::LeaveRequested,
                  session_event::StopRequested, session_event::NoticeChanged,
-                 session_event::Reviewed>;
+                 session_event::Reviewed, session_event::PeerStatusChanged,
+                 session_event::ResultRead>;
 
 namespace session_effect {
 
@@ -184,6 +193,13 @@ struct StartPeer {
 struct UpdatePeer {
   v1::Membership membership;
 };
+struct JudgePeer {
+  v1::PeerVerdict verdict;
+};
+// Reads a piece of the model with which the peer has ended.
+struct ReadResult {
+  v1::ResultRequest request;
+};
 // Makes the peer hand over and end. PeerEnded follows, with an error.
 struct LeavePeer {
   std::string reason;
@@ -224,6 +240,7 @@ using SessionEffect = std::variant<
     session_effect::StopTransfer, session_effect::LookAtTransfer,
     session_effect::DropJob, session_effect::ListenForPeers,
     session_effect::StartPeer, session_effect::UpdatePeer,
+    session_effect::JudgePeer, session_effect::ReadResult,
     session_effect::LeavePeer, session_effect::EndPeer, session_effect::Say,
     session_effect::Review, session_effect::CancelReview,
     session_effect::TrainAhead, session_effect::CancelAhead,

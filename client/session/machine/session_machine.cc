@@ -155,6 +155,14 @@ void SessionMachine::On(session_event::PeerReported& event) {
   peer_.OnReported(std::move(event.report));
 }
 
+void SessionMachine::On(session_event::PeerStatusChanged& event) {
+  peer_.OnStatusChanged(std::move(event.status));
+}
+
+void SessionMachine::On(session_event::ResultRead& event) {
+  peer_.OnResultRead(std::move(event.piece));
+}
+
 void SessionMachine::On(session_event::PeerEnded& event) {
   if (const auto departure = peer_.OnEnded(std::move(event))) {
     Leave(departure->reason, departure->status);
@@ -328,6 +336,10 @@ void SessionMachine::OnRunMessage(v1::ServerMessage message) {
       return tasks_.OnTaskOver(message.task_over());
     case v1::ServerMessage::kMembership:
       return peer_.OnMembership(std::move(*message.mutable_membership()));
+    case v1::ServerMessage::kPeerVerdict:
+      return peer_.OnVerdict(message.peer_verdict());
+    case v1::ServerMessage::kResultRequest:
+      return peer_.OnResultRequest(message.result_request());
     case v1::ServerMessage::kReportsTaken:
       return peer_.OnReportsTaken(message.reports_taken().round());
     default:
@@ -409,6 +421,7 @@ absl::Time SessionMachine::wake_at() const {
 v1::Register SessionMachine::Registration() const {
   v1::Register message = request_.message();
   message.set_returning(check_in_.is_paced());
+  peer_.AddStatus(message);
   // A restarted coordinator may not know which partition the peer trains on.
   if (peer_.has_started() && run_.registered().has_part()) {
     message.set_part(run_.registered().part());

@@ -86,6 +86,8 @@ class SessionMachine {
   void On(const session_event::PeerListens& event);
   void On(session_event::PeerReported& event);
   void On(session_event::PeerEnded& event);
+  void On(session_event::PeerStatusChanged& event);
+  void On(session_event::ResultRead& event);
   void On(const session_event::NoticeChanged& event);
   void On(const session_event::TimerFired& event);
   void On(session_event::InRuns& event);

@@ -4,6 +4,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/workloads/kinds.h"
 #include "common/features/descriptors/tables.h"
+#include "common/features/run_gossip.h"
 #include "common/wire/protocol.h"
 
 namespace parley::features {
@@ -13,17 +14,23 @@ static_assert(ReviewedForProperties(31));
 
 std::string ModelsToPeers(const Request& request) {
   if (DescribesOnly(request.run)) return "";
+  const v1::Gossip& gossip = request.run.gossip();
   return absl::StrCat(
       "This site's whole model, to its neighbours",
       request.run.diagnostics().has_average_direction()
           ? " and, in measured rounds, to the first peer"
           : "",
-      request.run.gossip().has_outer()
-          ? ". Its outer momentum, to peers that join"
-          : "",
+      gossip.has_outer() ? ". Its outer momentum, to peers that join" : "",
       ". In exact averages, a part of it to every peer. The number of rows, "
       "losses and sketches of the model, which can reveal a small model, to "
-      "the coordinator.");
+      "the coordinator.",
+      gossip.weights() == v1::Gossip::ROWS
+          ? " The number of rows, also to every peer."
+          : "",
+      gossip.send_result()
+          ? " At the end, the peers' average model, and that of any best "
+            "round, to the coordinator."
+          : "");
 }
 
 struct AlgorithmDescriptor {
@@ -103,86 +110,138 @@ std::vector<Feature> GossipFeatures() {
       "it reads all rows and each client's own update";
   static constexpr char kSameStart[] =
       "it assumes that all updates start from the same model";
-  std::vector<Feature> table = {
-      {.setting = {"gossip", [](Run r) { return r.has_gossip(); }},
-       .needs = kNone,
-       .removes = Claims{{kCoordinator,
-                          "gossip peers run their rounds and exchange their "
-                          "models on their own"}},
-       .capability = kNone,
-       .sends = Disclosures{{Topic::kEachRound, ModelsToPeers}},
-       .keeps_state = kNone,
-       .cost = kNone},
+  std::vector<Feature>
+      table = {{.setting = {"gossip", [](Run r) { return r.has_gossip(); }},
+                .needs = kNone,
+                .removes =
+                    Claims{{kCoordinator,
+                            "gossip peers run their rounds and exchange their "
+                            "models on their own"}},
+                .capability = kNone,
+                .sends = Disclosures{{Topic::kEachRound, ModelsToPeers}},
+                .keeps_state = kNone,
+                .cost = kNone},
 
-      Constraint({"gossip.average_every",
-                  [](Run r) { return r.gossip().average_every() > 0; }},
-                 {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
+               Constraint(
+                   {"gossip.average_every",
+                    [](Run r) { return r.gossip().average_every() > 0; }},
+                   {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
 
-      // AlgorithmTraits counts the memory of the momentum.
-      {.setting = {"gossip.outer",
-                   [](Run r) { return r.gossip().has_outer(); }},
-       .needs = kNone,
-       .removes =
-           Claims{{kRunningStatistics, "the outer step would corrupt them",
-                   "remove it, or use a model without them"}},
-       .capability = Capability{By::kProgram},
-       .sends = kNone,
-       .keeps_state = kNone,
-       .cost = kNone},
+               // AlgorithmTraits counts the memory of the momentum.
+               {.setting = {"gossip.outer",
+                            [](Run r) { return r.gossip().has_outer(); }},
+                .needs = kNone,
+                .removes = Claims{{kRunningStatistics,
+                                   "the outer step would corrupt them",
+                                   "remove it, or use a model without them"}},
+                .capability = Capability{By::kProgram},
+                .sends = kNone,
+                .keeps_state = kNone,
+                .cost = kNone},
 
-      {.setting = {"gossip.keep_ensemble",
-                   [](Run r) { return r.gossip().keep_ensemble(); }},
-       .needs = Claims{{kGlobalAverage,
-                        "it saves the models before the final average"}},
-       .removes = kNone,
-       .capability = Capability{By::kProgram, {kPeerModelsFeature}},
-       .sends = kNone,
-       .keeps_state = kNone,
-       .cost = kNone},
+               {.setting = {"gossip.keep_ensemble",
+                            [](Run r) { return r.gossip().keep_ensemble(); }},
+                .needs =
+                    Claims{{kGlobalAverage,
+                            "it saves the models before the final average"}},
+                .removes = kNone,
+                .capability = Capability{By::kProgram, {kPeerModelsFeature}},
+                .sends = kNone,
+                .keeps_state = kNone,
+                .cost = kNone},
 
-      ClientOption({"start.random.per_peer",
+               {.setting = {"gossip.weights",
+                            [](Run r) {
+                              return r.gossip().weights() == v1::Gossip::ROWS;
+                            },
+                            "ROWS"},
+                .needs = kNone,
+                .removes = kNone,
+                .capability = Capability{By::kProgram},
+                .sends = kNone,
+                .keeps_state = kNone,
+                .cost = kNone,
+                .excludes = {{"gossip.clipped_gossip",
+                              "a faulty peer could claim any number of rows"}}},
+
+               // CountGossip counts the traffic and the memory. A run that only
+               // has a target admits older peers, and then judges the peers'
+               // own models.
+               {.setting = {"gossip.evaluate_average",
+                            [](Run r) {
+                              return r.gossip().evaluate_average();
+                            }},
+                .needs = Claims{{kPeersInStep, kAverages},
+                                {kGlobalAverage, kAverages}},
+                .removes = kNone,
+                .capability =
+                    Capability{
+                        .by = By::kProgram,
+                        .advice = ". The best round and stop.patience need it",
+                        .when =
+                            [](Run r) {
+                              return r.gossip().evaluate_average() ||
+                                     (r.has_gossip() && RanksRounds(r));
+                            }},
+                .sends = kNone,
+                .keeps_state = kNone,
+                .cost = kNone},
+
+               {.setting = {"gossip.send_result",
+                            [](Run r) { return r.gossip().send_result(); }},
+                .needs = Claims{{kGlobalAverage, "it sends the final average"}},
+                .removes = kNone,
+                .capability = Capability{By::kProgram},
+                .sends = kNone,
+                .keeps_state = kNone,
+                .cost = kNone},
+
+               ClientOption(
+                   {"start.random.per_peer",
                     [](Run r) { return r.start().random().per_peer(); }},
                    {By::kProgram}),
 
-      // MeasuringBytes gives the memory of the one peer that measures.
-      {.setting = {"diagnostics.average_direction",
-                   [](Run r) {
-                     return r.diagnostics().has_average_direction();
-                   }},
-       .needs = Claims{{kPeersInStep, kAverages},
-                       {kGlobalAverage, kAverages},
-                       {kBuiltinTrainer,
-                        "it needs the loss and its gradient at other "
-                        "parameters",
-                        "use a built-in or exported model"}},
-       .removes = kNone,
-       .capability = Capability{By::kTrainer, {kPeerModelsFeature}},
-       .sends = kNone,
-       .keeps_state = kNone,
-       .cost = kNone},
-      // Clients of 0.2 measure only built-in models.
-      ClientOption({"diagnostics.average_direction.exported",
-                    [](Run r) {
-                      return r.diagnostics().has_average_direction() &&
-                             r.model().has_exported();
-                    }},
-                   {By::kTrainer}),
+               // MeasuringBytes gives the memory of the one peer that measures.
+               {.setting = {"diagnostics.average_direction",
+                            [](Run r) {
+                              return r.diagnostics().has_average_direction();
+                            }},
+                .needs = Claims{{kPeersInStep, kAverages},
+                                {kGlobalAverage, kAverages},
+                                {kBuiltinTrainer,
+                                 "it needs the loss and its gradient at other "
+                                 "parameters",
+                                 "use a built-in or exported model"}},
+                .removes = kNone,
+                .capability = Capability{By::kTrainer, {kPeerModelsFeature}},
+                .sends = kNone,
+                .keeps_state = kNone,
+                .cost = kNone},
+               // Clients of 0.2 measure only built-in models.
+               ClientOption({"diagnostics.average_direction.exported",
+                             [](Run r) {
+                               return r.diagnostics().has_average_direction() &&
+                                      r.model().has_exported();
+                             }},
+                            {By::kTrainer}),
 
-      {.setting = {"diagnostics.direction_gap",
-                   [](Run r) { return r.diagnostics().has_direction_gap(); }},
-       .needs = Claims{{kCoordinator, "it measures the global model"},
-                       {kModelUpdates, "it measures updates"},
-                       {kIndividualUpdates, kReadsAll},
-                       {kNoiselessReports, kReadsAll},
-                       {kSynchronousRounds, kSameStart},
-                       {kCurrentModel, kSameStart},
-                       {kEqualRows, "it assumes that all rows count equally"}},
-       .removes = kNone,
-       .capability = kNone,
-       .sends = kNone,
-       .keeps_state = kNone,
-       // The reference, the drift and centralized descent.
-       .cost = Cost{.coordinator_float64_vectors = 8}}};
+               {.setting =
+                    {"diagnostics.direction_gap",
+                     [](Run r) { return r.diagnostics().has_direction_gap(); }},
+                .needs = Claims{{kCoordinator, "it measures the global model"},
+                                {kModelUpdates, "it measures updates"},
+                                {kIndividualUpdates, kReadsAll},
+                                {kNoiselessReports, kReadsAll},
+                                {kSynchronousRounds, kSameStart},
+                                {kCurrentModel, kSameStart},
+                                {kEqualRows,
+                                 "it assumes that all rows count equally"}},
+                .removes = kNone,
+                .capability = kNone,
+                .sends = kNone,
+                .keeps_state = kNone,
+                // The reference, the drift and centralized descent.
+                .cost = Cost{.coordinator_float64_vectors = 8}}};
   for (const auto* field : ChoicesOf<v1::Gossip>("algorithm")) {
     table.push_back(AlgorithmFeature(*field));
   }

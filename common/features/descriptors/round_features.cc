@@ -20,6 +20,10 @@ constexpr Claim kSelectsSome = {kAllSelected,
 constexpr Claim kEndsEarly = {kUsableRounds, "it can end the run at any round"};
 constexpr Claim kPicksRound = {kUsableRounds,
                                "it picks the best of all rounds"};
+constexpr Claim kRanksInStep = {kPeersInStep,
+                                "it compares the models of several rounds"};
+constexpr Claim kRanksAverage = {kGlobalAverage,
+                                 "it judges the average of all models"};
 constexpr Claim kEvaluatesWhole = {kWholeModel, "it evaluates a whole model",
                                    "set data.held_out instead"};
 constexpr Claim kEvaluatesAtClients = {kClientEvaluation,
@@ -49,7 +53,7 @@ void DescribeCheckIn(Feature& feature) {
 }
 
 void AddCohortFeatures(std::vector<Feature>& table) {
-  // The clients' names and labels are all that gossip lets a run choose.
+  // Gossip lets a run choose the clients' names, labels and minimum number.
   const google::protobuf::Descriptor& cohort = *v1::Cohort::descriptor();
   for (int i = 0; i < cohort.field_count(); ++i) {
     const google::protobuf::FieldDescriptor* const field = cohort.field(i);
@@ -62,7 +66,10 @@ void AddCohortFeatures(std::vector<Feature>& table) {
     table.push_back(Constraint(
         {"cohort." + std::string(field->name()), is_set},
         {{kCoordinator, "it says how a coordinator fills its rounds"}}));
-    if (field->name() == "min_to_continue") {
+    if (field->name() == "min") {
+      table.pop_back();
+    } else if (field->name() == "min_to_continue") {
+      table.back().needs = kNone;
       table.back().removes = Claims{kLeavesClientsOut};
     } else if (field->name() == "check_in_seconds") {
       DescribeCheckIn(table.back());
@@ -206,28 +213,33 @@ std::vector<Feature> RoundFeatures() {
           {{kCoordinator, "a coordinator sends them in each round"},
            {kAdjustableSteps, "they adjust the clients' steps"}}),
 
-      Constraint(
-          {"stop.wall_seconds",
-           [](Run r) { return r.stop().wall_seconds() > 0; }},
-          {{kCoordinator, "it needs one clock for the whole run"}, kEndsEarly}),
+      Constraint({"stop.wall_seconds",
+                  [](Run r) { return r.stop().wall_seconds() > 0; }},
+                 {kEndsEarly}),
       Constraint(
           {"stop.patience", [](Run r) { return r.stop().has_patience(); }},
-          {{kCoordinator, "it makes rounds wait for evaluations"},
+          {kRanksInStep,
+           kRanksAverage,
            {kTraining, "it compares the evaluations of several rounds"},
            kEndsEarly}),
 
-      Constraint({"checkpoints", [](Run r) { return r.has_checkpoints(); }},
-                 {{kCoordinator, "they hold a coordinator's model"}}),
+      Constraint({"checkpoints.keep",
+                  [](Run r) { return r.checkpoints().has_keep(); }},
+                 {{kCoordinator, "it counts a coordinator's checkpoints"}}),
+      Constraint(
+          {"checkpoints.withhold_final_model",
+           [](Run r) { return r.checkpoints().withhold_final_model(); }},
+          {{kCoordinator, "it keeps a coordinator's model from the sites"}}),
       Constraint(
           {"checkpoints.best", [](Run r) { return r.checkpoints().best(); }},
-          {kPicksRound}),
+          {kPicksRound, kRanksInStep, kRanksAverage}),
       Constraint({"checkpoints.best_by_metric",
                   [](Run r) { return r.checkpoints().has_best_by_metric(); }},
-                 {kPicksRound}),
+                 {kPicksRound, kRanksInStep, kRanksAverage}),
 
       {.setting = {"checkpoints.best_by",
                    [](Run r) { return r.checkpoints().best_by() != 0; }},
-       .needs = Claims{kPicksRound},
+       .needs = Claims{kPicksRound, kRanksInStep, kRanksAverage},
        .removes = kNone,
        .capability = Capability{.by = By::kProgram,
                                 .bundles = {kMeasuresFeature},

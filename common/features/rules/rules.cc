@@ -340,10 +340,7 @@ class Rules : private Complaints {
     for (const MeasureKind* const goal : GoalsOf(config_.stop())) {
       CheckMeasured(absl::StrCat("stop.", goal->name), *goal);
     }
-    // Gossip refuses it for another reason.
-    if (config_.stop().has_patience() && !config_.has_gossip()) {
-      CheckEvaluated("stop.patience");
-    }
+    if (config_.stop().has_patience()) CheckEvaluated("stop.patience");
   }
 
   // A stop condition, and the choice of the best round, need somebody who

@@ -1,4 +1,4 @@
-#include "server/round/metric_watch.h"
+#include "server/run/metric_watch.h"
 
 #include <gmock/gmock.h>
 

@@ -13,8 +13,8 @@
 #include "common/report/metrics_log.h"
 #include "common/report/round_ranking.h"
 #include "server/observers/best_model.h"
-#include "server/round/metric_watch.h"
 #include "server/round/round_summary.h"
+#include "server/run/metric_watch.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 

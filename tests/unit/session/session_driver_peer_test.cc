@@ -9,6 +9,13 @@ using ::testing::HasSubstr;
 
 class FakePeerHost final : public PeerHost {
  public:
+  absl::Status Open(const v1::Registered&, const std::string&,
+                    std::function<void(v1::PeerStatus)> on_status) override {
+    on_status({});
+    return absl::OkStatus();
+  }
+  void Judge(const v1::PeerVerdict&) override { calls.push_back("judge"); }
+  v1::ResultPiece ReadResult(const v1::ResultRequest&) override { return {}; }
   absl::StatusOr<std::string> Listen(const std::string& server) override {
     calls.push_back("listen, " + server);
     return "me:1";

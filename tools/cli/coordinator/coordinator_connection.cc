@@ -126,11 +126,6 @@ absl::StatusOr<CoordinatorLocation> LocateCoordinator(
   // The clients of `parley run` end with it.
   const bool local =
       std::filesystem::exists(absl::StrCat(target, "/", kServerLog), error);
-  if (local && recorded.ok() && recorded->membership) {
-    return absl::UnavailableError(absl::StrCat(
-        "the gossip run in ", target,
-        " was interrupted, and its models are gone with its peers"));
-  }
   return absl::UnavailableError(absl::StrCat(
       "the run in ", target,
       " was interrupted: its coordinator is not running; resume it with: ",

@@ -60,6 +60,7 @@ bool WaitsForLost(const v1::RunStatus& status,
                      [&lost](const v1::ClientStatus& client) {
                        return client.state() == "done" ||
                               client.state() == "failed" ||
+                              client.state() == "paused" ||
                               lost.contains(client.name());
                      });
 }
@@ -294,7 +295,10 @@ bool LocalRun::Supervise(int* server_status) {
     printer_->Say(say);
     stopped_ = true;
     if (!AskToStop(reason).ok()) children_->Signal(kServer, SIGTERM);
-    deadline = absl::Now() + options_.stop_grace;
+    // Peers first finish their rounds, however long those take.
+    deadline = options_.gossip && abandoned_.empty()
+                   ? absl::InfiniteFuture()
+                   : absl::Now() + options_.stop_grace;
   };
   while (true) {
     const absl::Time look_at =

@@ -13,7 +13,7 @@
 #include "common/features/client_state.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
-#include "server/store/resumed_run.h"
+#include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/local/run_folder.h"
 
@@ -55,18 +55,22 @@ absl::Status CheckResumable(const std::string& folder,
         "the run in ", folder,
         " belongs to a queue, whose coordinator resumes its unfinished runs"));
   }
-  if (config.has_gossip() && HasBegun(folder)) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "cannot resume the gossip run in ", folder,
-        ": its models were in the memory of its peers, which have exited; "
-        "start a new run, with start.file if a model was saved"));
+  if (const auto run = ReadRunOutline(folder);
+      config.has_gossip() && run.ok() && run->membership &&
+      std::ranges::none_of(run->membership->member(),
+                           &v1::Membership::Member::keeps_checkpoints)) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("cannot resume the gossip run in ", folder,
+                     ": its peers kept no checkpoints, and have exited; "
+                     "start a new run, with start.file if a model was saved"));
   }
   return absl::OkStatus();
 }
 
 bool ClientsKeepState(const v1::RunConfig& config) {
   const auto& custom = config.model().custom();
-  return KeepsClientState(config) || HasPersonalLayers(config) ||
+  return config.has_gossip() || KeepsClientState(config) ||
+         HasPersonalLayers(config) ||
          std::ranges::any_of(
              custom.merge(),
              [](const auto& merge) { return merge.rule() == v1::LOCAL; }) ||

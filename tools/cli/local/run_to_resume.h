@@ -16,13 +16,14 @@ absl::StatusOr<std::string> LatestRunFolder(const std::string& parent,
 
 // Checks that new client processes can continue the run in `folder`. Creates
 // the folder if there is none. Returns FailedPrecondition, with the reason, if
-// the run is still active, is a gossip run, or belongs to a queue, and
-// AlreadyExists if the folder holds something other than a run.
+// the run is still active, has peers without checkpoints, or belongs to a
+// queue, and AlreadyExists if the folder holds something other than a run.
 absl::Status CheckResumable(const std::string& folder,
                             const v1::RunConfig& config);
 
 // Returns whether clients carry something from round to round that is in no
-// checkpoint: an algorithm's state or LOCAL tensors.
+// checkpoint of the coordinator: an algorithm's state, LOCAL tensors or a
+// gossip peer's model.
 bool ClientsKeepState(const v1::RunConfig& config);
 
 }  // namespace parley

@@ -1,7 +1,7 @@
 // Follows a run's evaluations, for stop.patience, the targets of `stop` and
 // checkpoints.best_by_metric.
-#ifndef PARLEY_SERVER_ROUND_METRIC_WATCH_H_
-#define PARLEY_SERVER_ROUND_METRIC_WATCH_H_
+#ifndef PARLEY_SERVER_RUN_METRIC_WATCH_H_
+#define PARLEY_SERVER_RUN_METRIC_WATCH_H_
 
 #include <cstdint>
 #include <optional>
@@ -12,6 +12,9 @@
 #include "parley/v1/run.pb.h"
 
 namespace parley {
+
+inline constexpr char kOutOfTime[] =
+    "the time limit stop.wall_seconds was reached";
 
 // Takes a run's evaluations in order, including those before a resume. Only a
 // strictly better value at the same sites is an improvement. Pure and
@@ -55,4 +58,4 @@ class MetricWatch {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_ROUND_METRIC_WATCH_H_
+#endif  // PARLEY_SERVER_RUN_METRIC_WATCH_H_

@@ -1,0 +1,50 @@
+// Finds out how many rows each peer has, for gossip.weights.
+#ifndef PARLEY_CLIENT_GOSSIP_ROW_WEIGHER_H_
+#define PARLEY_CLIENT_GOSSIP_ROW_WEIGHER_H_
+
+#include <map>
+#include <optional>
+
+#include "absl/time/time.h"
+#include "client/gossip/gossip_events.h"
+#include "client/gossip/gossip_parts.h"
+
+namespace parley {
+
+// A peer's rows are those that its first local training reports. Every peer
+// passes what it learns on to its neighbours, so no coordinator is needed.
+// Pure, and without effect if the run has equal weights.
+class RowWeigher {
+ public:
+  explicit RowWeigher(const GossipMachineOptions& options);
+
+  // These return what is new, to be sent to all neighbours.
+  std::optional<v1::PeerMessage> OnTrained(double rows, absl::Time now);
+  std::optional<v1::PeerMessage> Merge(const v1::PeerRows& received);
+  // Returns all that is known, to be sent over a new link.
+  std::optional<v1::PeerMessage> All() const { return MessageOf(rows_); }
+  void Renumber(const gossip_effect::ChangeEpoch& change);
+
+  // Returns whether the local change can be weighed. The first one waits for
+  // the rows of all peers, or until deadline(). Later ones do not wait for
+  // peers that have joined.
+  bool IsReady(absl::Time now) const;
+  absl::Time deadline() const { return deadline_; }
+  // Returns the effect that weighs it, if one is needed. Requires IsReady.
+  std::optional<gossip_effect::Weigh> Weigh();
+
+ private:
+  using Rows = std::map<int, double>;  // By index.
+  static std::optional<v1::PeerMessage> MessageOf(const Rows& rows);
+
+  const GossipMachineOptions::RowWeights weights_;
+  const absl::Duration patience_;
+  int self_;
+  int peers_;
+  Rows rows_;
+  absl::Time deadline_ = absl::InfiniteFuture();
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_GOSSIP_ROW_WEIGHER_H_

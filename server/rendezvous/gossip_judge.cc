@@ -1,0 +1,37 @@
+#include "server/rendezvous/gossip_judge.h"
+
+#include <utility>
+
+#include "common/config/goals.h"
+#include "common/report/evaluations.h"
+
+namespace parley {
+
+GossipJudge::GossipJudge(const v1::RunConfig& config, bool of_average)
+    : stop_(config.stop()),
+      of_average_(of_average),
+      central_(EvaluatesCentrally(config)),
+      watch_(config),
+      ranking_(config) {}
+
+std::string GossipJudge::Add(const RoundReport& report) {
+  if (!of_average_) {
+    if (report.mean_evaluation().empty()) return "";
+    own_models_.Add(report);
+    std::string reached = own_models_.Reached(
+        stop_, report.round, NumbersOf(report.mean_evaluation()));
+    if (!reached.empty()) reached += ", by the mean over the peers' own models";
+    return reached;
+  }
+  if (central_ ? report.test_set.empty()
+               : !report.metrics.contains(kHeldOutOfAverage)) {
+    return "";
+  }
+  ranking_.Add(report);
+  watch_.Add(report);
+  std::string reached =
+      watch_.sites().Reached(stop_, report.round, NumbersOf(report.quality()));
+  return reached.empty() ? watch_.OutOfPatience().value_or("") : reached;
+}
+
+}  // namespace parley

@@ -1,0 +1,294 @@
+// The rendezvous machine's epochs: beginning, resuming, pausing and changing.
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "common/features/run_gossip.h"
+#include "common/report/gossip_facts.h"
+#include "server/rendezvous/rendezvous_machine_impl.h"
+
+namespace parley {
+
+v1::PeerSettings RendezvousMachine::Impl::Settings() const {
+  v1::PeerSettings settings = PeerSettingsOf(
+      options_.config, options_.config.data().partition().parts(),
+      peers_.notes().all_have_status());
+  // Whoever remains may compute the average of a run that is being stopped.
+  if (peers_.notes().stopped()) settings.set_minimum_peers(1);
+  return settings;
+}
+
+void RendezvousMachine::Impl::BeginIfReady() {
+  if (!peers_.begun() && peers_.ready() == peers_.peers()) {
+    for (const Client* client : reception_.SortParts()) {
+      peers_.ChangePart(client->name, *client->part);
+    }
+  }
+  if (!peers_.Begin()) return;
+  ledger_ = MakeLedger(0);
+  judge_ = GossipJudge(options_.config, Settings().evaluates_average());
+  begun_at_ = out_.now;
+  out_.Say(absl::StrCat("all ", peers_.peers(), " peers are ready"));
+  if (!Settings().evaluates_average() &&
+      PeerSettingsOf(options_.config, peers_.peers()).evaluates_average()) {
+    out_.Warn(
+        "a peer runs Parley 0.5 or earlier, so the targets in `stop` apply to "
+        "the mean over the peers' own models, and not to their average");
+  }
+  const auto stateless = absl::c_count_if(
+      peers_.entries(),
+      [](const PeerEntry& entry) { return !entry.keeps_checkpoints(); });
+  if (stateless > 0) {
+    out_.Say(absl::StrCat(stateless, " of ", peers_.peers(),
+                          " peers keep no checkpoints, for lack of --state or "
+                          "because they run Parley 0.5 or earlier"));
+  }
+  TellMembership();
+}
+
+void RendezvousMachine::Impl::RecordMembership() {
+  v1::JournalRecord record;
+  *record.mutable_membership() = peers_.membership();
+  out_.Add(effect::Record{std::move(record)});
+}
+
+void RendezvousMachine::Impl::SendMembership(const std::string& only_to) {
+  v1::ServerMessage message;
+  v1::Membership& membership = *message.mutable_membership() =
+      peers_.membership();
+  membership.clear_notes();
+  for (v1::Membership::Member& member : *membership.mutable_member()) {
+    member.clear_part();
+    member.clear_has_status();
+    member.clear_keeps_checkpoints();
+  }
+  *membership.mutable_settings() = Settings();
+  membership.set_paused(!pause_.empty());
+  const auto send = [&](const std::string& name) {
+    // A peer that finds its name in the list would start in its old place.
+    if (peers_.Waits(name) && peers_.IndexOf(name) >= 0 &&
+        peers_.Find(name)->keeps_checkpoints()) {
+      return;
+    }
+    if (const Client* client = registry_.Find(name))
+      out_.Send(*client, message);
+  };
+  if (!only_to.empty()) return send(only_to);
+  for (const PeerEntry& entry : peers_.entries()) send(entry.name);
+}
+
+void RendezvousMachine::Impl::TellMembership() {
+  RecordMembership();
+  SendMembership();
+}
+
+void RendezvousMachine::Impl::UpdateConnections() {
+  const auto update = [this](const std::string& name) {
+    const Client* const client = registry_.Find(name);
+    peers_.Find(name)->connected = client != nullptr && client->session != 0;
+  };
+  for (const PeerEntry& entry : peers_.waiting()) update(entry.name);
+  for (const PeerEntry& entry : peers_.entries()) update(entry.name);
+}
+
+void RendezvousMachine::Impl::ResumeIfDue() {
+  std::optional<ResumePlanner::Plan> plan =
+      planner_.Decide(Settings().minimum_peers(), out_.now);
+  if (!plan) return;
+  const int64_t round = plan->cut.round();
+  // The run may reach its target in another round this time.
+  if (!peers_.notes().stopped() && round < peers_.last_round()) {
+    peers_.EndAfter(0);
+    epochs_.EndAfter(rounds_);
+  }
+  const std::vector<PeerEntry> before = peers_.entries();
+  // The last round is told again, together with the final average.
+  RollBackTo(std::min(round, LastRound() - 1));
+  peers_.Resume(std::move(plan->members), plan->cut, plan->exact);
+  ledger_ = MakeLedger(judged_);
+  NoteContraction(round + 1);
+  out_.Say(absl::StrCat("resuming after round ", round, " with ",
+                        plan->exact ? "all " : "", peers_.peers(),
+                        " peers (peer list version ", peers_.epoch(), ")"));
+  for (const PeerEntry& entry : peers_.entries()) {
+    if (!entry.resumes_from)
+      NoteRestart(entry.name, round + 1, "another peer's model");
+  }
+  pause_.clear();
+  TellMembership();
+  for (const PeerEntry& entry : before) {
+    if (peers_.IndexOf(entry.name) < 0) SendMembership(entry.name);
+  }
+}
+
+void RendezvousMachine::Impl::RollBackTo(int64_t round) {
+  const auto nobody = [](int64_t) { return std::vector<std::string>(); };
+  ledger_.EndAfter(round + 1);
+  while (std::optional<RoundReport> report = ledger_.Next(nobody)) {
+    Annotate(*report);
+    Tell(*std::move(report));
+  }
+  out_.Add(effect::RollBack{round});
+  judged_ = begun_after_ = round;
+  begun_at_ = out_.now;
+}
+
+void RendezvousMachine::Impl::NoteRestart(const std::string& name,
+                                          int64_t round,
+                                          const std::string& how) {
+  const std::string text =
+      absl::StrCat(name, " restarted in round ", round, " from ", how);
+  out_.Warn(text);
+  peers_.NoteLoss(round, text);
+}
+
+// Returns an empty string if the peers may train.
+std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
+  pause_ends_ = absl::InfiniteFuture();
+  if (peers_.lost() == 0 || peers_.done() > 0 || peers_.notes().stopped())
+    return "";
+  const int minimum = Settings().minimum_peers();
+  const int staying = peers_.peers() - peers_.lost();
+  const int present = staying + static_cast<int>(peers_.waiting().size());
+  const std::string lost = SayLost(peers_);
+  *awaited = std::max(minimum - present, 0);
+  if (!peers_.AnyHasModel()) {
+    *awaited = std::max(*awaited, 1);
+    if (!planner_.obstacle().empty()) return planner_.obstacle();
+    return absl::StrCat("waiting for peers to return with their checkpoints (",
+                        present, " present, at least ", minimum,
+                        " needed): ", lost);
+  }
+  if (staying < minimum) {
+    return absl::StrCat(
+        "paused, because only ", staying, " of the ", minimum,
+        " peers that the run needs remain (cohort.min_to_continue): ", lost);
+  }
+  // As in a federated run, a peer has some time to return unless the run file
+  // says how many are enough.
+  const v1::RunConfig& config = options_.config;
+  if (config.cohort().has_min_to_continue() || config.has_loop() ||
+      config.gossip().has_ad_psgd()) {
+    return "";
+  }
+  absl::Time until = absl::InfinitePast();
+  for (const PeerEntry& entry : peers_.entries()) {
+    if (!entry.lost || peers_.Waits(entry.name)) continue;
+    if (!entry.keeps_checkpoints() || diverged_.contains(entry.name)) return "";
+    until = std::max(until, entry.lost_at + ReturnTime(config));
+  }
+  if (out_.now >= until) return "";
+  pause_ends_ = until;
+  return absl::StrCat("paused for up to ",
+                      absl::FormatDuration(ReturnTime(config)),
+                      ", so that peers can return: ", lost);
+}
+
+void RendezvousMachine::Impl::UpdatePause() {
+  awaited_ = 0;
+  const std::string before = std::exchange(pause_, WhyPaused(&awaited_));
+  works_ = pause_.empty() &&
+           absl::c_any_of(peers_.entries(), [](const PeerEntry& entry) {
+             return entry.connected && !entry.lost;
+           });
+  if (pause_ == before) return;
+  owes_ = true;
+  waits_for_.clear();
+  if (!pause_.empty()) out_.Warn(pause_);
+  if (pause_.empty() != before.empty()) SendMembership();
+}
+
+// Reports may come late, and one that says too much moves nobody: the median of
+// the peers that are there.
+int64_t RendezvousMachine::Impl::LatestRound() const {
+  std::vector<int64_t> latest;
+  for (const PeerEntry& entry : peers_.entries()) {
+    if (!entry.lost) latest.push_back(ledger_.latest(entry.name));
+  }
+  if (latest.empty()) return ledger_.told();
+  const auto middle = latest.begin() + (latest.size() - 1) / 2;
+  std::nth_element(latest.begin(), middle, latest.end());
+  return std::max(*middle, ledger_.told());
+}
+
+// Whether all peers that are there have told of the last one.
+bool RendezvousMachine::Impl::RoundsAreOver() const {
+  const std::vector<PeerEntry>& entries = peers_.entries();
+  return std::all_of(
+      entries.begin(), entries.end(), [this](const PeerEntry& entry) {
+        return entry.lost || ledger_.latest(entry.name) >= LastRound();
+      });
+}
+
+void RendezvousMachine::Impl::NoteContraction(int64_t first_round) {
+  const auto found =
+      ContractionOf(options_.config, peers_.graph_epoch(), peers_.peers());
+  // A later epoch may begin with the same round, or an earlier one.
+  contractions_.erase(contractions_.lower_bound(first_round),
+                      contractions_.end());
+  contractions_[first_round] = found.ok() ? *found : std::nullopt;
+}
+
+void RendezvousMachine::Impl::ChangeEpochIfDue() {
+  if (pause_ends_ != absl::InfiniteFuture()) return;
+  // Under ad_psgd, peers that are told to end do so at once.
+  const bool over =
+      RoundsAreOver() ||
+      (options_.config.gossip().has_ad_psgd() && peers_.last_round() > 0);
+  std::optional<EpochKeeper::Next> next = epochs_.Decide(
+      over ? std::max(LatestRound(), LastRound()) : LatestRound(), over,
+      Settings().minimum_peers(), out_.now);
+  if (next) {
+    for (const PeerEntry& entry : next->members) {
+      const int before = peers_.IndexOf(entry.name);
+      if (before >= 0 && !peers_.entries()[before].lost) continue;
+      ledger_.WriteOff(entry.name, peers_.epoch() + 1);
+      if (before >= 0 || peers_.gone().contains(entry.name)) {
+        NoteRestart(entry.name, next->first_round, "another peer's model");
+      }
+    }
+    peers_.Advance(std::move(next->members), next->first_round);
+    NoteContraction(next->first_round);
+    out_.Say(absl::StrCat("peers joined or left; using peer list version ",
+                          peers_.epoch(), " from round ", next->first_round,
+                          ": ", peers_.peers(), " peer",
+                          peers_.peers() == 1 ? "" : "s", "; ", next->what));
+    pause_.clear();
+    TellMembership();
+  }
+  if (stays_ == epochs_.stays() || !pause_.empty()) return;
+  stays_ = epochs_.stays();
+  if (!stays_.empty()) out_.Warn(stays_);
+}
+
+// Peers that were replaced get some time to take their names back.
+void RendezvousMachine::Impl::EndIfModelIsGone() {
+  if (peers_.begun() && peers_.notes().stopped() && peers_.done() == 0 &&
+      (!peers_.AnyHasModel() || out_.now >= stop_by_)) {
+    end_ = {v1::STOPPED, peers_.notes().end_reason() +
+                             "; the peers could not compute their average"};
+    return;
+  }
+  const bool on_disk =
+      absl::c_any_of(peers_.entries(), [this](const PeerEntry& entry) {
+        const PeerEntry& latest = *peers_.Find(entry.name);
+        return !diverged_.contains(entry.name) &&
+               (&latest == &entry ? entry.keeps_checkpoints()
+                                  : latest.has_checkpoints());
+      });
+  const PeerEntry::Process best = peers_.lost() == peers_.peers() && !on_disk
+                                      ? peers_.BestWithModel()
+                                      : PeerEntry::kMayLive;
+  if (best == PeerEntry::kMayLive) {
+    model_gone_at_ = absl::InfiniteFuture();
+    return;
+  }
+  model_gone_at_ = std::min(model_gone_at_,
+                            out_.now + std::max(reception_.lease(), kComeBack));
+  if (best == PeerEntry::kReplaced && out_.now < model_gone_at_) return;
+  end_ = {v1::FAILED,
+          absl::StrCat("no remaining peer has the model: ", SayLost(peers_))};
+}
+
+}  // namespace parley

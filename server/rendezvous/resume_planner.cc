@@ -1,0 +1,173 @@
+#include "server/rendezvous/resume_planner.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "server/rendezvous/epoch_keeper.h"
+
+namespace parley {
+namespace {
+
+using CutId = std::pair<int64_t, int64_t>;  // The round and the epoch.
+
+CutId IdOf(const v1::PeerCheckpoint& cut) { return {cut.round(), cut.epoch()}; }
+
+const v1::PeerCheckpoint* FindCheckpoint(const PeerEntry& entry, CutId id) {
+  if (!entry.status) return nullptr;
+  for (const v1::PeerCheckpoint& held : entry.status->checkpoint()) {
+    if (IdOf(held) == id) return &held;
+  }
+  return nullptr;
+}
+
+// Returns the peers that hold each cut.
+std::map<CutId, std::vector<const PeerEntry*>> HoldersOfCuts(
+    const std::vector<const PeerEntry*>& present) {
+  std::map<CutId, std::vector<const PeerEntry*>> holders;
+  for (const PeerEntry* entry : present) {
+    if (!entry->status) continue;
+    for (const v1::PeerCheckpoint& held : entry->status->checkpoint()) {
+      auto& of_cut = holders[IdOf(held)];
+      if (of_cut.empty() || of_cut.back() != entry) of_cut.push_back(entry);
+    }
+  }
+  return holders;
+}
+
+// Those that hold the cut come first, in their order in it.
+ResumePlanner::Plan MakePlan(const std::vector<const PeerEntry*>& entries,
+                             const v1::PeerCheckpoint& cut) {
+  ResumePlanner::Plan plan = {.members = {}, .cut = cut};
+  for (const PeerEntry* entry : entries) {
+    PeerEntry& member = plan.members.emplace_back(*entry);
+    member.resumes_from.reset();
+    if (const auto* held = FindCheckpoint(*entry, IdOf(cut)))
+      member.resumes_from = *held;
+  }
+  const auto place = [](const PeerEntry& e) {
+    return std::tuple(!e.resumes_from,
+                      e.resumes_from ? e.resumes_from->index() : 0, e.name);
+  };
+  absl::c_sort(plan.members, [&](const PeerEntry& a, const PeerEntry& b) {
+    return place(a) < place(b);
+  });
+  return plan;
+}
+
+}  // namespace
+
+absl::Duration ReturnTime(const v1::RunConfig& config) {
+  return std::min(absl::Minutes(1),
+                  4 * absl::Seconds(config.gossip().edge_seconds()));
+}
+
+std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
+                                                         absl::Time now) {
+  wake_at_ = absl::InfiniteFuture();
+  obstacle_.clear();
+  const absl::Time enough_since =
+      std::exchange(enough_since_, absl::InfiniteFuture());
+  // Under ad_psgd, each peer resumes by itself.
+  if (peers_.done() > 0 || config_.gossip().has_ad_psgd() ||
+      (peers_.waiting().empty() && peers_.AnyHasModel())) {
+    return std::nullopt;
+  }
+  Present present;
+  for (const auto* entries : {&peers_.waiting(), &peers_.entries()}) {
+    for (const PeerEntry& entry : *entries) {
+      if (entry.connected && !entry.lost) present.push_back(&entry);
+    }
+  }
+  if (std::optional<Plan> plan = FindWholeCut(present)) return plan;
+
+  const int count = static_cast<int>(present.size());
+  if (peers_.AnyHasModel() || count < minimum) return std::nullopt;
+  const std::optional<v1::PeerCheckpoint> cut = FindBestCut(present);
+  if (!cut) return std::nullopt;
+  enough_since_ = std::min(enough_since, now);
+  const auto members =
+      absl::c_count_if(present, [this](const PeerEntry* entry) {
+        return peers_.IndexOf(entry->name) >= 0;
+      });
+  if (const absl::Time due = enough_since_ + ReturnTime(config_);
+      (count < cut->peers() || members < peers_.peers()) && now < due) {
+    wake_at_ = due;
+    return std::nullopt;
+  }
+  if (const absl::Status fits =
+          CanHavePeers(config_, peers_.epoch() + 1, count);
+      !fits.ok()) {
+    obstacle_ = absl::StrCat("cannot resume with ", count, " peers, because ",
+                             fits.message());
+    return std::nullopt;
+  }
+  return MakePlan(present, *cut);
+}
+
+std::optional<ResumePlanner::Plan> ResumePlanner::FindWholeCut(
+    const Present& present) {
+  const auto holders = HoldersOfCuts(present);
+  for (auto it = holders.rbegin(); it != holders.rend(); ++it) {
+    const auto& [id, entries] = *it;
+    const v1::PeerCheckpoint& cut = *FindCheckpoint(*entries.front(), id);
+    if (std::ssize(entries) != cut.peers()) continue;
+    Plan plan = MakePlan(entries, cut);
+    plan.exact = true;
+    for (int i = 0; i < cut.peers(); ++i) {
+      const v1::PeerCheckpoint& held = *plan.members[i].resumes_from;
+      plan.exact &= held.index() == i && held.names_hash() == cut.names_hash();
+    }
+    if (!plan.exact) continue;
+    if (!AllowsRollback(plan)) return std::nullopt;
+    return plan;
+  }
+  return std::nullopt;
+}
+
+bool ResumePlanner::AllowsRollback(const Plan& plan) {
+  std::vector<std::string> returning;
+  bool some_run = false;
+  for (const PeerEntry& member : plan.members) {
+    if (peers_.Waits(member.name)) {
+      returning.push_back(member.name);
+    } else {
+      some_run |= member.has_model();
+    }
+  }
+  // A cut of former members must not replace the work of those that run.
+  if (!some_run) return !peers_.AnyHasModel();
+  // A training loop that is running cannot repeat its steps.
+  if (returning.empty() || config_.has_loop()) return false;
+  for (const std::string& name : returning) {
+    Rollbacks& earlier = rollbacks_[name];
+    if (IdOf(earlier.cut) != IdOf(plan.cut)) earlier = {plan.cut};
+    if (earlier.count == kMaxRollbacks) return false;
+  }
+  for (const std::string& name : returning) ++rollbacks_[name].count;
+  return true;
+}
+
+// A peer deletes a checkpoint only if all members have a later one, so nothing
+// before a member's oldest is of use. Former members' may be much older.
+std::optional<v1::PeerCheckpoint> ResumePlanner::FindBestCut(
+    const Present& present) const {
+  std::optional<int64_t> floor;
+  for (const PeerEntry* entry : present) {
+    if (!entry->has_checkpoints() || peers_.IndexOf(entry->name) < 0) continue;
+    floor = std::max(floor.value_or(0), entry->status->checkpoint(0).round());
+  }
+  if (!floor) return std::nullopt;
+  std::optional<v1::PeerCheckpoint> best;
+  size_t most = 0;
+  for (const auto& [id, entries] : HoldersOfCuts(present)) {
+    if (id.first < *floor || entries.size() < most) continue;
+    most = entries.size();
+    best = *FindCheckpoint(*entries.front(), id);
+  }
+  return best;
+}
+
+}  // namespace parley
