@@ -15,15 +15,18 @@ constexpr size_t kMostMeasures = 32;  // columns of a table
 }  // namespace
 
 void LatestEvaluation::Add(const RoundReport& report) {
+  const bool of_average = report.metrics.contains(kHeldOutOfAverage);
   for (size_t i = 0; i < kEvaluationKinds.size(); ++i) {
     const EvaluationReport& found = report.*kEvaluationKinds[i].of;
     if (!found.confusion.empty()) {
-      confusion_[i] = {report.round, found.confusion};
+      confusion_[i] = {report.round, found.confusion,
+                       of_average && &found == &report.held_out};
     }
   }
   if (report.evaluations.empty()) return;
   round_ = report.round;
   clients_ = report.evaluations;
+  clients_of_average_ = of_average && report.peers.empty();
 }
 
 std::string LatestEvaluation::ToJsonMembers() const {
@@ -33,6 +36,7 @@ std::string LatestEvaluation::ToJsonMembers() const {
     Json latest = Json::Object();
     latest.Set("round", confusion_[i].round)
         .Set("counts", Json::Array(confusion_[i].counts));
+    if (confusion_[i].of_average) latest.Set("of_average", true);
     confusion.Set(kEvaluationKinds[i].name, std::move(latest));
   }
   std::set<std::string> names;
@@ -59,6 +63,7 @@ std::string LatestEvaluation::ToJsonMembers() const {
   sites.Set("round", round_)
       .Set("measures", std::move(measures))
       .Set("rows", std::move(rows));
+  if (clients_of_average_) sites.Set("of_average", true);
   return absl::StrCat("\"confusion\":", confusion.ToString(),
                       ",\"sites\":", sites.ToString());
 }

@@ -33,10 +33,12 @@ class LatestEvaluation {
   struct Confusion {
     int64_t round = 0;
     std::vector<int64_t> counts;
+    bool of_average = false;  // held-out rows, with kHeldOutOfAverage
   };
   std::array<Confusion, kEvaluationKinds.size()> confusion_;
   int64_t round_ = 0;  // of clients_
   std::vector<ClientEvaluation> clients_;
+  bool clients_of_average_ = false;
 };
 
 }  // namespace parley

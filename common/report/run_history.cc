@@ -154,6 +154,12 @@ void RunHistory::Add(const RoundReport& report) {
   for (const auto& [name, value] : seconds) {
     put(phases_, name, value, round.seconds);
   }
+  if (metrics.contains(kHeldOutOfAverage)) {
+    // The page needs this column even if other names have used up the limit.
+    const size_t index = metrics_.Find(kHeldOutOfAverage, limits_.names + 1);
+    round.metrics.resize(index + 1, kNone);
+    round.metrics[index] = 1;
+  }
   for (const auto& [name, value] : metrics) {
     put(metrics_, name, value, round.metrics);
   }

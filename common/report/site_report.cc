@@ -1,5 +1,6 @@
 #include "common/report/site_report.h"
 
+#include <optional>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -9,11 +10,22 @@ namespace {
 
 constexpr char kReasonNotShown[] = "(not shown to sites)";
 
+// Returns the facts of a gossip run without its graph, which is SVG.
+Json GossipForSites(const Json& facts) {
+  if (!facts.is_object()) return {};
+  const Json* const rho = facts.Find("rho");
+  Json kept = Json::Object();
+  kept.Set("graph", "")
+      .Set("rho", rho == nullptr ? std::nullopt : rho->AsDouble());
+  if (facts.Find("robust") != nullptr) kept.Set("robust", true);
+  return kept;
+}
+
 // `value` is the member `key`, or an item of it, within the member `parent`.
 // Results embed their provenance at several depths, so all levels are searched.
 Json ValueForSites(const Json& value, absl::string_view parent,
                    absl::string_view key) {
-  if (parent == "runs" && key == "gossip") return {};  // Its graph is SVG.
+  if (parent == "runs" && key == "gossip") return GossipForSites(value);
   if (value.is_array()) {
     Json items = Json::Array();
     for (const Json& item : value.items()) {

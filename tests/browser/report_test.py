@@ -25,7 +25,7 @@ from xml.etree import ElementTree
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from chromium import Chromium, require_chromium  # noqa: E402
 from folders import TestFolder  # noqa: E402
-from processes import rounds_of  # noqa: E402
+from processes import Server, rounds_of  # noqa: E402
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples"
 QUICK = str(EXAMPLES / "mixture_quick.textproto")
@@ -40,6 +40,18 @@ data {
 local { sgd { batch_size: 32 steps: 1 } step_size { initial: 0.01 } }
 stop { rounds: 20 }
 """
+GOSSIP = """
+model { softmax {} }
+data { train { mixture { rows: 600 features: 10 classes: 3 } }
+       test { mixture { rows: 200 features: 10 classes: 3 } }
+       partition { parts: 8 dirichlet { alpha: 1 min_rows: 10 } } }
+local { sgd { batch_size: 10 steps: 5 } step_size { initial: 0.1 } }
+gossip { topology { ring {} } } stop { rounds: 12 }
+"""
+GOSSIP_HELD_OUT = re.sub(r"test \{.*", "held_out: 0.2", GOSSIP)
+CONSENSUS = ["Consensus distance: mean squared distance of the peers' models from their average",
+             "Fraction of the distance between the peers' models left after one round of averaging"]
+TRAFFIC = "Bytes sent from peer to peer"
 STRANGE = {
     "client-0001": "</script><b>bold</b><script>x(",
     "client-0002": "a-very-long-name-" * 12,
@@ -107,6 +119,17 @@ document.documentElement.dataset.seen = JSON.stringify({
   cells});
 </script>"""
 
+# The page's texts in their order, and the rounds of each line in the chart of the loss.
+SHOWN = """({
+  titles: [...document.querySelectorAll("h2")].map((title) => title.textContent),
+  tiles: Object.fromEntries([...document.querySelectorAll(".tiles div")]
+      .map((tile) => [...tile.children].map((part) => part.textContent))),
+  notes: document.getElementById("notes").textContent,
+  audit: document.getElementById("audit").textContent,
+  open: document.getElementById("audit").open,
+  loss: Object.fromEntries(Chart.getChart(document.querySelector("canvas")).data.datasets
+      .map(({label, data}) => [label, data.map(({x}) => x)]))})"""
+
 
 class Browser:
     """A browser without a screen, in which each page is opened anew; use it in a
@@ -132,6 +155,13 @@ class Browser:
         """The document once its scripts have run."""
         with self._opened(page, query) as opened:
             return opened.evaluate("document.documentElement.outerHTML")
+
+    def shown(self, page, action=""):
+        """SHOWN, after the JavaScript `action`."""
+        with self._opened(page) as opened:
+            opened.evaluate(action)
+            assert not opened.errors, opened.errors
+            return opened.evaluate(SHOWN)
 
     def told(self, page, query="", attribute="check", width=1280, picture=None):
         """What the page says of itself in data-ATTRIBUTE. Saves a screenshot as `picture`."""
@@ -294,36 +324,82 @@ class ReportTest(unittest.TestCase):
             self.assertEqual(ElementTree.fromstring(text).tag, "{http://www.w3.org/2000/svg}svg")
             self.assertNotIn("NaN", text)
 
+    def simulate_gossip(self, text):
+        pathlib.Path(self.cwd, "g.textproto").write_text(text)
+        parley("simulate", "g.textproto", "--dir", "g", cwd=self.cwd)
+        return f"{self.cwd}/g/report.html"
+
     def test_a_gossip_run(self):
-        with open(f"{self.cwd}/g.textproto", "w") as file:
-            file.write("""
-                model { softmax {} }
-                data { train { mixture { rows: 600 features: 10 classes: 3 } }
-                       test { mixture { rows: 200 features: 10 classes: 3 } }
-                       partition { parts: 8 dirichlet { alpha: 1 min_rows: 10 } } }
-                local { sgd { batch_size: 10 steps: 5 } step_size { initial: 0.1 } }
-                gossip { topology { ring {} } } stop { rounds: 12 }""")
-        parley("run", "g.textproto", "--dir", "g", cwd=self.cwd)
+        pathlib.Path(self.cwd, "g.textproto").write_text(GOSSIP)
+        with Server(BIN, f"{self.cwd}/g.textproto", f"{self.cwd}/g",
+                    "--log", f"{self.cwd}/log") as server:
+            names = [f"client-{part + 1:04}" for part in range(8)]
+            peers = [subprocess.Popen([BIN / "parley-client", "--server", server.address,
+                                       "--name", name, "--data", f"part:{part}", "--state", name,
+                                       "--log", f"{name}.log"], cwd=self.cwd)
+                     for part, name in enumerate(names)]
+            for peer in peers:
+                self.addCleanup(peer.kill)
+            self.assertEqual([peer.wait(300) for peer in peers] + [server.wait()], 9 * [0])
         page = f"{self.cwd}/g/report.html"
+        places = ("peers' average, test set", "peers' own models, test set")
+        by_peer = "Accuracy of each peer's own model on the test set"
         self.opens(page, [
-            "Loss", "Accuracy", *measures("test set", "the peers' own models on the test set"),
-            "Consensus distance: mean squared distance of the peers' models from their average",
-            "Fraction of the distance between the peers' models left after one round of averaging",
-            "Model exchanges between neighbours (each counts twice, once per peer)",
-            "Relative error in the sum of all models, which averaging should preserve",
-            "Sum of all peers' parameters, which averaging should preserve", "Accuracy by peer",
+            "Loss", "Accuracy", *measures(*places), *CONSENSUS,
+            "Model exchanges between neighbours (each counts twice, once per peer)", by_peer,
             "Time per round, by phase", "Total bytes transferred", "Number of clients",
-            FIRST_LOSS, "Confusion matrix: test set",
-            "Bytes sent from peer to peer",
-            "Rows by label and partition", "Client participation by round",
-            "Accuracy of each peer's own model on the test set"], "gossip")
-        dom = self.browser.dom(page)
-        self.assertIn('aria-label="Topology"', dom)
-        self.assertIn("peers' own models (mean), test set", dom)
-        self.assertRegex(
-            dom, r"preserved the sum of the peers' models (exactly|to within \de-\d+); "
-                 r"nothing was lost to dropouts\.")
+            FIRST_LOSS.replace("clients", "peers' own models"), f"Confusion matrix: {places[0]}",
+            TRAFFIC, "Rows by label and partition", "Client participation by round", by_peer],
+            "gossip")
+        shown = self.browser.shown(page)
+        self.assertEqual(shown["titles"][:5], ["Loss", "Accuracy", *CONSENSUS, "Topology"])
+        self.assertRegex(shown["notes"], "those of the peers' average on the test set after "
+                                         "round 12.*gossip.evaluate_average")
+        self.assertFalse(shown["open"])
+        self.assertRegex(shown["audit"], r"preserved the sum of the peers' models "
+                                         r"(exactly|to within \de-\d+); nothing was lost")
+        opened = self.browser.shown(page, "document.querySelector('#audit summary').click()")
+        self.assertTrue(opened["open"])
+        self.assertIn("Sum of all peers' parameters, which averaging should preserve",
+                      opened["titles"])
+        # A site's copy has the same labels, and the traffic in place of the drawing.
+        site = self.browser.shown(f"{self.cwd}/{names[0]}/results/g.report.html")
+        self.assertEqual(site["titles"][:5], ["Loss", "Accuracy", *CONSENSUS, TRAFFIC])
+        self.assertEqual({*site["titles"], "Topology"}, {*shown["titles"]})
+        self.assertEqual((site["notes"], site["loss"]), (shown["notes"], shown["loss"]))
         self.shows_how_far_apart_peers_are(pathlib.Path(page))
+
+    def test_gossip_keeps_the_average_apart_from_the_peers_own_models(self):
+        page = self.simulate_gossip(GOSSIP_HELD_OUT)
+        shown = self.browser.shown(page)
+        self.assertEqual(shown["loss"]["peers' average, held-out rows"], [12])
+        self.assertEqual(shown["loss"]["peers' own models, held-out rows"], [*range(1, 12)])
+        self.assertEqual(shown["tiles"]["Loss"],
+                         f"{rounds_of(f'{self.cwd}/g')[-1]['held_out']['loss']:.4g}")
+        self.assertLessEqual({"Confusion matrix: peers' average, held-out rows",
+                              "Accuracy of each peer's own model on its held-out rows",
+                              "Results of the peers' average on each peer's held-out rows, round 12"},
+                             {*shown["titles"]})
+        self.assertNotIn("_", "".join(shown["titles"]))  # The markers have no charts.
+
+        for finding in ({"balance_error": 0.01}, {"written_off": 1}, {"in_doubt": 1}):
+            clean = {"balance_error": 0, "written_off": 0, "in_doubt": 0}
+            rewrite(f"{self.cwd}/g", lambda r: {**r, "metrics": r["metrics"] | clean | finding})
+            parley("report", "g", cwd=self.cwd)
+            self.assertTrue(self.browser.shown(page)["open"], finding)
+
+    def test_the_best_round_of_gossip_needs_no_model_at_the_coordinator(self):
+        page = self.simulate_gossip(GOSSIP_HELD_OUT + "checkpoints { best: true }")
+        pathlib.Path(self.cwd, "g/best.safetensors").unlink()
+        rewrite(f"{self.cwd}/g", lambda r: r if r["round"] != 5
+                else {**r, "held_out": {**r["held_out"], "loss": 1e-3}})
+        parley("report", "g", cwd=self.cwd)
+        shown = self.browser.shown(page)
+        self.assertEqual(shown["tiles"]["Loss"], "0.001")
+        self.assertEqual(shown["notes"], "The scores above are those of the peers' average on "
+                                         "held-out rows after round 5, the best round.")
+        self.assertEqual(shown["loss"]["peers' average, held-out rows"], [*range(1, 13)])
+        self.assertIn("Confusion matrix: peers' average, held-out rows", shown["titles"])
 
     def shows_how_far_apart_peers_are(self, page):
         page.write_text(page.read_text().replace("</body>", LOOK + "</body>"))

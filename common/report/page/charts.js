@@ -164,6 +164,7 @@ function hidersOf({lines, stacked, log}) {
       ++both;
       if (Math.abs(value - over.column[i]) <= near) ++same;
     });
+    if (both === 1 && line.run.gossip) return false;  // The final average hides no curve.
     return same > 0.5 * both;
   };
   return lines.map((line, i) => line.faint || line.fill ? 0
@@ -191,7 +192,9 @@ function datasetsOf(spec, view) {
       borderWidth: line.faint || (spec.stacked && data.length > 200) ? 0 : 1.75 + 5 * hiders[at],
       fill: spec.stacked ? (line.first ? "origin" : "-1") : line.fill || false,
       stepped: spec.stepped ? "middle" : false,
-      pointRadius: line.faint ? 0 : data.length === 1 ? 3.5 : data.length <= 40 ? 1.75 : 0,
+      // The final average of a gossip run is one point, which must stand out from the curves.
+      pointRadius: line.faint ? 0 : data.length === 1 ? (line.run.gossip ? 5.5 : 3.5)
+          : data.length <= 40 ? 1.75 : 0,
       pointHoverRadius: line.faint ? 0 : 4, pointBackgroundColor: line.color,
       pointBorderWidth: 0,
     };

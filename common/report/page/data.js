@@ -33,7 +33,10 @@
 //     of its evaluation by name, confusion, sites: as above, but of that round};
 //   description: null, or the run's description.json;
 //   fit: null, or what `parley summary --json` prints;
-//   gossip: null, or of a gossip run {graph (SVG, or empty), rho (or null)};
+//   gossip: null, or of a gossip run {graph (SVG, or empty), rho (or null), robust};
+//     its held_out columns are of the peers' average in the rounds that have the
+//     metric held_out_of_average, and otherwise of their own models. In the first
+//     case, confusion.held_out and sites (without a test set) have of_average: true;
 //   traffic: [from, to, bytes] of what its peers (indices of clients) sent;
 //   labels: {names, counts: [part][label], parts (also those not in counts),
 //     why (those of data.train are not counted)}.

@@ -41,18 +41,25 @@ function measureTitle(name, runs) {
   return `${title} (positive: ${shorten([...positive].join(" or "), 30)})`;
 }
 
-// Where a run was evaluated, the best first, how a chart says that, and what was
-// measured there.
+// The evaluations that a run can have, the most relevant first. `ofResult` is false for those of
+// gossip peers' own models. `label` names one for a chart of these runs, and `column` returns its
+// "loss", "accuracy" or other measure, or undefined.
 const EVALUATIONS = [
-  ["test_set", "test set", (run) => run.test_set_measures],
-  ["held_out", "held-out rows", (run) => run.held_out_measures],
-  ["peers", "the peers' own models on the test set", (run) => run.peers_measures],
-];
+  ["test_set", "test set", true], ["held_out", "held-out rows", true],
+  ["peers", "test set", false], ["held_out", "held-out rows", false],
+].map(([kind, place, ofResult]) => ({
+  kind, ofResult, rows: place === "test set" ? "the test set" : place,
+  label: (runs) => !ofResult ? `${OWN_MODELS}, ${place}` : allGossip(runs) ? `${resultName(runs)}, ${place}` : place,
+  column(run, name) {
+    const column = ["loss", "accuracy"].includes(name) ? run[`${kind}_${name}`] : own(run[`${kind}_measures`], name);
+    return kind === "held_out" ? heldOut(run, column, ofResult) : column;
+  },
+}));
 
 // Specs for lineChart; `lines` makes lines of kinds [key, run -> column].
 function measureSpecs(lines, runs) {
-  const known = new Set(EVALUATIONS.flatMap(([, , columns]) =>
-      runs.flatMap((run) => Object.keys(columns(run)))));
+  const known = new Set(EVALUATIONS.flatMap(({kind}) =>
+      runs.flatMap((run) => Object.keys(run[`${kind}_measures`]))));
   const charts = [
     ["classes", "Balanced accuracy, F1, AUC, average precision",
      ["balanced_accuracy", "f1", "auc", "average_precision"]],
@@ -67,18 +74,19 @@ function measureSpecs(lines, runs) {
         .map((name) => [`measure/${name}`, `${shorten(name, 40)} (custom measure)`, [name]]),
   ];
   // A chart for each place, or there would be too many lines.
-  return EVALUATIONS.flatMap(([kind, place, columns]) => charts.map(([id, title, names]) => ({
-    id: `${kind}/${id}`, title: `${title}: ${place}`, format: "number",
+  return EVALUATIONS.flatMap(({label, column}, i) => charts.map(([id, title, names]) => ({
+    id: `${i}/${id}`, title: `${title}: ${label(runs)}`, format: "number",
     lines: lines(names.map((name) =>
-        [measureTitle(name, runs), (run) => own(columns(run), name)])),
+        [measureTitle(name, runs), (run) => column(run, name)])),
   })));
 }
 
 // Specs for matrixChart: what became of each class.
 function confusionMatrices(run) {
-  return EVALUATIONS.flatMap(([kind, place]) => {
+  return EVALUATIONS.flatMap(({kind, ofResult, label}) => {
     const latest = own((run.chosen ?? run).confusion, kind);
     if (latest === undefined) return [];
+    if (kind === "held_out" && ofResult !== (!isGossip(run) || latest.of_average === true)) return [];
     const classes = Math.round(Math.sqrt(latest.counts.length));
     const name = (c) => run.classes[c] ?? String(c);
     const values = Array.from({length: classes}, (_, c) =>
@@ -87,7 +95,7 @@ function confusionMatrices(run) {
     const all = [...Array(classes).keys()], color = ramp();
     // Shares of a class's rows, or those of a rare one would not be seen.
     return [{
-      title: `Confusion matrix: ${place}`, merge: "mean",
+      title: `Confusion matrix: ${label([run])}`, merge: "mean",
       values: values.map((row, c) => row.map((count) => rows[c] === 0 ? null : count / rows[c])),
       rowNames: all.map((c) => `actual ${name(c)}`), columnNames: all.map(name),
       xTitle: `predicted class, round ${latest.round}`,
@@ -146,7 +154,7 @@ function personalCard(run) {
 
 // Each site's own numbers, and how far apart they are.
 function showSites(run) {
-  const box = byId("sites"), {round, measures, rows} = (run.chosen ?? run).sites;
+  const box = byId("sites"), {round, measures, rows, of_average} = (run.chosen ?? run).sites;
   box.replaceChildren(...hasPersonal(run) ? [personalCard(run)] : []);
   if (rows.length < 2) return;
   const places = Object.keys(MEASURES), place = (name) => (places.indexOf(name) + 99) % 99;
@@ -159,14 +167,15 @@ function showSites(run) {
   if (columns.length === 0) return;
   const table = element("table"), head = table.insertRow();
   const title = (text) => text[0].toUpperCase() + text.slice(1);
-  for (const name of [isGossip(run) ? "Peer" : "Client", "Rows", ...columns.map((c) => title(c.title))]) {
+  const sized = !has(run.peers_loss);  // On the test set, all peers have the same rows.
+  for (const name of [isGossip(run) ? "Peer" : "Client", ...sized ? ["Rows"] : [], ...columns.map((c) => title(c.title))]) {
     head.append(element("th", {textContent: name, className: name === "Client" || name === "Peer" ? "" : "number"}));
   }
   const add = (name, examples, values, className) => {
     const row = table.insertRow();
     row.className = className;
     row.insertCell().append(element("span", {textContent: shorten(name, 60), title: name}));
-    for (const text of [examples, ...values]) {
+    for (const text of sized ? [examples, ...values] : values) {
       Object.assign(row.insertCell(), {className: "number", textContent: text});
     }
   };
@@ -181,9 +190,10 @@ function showSites(run) {
     add(row[0], FORMATS.count(row[1]), columns.map(({format, at}) =>
         row[at] === null ? "–" : format(row[at])), "");
   }
-  const where = has(run.peers_loss) ? "the test set" : "held-out rows";
+  const what = !isGossip(run) ? `${hasPersonal(run) ? "of the shared model " : ""}by client on held-out rows`
+      : of_average ? `of the ${resultName([run])} on each peer's held-out rows`
+      : `of each peer's own model on ${has(run.peers_loss) ? "the test set" : "its held-out rows"}`;
   box.append(element("article", {className: "card"},
-      element("h2", {textContent: `Results${hasPersonal(run) ? " of the shared model" : ""} by ` +
-                                  `${isGossip(run) ? "peer" : "client"} on ${where}, round ${round}`}),
+      element("h2", {textContent: `Results ${what}, round ${round}`}),
       element("div", {className: "scroll"}, table)));
 }

@@ -10,6 +10,7 @@ const view = {
   run: 0,          // whose details are shown
   brief: false,    // Fits and descriptions come without the charts of their rounds,
   more: query.has("charts"),  // unless the reader has asked for these.
+  audit: null,     // Whether the reader has opened or closed the audit of sums.
   redraw: () => {},
 };
 
@@ -19,7 +20,8 @@ const isBrief = (run) => canBeBrief(run) && !view.more;
 // A measure of the chosen round, or else of the latest evaluation, the best place first; null: none.
 function latestOf(run, name) {
   if (run.chosen) return own(run.chosen.numbers, name) ?? null;
-  return EVALUATIONS.map(([, , columns]) => last(own(columns(run), name) ?? []))
+  // The evaluations of a gossip run differ in their model, so all its figures come from one.
+  return (isGossip(run) ? [headline(run)] : EVALUATIONS).map((one) => last(one?.column(run, name) ?? []))
       .find((value) => value !== null) ?? null;
 }
 
@@ -33,10 +35,8 @@ function noiseMargin(run, name, format) {
 // The numbers that a run ended with, as text; "–" where there is none.
 function outcome(run, runs) {
   const text = (value, format) => value === null ? "–" : format(value);
-  const loss = run.chosen ? latestOf(run, "loss")
-      : last(run.test_set_loss) ?? last(run.held_out_loss) ?? last(run.peers_loss) ?? last(run.train_loss);
-  const accuracy = run.chosen ? latestOf(run, "accuracy")
-      : last(run.test_set_accuracy) ?? last(run.held_out_accuracy) ?? last(run.peers_accuracy);
+  const loss = latestOf(run, "loss") ?? (run.chosen ? null : last(run.train_loss));
+  const accuracy = latestOf(run, "accuracy");
   return {
     Rounds: `${run.rounds_run.toLocaleString("en")} / ${Math.max(run.planned, run.rounds_run).toLocaleString("en")}`,
     ...runs.some(({chosen}) => chosen)
@@ -118,26 +118,25 @@ function lineSpecs(runs) {
   })).filter((line) => line.column && has(line.column)));
   const names = (member) => [...new Set(shown.flatMap(({run}) => Object.keys(run[member])))];
 
-  // Peers evaluate their own models, and at the end their average.
-  const gossip = shown.length > 0 && shown.every(({run}) => isGossip(run));
-  const robust = gossip && shown.some(({run}) => run.gossip.robust);
-  const model = robust ? "the run's model, test set" : gossip ? "model with averaged weights, test set" : "test set";
-  const peers = "peers' own models (mean), test set";
+  const all = shown.map(({run}) => run), gossip = allGossip(all);
+  const into = gossip ? "lead" : undefined;
+  // A line's position sets its colour, so only gossip runs get the last evaluation.
+  const scores = (name) => EVALUATIONS.slice(0, all.some(isGossip) ? undefined : -1)
+      .map(({label, column}) => [label(all), (run) => column(run, name)]);
   const personal = "personal models, held-out rows";
   const specs = [
-    {id: "loss", title: "Loss", format: "number", lines: lines([
-      [model, (run) => run.test_set_loss], ["held-out rows", (run) => run.held_out_loss],
-      [peers, (run) => run.peers_loss], ["training", (run) => run.train_loss],
+    {id: "loss", title: "Loss", format: "number", into, always: gossip, lines: lines([
+      ...scores("loss"), [gossip ? `${OWN_MODELS}, training` : "training", (run) => run.train_loss],
       [personal, (run) => personalColumn(run, "loss")]])},
-    {id: "accuracy", title: "Accuracy", format: "percent", lines: lines([
-      [model, (run) => run.test_set_accuracy], ["held-out rows", (run) => run.held_out_accuracy],
-      [peers, (run) => run.peers_accuracy], [personal, (run) => personalColumn(run, "accuracy")]])},
+    {id: "accuracy", title: "Accuracy", format: "percent", into, always: gossip, lines: lines([
+      ...scores("accuracy"), [personal, (run) => personalColumn(run, "accuracy")]])},
     {id: "epsilon", title: "Privacy loss ε", format: "number", zero: true,
      lines: lines([["used so far", (run) => run.epsilon]])},
-    ...measureSpecs(lines, shown.map(({run}) => run)),
+    ...measureSpecs(lines, all),
     ...directionSpecs(lines),
-    ...disagreementSpecs(lines, shown.map(({run}) => run)),
-    ...gossipSpecs(lines),
+    ...disagreementSpecs(lines, all),
+    ...gossipSpecs(lines).filter((spec) => spec.into !== "audit-charts" || auditIsOpen(runs))
+        .map((spec) => spec.into === "lead" ? {...spec, into} : spec),
     spreadSpec(shown, several),
     several
         ? {id: "seconds", title: "Time per round", format: "seconds", zero: true,
@@ -152,7 +151,8 @@ function lineSpecs(runs) {
       ["update aggregated", (run) => run.counted]])},
     ...names("metrics").filter((name) =>
       !(GOSSIP_METRICS.includes(name) && shown.some(({run}) => isGossip(run)))).map((name) => (
-      {id: `metric/${name}`, title: `${own(METRIC_TITLES, name) ?? shorten(name, 40)}, mean over the clients`,
+      {id: `metric/${name}`,
+       title: `${own(METRIC_TITLES, name) ?? shorten(name, 40)}, mean over the ${gossip ? OWN_MODELS : "clients"}`,
        format: "number", lines: lines([["mean", (run) => own(run.metrics, name)]])})),
   ];
   const filled = specs.filter((spec) => spec.lines.length > 0);
@@ -170,13 +170,15 @@ function totalSeconds(run) {
 function spreadSpec(shown, several) {
   const with_it = shown.filter(({run}) => has(run.spread_50));
   const quality = with_it.length > 0 ? with_it[0].run.quality : "accuracy";
-  const who = with_it.length > 0 && with_it.every(({run}) => isGossip(run)) ? "peer" : "client";
+  const whose = !allGossip(with_it.map(({run}) => run)) ? "by client"
+      : `of ${[...new Set(with_it.map(({run}) => byPeer(run).what))].join(", or of ")}`;
   const lines = [];
   for (const {run, index} of with_it) {
     if (run.quality !== quality) continue;
     const color = css(`--c${(several ? index : 0) % 8}`);
     const add = (key, column, more = {}) => lines.push(
-        {key, run, column, color, label: several ? `${run.name}  ${key}` : key, ...more});
+        {key, run, column: isGossip(run) ? byPeer(run).only(column) : column, color,
+         label: several ? `${run.name}  ${key}` : key, ...more});
     const name = (key) => several ? `${run.name}  ${key}` : key;
     add("median", run.spread_50);
     if (several) {
@@ -189,7 +191,7 @@ function spreadSpec(shown, several) {
       add("min to max", run.spread_100, {faint: 0.2, label: name("max")});
     }
   }
-  return {id: "spread", title: quality === "accuracy" ? `Accuracy by ${who}` : `Loss by ${who}`,
+  return {id: "spread", title: `${quality === "accuracy" ? "Accuracy" : "Loss"} ${whose}`,
           format: quality === "accuracy" ? "percent" : "number", lines};
 }
 
@@ -216,8 +218,8 @@ function participation(run, order) {
 function qualities(run, order) {
   const rounds = [];  // that have any
   let least = Infinity, most = -Infinity;
-  run.cells.forEach(([, , column], i) => {
-    for (const value of column) {
+  (isGossip(run) ? byPeer(run).only(run.cells) : run.cells).forEach((cells, i) => {
+    for (const value of cells?.[2] ?? []) {
       if (value === null) continue;
       if (rounds.at(-1) !== i) rounds.push(i);
       if (value < least) least = value;
@@ -231,9 +233,7 @@ function qualities(run, order) {
   const color = ramp(), format = FORMATS[run.quality === "accuracy" ? "percent" : "number"];
   return [{
     title: (run.quality === "accuracy" ? "Accuracy" : "Loss") +
-        (!isGossip(run) ? " of each client on its held-out rows"
-            : has(run.peers_loss) ? " of each peer's own model on the test set"
-            : " of each peer's own model on its held-out rows"),
+        ` of ${isGossip(run) ? byPeer(run).what : "each client on its held-out rows"}`,
     values: order.map((i) => values[i]), merge: "mean",
     rowNames: order.map((i) => run.clients[i].name),
     columnNames: rounds.map((i) => String(run.round[i])), xTitle: "round",
@@ -305,6 +305,7 @@ function notesOf(runs) {
       notes.push(whose + (["queued", "waiting", "running"].includes(run.state)
           ? "The results will appear after the first round." : "No round was completed, so there are no curves."));
     }
+    if (isGossip(run) && run.round.length > 0) notes.push(whose + gossipNotes(run).join(" "));
     if (run.stride > 1) {
       notes.push(`${whose}The charts show one round in every ${run.stride}, and the last of the ` +
                  `${run.rounds_run.toLocaleString("en")} rounds.`);
@@ -328,8 +329,7 @@ function draw(data) {
   applyTheme();
   for (const {chart} of charts) chart.destroy();
   charts = [];
-  byId("charts").replaceChildren();
-  byId("run-charts").replaceChildren();
+  for (const id of ["lead", "graph", "charts", "run-charts", "audit-charts"]) byId(id).replaceChildren();
 
   document.title = runs.length === 1 ? `${runs[0].name} · Parley` : `${runs.length} runs · Parley`;
   choose(byId("against"), Object.keys(AXES).map((axis) => [axis, axis]), view.axis,
@@ -352,9 +352,9 @@ function draw(data) {
     view.more = !view.more;
     view.redraw();
   };
-  charts = lineSpecs(runs).map((spec) => lineChart(byId("charts"), spec, view));
+  charts = lineSpecs(runs).map((spec) => lineChart(byId(spec.into ?? "charts"), spec, view));
   byId("against").hidden = byId("log-x").hidden = charts.length === 0;
-  charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId("run-charts"), spec)));
+  charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId(spec.into ?? "run-charts"), spec)));
   if (run.labels.why !== "") byId("run-charts").append(...noteLines([run.labels.why]));
   charts.push(...showDescription(run.description));
   showFit(run);
@@ -382,7 +382,8 @@ function showTexts(data, run) {
   byId("notes").textContent = notesOf(data.runs);
   showDirection(data.runs);
   showDisagreement(data.runs);
-  showGraph(run);
+  showGraph(run, data.runs.length === 1);
+  showAudit(data.runs);
   showSites(run);
   showRefusals(run);
   byId("run-file").hidden = run.run_file === "";

@@ -7,7 +7,7 @@ const FILTER_FROM = 11;     // rows
 const STATE_TONES = {
   refused: "bad", lost: "bad", failed: "bad", disconnected: "warn", left: "warn",
   "waiting for approval": "warn", "outside hours": "warn", active: "good",
-  running: "good", finished: "good", stopped: "warn"};
+  running: "good", finished: "good", stopped: "warn", paused: "warn"};
 const toneOf = (state) => own(STATE_TONES, state) ?? "";
 
 // Rounds down to a whole unit, as `parley sites` does.
