@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/files/file_io.h"
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
 #include "common/report/workloads/workload_report.h"
@@ -34,6 +35,23 @@ RunFeed::FileTime RunFeed::TimeOf(const char* file) const {
                                           missing);
 }
 
+std::string RunFeed::LastLineNow() const {
+  const auto file = FileReader::Open(absl::StrCat(folder_, "/", kMetricsFile));
+  if (!file.ok()) return "";
+  const int64_t begin = lines_.back().second;
+  return (*file)->Read(begin, position_.bytes - begin).value_or("");
+}
+
+void RunFeed::ForgetRounds() {
+  run_.history = RunHistory(kLimits);
+  if (warnings_) warnings_.emplace(config_);
+  counted_ = {};
+  position_ = {};
+  lines_.clear();
+  last_seconds_.clear();
+  result_times_.clear();  // Pages then get the whole run again.
+}
+
 absl::Status RunFeed::RefreshConfig() {
   const FileTime time = TimeOf(kRunFile);
   if (time == config_time_) return absl::OkStatus();
@@ -41,15 +59,17 @@ absl::Status RunFeed::RefreshConfig() {
                           LoadRunFile(absl::StrCat(folder_, "/", kRunFile)));
   config_time_ = time;
   run_ = DescribeRun(config_);
-  run_.history = RunHistory(kLimits);
   warnings_.emplace(config_);
-  position_ = {};
-  lines_.clear();
-  result_times_.clear();
+  ForgetRounds();
   return absl::OkStatus();
 }
 
 absl::Status RunFeed::RefreshRounds() {
+  // The size would not reveal a rollback, since the file may have grown again.
+  if (!lines_.empty() && (last_line_.empty() || LastLineNow() != last_line_)) {
+    ForgetRounds();
+  }
+  const size_t known = lines_.size();
   const auto take = [this](RoundReport round, int64_t begin) REQUIRES(mu_) {
     run_.history.Add(round);
     if (warnings_) warnings_->Add(round);
@@ -59,6 +79,7 @@ absl::Status RunFeed::RefreshRounds() {
   };
   const absl::Status read = ForEachNewRound(
       absl::StrCat(folder_, "/", kMetricsFile), &position_, take);
+  if (lines_.size() > known) last_line_ = LastLineNow();
   return absl::IsNotFound(read) ? absl::OkStatus() : read;
 }
 

@@ -19,8 +19,9 @@
 
 namespace parley {
 
-// Reads metrics.jsonl on as it grows, whenever it is asked. Thread-safe; who
-// asks waits for whoever asked before, the coordinator for nobody.
+// Reads metrics.jsonl on as it grows, whenever it is asked, and from the start
+// after a rollback has removed rounds. Thread-safe; who asks waits for whoever
+// asked before, the coordinator for nobody.
 class RunFeed {
  public:
   explicit RunFeed(std::string folder);
@@ -54,6 +55,9 @@ class RunFeed {
   using FileTime = std::filesystem::file_time_type;
 
   FileTime TimeOf(const char* file) const;
+  // Returns what the file now has in the place of the last line that was read.
+  std::string LastLineNow() const REQUIRES(mu_);
+  void ForgetRounds() REQUIRES(mu_);
   // Starts again if the run file has changed, as it does after a survey.
   absl::Status RefreshConfig() REQUIRES(mu_);
   absl::Status RefreshRounds() REQUIRES(mu_);
@@ -73,6 +77,7 @@ class RunFeed {
   MetricsPosition position_ GUARDED_BY(mu_);
   std::vector<std::pair<int64_t, int64_t>> lines_
       GUARDED_BY(mu_);  // round, begin
+  std::string last_line_ GUARDED_BY(mu_);
   std::vector<std::pair<std::string, double>> last_seconds_ GUARDED_BY(mu_);
 };
 

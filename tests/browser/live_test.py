@@ -332,6 +332,30 @@ class LiveTest(unittest.TestCase):
                 self.assertIn("Variance of the weights across peers, by layer", check["charts"])
                 self.assertEqual((check["errors"], page.errors), ([], []))
 
+    def test_rounds_that_are_rolled_back_disappear(self):
+        with TestFolder() as folder:
+            run_file = pathlib.Path(folder, "run.textproto")
+            run_file.write_text(RUN.replace("cohort { min: 4 quorum: 0.7 }",
+                                            "gossip { topology { ring {} } }"))
+            line = json.loads(subprocess.check_output(
+                [BIN / "parley", "simulate", run_file, "--set", "stop.rounds=1", "--json"],
+                stderr=subprocess.DEVNULL))
+            # No peer joins, so the test can write the rounds itself.
+            with running(folder, run_file, 0) as server:
+                page = self.browser.open(f"{server.url}/run/watched?check")
+                # The file grows, shrinks, and is longer than before when it is next read.
+                for losses in ([9, 8, 7], [9], [9, 6], [9, 5, 4, 3]):
+                    pathlib.Path(folder, "lines").write_text("".join(
+                        json.dumps({**line, "round": number,
+                                    "test_set": {**line["test_set"], "loss": loss}}) + "\n"
+                        for number, loss in enumerate(losses, 1)))
+                    pathlib.Path(folder, "lines").replace(f"{folder}/run/metrics.jsonl")
+                    page.wait_for("Chart.getChart(document.querySelector('#lead canvas')).data"
+                                  f".datasets[0].data.map(({{y}}) => y).join(', ') === '{str(losses)[1:-1]}'")
+                    served = get(f"{server.url}/api/runs/watched/rounds").splitlines()
+                    self.assertEqual([json.loads(one)["test_set"]["loss"] for one in served], losses)
+                self.assertEqual((page.evaluate(CHECK)["errors"], page.errors), ([], []))
+
     def test_the_end_is_shown_and_kept(self):
         with TestFolder() as folder:
             run_file = pathlib.Path(folder, "run.textproto")
