@@ -171,6 +171,7 @@ class Bridge:
         try:
             if self.process.poll() is None:
                 if not self._stopped:
+                    self._stopped = True  # After a second request, it would exit without a word.
                     reason = "the script has finished" if error is None else describe(error)
                     self._send(stop=_text(reason))
                 self._on_call = self._refuse

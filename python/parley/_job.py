@@ -274,7 +274,8 @@ class Workbench:
                   correction: Parameters | None = None) -> tuple[dict[str, Any], Parameters]:
         """The same for the train function. Also returns its tensors, in the run's precision."""
         assert self.train is not None
-        with self.state.use(request.round) as state:
+        checkpoints = request.keep_state_rounds if self.config.HasField("gossip") else None
+        with self.state.use(request.round, checkpoints) as state:
             task = self._task("train", request, parameters, correction, state)
             update = self.train(parameters, task)
             task.check()

@@ -5,8 +5,11 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import json
+import logging
 import pathlib
 import shutil
+import signal
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Union
 
@@ -107,6 +110,36 @@ class Launch:
             if was_empty and not (path / "run.textproto").exists():
                 shutil.rmtree(path)
             raise
+
+    @contextlib.contextmanager
+    def deferring_interrupt(self, stop: Callable[[], None]) -> Iterator[None]:
+        """In a gossip run, the first Ctrl-C only calls `stop`, because the peers must train on
+        until they can average. KeyboardInterrupt is then raised at the end of the block."""
+        if not (self.gossips and threading.current_thread() is threading.main_thread()
+                and signal.getsignal(signal.SIGINT) is signal.default_int_handler):
+            yield
+            return
+        interrupted = False
+
+        def handle(*_: object) -> None:
+            nonlocal interrupted
+            interrupted = True
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            stop()
+            logging.getLogger("parley").warning(
+                "stopping once the peers have averaged their models; interrupt again to stop now")
+
+        signal.signal(signal.SIGINT, handle)
+        try:
+            yield
+        except Exception:
+            if not interrupted:
+                raise
+            raise KeyboardInterrupt
+        finally:
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+        if interrupted:
+            raise KeyboardInterrupt
 
     def result(self, folder: pathlib.Path, client: Client | None) -> Run:
         """Returns the ended run. Raises RuntimeError if it failed."""

@@ -43,7 +43,8 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
     Before each function call, the generators of random, NumPy and PyTorch are seeded from
     the run's seed, the client's name and the round; but see `reproducible`. Exceptions from
     your functions are re-raised here. Ctrl-C or a notebook's stop button ends all processes;
-    load_run(folder) then reads the results so far.
+    load_run(folder) then reads the results so far. Gossip peers first finish a common round and
+    save their average, unless you interrupt again.
 
     Args:
         train: A train function as for parley.Client, or a Client, or a list with one of these
@@ -76,7 +77,7 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             parley.config.BestByMetric if lower values of your own metric are better.
             Default: the loss.
         resume: Continue the run in `folder` from its last checkpoint, or start it if there is
-            none. Pass the same arguments as before. A gossip run cannot be resumed.
+            none. Pass the same arguments as before.
         reproducible: Whether the clients' random numbers follow from the run's seed. Pass False
             if their code adds noise to protect privacy. Default: True, except for a client that
             uses Opacus or Flower's LocalDpMod.
@@ -117,9 +118,6 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         raise TypeError("the simulator of built-in clients does not support aggregate, "
                         "evaluate_central or resume; remove simulate=True")
     with launch.running(folder, progress) as (path, shown):
-        if launch.gossips and (path / "journal").exists():
-            raise ValueError(f"the gossip run in {path} cannot be resumed, because its models "
-                             "ended with its peers; use a new folder")
         if members:
             _run_own(launch, path, members, start, simulate, retries, shown)
         elif aggregate or evaluate_central or resume:
@@ -137,7 +135,7 @@ def _run_command(launch: Launch, folder: pathlib.Path, clients: int | None, simu
                  str(launch.asked.save(pathlib.Path(scratch))), "--dir", str(folder), "--json"]
         words += [] if clients is None else ["--clients", str(clients)]
         with Program([*words, *launch.set_flags()], stdout=subprocess.DEVNULL,
-                     stderr=said) as program:
+                     stderr=said) as program, launch.deferring_interrupt(program.interrupt):
             while program.process.poll() is None:
                 shown.update()
                 with contextlib.suppress(subprocess.TimeoutExpired):
@@ -166,12 +164,13 @@ def _run_built_in(launch: Launch, folder: pathlib.Path, clients: int | None,
                  "--data", f"part:{part}", "--state", str(folder / "clients" / name),
                  "--log", str(log), "--no-results",
                  *(["--save-model", str(folder / "model.safetensors")] * launch.gossips)]))
-        while coordinator.step():
-            shown.update()
-            for log, program in programs.items():
-                # Clients also fail if the run does. Then status.json has the reason.
-                if program.process.poll() and not (folder / "status.json").exists():
-                    raise RuntimeError(f"a client failed: {log.read_text().splitlines()[-1]}")
+        with launch.deferring_interrupt(coordinator.interrupt):
+            while coordinator.step():
+                shown.update()
+                for log, program in programs.items():
+                    # Clients also fail if the run does. Then status.json has the reason.
+                    if program.process.poll() and not (folder / "status.json").exists():
+                        raise RuntimeError(f"a client failed: {log.read_text().splitlines()[-1]}")
 
 
 def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
@@ -203,6 +202,7 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
             "%s has been used in this process and does not survive a fork, so the clients take "
             "turns in this process, as with simulate=True", framework)
     sets = launch.own_model(folder, start, len(members), evaluates, *adapters[:1])
-    with launch.coordinator(folder, _LISTEN, sets) as coordinator:
+    with launch.coordinator(folder, _LISTEN, sets) as coordinator, \
+            launch.deferring_interrupt(coordinator.interrupt):
         run_members(members, coordinator, folder, simulate=simulate, retries=retries,
                     gossips=launch.gossips, check=check, tick=shown.update)

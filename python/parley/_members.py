@@ -126,13 +126,13 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
     function, or Unsuitable if a client or `check` refuses the run file."""
     workers: list[Worker | _Thread] = []
     refusal, late = None, []
-    turn = threading.Lock()
+    turn, ended = threading.Lock(), threading.Event()
+    as_job = partial(_call_as_job, coordinator, turn, ended)
     try:
         if not simulate:
             _preload(members)
         for member in members:
-            client = (member.client(check, lambda f: partial(_call_as_job, coordinator, turn, f),
-                                    turn)
+            client = (member.client(check, lambda f: partial(as_job, f), turn)
                       if simulate else member.client(check))
             work = partial(client.run, coordinator.address, retries=retries, native=True,
                            state=folder / "clients" / member.name, flags=["--no-results"],
@@ -151,6 +151,7 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
         coordinator.interrupt()  # First, so that the run ends as a stopped one.
         for worker in workers:
             worker.stop()
+        ended.set()
         for worker in workers:
             try:
                 worker.join()
@@ -192,8 +193,9 @@ def _settle(result: futures.Future[Any], work: Callable[[], Any]) -> None:
 
 
 def _call_as_job(coordinator: CoordinatorProcess, turn: AbstractContextManager[Any],
-                 function: Function, parameters: Parameters, task: Task) -> Any:
-    """Has the thread that called parley.run call the function."""
+                 ended: threading.Event, function: Function, parameters: Parameters,
+                 task: Task) -> Any:
+    """Has the thread that called parley.run call the function, unless that thread has `ended`."""
     result: futures.Future[Any] = futures.Future()
 
     def job() -> None:
@@ -205,4 +207,6 @@ def _call_as_job(coordinator: CoordinatorProcess, turn: AbstractContextManager[A
     while not futures.wait([result], timeout=0.1).done:
         if task.cancelled and result.cancel():
             task.check()
+        if ended.is_set() and result.cancel():  # A gossip peer would wait to finish its round.
+            raise Cancelled("the run was interrupted")
     return result.result()

@@ -65,7 +65,8 @@ class Run:
         """The final model, as a dict of arrays by tensor name.
 
         For a remote run in progress, this is the latest model. For a run that was stopped
-        before its first round, it is the initial model.
+        before its first round, it is the initial model. For a gossip run, it is the peers'
+        final average, which remote peers send only with `gossip.send_result`.
 
         Raises:
             FileNotFoundError: If no model has been saved yet.
@@ -80,11 +81,11 @@ class Run:
             FileNotFoundError: If no best round was chosen, because no evaluation had a measure
                 to rank by, or if its model was not saved.
         """
-        if self.config.HasField("gossip"):
-            raise FileNotFoundError("a gossip run keeps no best model; use run.parameters")
         try:
             return self._model(_files.BEST)
         except FileNotFoundError as error:
+            if self.config.HasField("gossip"):
+                raise
             raise FileNotFoundError(
                 f"the run {self.name} has no best model; run.parameters is its latest. Choosing "
                 "one needs an evaluation that reports a measure such as the loss, or the metric "
@@ -117,7 +118,17 @@ class Run:
         return summarize(self.folder, self._source, level)
 
     def _model(self, name: str) -> Parameters:
-        data = self._source.read(name)
+        try:
+            data = self._source.read(name)
+        except FileNotFoundError as error:
+            if not self.config.HasField("gossip") or isinstance(self._source, _files.Remote):
+                raise  # A coordinator gives its own advice.
+            best = name == _files.BEST
+            raise FileNotFoundError(
+                f"the run {self.name} has no {'best ' * best}model in {self.folder}. Gossip peers "
+                "save it when the run finishes or is stopped"
+                + ", if best_by, patience or checkpoints.best is set" * best
+                + "; remote peers send it only with gossip { send_result: true }") from error
         try:
             tensors = read_safetensors(data, types_of(self.config))
         except ValueError as error:

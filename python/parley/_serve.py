@@ -44,7 +44,8 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
             resume: As for parley.run.
 
     Returns:
-        A Run. In a gossip run, the model stays with the peers (see Client.run's save_model).
+        A Run. In a gossip run, the model stays with the peers (see Client.run's save_model),
+        unless the run sets gossip.send_result.
 
     Raises:
         ValueError: If the run file or an argument is invalid.
@@ -68,7 +69,8 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
     with launch.running(folder, progress) as (path, shown):
         evaluates = client is not None and client._bench.evaluate is not None
         own = launch.own_model(path, parameters, clients, evaluates, client)
-        with launch.coordinator(path, words, own) as coordinator:
+        with launch.coordinator(path, words, own) as coordinator, \
+                launch.deferring_interrupt(coordinator.interrupt):
             logging.getLogger("parley").info("listening on %s", coordinator.address)
             if on_listening is not None:
                 on_listening(coordinator.address)

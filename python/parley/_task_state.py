@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import mmap
 import os
 import pathlib
 import pickle
 import secrets
+import shutil
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import IO, Any, Union
 
 import xxhash
@@ -26,6 +28,7 @@ class TaskState:
     """Keeps the latest state and the one before its round, as for LOCAL tensors, so that a
     repeated round starts from the same state. Both are pickled, so a failed task changes neither.
     With a folder, the pickles are mapped from their file instead of being held in memory.
+    A gossip run also keeps the states of its checkpoints there.
     """
 
     def __init__(self, folder: str = "") -> None:
@@ -41,11 +44,16 @@ class TaskState:
         self.transient: dict[str, Any] = {}  # for objects that are neither saved nor rolled back
         if self._path is not None and self._path.exists():
             self._round, self._before, self._latest = _load(self._path)
+        self._versions = Versions(self._path) if self._path is not None else None
 
     @contextlib.contextmanager
-    def use(self, training_round: int | None) -> Iterator[Callable[[], dict[str, Any]]]:
+    def use(self, training_round: int | None,
+            checkpoints: Collection[int] | None = None) -> Iterator[Callable[[], dict[str, Any]]]:
         """Yields a function that returns the state for one task, and keeps that state unless the
-        block raises. `training_round` is None for an evaluation."""
+        block raises. `training_round` is None for an evaluation. In a gossip run, `checkpoints`
+        are the rounds that the run may go back to."""
+        if checkpoints is not None and training_round is not None and training_round <= self._round:
+            self._go_back(training_round - 1)
         start = self._before if training_round == self._round else self._latest
         opened: list[dict[str, Any]] = []
 
@@ -63,11 +71,35 @@ class TaskState:
             raise TypeError(f"task.state cannot be pickled: {error}") from error
         kept = ((self._round, self._before, latest) if training_round is None
                 else (training_round, start, latest))
-        if kept != (self._round, self._before, self._latest):
+        if checkpoints and self._versions is not None:
+            self._versions.keep_only(checkpoints)
+            for round_ in set(checkpoints):
+                if max(self._round, 1) <= round_ < kept[0]:
+                    if not self._versions.latest.exists():
+                        _save(self._versions.latest, self._round, self._before, self._latest)
+                    self._versions.add(round_)
+        self._set(*kept)
+
+    def _set(self, round_: int, before: _Pickle, latest: _Pickle) -> None:
+        if (round_, before, latest) != (self._round, self._before, self._latest):
             if self._path is not None:
-                _save(self._path, *kept)
-                kept = _load(self._path)
-            self._round, self._before, self._latest = kept
+                _save(self._path, round_, before, latest)
+                round_, before, latest = _load(self._path)
+            self._round, self._before, self._latest = round_, before, latest
+
+    def _go_back(self, round_: int) -> None:
+        """Restores the state after an earlier round, or warns that it is lost."""
+        if round_ == 0:
+            return self._set(0, b"", b"")
+        if self._versions is not None and round_ in self._versions.rounds:
+            with contextlib.suppress(FileNotFoundError, ValueError):
+                return self._set(*_load(self._versions.path(round_)))
+        if round_ == self._round - 1:
+            return self._set(round_, b"", self._before)
+        logging.getLogger("parley").warning(
+            "the run has gone back to round %d, whose task.state is missing or damaged; this "
+            "client continues with that of round %d", round_, self._round)
+        self._set(round_, b"", self._latest)
 
     def secret(self) -> bytes:
         """Returns this client's random bytes for the run, which the first call creates and saves.
@@ -85,6 +117,39 @@ class TaskState:
                                      "a new one")
             self._secret = secret
         return self._secret
+
+
+class Versions:
+    """Earlier versions of a file that is only ever replaced, as NAME-round-ROUND beside it.
+
+    Attributes:
+        latest: The file itself.
+        rounds: The rounds that have a version.
+    """
+
+    def __init__(self, latest: pathlib.Path) -> None:
+        self.latest = latest
+        names = (path.stem.rpartition("-")[2]
+                 for path in latest.parent.glob(f"{latest.stem}-round-*{latest.suffix}"))
+        self.rounds = {int(name) for name in names if name.isdecimal()}
+
+    def path(self, round_: int) -> pathlib.Path:
+        return self.latest.with_stem(f"{self.latest.stem}-round-{round_}")
+
+    def add(self, round_: int) -> None:
+        """Keeps the present file as that round's. Its next replacement makes this durable."""
+        self.path(round_).unlink(missing_ok=True)
+        try:
+            os.link(self.latest, self.path(round_))
+        except OSError:  # Some file systems have no hard links.
+            with open(self.latest, "rb") as source, replacing(self.path(round_)) as copy:
+                shutil.copyfileobj(source, copy)
+        self.rounds.add(round_)
+
+    def keep_only(self, rounds: Collection[int]) -> None:
+        for round_ in self.rounds.difference(rounds):
+            self.path(round_).unlink(missing_ok=True)
+            self.rounds.remove(round_)
 
 
 def _load(path: pathlib.Path) -> tuple[int, _Pickle, _Pickle]:

@@ -20,11 +20,14 @@ from processes import Server
 torch = pytest.importorskip("torch", reason="PyTorch is not installed (python3-torch)")
 sys.path.insert(0, str(TOP / "examples" / "python"))
 from language_model import Transformer, batch_of, read  # noqa: E402
+from parley._loop.ranks import Ranks  # noqa: E402
+from parley._loop.snapshot import Snapshot  # noqa: E402
 from plain_loops import diloco, noloco, partners_of, vector  # noqa: E402
 
 TEXT = read(TOP / "LICENSE")[0]
 NESTEROV = "{ step_size: 0.7 momentum: 0.9 nesterov: true }"
 STREAMING = {"steps": 3, "fragments": 3, "delay": 1, "keep": 0.5}
+GOSSIP = f"gossip {{ exact_average {{}} outer {NESTEROV} }}"
 SECURE = "privacy { secure_sum {} }"
 FORK = multiprocessing.get_context("fork")
 
@@ -165,8 +168,59 @@ def test_noloco_equals_a_plain_loop(serve, fork):
 
 
 def test_diloco_without_a_coordinator(serve, fork):
-    server = serve(run_file(3, 4, f"gossip {{ exact_average {{}} outer {NESTEROV} }}", steps=3))
+    server = serve(run_file(3, 4, GOSSIP, steps=3))
     assert_equal([fork(train, i, server.address) for i in range(3)], diloco(plain(3), 4, 3))
+
+
+@pytest.fixture
+def slow_saving(monkeypatch):
+    monkeypatch.setattr("parley._loop.snapshot._FAST_SAVE_SECONDS", 0)
+    monkeypatch.setattr("parley._loop.snapshot._MAX_TIME_FRACTION", 1e-9)
+
+
+@pytest.mark.parametrize("slow", [False, True])
+def test_gossip_continues_exactly_after_all_were_killed(serve, fork, request, slow):
+    def crash(site):
+        if site.step == 22:  # in round 12
+            wait_until(lambda: len(list(pathlib.Path().glob("s?/gossip-*/checkpoint-0-8"))) == 2)
+            held.wait()
+            site._connection._session._bridge.process.kill()
+            die()
+
+    if slow:
+        request.getfixturevalue("slow_saving")
+    text, held = run_file(2, 13, f"{GOSSIP} checkpoints {{ every: 8 }}", steps=2), FORK.Barrier(2)
+    steady, server = serve(text, folder="steady"), serve(text)
+    undisturbed = [fork(train, i, steady.address) for i in range(2)]
+    for result in [fork(train, i, server.address, crash, state=f"s{i}") for i in range(2)]:
+        result(-signal.SIGKILL)
+    server.__exit__()
+    server = serve(text, "--resume")
+    assert_equal([fork(train, i, server.address, state=f"s{i}") for i in range(2)],
+                 undisturbed[0](), 0)
+
+
+def test_a_stopped_gossip_loop_ends_with_the_average_and_resumes(serve, fork, slow_saving):
+    server = serve(run_file(2, 10**6, GOSSIP, steps=2))
+    stop = at(5, lambda: os.kill(server.process.pid, signal.SIGINT))
+    sites = [fork(train, 0, server.address, stop, state="s0"),
+             fork(train, 1, server.address, state="s1")]
+    averages = [result() for result in sites]
+    server.wait()
+    rounds = len(server.rounds())
+    assert_equal([lambda: averages[0], lambda: averages[1]], diloco(plain(2), rounds, 2))
+    server = serve(run_file(2, rounds + 2, GOSSIP, steps=2), "--resume")
+    assert_equal([fork(train, i, server.address, state=f"s{i}") for i in range(2)],
+                 diloco(plain(2), rounds + 2, 2))
+
+
+def test_a_missing_snapshot_is_not_replaced_by_a_later_one(caplog):
+    worker = Worker(0)
+    worker.step(0)
+    Snapshot(worker.optimizer, Ranks(), "state").maybe_save(5, [3], required=True)
+    optimizer = adam(worker.model)
+    Snapshot(optimizer, Ranks(), "state").restore(3, [3])
+    assert not optimizer.state and "state of that round is missing" in caplog.text
 
 
 @pytest.mark.parametrize("more, trains_on", [("", False), ("", True), (SECURE, True),

@@ -280,8 +280,6 @@ def test_an_exception_at_the_very_end_is_not_lost():
     for i in range(5):
         with pytest.raises(KeyError, match="mine"):
             parley.run(step, evaluate, **arguments, folder=f"run-{i}")
-    with pytest.raises(ValueError, match="cannot be resumed"):
-        parley.run(step, **arguments, folder="run-0", resume=True)
 
 
 def test_scaffold_reaches_the_pooled_solution():

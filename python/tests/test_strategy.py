@@ -192,9 +192,8 @@ def test_patience_in_the_simulator(tmp_path, more):
     assert "stop.patience" in result.reason and np.argmin(losses) == len(losses) - 4
 
 
-def test_gossip_refuses_the_functions_and_the_settings(tmp_path):
-    for given in ({"aggregate": mean}, {"evaluate_central": score}, {"patience": 2},
-                  {"best_by": "score"}):
+def test_gossip_refuses_the_functions(tmp_path):
+    for given in ({"aggregate": mean}, {"evaluate_central": score}):
         with pytest.raises(ValueError, match="cannot be combined with gossip"):
             run(tmp_path / "run", gossip="ring", **given)
 

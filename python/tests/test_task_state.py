@@ -1,5 +1,6 @@
 """task.state across failures, repeated rounds and restarts."""
 
+import os
 import pickle
 import tracemalloc
 
@@ -8,8 +9,8 @@ import xxhash
 from parley._task_state import TaskState
 
 
-def append(state, round_):
-    with state.use(round_) as get:
+def append(state, round_, checkpoints=None):
+    with state.use(round_, checkpoints) as get:
         get().setdefault("seen", []).append(round_)
         return get()["seen"]
 
@@ -19,6 +20,24 @@ def test_a_repeated_round_starts_from_the_same_state(tmp_path):
     assert [append(state, r) for r in (1, None, 2)][-1] == [1, None, 2]
     assert append(TaskState(str(tmp_path / "state")), 2) == [1, None, 2]
     assert append(TaskState(str(tmp_path / "state")), 3) == [1, None, 2, 3]
+
+
+@pytest.mark.parametrize("links", [True, False])
+def test_a_gossip_run_goes_back_to_its_checkpoints(tmp_path, monkeypatch, caplog, links):
+    if not links:
+        monkeypatch.setattr(os, "link", lambda *_: os.stat(""))
+    state = TaskState(str(tmp_path))
+    for round_ in (3, 4, 7, 8):  # The other rounds do not use the state.
+        append(state, round_, [0, 2, 2, 5])
+    assert append(TaskState(str(tmp_path)), 6, [2, 5]) == [3, 4, 6]
+    state = TaskState(str(tmp_path))
+    with state.use(3, [2]):
+        pass
+    assert append(state, 9, [2]) == [9]
+    assert sorted(os.listdir(tmp_path)) == ["state-round-2.pickle", "state.pickle"]
+    assert append(state, 1, [0]) == [1] and not caplog.records
+    append(state, 9, [0])
+    assert append(state, 5, [4]) == [1, 9, 5] and "round 4, whose task.state" in caplog.text
 
 
 def test_a_failed_task_changes_nothing():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import mmap
 import os
 import pathlib
@@ -160,6 +161,11 @@ class Connection(Client):
             # A site that has not trained yet waits for the next run of a queue.
             if not self._trained and not self.final_model.exists():
                 self._joined = False
+            elif outcome.code and self.begin.config.HasField("gossip") \
+                    and self.final_model.exists():
+                logging.getLogger("parley").warning(
+                    "the loop ends with the peers' average, because %s", outcome.message)
+                self._events.put(None)
             elif call.request.end.HasField("outcome"):
                 self._events.put(RuntimeError(outcome.message) if outcome.code else None)
 

@@ -10,7 +10,7 @@ import math
 import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -70,7 +70,7 @@ class Site:
         Raises:
             ValueError: If an argument is invalid.
             Refused, Unreachable: As Client.run does. optimizer.step() raises RuntimeError if the
-                run fails or is stopped later.
+                run fails or is stopped later, unless gossip peers have computed their average.
         """
         # Accelerate and Lightning wrap the optimizer that takes the steps.
         while isinstance(inner := getattr(optimizer, "optimizer", None), torch.optim.Optimizer):
@@ -90,6 +90,7 @@ class Site:
         self.finished = False
         self.idle_seconds = 0.0
         self._round = _Round(0, 0, 0, None)
+        self._checkpoints: Collection[int] = ()  # the rounds that a gossip run may go back to
         self._taken = 0  # steps in this round
         self._sent_at: int | None = None  # the step after which its update was sent
         self._counts: collections.defaultdict[str, Any] = collections.defaultdict(int)
@@ -110,7 +111,7 @@ class Site:
                              "start.file has replaced the weights of any checkpoint")
             self._snapshot = Snapshot(optimizer, self._ranks, self._folder)
             if self._folder:
-                self._snapshot.restore()
+                self._snapshot.restore(self._round.number - 1, self._checkpoints)
 
     @property
     def step(self) -> int:
@@ -227,13 +228,22 @@ class Site:
         if self.finished or self._taken == 0:
             return
         if self._sent_at is None and (overdue or self._taken >= loop.steps - loop.delay):
+            if self._checkpoints and self._is_checkpoint():
+                self._save(required=True)  # First, so that the peer's checkpoint never lacks it.
             self._send()
             overdue = False
         if self._sent_at is not None and (overdue or self._taken >= self._sent_at + loop.delay):
-            if self._folder:
-                self._snapshot.maybe_save(self._round.number,
-                                          last=self._round.number == self.config.stop.rounds)
+            self._save(required=self._is_checkpoint())
             self._receive()
+            if self.finished and self._checkpoints:  # A run that ends early resumes from here.
+                self._save(required=True)
+
+    def _is_checkpoint(self) -> bool:
+        return self._round.number in (self.config.stop.rounds, *self._checkpoints)
+
+    def _save(self, required: bool) -> None:
+        if self._folder:
+            self._snapshot.maybe_save(self._round.number, self._checkpoints, required)
 
     def _poll(self) -> tuple[bool, bool]:
         """Returns whether the round has been cancelled, and whether loop.max_seconds is over."""
@@ -282,6 +292,7 @@ class Site:
             atexit.unregister(self._at_exit)
             return self._disconnect()
         task, last, sent = _proto.BridgeTask.FromString(task_bytes), self._round, self._sent_at
+        self._checkpoints = set(task.keep_state_rounds) if self.config.HasField("gossip") else ()
         part = task.fragment
         self._round = (_Round(task.round, part.begin, part.end, part.model_hash)
                        if task.HasField("fragment")
