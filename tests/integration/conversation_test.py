@@ -38,7 +38,7 @@ RECORDED = [path for release in ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
 # Others each time, for people, or unknown to the release that hears it, which
 # passes it over.
 VARIES = {
-    "register": ("incarnation", "peer_address", "software"),
+    "register": ("incarnation", "peer_address", "peer_status", "software"),
     "registered": ("config", "run_id", "token", "software"),
     "hello": ("all_to_all", "incarnation", "run_id", "software"),
     "member": ("address", "incarnation"),

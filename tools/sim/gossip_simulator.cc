@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -54,8 +55,7 @@ constexpr int kMostPeersInFull = 256;
 // A round of all peers, while they come in.
 struct OpenRound {
   ConsensusMeter models, sent, mixed;
-  double loss = 0;
-  int losses = 0;
+  std::map<std::string, std::pair<double, int>> trained;  // sums and counts
   RoundReport report;
   std::vector<PeerBooks> books;
   struct Found {
@@ -134,12 +134,12 @@ class Recorder {
       round.sent.Add(n, 1, state.sent());
       round.mixed.Add(n, 1, state.sent(), &state.mixed());
     }
-    const auto loss = told.trained.metrics.find("loss");
     // The losses and scores of faulty peers would hide those of the others.
     const bool honest = !IsFaulty(options_.config, peer);
-    if (honest && loss != told.trained.metrics.end()) {
-      round.loss += loss->second;
-      ++round.losses;
+    for (const auto& [name, value] : told.trained.metrics) {
+      if (!honest) break;
+      round.trained[name].first += value;
+      ++round.trained[name].second;
     }
     round.report.bytes_up += told.bytes_sent;
     round.report.bytes_down += told.bytes_received;
@@ -163,6 +163,7 @@ class Recorder {
       if (!settings_.evaluates_average()) EvaluateHeldOut(peer, model, &round);
     }
     if (robust_ && peer == 0) round.first_model = state.Model();
+    if (robust_ && IsLast(told.round)) models_.insert(state.Model().Hash());
     if (MeasuresAverageDirection(options_.config, told.round, last_round_)) {
       round.to_measure[peer] = state.Model();
     }
@@ -191,6 +192,7 @@ class Recorder {
     if (last_) {
       AddTraffic(final_average_, &last_->report);
       last_->report.model_hash = model.Hash();
+      if (models_.size() > 1) last_->report.metrics[kModels] = models_.size();
       Evaluate(model, /*on_held_out=*/!robust_, &*last_);
       Tell(last_->report);
     }
@@ -243,6 +245,10 @@ class Recorder {
 
   // Its traffic counts in the last round.
   void AddFinalAverage(int peer, const GossipRound& told) {
+    auto& seconds = final_average_.seconds;
+    if (seconds.empty()) seconds = {{"average", 0}};
+    seconds[0].second =
+        std::max(seconds[0].second, absl::ToDoubleSeconds(told.elapsed));
     final_average_.bytes_up += told.bytes_sent;
     final_average_.bytes_down += told.bytes_received;
     if (InFull()) AddEdges(peer, told, &final_average_);
@@ -250,6 +256,7 @@ class Recorder {
 
   // Also puts the edges in order.
   static void AddTraffic(const RoundReport& more, RoundReport* report) {
+    for (const auto& phase : more.seconds) report->seconds.push_back(phase);
     report->bytes_up += more.bytes_up;
     report->bytes_down += more.bytes_down;
     std::map<std::pair<int, int>, uint64_t> edges;
@@ -286,8 +293,9 @@ class Recorder {
                 OpenRound* round) {
     RoundReport& report = round->report;
     if (model_.evaluator != nullptr) {
-      report.test_set = EvaluationOf(model_.evaluator->Evaluate(model),
-                                     model_.evaluator->confusion());
+      // The matrix is that of the latest evaluation, so the order matters.
+      const auto found = model_.evaluator->Evaluate(model);
+      report.test_set = EvaluationOf(found, model_.evaluator->confusion());
     }
     if (on_held_out) round->measures = {};
     for (int peer = 0; on_held_out && peer < std::ssize(names_); ++peer) {
@@ -340,7 +348,10 @@ class Recorder {
     RoundReport& report = round.report;
     report.asked = report.counted = names_;
     report.clients = static_cast<int32_t>(names_.size());
-    if (round.losses > 0) report.train_loss = round.loss / round.losses;
+    for (const auto& [name, sum] : round.trained)
+      report.metrics.emplace(name, sum.first / sum.second);
+    if (const auto loss = report.metrics.extract("loss"))
+      report.train_loss = loss.mapped();
     report.metrics[kConsensusDistance] = round.models.trace();
     if (round.sent.trace() > 0) {
       report.metrics[kContraction] =
@@ -407,7 +418,8 @@ class Recorder {
   std::optional<OpenRound> last_;  // waits for the run's model
   std::optional<AverageDirectionMeter> meter_;
   std::optional<Ensemble> ensemble_;
-  ParameterVector mean_;  // of a robust algorithm, the first peer's model
+  ParameterVector mean_;       // of a robust algorithm, the first peer's model
+  std::set<uint64_t> models_;  // Hashes of a robust algorithm's final models.
   RunWarnings warnings_{options_.config};
   v1::RunStatus status_;
   absl::Status error_;

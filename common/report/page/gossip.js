@@ -55,7 +55,7 @@ function gossipNotes(run) {
       (scored.length === 1 && EVALUATIONS.some((other) => scoredAt(run, other)[0] < scored[0]));
   if (lacksCurve && !run.gossip.robust) {
     notes.push("The average, which is the run's result, is scored only at the end" +
-        (/^ +ad_psgd \{/m.test(run.run_file) ? "." : "; gossip.evaluate_average scores it during the run."));
+        (!run.run_file || /^ +ad_psgd \{/m.test(run.run_file) ? "." : "; gossip.evaluate_average scores it during the run."));
   }
   return notes;
 }

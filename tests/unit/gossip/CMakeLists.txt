@@ -11,12 +11,13 @@ parley_test(gossip_machines_test MACHINES
   LIBS parley_test_gossip)
 
 parley_test(gossip_test OPTIMIZED
-  SOURCES algorithms_test.cc all_to_all_test.cc choco_test.cc churn_test.cc conservation_test.cc contraction_test.cc d2_test.cc
+  SOURCES algorithms_test.cc all_to_all_test.cc checkpoint_store_test.cc choco_test.cc churn_test.cc conservation_test.cc contraction_test.cc d2_test.cc
           death_test.cc epoch_time_test.cc epochs_test.cc exact_average_test.cc fault_modes.cc faults_test.cc finite_time_test.cc
           gossip_run_test.cc
           last_average_test.cc leave_test.cc loss_test.cc matrix_bench.cc mean_test.cc nat_test.cc
           outer_step_test.cc pairwise_run_test.cc peer_dialer_test.cc
-          peer_state_test.cc round_sums.cc sinks_test.cc start_test.cc timing_test.cc two_deaths_test.cc
+          peer_state_test.cc resume_point_test.cc round_sums.cc row_weights_test.cc
+          sinks_test.cc start_test.cc timing_test.cc two_deaths_test.cc
           untrusted_test.cc
   LIBS parley_test_gossip parley_test_matrix
   MORE */TwoDeathsTest.AllThatLive* */FaultsTest.APeerMayDieAtAnyStep/*

@@ -48,6 +48,12 @@ constexpr char kGossipRun[] = R"(
 // A peer that does nothing but hold its client to PeerHost's contract.
 class IdlePeer final : public PeerHost {
  public:
+  absl::Status Open(const v1::Registered&, const std::string&,
+                    std::function<void(v1::PeerStatus)>) override {
+    return absl::OkStatus();
+  }
+  void Judge(const v1::PeerVerdict&) override {}
+  v1::ResultPiece ReadResult(const v1::ResultRequest&) override { return {}; }
   absl::StatusOr<std::string> Listen(const std::string&) override {
     return "127.0.0.1:1";
   }

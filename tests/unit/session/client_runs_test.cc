@@ -56,6 +56,12 @@ class BorrowedTransport final : public CoordinatorTransport {
 class PatientPeerHost final : public PeerHost {
  public:
   explicit PatientPeerHost(std::vector<std::string>* calls) : calls_(calls) {}
+  absl::Status Open(const v1::Registered&, const std::string&,
+                    std::function<void(v1::PeerStatus)>) override {
+    return absl::OkStatus();
+  }
+  void Judge(const v1::PeerVerdict&) override {}
+  v1::ResultPiece ReadResult(const v1::ResultRequest&) override { return {}; }
   absl::StatusOr<std::string> Listen(const std::string&) override {
     return "me:1";
   }

@@ -155,6 +155,8 @@ class Federation {
   void Perform(session_effect::ListenForPeers&) { ADD_FAILURE(); }
   void Perform(session_effect::StartPeer&) { ADD_FAILURE(); }
   void Perform(session_effect::UpdatePeer&) { ADD_FAILURE(); }
+  void Perform(session_effect::JudgePeer&) { ADD_FAILURE(); }
+  void Perform(session_effect::ReadResult&) { ADD_FAILURE(); }
   void Perform(session_effect::LeavePeer&) { ADD_FAILURE(); }
   void Perform(session_effect::EndPeer&) { ADD_FAILURE(); }
   void Perform(session_effect::TrainAhead&) { ADD_FAILURE(); }

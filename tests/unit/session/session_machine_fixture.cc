@@ -85,6 +85,12 @@ std::string Word(const SessionEffect& effect) {
     std::string operator()(const session_effect::UpdatePeer& e) {
       return absl::StrCat("update ", e.membership.member(0).address());
     }
+    std::string operator()(const session_effect::JudgePeer& e) {
+      return absl::StrCat("verdict on round ", e.verdict.round());
+    }
+    std::string operator()(const session_effect::ReadResult& e) {
+      return absl::StrCat("read result from ", e.request.offset());
+    }
     std::string operator()(const session_effect::LeavePeer&) {
       return "leave peers";
     }
