@@ -7,6 +7,7 @@
 #include <system_error>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -191,6 +192,35 @@ absl::Status QueueFolder::Add(WrittenRun* run,
   if (status.ok()) status = RememberRunNames(path_, {name});
   if (!status.ok()) Drop(name);
   return status;
+}
+
+absl::StatusOr<v1::RunConfig> QueueFolder::Reopen(
+    const std::string& run) const {
+  const std::string folder = FolderOf(run);
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config,
+                          LoadRunFile(absl::StrCat(folder, "/", kRunFile)));
+  if (!config.has_gossip()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "a queue resumes only stopped gossip runs; start a new run from this "
+        "one's model with --set start.run=",
+        folder));
+  }
+  const auto outline = ReadRunOutline(folder);
+  if (!outline.ok() || !outline->membership) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "run ", run, " ended before it began; submit its run file again"));
+  }
+  if (absl::c_none_of(outline->membership->member(), [](const auto& member) {
+        return member.keeps_checkpoints();
+      })) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the peers of run ", run,
+        " kept no checkpoints, for which they need Parley 0.6 and a folder"));
+  }
+  PARLEY_RETURN_IF_ERROR(
+      RunStore::Open({.folder = folder, .config = config, .resume = true})
+          .status());
+  return config;
 }
 
 std::string QueueFolder::SubmitterOf(const std::string& run) const {

@@ -109,7 +109,8 @@ std::string GossipProgress::WaitsFor(size_t registered) const {
   const int64_t round = std::min(ledger_.told() + 1, rounds_);
   for (const PeerEntry& entry : peers_.entries()) {
     // Whoever has told the last round has yet to tell of the end.
-    const bool told = round < rounds_ && ledger_.latest(entry.name) >= round;
+    const bool told = round < rounds_ && round != peers_.last_round() &&
+                      ledger_.latest(entry.name) >= round;
     if (entry.done || told) continue;
     if (names.size() > 100) {
       ++more;

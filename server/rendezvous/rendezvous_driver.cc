@@ -124,7 +124,18 @@ void RendezvousDriver::Perform(effect::Record& e) {
 }
 
 void RendezvousDriver::Perform(effect::Send& e) {
-  if (holds_) {
+  // After a verdict, peers may save their states and never repeat the round, so
+  // a coordinator that is started anew must find what it has judged.
+  if (e.message.has_peer_verdict() && std::exchange(told_rounds_, false)) {
+    ++verdict_syncs_;
+    WriteFile([this] { return store()->SyncAll(); },
+              [this](const absl::Status& synced) {
+                if (!synced.ok()) Fail(synced);
+                --verdict_syncs_;
+                SendHeld();
+              });
+  }
+  if (holds_ || verdict_syncs_ > 0) {
     held_.push_back(std::move(e));
   } else {
     BasicDriver::Perform(e);
@@ -133,11 +144,17 @@ void RendezvousDriver::Perform(effect::Send& e) {
 
 void RendezvousDriver::OnRoom() {
   holds_ = false;
+  SendHeld();
+}
+
+void RendezvousDriver::SendHeld() {
+  if (holds_ || verdict_syncs_ > 0) return;
   for (effect::Send& e : std::exchange(held_, {})) BasicDriver::Perform(e);
 }
 
 void RendezvousDriver::Perform(effect::TellRound& e) {
   Append(e.report);
+  told_rounds_ = true;
   // Peers resume from their own checkpoints, and do not report those rounds
   // again.
   if (clock()->Now() < sync_at_) return;

@@ -29,6 +29,7 @@ class RendezvousDriver final : public BasicDriver {
 
   void Bring(RunEvent event) override;
   void OnRoom() override;
+  void SendHeld();
   void Rejudge();
   using BasicDriver::Perform;
   void Perform(effect::Send& e);
@@ -47,6 +48,8 @@ class RendezvousDriver final : public BasicDriver {
   StepLoop<RendezvousEvent> loop_;
   // What follows from a record that there is no room for.
   bool holds_ = false;
+  int verdict_syncs_ = 0;     // Messages are also held during these.
+  bool told_rounds_ = false;  // since the latest verdict
   std::vector<effect::Send> held_;
   std::string advice_;                       // to go with the reason of the end
   std::shared_ptr<ParameterVector> result_;  // while its pieces arrive

@@ -327,7 +327,13 @@ grpc::ServerUnaryReactor* AdminService::Submit(
     grpc::CallbackServerContext* context, const v1::SubmitRequest* request,
     v1::SubmitReply* response) {
   Caller caller = WhoCalls(*context);
-  const absl::Status allowed = access_->Check(caller, Action::kSubmit);
+  absl::Status allowed = access_->Check(caller, Action::kSubmit);
+  if (allowed.ok() && !request->resume().empty()) {
+    // Whoever may stop a run may resume it.
+    v1::RunStatus meant = Meant(access_->ViewerOf(caller), request->resume());
+    meant.set_run(request->resume());
+    allowed = access_->CheckStop(caller, meant);
+  }
   if (!allowed.ok()) return Answer(context, allowed);
   return new SubmitReactor(admin_, access_, std::move(caller), &calls_,
                            *request, response);

@@ -40,7 +40,7 @@ class ConsortiumTest(ConsortiumCase):
         names = ("north", "south", "west")
         hub = self.serve()
         self.call(f"parley join {self.invite('alice --role analyst')}")
-        sites = [self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=outcome")
+        sites = [self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=died")
                  for site in names]
         self.call("parley submit ring.textproto --watch")
         shutil.rmtree(next((self.folder / "north").glob("**/gossip-north-*")))
@@ -69,6 +69,32 @@ class ConsortiumTest(ConsortiumCase):
         self.assertEqual(self.call("parley predict --run ring-2 west.csv"),
                          self.call(f"parley predict {results}/ring-2.safetensors west.csv"))
 
+    def test_stopped_run_is_queued_again(self):
+        (self.folder / "ring.textproto").write_text(f"""
+            model {{ logistic {{}} }} data {{ prepare {{ auto {{}} }} partition {{ parts: 2 }} }}
+            local {{ sgd {{ batch_size: 32 steps: 20 }} step_size {{ initial: 0.05 }} }}
+            gossip {{ send_result: true edge_seconds: 60 }} stop {{ rounds: {10**6} }}""")
+        self.serve()
+        self.call(f"parley join {self.invite('alice --role analyst')}")
+        for site in ("north", "south"):
+            self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=died")
+        self.call("parley submit ring.textproto")
+        run = next(self.folder.glob("hub/**/ring-1"))
+        self.assertIn("neither been stopped", self.call("parley submit --resume ring-1", code=1))
+        reached = 0
+        for again in (True, False):
+            wait_until(lambda: len(rounds_of(run)) > reached, logs=self.folder)
+            self.call("parley stop --run ring-1")
+            self.call("parley watch --run ring-1", code=3)
+            self.call(f"parley model export {again}.npz --run ring-1")
+            reached = len(rounds_of(run))
+            if again:
+                stopped_after = reached
+                self.call("parley submit --resume ring-1")
+        self.assertEqual([line["round"] for line in rounds_of(run)], list(range(1, reached + 1)))
+        self.assertIn(f"resuming after round {stopped_after} with all 2 peers",
+                      (self.folder / "1.log").read_text())
+
     def test_result_stays_at_the_sites_by_default(self):
         (self.folder / "ring.textproto").write_text("""
             model { logistic {} } data { prepare { auto {} } partition { parts: 2 } }
@@ -76,7 +102,7 @@ class ConsortiumTest(ConsortiumCase):
         self.serve()
         self.call(f"parley join {self.invite('alice --role analyst')}")
         for site in ("north", "south"):
-            self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=outcome")
+            self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=died")
         self.call("parley submit ring.textproto --watch")
         self.assertIn("gossip { send_result: true }",
                       self.call("parley model export model.npz --run ring-1", code=1))
@@ -198,6 +224,8 @@ class ResumeTest(PeersTest):
         for line, other in zip(lines, rounds_of(self.folder / "simulated"), strict=True):
             for key in ("test_set", "held_out", "peers", "edges", "bytes_up"):
                 self.assertEqual(line.get(key), other.get(key), (line["round"], key))
+            for key in ("metrics", "seconds"):
+                self.assertEqual(sorted(line[key]), sorted(other[key]))
 
         # Evaluating the average has not changed the training.
         best = min((line for line in lines if "test_set" in line),

@@ -27,6 +27,11 @@ bool IsAbsolute(const std::string& path) {
   return std::filesystem::path(path).is_absolute();
 }
 
+absl::Status StillClosing(const std::string& run) {
+  return absl::AbortedError(absl::StrCat(
+      "run ", run, " is still closing its files; try again later"));
+}
+
 // Returns whether the name has the form NAME-N, which a queue gives its runs.
 bool IsNumberedName(const std::string& name) {
   const size_t dash = name.find_last_not_of("0123456789");
@@ -124,6 +129,7 @@ absl::Status RunQueue::Restore() {
 absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
     const RunViewer& submitter, const v1::SubmitRequest& request) {
   PARLEY_RETURN_IF_ERROR(CheckCanSubmit());
+  if (!request.resume().empty()) return Resume(request.resume());
   if (!IsAbsolute(request.path()) || !IsAbsolute(request.folder())) {
     return absl::InvalidArgumentError(
         "protocol error (a bug or a Parley version mismatch): the path and "
@@ -151,14 +157,46 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
     folder_->Drop(name);
     return saved;
   }
+  return Enqueue(run);
+}
+
+absl::StatusOr<v1::SubmitReply> RunQueue::Resume(const std::string& name) {
+  RunPtr ended;
+  {
+    MutexLock lock(*mu_);
+    PARLEY_ASSIGN_OR_RETURN(ended, runs_->Choose(name));
+    if (ended->stage == RunStage::kEnding ||
+        (ended->stage == RunStage::kEnded && ended->driver != nullptr)) {
+      return StillClosing(name);
+    }
+    if (ended->stage != RunStage::kEnded ||
+        ended->status.state() == v1::FINISHED) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("run ", name, " has neither been stopped nor failed"));
+    }
+  }
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, folder_->Reopen(name));
+  {
+    MutexLock lock(*mu_);
+    runs_->Erase(ended);
+  }
+  const v1::SubmitReply reply =
+      Enqueue(HostedRun::Queued(std::move(config), FolderOf(name),
+                                /*resume=*/true, folder_->SubmitterOf(name)));
+  Compact();
+  return reply;
+}
+
+v1::SubmitReply RunQueue::Enqueue(const RunPtr& run) {
+  v1::SubmitReply reply;
   MutexLock lock(*mu_);
-  reply.set_run(name);
+  reply.set_run(run->name);
   reply.set_folder(run->folder);
   reply.set_position(static_cast<int32_t>(runs_->all().size()) -
                      runs_->Count(RunStage::kEnded));
   runs_->Add(run);
   publisher_->NotifyPollers();
-  LogInfo("run ", name, " is queued");
+  LogInfo("run ", run->name, " is queued");
   return reply;
 }
 
@@ -174,8 +212,7 @@ absl::StatusOr<RemovedRun> RunQueue::Remove(const std::string& name) {
     }
     if (stage == RunStage::kEnding ||
         (run != nullptr && run->driver != nullptr)) {
-      return absl::AbortedError(absl::StrCat(
-          "run ", name, " is still closing its files; try again later"));
+      return StillClosing(name);
     }
   }
   absl::StatusOr<RemovedRun> removed = RemoveRun(folder_->path(), name);

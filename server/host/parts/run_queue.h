@@ -57,6 +57,8 @@ class RunQueue {
 
  private:
   absl::Status CheckCanSubmit();
+  absl::StatusOr<v1::SubmitReply> Resume(const std::string& name);
+  v1::SubmitReply Enqueue(const RunPtr& run);
   // By default, a run on a data set expects all connected sites that offer it.
   void ExpectSitesWithDataset(v1::RunConfig& config);
   // Writes the file `queue`, with the run `added` last unless that is empty.

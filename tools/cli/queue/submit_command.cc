@@ -72,7 +72,7 @@ int SubmitCommand(int argc, const char* const* argv) {
   std::string to, name;
   std::vector<std::string> sets, tags;
   Security security;
-  bool watch = false, json = false;
+  bool watch = false, json = false, resume = false;
   Flags flags(
       {"parley submit", "FILE [HOST:PORT]",
        "Submits a run file to a coordinator's queue (parley-server --queue)\n"
@@ -103,6 +103,9 @@ int SubmitCommand(int argc, const char* const* argv) {
   flags.Add("tag", &tags, "TAG",
             "Add a tag to the run, for parley ls --tag; may be\n"
             "repeated.");
+  flags.Add("resume", &resume, "",
+            "Take FILE as the name of a stopped or failed gossip run, and\n"
+            "queue that run again. It continues from its checkpoints.");
   flags.Add("watch", &watch, "", "Show the run's progress until it ends.");
   flags.Add("json", &json, "",
             "Print the run's name, folder and queue position as JSON.\n"
@@ -125,8 +128,17 @@ int SubmitCommand(int argc, const char* const* argv) {
     return flags.UsageError(
         absl::InvalidArgumentError("missing argument: HOST:PORT"));
   }
-  const auto request =
-      MakeRequest(*target, flags.arguments()[0], sets, name, tags);
+  if (resume && !(sets.empty() && name.empty() && tags.empty())) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--resume continues a run as it was submitted, without --set, --name, "
+        "--tag or --study"));
+  }
+  absl::StatusOr<v1::SubmitRequest> request = v1::SubmitRequest();
+  if (resume) {
+    request->set_resume(flags.arguments()[0]);
+  } else {
+    request = MakeRequest(*target, flags.arguments()[0], sets, name, tags);
+  }
   if (!request.ok()) return Complain(request.status(), kExitUsage);
   CoordinatorConnection coordinator(*target);
   const auto reply = coordinator.Call(&AdminClient::Submit, *request);
