@@ -49,6 +49,8 @@ VARIES = {
     "goodbye": ("reason", "results"),
     "leave": ("reason",),
 }
+# Fields of gossip messages that are newer than all recordings, by message type.
+NEWER = {"Membership": ("settings",), "PeerLeave": ("completed",), "PeerDone": ("since",)}
 # Of a client; a coordinator looks for those that it knows.
 FEATURES_OF_01 = ("inline", "gossip")
 
@@ -62,6 +64,9 @@ def bare(message: Any) -> Any:
     for holder in holders:
         for field in VARIES.get("member" if kind == "membership" else kind or "", ()):
             holder.ClearField(field)
+    if kind and hasattr(body := getattr(copy, kind), "DESCRIPTOR"):
+        for field in NEWER.get(body.DESCRIPTOR.name, ()):
+            body.ClearField(field)
     if kind == "register":
         known = [name for name in copy.register.features if name in FEATURES_OF_01]
         copy.register.ClearField("features")
@@ -71,6 +76,8 @@ def bare(message: Any) -> Any:
 
 def check(line: Line, message: Any) -> None:
     now, then = (line._replace(message=bare(said)) for said in (message, line.message))
+    if "gossip" in getattr(message, "run", "") and message.WhichOneof("kind") == "goodbye":
+        now.message.goodbye.ClearField("final_model")  # It offers the report, since 0.6.
     assert now.message == then.message, f"was\n{then}\nis\n{now}"
     if line.call == "Session" and line.message.WhichOneof("kind") == "register":
         assert set(message.register.features) >= set(line.message.register.features)
