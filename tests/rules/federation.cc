@@ -17,6 +17,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/workloads/workload.h"
+#include "common/files/parameter_file.h"
 #include "common/report/metrics_log.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
@@ -123,6 +124,12 @@ class SiteTransport final : public CoordinatorTransport {
 
 }  // namespace
 
+std::string ParameterBits(const std::string& path) {
+  const absl::StatusOr<NamedParameters> file = ReadParameters(path);
+  if (!file.ok()) return "";
+  return {file->values.data(), static_cast<size_t>(file->values.bytes())};
+}
+
 Federation::Federation(std::string run_file, std::vector<std::string> overrides,
                        bool has_standby)
     : run_file_(std::move(run_file)),
@@ -199,6 +206,19 @@ absl::Status Federation::TakeOver() {
   return StartCoordinator();
 }
 
+void Federation::BackUpCoordinator() {
+  disk_.CopyWritten(run_folder_, root_ + "/backup");
+}
+
+void Federation::RestoreBackup() {
+  disk_.CopyWritten(root_ + "/backup", run_folder_ + "+");
+  AbandonCoordinator();
+}
+
+absl::Status Federation::StopRun() {
+  return coordinator().host->Stop("", "stopped by the test").status();
+}
+
 void Federation::AbandonCoordinator() {
   run_folder_ += "+";
   network_.Vanish(VirtualNetwork::kUserTimeout);
@@ -234,16 +254,21 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
     site.machine = std::make_unique<VirtualMachine>(&world_, name, 1);
   }
   const std::string stem = absl::StrCat(root_, "/", name);
-  trace.state_folder = stem;
+  if (trace.state_folder.empty()) trace.state_folder = stem;
+  const std::string& state = trace.state_folder;
   trace.model_file = stem + ".safetensors";
   trace.exit.reset();
   WriteSiteTable(stem + ".csv", name, given.rows);
   std::ofstream(stem + ".site") << given.site_file;
-  std::filesystem::create_directories(RecordFolder(stem));
-  std::filesystem::create_directories(stem + "/" + kApprovalsFolder);
+  std::filesystem::create_directories(RecordFolder(state));
+  std::filesystem::create_directories(state + "/" + kApprovalsFolder);
+  PARLEY_CHECK(SyncFolder(state).ok());
 
-  site.client =
-      clients_.emplace_back(std::make_unique<ClientProcess>(&world_)).get();
+  const int index = static_cast<int>(clients_.size());
+  PARLEY_CHECK(index < kMaxClientStarts);
+  clients_.push_back(
+      std::make_unique<ClientProcess>(&world_, &peer_network_, index));
+  site.client = clients_.back().get();
   ClientProcess& client = *site.client;
   client.port = std::make_shared<VirtualPort>(VirtualPort{&*site.machine, 0});
   SessionDriverOptions options;
@@ -257,7 +282,7 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
   options.site = LoadSite(stem + ".site").value();
   if (options.site.has_approval()) {
     options.site.mutable_approval()->set_folder(
-        absl::StrCat(stem, "/", kApprovalsFolder));
+        absl::StrCat(state, "/", kApprovalsFolder));
   }
   options.log = [&trace](LogLevel, absl::string_view text) {
     absl::StrAppend(&trace.log, text, "\n");
@@ -275,11 +300,18 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
     return std::make_unique<SiteTransport>(network_.MakeTransport(port), name,
                                            given, &run_folder_);
   };
+  RendezvousPeerOptions peer;
+  peer.save_model = trace.model_file;
+  peer.state = state;
+  peer.max_model_bytes = options.max_model_bytes;
+  peer.site = options.site;
+  const auto make_peer = [&client, peer] { return client.peer.MakeHost(peer); };
   client.runs = ClientRuns::Create(std::move(options),
                                    {.make_transport = make_transport,
                                     .clock = &client.process,
                                     .control = client.process.control(),
-                                    .work = client.process.work()},
+                                    .work = client.process.work(),
+                                    .make_peer = make_peer},
                                    std::move(factory))
                     .value();
   client.runs->Start([&client, &trace](const absl::Status& status) {
@@ -288,11 +320,30 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
   });
 }
 
-// Its objects stay, but do nothing until the federation is destroyed.
 void Federation::KillSite(const std::string& name) {
-  ClientProcess& client = *sites_.at(name).client;
+  Silence(*sites_.at(name).client, absl::Milliseconds(1));
+}
+
+void Federation::CrashSite(const std::string& name, Crash crash) {
+  Site& site = sites_.at(name);
+  std::string& folder = site.trace.state_folder;
+  if (crash == Crash::kKill) {
+    disk_.CopyWritten(folder, folder + "+");
+    KillSite(name);
+  } else {
+    disk_.CopySynced(folder, folder + "+");
+    Silence(*site.client, VirtualNetwork::kUserTimeout);
+  }
+  folder += "+";
+}
+
+// Its objects stay, but do nothing until the federation is destroyed.
+void Federation::Silence(ClientProcess& client, absl::Duration notice) {
   client.process.Pause(horizon_ + absl::Minutes(1) - world_.Now());
-  network_.Vanish(client.port.get(), absl::Milliseconds(1));
+  network_.Vanish(client.port.get(), notice);
+  world_.RunAt(world_.Now() + notice, [this, index = client.peer.index()] {
+    peer_network_.CutOff(index, true);
+  });
 }
 
 void Federation::Advance(absl::Time until, absl::FunctionRef<bool()> done) {
@@ -342,7 +393,8 @@ void Federation::OnSend(const VirtualPort& port,
   const v1::Surveyed& surveyed = message.surveyed();
   const bool has_answer = message.has_update_ready() || surveyed.has_answer();
   sites_.at(port.machine->name()).trace.answers +=
-      has_answer || surveyed.has_summary();
+      (has_answer || surveyed.has_summary()) +
+      message.peer_reports().report_size();
   if (!secure_) return;
   const v1::UpdateReady& answer =
       surveyed.has_answer() ? surveyed.answer() : message.update_ready();
@@ -359,6 +411,15 @@ void Federation::OnSend(const VirtualPort& port,
 void Federation::OnChunk(const VirtualPort& port, const v1::TaskId& task,
                          const ChunkView& chunk) {
   if (secure_) leak_.Update(eavesdropper_.OnChunk(port, task, chunk));
+}
+
+void Federation::Change(int from, int, v1::PeerMessage* message) {
+  ClientProcess& client = *clients_[from];
+  const int64_t round = message->begin().step().round();
+  if (!message->has_begin() || round == client.gossip_round) return;
+  SiteTrace& trace = sites_.at(client.port->machine->name()).trace;
+  ++trace.questions;
+  trace.answers += std::exchange(client.gossip_round, round) == 0;
 }
 
 absl::Status Federation::CheckSecureSums() const {

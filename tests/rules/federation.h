@@ -17,6 +17,7 @@
 #include "tests/faults/virtual_network.h"
 #include "tests/faults/virtual_process.h"
 #include "tests/rules/virtual_app.h"
+#include "tests/rules/virtual_peer.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/support/inline_executor.h"
 
@@ -39,16 +40,31 @@ struct SiteOptions {
 struct SiteTrace {
   std::string state_folder;
   std::string model_file;  // As in --save-model.
-  int questions = 0;       // The tasks and surveys that it has received.
-  int answers = 0;         // Refusals and failures do not count.
+  // The tasks and surveys that it has received, and the gossip rounds in which
+  // it has sent a model.
+  int questions = 0;
+  // Refusals and failures do not count. As in the site's record, a gossip peer
+  // has one for sending models at all, and one for each round that it reports.
+  int answers = 0;
   std::string log;
   std::optional<absl::Status> exit;  // Of its latest client.
+};
+
+// Returns the bytes of a model file's parameters, without the file's notes, or
+// an empty string if the file cannot be read.
+std::string ParameterBits(const std::string& path);
+
+enum class Crash {
+  // The process dies. Its files stay as written, and its connections are reset.
+  kKill,
+  // The machine loses all that it has not synced, and falls silent.
+  kPowerLoss,
 };
 
 // The coordinator is set up as parley-server sets up a single run, and the
 // sites as parley-client with --data, --state and --save-model. Time passes
 // only in the Run methods. Only one object may exist at a time.
-class Federation final : private NetworkTap {
+class Federation final : private NetworkTap, private PeerFaults {
  public:
   // `overrides` are as in --set. The run file's folder is root(). With
   // `has_standby`, the coordinator leads as it does with --standby.
@@ -63,9 +79,20 @@ class Federation final : private NetworkTap {
   // The coordinator falls silent, and a standby begins the next term with the
   // files as they are. Fails as StartCoordinator does.
   absl::Status TakeOver();
+  // Copies the run's folder as it is.
+  void BackUpCoordinator();
+  // The coordinator falls silent, and that copy replaces the run's folder.
+  void RestoreBackup();
+  // As `parley stop`.
+  absl::Status StopRun();
 
   void StartSite(const std::string& name, const SiteOptions& options = {});
   void KillSite(const std::string& name);
+  // Unlike KillSite, it may interrupt a call to the disk: the site's state
+  // folder becomes a copy of what the crash leaves at this instant.
+  void CrashSite(const std::string& name, Crash crash);
+  // Applies to the links that gossip peers open from now on.
+  void set_peer_latency(absl::Duration latency) { peer_latency_ = latency; }
   VirtualMachine& machine(const std::string& name) {
     return *sites_.at(name).machine;
   }
@@ -77,6 +104,7 @@ class Federation final : private NetworkTap {
   v1::RunStatus RunToEnd();
 
   World& world() { return world_; }
+  FaultyDisk& disk() { return disk_; }
   const std::string& root() const { return root_; }
   const std::string& run_folder() const { return run_folder_; }
   v1::RunStatus status() { return coordinator().host->Runs().front(); }
@@ -99,8 +127,11 @@ class Federation final : private NetworkTap {
     std::optional<v1::RunStatus> end;
   };
   struct ClientProcess {
-    explicit ClientProcess(World* world) : process(world) {}
+    ClientProcess(World* world, PeerNetwork* network, int index)
+        : process(world), peer(&process, network, index) {}
     VirtualProcess process;
+    VirtualPeer peer;
+    int64_t gossip_round = 0;  // The latest in which it has sent a model.
     std::shared_ptr<VirtualPort> port;
     std::unique_ptr<ClientRuns> runs;
     bool done = false;
@@ -111,12 +142,16 @@ class Federation final : private NetworkTap {
     SiteTrace trace;
   };
 
+  static constexpr int kMaxClientStarts = 64;
+
   CoordinatorProcess& coordinator() { return *coordinators_.back(); }
   absl::Status BeginTerm();
   // Continues with the copy of the run's folder, so that whatever the
   // coordinator does until it is destroyed has no effect.
   void AbandonCoordinator();
   void DestroyCoordinator();
+  // The others notice after `notice`.
+  void Silence(ClientProcess& client, absl::Duration notice);
   void Advance(absl::Time until, absl::FunctionRef<bool()> done);
   void AwaitClients();
 
@@ -128,6 +163,7 @@ class Federation final : private NetworkTap {
                const ChunkView& chunk) override;
   void OnUpload(const VirtualPort&) override {}
   void OnArrival(const VirtualPort&, const v1::ClientMessage&) override {}
+  void Change(int from, int to, v1::PeerMessage* message) override;
 
   const std::string run_file_;
   const std::vector<std::string> overrides_;
@@ -139,6 +175,13 @@ class Federation final : private NetworkTap {
   World world_{&pool_};
   const absl::Time horizon_ = world_.Now() + absl::Hours(1);
   VirtualNetwork network_{&world_, this};
+  absl::Duration peer_latency_ = absl::Milliseconds(20);
+  // A client's index is its place in `clients_`.
+  PeerNetwork peer_network_{
+      {.world = &world_,
+       .peers = kMaxClientStarts,
+       .latency = [this](int, int) { return peer_latency_; },
+       .faults = this}};
 
   bool secure_ = false;
   Eavesdropper eavesdropper_{/*state_folders=*/true};

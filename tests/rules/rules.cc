@@ -46,6 +46,7 @@ const Reference& ReferenceOf(const Row& row, bool secure,
 struct RunOptions {
   std::vector<std::string> overrides = {};
   std::optional<SiteOptions> west = SiteOptions();  // If it takes part.
+  bool west_refuses = false;  // The run is meant to go without it.
   bool has_standby = false;
 };
 
@@ -61,6 +62,13 @@ absl::StatusOr<std::unique_ptr<Federation>> Launch(const Row& row, bool secure,
   overrides.insert(overrides.begin(),
                    {options.west ? "cohort.min=5" : "cohort.min=4",
                     "limits.unfit_seconds=300"});
+  if (row.gossips) {
+    // Gossip has no cohort to expect, but a fixed number of peers.
+    std::erase(overrides, "cohort.expected=5");
+    const bool has_west = options.west && !options.west_refuses;
+    overrides.push_back(
+        absl::StrCat("data.partition.parts=", has_west ? 5 : 4));
+  }
   if (secure) overrides.emplace_back("privacy.secure_sum={}");
   auto run = std::make_unique<Federation>(row.run_file, overrides,
                                           options.has_standby);
@@ -77,8 +85,9 @@ absl::StatusOr<Result> Complete(const Row& row, Federation& run) {
   const v1::RunStatus status = run.RunToEnd();
   EXPECT_OK(run.CheckSecureSums());
   // With too_few: WAIT, a run that its sites refuse is blocked and does not
-  // fail.
-  if (status.state() == v1::FAILED || status.blocked()) {
+  // fail. A gossip run waits for the peers that it lacks.
+  if (status.state() == v1::FAILED || status.blocked() ||
+      (row.gossips && status.state() != v1::FINISHED)) {
     return absl::AbortedError(status.detail());
   }
   if (status.state() != v1::FINISHED) {
@@ -359,7 +368,8 @@ constexpr char kFilter[] = "id >= 6";
 RunOptions FilteredRun(const char* west_site_file) {
   return {.overrides = {absl::StrCat("data.where='", kFilter, "'"),
                         "cohort.min=4", "cohort.expected=5"},
-          .west = SiteOptions{.rows = 30, .site_file = west_site_file}};
+          .west = SiteOptions{.rows = 30, .site_file = west_site_file},
+          .west_refuses = true};
 }
 
 // If a filter leaves a site fewer than its min_rows, it sends nothing, and the
@@ -384,7 +394,8 @@ void CheckMinRowsOfFile(const Case& c) {
       Launch(*c.row, false,
              {.overrides = {"cohort.min=4", "cohort.expected=5"},
               .west = SiteOptions{.rows = 24,
-                                  .site_file = "min_rows: 25 disclosure {}"}}));
+                                  .site_file = "min_rows: 25 disclosure {}"},
+              .west_refuses = true}));
   const absl::StatusOr<Result> result = Complete(*c.row, *run);
   if (Refusals(c).Note(result.status())) return;
   EXPECT_EQ(run->site(kWest).answers, 0);
@@ -413,12 +424,13 @@ void CheckProvenance(const Case& c) {
   EXPECT_EQ(sites, kOtherSites);
   ASSERT_EQ(provenance.omitted_sites_size(), 1);
   EXPECT_EQ(provenance.omitted_sites(0).name(), kWest);
-  ASSERT_EQ(provenance.has_flow(), result.rows.has_value());
-  if (!result.rows) return;
+  // The result of a gossip run has no count of its own.
+  ASSERT_EQ(provenance.has_flow(), result.rows.has_value() || c.row->gossips);
+  if (!provenance.has_flow()) return;
   const v1::RowFlow& flow = provenance.flow();
   EXPECT_EQ(flow.offered(), 4 * kSiteRows);
   EXPECT_EQ(flow.filtered_out(), 4 * 6);
-  EXPECT_EQ(flow.used(), *result.rows);
+  EXPECT_EQ(flow.used(), result.rows.value_or(flow.used()));
   EXPECT_EQ(flow.filtered_out() + flow.held_out() + flow.used(),
             flow.offered());
 }
@@ -433,17 +445,22 @@ void CheckDelivery(const Case& c) {
     const SiteTrace& west = run->site(kWest);
     ASSERT_TRUE(west.exit.has_value());
     EXPECT_OK(*west.exit);
+    const std::string path = run->run_folder() + "/model.safetensors";
     ASSERT_OK_AND_ASSIGN(const std::string saved, ReadWhole(west.model_file));
-    ASSERT_OK_AND_ASSIGN(const std::string model,
-                         ReadWhole(run->run_folder() + "/model.safetensors"));
-    EXPECT_TRUE(saved == model);
+    ASSERT_OK_AND_ASSIGN(const std::string model, ReadWhole(path));
+    // A peer writes its own file, with other notes.
+    EXPECT_TRUE(c.row->gossips
+                    ? ParameterBits(west.model_file) == ParameterBits(path)
+                    : saved == model);
   }
-  ASSERT_OK_AND_ASSIGN(
-      const auto run,
-      Launch(*c.row, false, {{"checkpoints.withhold_final_model=true"}}));
-  ASSERT_OK(Complete(*c.row, *run));
-  EXPECT_FALSE(std::filesystem::exists(run->site(kWest).model_file));
-  EXPECT_PRED2(Contains, run->site(kWest).log, "withholds its final model");
+  Refusals refusals(c);
+  const auto run =
+      Launch(*c.row, false, {{"checkpoints.withhold_final_model=true"}});
+  if (refusals.Note(run.status())) return;
+  ASSERT_OK(Complete(*c.row, **run));
+  const SiteTrace& west = (*run)->site(kWest);
+  EXPECT_FALSE(std::filesystem::exists(west.model_file));
+  EXPECT_PRED2(Contains, west.log, "withholds its final model");
 }
 
 // Returns the features that each release's client announces, by version.

@@ -146,10 +146,26 @@ absl::StatusOr<Result> ReadReplies(const Federation& run) {
   return result;
 }
 
+// The result of a gossip run is the average that a peer has sent.
+absl::StatusOr<Result> ReadAverage(const Federation& run) {
+  const std::string& folder = run.run_folder();
+  Result result;
+  PARLEY_ASSIGN_OR_RETURN(result.bits,
+                          ReadWhole(folder + "/model.safetensors"));
+  PARLEY_ASSIGN_OR_RETURN(result.provenance, ReadProvenance(folder));
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<RoundReport> rounds,
+                          ReadMetrics(folder + "/metrics.jsonl"));
+  for (const ClientEvaluation& peer : rounds.back().evaluations) {
+    result.sites.insert(peer.client);
+  }
+  return result;
+}
+
 // The run waits for a site that it cannot do without, and then fails.
 constexpr Cell kNeedsTheSite = Refused("run: parley-server --resume");
 // A share of noise is never used twice, so a repeated sum is charged again.
 constexpr Cell kChargedAgain = Refused("privacy budget");
+constexpr Cell kNotWithGossip = Refused("cannot be combined with gossip");
 
 }  // namespace
 
@@ -295,7 +311,7 @@ const std::vector<Row>& AllRows() {
          data { derive { name: "risk" expression: "plogis(age / 50)" } })run",
        .read_result = ReadValidation,
        .discloses = "concordant",
-       .first_release = nullptr,
+       .first_release = "0.5.0",
        .plain = {.lost_site = kHolds,
                  .returning_site = kHolds,
                  .changed_file = kHolds,
@@ -313,6 +329,33 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
        .delivery = NotApplicable("a validation has no model"),
+       .older_client = kHolds},
+
+      {.name = "gossip",
+       .run_file = R"(
+         model { logistic {} } local { gd {} step_size { initial: 1 } }
+         data { prepare { auto {} } columns: ["age", "ward"] held_out: 0.2 }
+         gossip { topology { ring {} } d_sgd { momentum: 0.5 } send_result: true }
+         stop { rounds: 9 })",
+       .gossips = true,
+       .read_result = ReadAverage,
+       .discloses = "whole model, to its neighbours",
+       .first_release = nullptr,  // Because of send_result.
+       // The run begins only with all its peers. A peer that has finished waits
+       // 15 s for the coordinator, and after that has to be started again.
+       .plain = {.lost_site = Refused("waiting for 1 more client"),
+                 .returning_site = kHolds,
+                 .changed_file = kHolds,
+                 .resume = Refused("waiting for peers to return"),
+                 .takeover = kHolds},
+       .secure_sum = kNotWithGossip,
+       .secure = All(kNotWithGossip),
+       .approval = kHolds,
+       .record = kHolds,
+       .min_rows_of_filter = kHolds,
+       .min_rows_of_file = kHolds,
+       .provenance = kHolds,
+       .delivery = kNotWithGossip,  // The peers' model cannot be withheld.
        .older_client = kHolds},
 
       {.name = "messages",

@@ -55,6 +55,8 @@ struct Row {
   const char* run_file;
   // The row whose final model the run finds in start.safetensors, if any.
   const char* starts_from = nullptr;
+  // The run has `gossip`, and does not set the number of its peers.
+  bool gossips = false;
   absl::StatusOr<Result> (*read_result)(const Federation&);
   // Words that a site's request and record must have for what leaves the site.
   const char* discloses;
