@@ -56,7 +56,9 @@ absl::Status Restore(CheckpointStore& store, GossipDriverOptions& options,
       machine.names.list(), machine.hello.index());
   const auto visit = [&state](StateVisitor& visitor) { state.Visit(visitor); };
   if (const auto& from = options.resumes_from) {
-    PARLEY_RETURN_IF_ERROR(store.Load(*from, visit));
+    // The initial state needs no file.
+    const absl::Status loaded = store.Load(*from, visit);
+    if (from->round() > 0) PARLEY_RETURN_IF_ERROR(loaded);
     state.OnLoaded(machine.first_round,
                    from->round() == now.round() &&
                        from->graph_epoch() == now.graph_epoch() &&
@@ -209,8 +211,7 @@ class GossipDriver::Impl {
     }
     if (PeerLink* link = LinkOf(e.link)) link->Send(e.message);
   }
-  // A peer that has joined since has only older ones, and repeats those of the
-  // peer that it follows.
+  // A peer that joined keeps advertising the range of the peer that it copied.
   void StateCheckpoints(v1::ResumePoint& point) const {
     const std::vector<v1::PeerCheckpoint> heads = seams_.checkpoints->List();
     if (heads.empty()) return;
@@ -275,7 +276,8 @@ class GossipDriver::Impl {
     task.client = options_.machine.hello.name();
     if (seams_.checkpoints != nullptr) {
       task.state_round = round - 1;
-      task.keep_state_rounds = {machine_.checkpoint_round(), last_saved_};
+      task.keep_state_rounds = {machine_.checkpoint_round(), last_saved_,
+                                machine_.rounds()};
       for (const v1::PeerCheckpoint& head : seams_.checkpoints->List()) {
         task.keep_state_rounds.push_back(head.round());
       }
@@ -309,6 +311,11 @@ class GossipDriver::Impl {
     });
   }
   void Perform(gossip_effect::Weigh& e) {
+    // A peer that resumes counts its rows again, since they may have changed.
+    // The checkpoint keeps the first count only if the trainer's counts vary.
+    rows_vary_ |=
+        options_.machine.rows > 0 || e.rows != round_.trained.examples;
+    if (!rows_vary_) e.rows = 0;
     ChangeState([this, e] { state_->Weigh(e); });
   }
   void Perform(gossip_effect::Fold& e) {
@@ -497,6 +504,7 @@ class GossipDriver::Impl {
   GossipRound round_;
   absl::Time round_began_;
   int64_t last_saved_ = 0;  // It may not be in the store yet.
+  bool rows_vary_ = false;
   LogBudget log_budget_;
   WakeTimer timer_;
 

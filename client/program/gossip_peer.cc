@@ -24,6 +24,7 @@
 #include "client/state/identity.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
@@ -273,7 +274,16 @@ class ListedPeer {
   void OnMet(const v1::PeerHello& hello) {
     if (Averaged()) return;
     const auto next = Reconcile(point_, folder_.CheckpointRounds(), hello);
-    if (!next) return;
+    if (!next) {
+      if (!hello.has_resume_point() && hello.epoch() != point_.epoch &&
+          !std::exchange(warned_of_older_peer_, true)) {
+        LogWarning("refusing ", Printable(hello.name()),
+                   ", which runs Parley 0.5 or earlier and cannot resume after "
+                   "round ",
+                   point_.round, "; upgrade it, and it copies a peer's model");
+      }
+      return;
+    }
     point_ = *next;
     restarts_ = true;
     node_->Stop("the peers are going back to a checkpoint", /*restarts=*/true);
@@ -343,6 +353,7 @@ class ListedPeer {
   ResumePoint point_;
   bool restarts_ = false;
   bool warned_of_tracking_ = false;
+  bool warned_of_older_peer_ = false;
   std::string loss_;  // What the latest start has lost.
 
   std::unique_ptr<PeerMetrics> metrics_;

@@ -77,7 +77,7 @@ class PeerEvaluator {
 
   const v1::RunConfig config_;
   const bool evaluates_average_;
-  Pending pending_;  // Of the caller of Tell and OnAverage.
+  Pending pending_;  // Used only on the node's sequence.
   const std::string client_;
   Trainer* const trainer_;
   std::atomic<bool> stopped_ = false;

@@ -62,7 +62,7 @@ absl::Status PeerFolder::Check(const std::string& path,
   const char* why =
       !record.ok() ? ""
       : record->training_hash != TrainingHash(config)
-          ? ", which has other settings"
+          ? ", which has another name or other settings (see its run.textproto)"
       : record->finished >= config.stop().rounds()
           ? ", which has finished (raise stop.rounds to continue it)"
           : nullptr;
@@ -124,7 +124,7 @@ absl::Status PeerFolder::StartAt(const ResumePoint& point,
     machine.joins = true;
     stated.set_oldest(*point.joins_after);
     stated.set_newest(*point.joins_after);
-    // Those of an earlier life might outrank the ones to come.
+    // Old checkpoints could sort after the new ones.
     checkpoints_->Clear();
   }
   for (const v1::PeerCheckpoint& held : checkpoints_->List()) {

@@ -14,6 +14,7 @@
 #include "common/measures/model_measures.h"
 #include "common/report/conservation.h"
 #include "common/report/evaluations.h"
+#include "common/report/gossip_watch.h"
 #include "common/setup/facts.h"
 
 namespace parley {
@@ -85,6 +86,7 @@ void PeerMetrics::OnRound(const GossipRound& round, const PeerState& state,
   if (const auto loss = report.metrics.extract("loss")) {
     report.train_loss = loss.mapped();
   }
+  report.metrics[kPeerRows] = round.trained.examples;
   report.metrics[kUsedEdges] = round.used_edges;
   report.metrics[kLostEdges] = round.lost_edges;
   report.metrics[kNeighbourDistance] = round.neighbour_distance;

@@ -29,6 +29,7 @@ add_library(parley_report STATIC
   direction_facts.cc
   disagreement_view.cc
   divergence_watch.cc
+  gossip_watch.cc
   event_file.cc
   fit_report.cc
   gossip_facts.cc

@@ -72,9 +72,7 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       dp_(config.privacy().dp()),
       divergence_(config),
       has_personal_models_(HasPersonalModels(config)),
-      warns_of_sizes_(
-          config.has_gossip() && !config.gossip().has_clipped_gossip() &&
-          config.gossip().weights() == v1::Gossip::WEIGHTS_UNSPECIFIED) {
+      gossip_(config) {
   if (ChoosesBest(config)) ranking_.emplace(config);
   // The metrics of ad_psgd omit peers that are merely slow.
   if (config.has_gossip() ? !config.gossip().has_ad_psgd()
@@ -111,15 +109,9 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   std::erase_if(awaited_, [&report](const auto& setting) {
     return NumbersOf(report.quality()).contains(setting.second);
   });
-  if (auto diverges = divergence_.Add(report)) return diverges;
-  const std::optional<double> ratio = FindValue(report.metrics, kRowsRatio);
-  if (!ratio || !std::exchange(warns_of_sizes_, false)) return std::nullopt;
-  unequal_sizes_ = absl::StrFormat(
-      "the largest peer has %.1f times the rows of the smallest, but all peers "
-      "count equally, so the model is not that of the pooled rows; set "
-      "gossip.weights to ROWS, or to EQUAL if that is intended",
-      *ratio);
-  return unequal_sizes_;
+  const std::optional<std::string> of_gossip = gossip_.Add(report);
+  const std::optional<std::string> diverges = divergence_.Add(report);
+  return diverges ? diverges : of_gossip;
 }
 
 const BestRound* RunWarnings::chosen() const {
@@ -216,7 +208,7 @@ std::vector<std::string> RunWarnings::Get() const {
     warnings.push_back(missed);
   }
   if (round_ == 0) return warnings;
-  if (unequal_sizes_) warnings.push_back(*unequal_sizes_);
+  gossip_.AppendWarnings(&warnings);
   if (const auto verdict = divergence_.Verdict()) warnings.push_back(*verdict);
   for (const auto& [setting, measure] : awaited_) {
     warnings.push_back(absl::StrCat(

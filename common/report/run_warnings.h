@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/report/divergence_watch.h"
+#include "common/report/gossip_watch.h"
 #include "common/report/round_ranking.h"
 #include "common/report/round_report.h"
 #include "parley/v1/run.pb.h"
@@ -19,7 +20,7 @@ namespace parley {
 // model is worse than a constant predictor, if `stop` or `checkpoints.best_by`
 // names a measure that no evaluation reported, or if the best round was chosen
 // from evaluations that differ in their sites. With `loop` or gossip, it also
-// names the sites that have missed rounds, and peers of very different sizes.
+// names the sites that have missed rounds. It includes GossipWatch's warnings.
 // Thread-compatible.
 class RunWarnings {
  public:
@@ -60,8 +61,7 @@ class RunWarnings {
   // With `loop` or gossip, in how many rounds each site has counted.
   std::optional<std::map<std::string, int64_t>> site_rounds_;
   int64_t counted_rounds_ = 0;  // Those in `site_rounds_`.
-  bool warns_of_sizes_;         // A gossip run does not set gossip.weights.
-  std::optional<std::string> unequal_sizes_;
+  GossipWatch gossip_;
 };
 
 }  // namespace parley

@@ -54,8 +54,8 @@ class QueueFolder {
   // too long for that. Where they cannot be written no folder is left.
   absl::Status Add(WrittenRun* run, const std::string& submitted_by = "") const;
 
-  // Makes the folder of a gossip run that is over say that it is not, and
-  // returns the run. FailedPrecondition: the run cannot be resumed in a queue.
+  // Marks an ended gossip run as unfinished, and returns it. Returns
+  // FailedPrecondition if the run cannot be resumed in a queue.
   absl::StatusOr<v1::RunConfig> Reopen(const std::string& run) const;
 
   // As it was given to Add.

@@ -124,7 +124,7 @@ std::string WhyNoGossipModel(const v1::RunConfig& config, bool best,
     return "the result of a gossip run stays in its sites' folders, unless the "
            "run file has gossip { send_result: true }";
   }
-  return over ? "no peer has sent it; see the run's status"
+  return over ? "no peer has sent it; if the run was cut short, resume it"
               : "a peer sends it when the run finishes or is stopped";
 }
 

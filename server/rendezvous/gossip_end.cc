@@ -87,6 +87,14 @@ std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum) {
   if (rounds.empty()) rounds = "all rounds are done";
   for (const auto& loss : notes.loss())
     absl::StrAppend(&rounds, "; ", loss.text());
+  const bool has_best = absl::c_any_of(peers.entries(), [](const PeerEntry& e) {
+    return e.done && e.done->best_round() > 0;
+  });
+  for (const PeerEntry& entry : peers.entries()) {
+    if (!has_best || !entry.done || entry.done->best_round() > 0) continue;
+    absl::StrAppend(&rounds, "; ", Printable(entry.name),
+                    " lacks the best round's model and saved the last average");
+  }
   const v1::RunState well = notes.stopped() ? v1::STOPPED : v1::FINISHED;
   if (robust) return RunEnd(well, rounds + kOwnModelsNote);
   if (ModelsOf(peers) == 1) {
@@ -133,7 +141,15 @@ void AddEvaluations(const PeerTable& peers, const v1::RunConfig& config,
     };
     of_average ? add(done.average()) : add(done);
   }
+  // If a verdict has ended the run, the peers have reported on their own models
+  // with the round.
+  const EvaluationReport own = last->peers;
+  const std::vector<ClientEvaluation> each = last->evaluations;
   std::move(evaluations).WriteTo(measures, last);
+  if (last->peers.empty() && !own.empty()) {
+    last->peers = own;
+    last->evaluations = each;
+  }
   if (of_average && !last->held_out.empty())
     last->metrics[kHeldOutOfAverage] = 1;
   if (const int models = ModelsOf(peers); models > 1) {

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/base/map_lookup.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/run_status.h"
@@ -54,16 +55,13 @@ void GossipFigures::Take(const RoundReport& report) {
     for (const auto& [name, value] : NumbersOf(*found)) found_[name] = value;
   }
   if (!report.quality().empty()) caption_ = CaptionOf(report);
-  const auto number = [&](const char* name) -> std::optional<double> {
-    const auto it = report.metrics.find(name);
-    if (it == report.metrics.end()) return std::nullopt;
-    return it->second;
-  };
-  if (const auto distance = number(kConsensusDistance)) distance_ = distance;
-  if (const auto shrunk = number(kContraction); shrunk && *shrunk > 0) {
+  if (const auto distance = FindValue(report.metrics, kConsensusDistance))
+    distance_ = distance;
+  if (const auto shrunk = FindValue(report.metrics, kContraction);
+      shrunk && *shrunk > 0) {
     log_contraction_ += std::log(*shrunk);
     ++contractions_;
-    if (const auto rho = number(kRho)) {
+    if (const auto rho = FindValue(report.metrics, kRho)) {
       log_rho_ += std::log(*rho);
       ++rhos_;
     }

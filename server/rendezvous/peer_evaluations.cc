@@ -1,9 +1,11 @@
 #include "server/rendezvous/peer_evaluations.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "common/report/evaluations.h"
+#include "common/report/gossip_watch.h"
 
 namespace parley {
 
@@ -37,6 +39,7 @@ void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
 void NoteUnequalRows(std::vector<double> rows, RoundReport* report) {
   std::erase_if(rows, [](double count) { return count < 1; });
   if (rows.empty()) return;
+  report->metrics[kPeerRows] = std::reduce(rows.begin(), rows.end());
   const auto [fewest, most] = std::ranges::minmax(rows);
   if (most >= kUnequalRows * fewest)
     report->metrics[kRowsRatio] = most / fewest;

@@ -71,6 +71,13 @@ absl::Status CheckHeldOutOf(const Message& message) {
 
 absl::Status CheckEvaluation(const v1::PeerEvaluation& evaluation) {
   PARLEY_RETURN_IF_ERROR(CheckScalars(evaluation.test_set()));
+  const auto& counts = evaluation.confusion();
+  const auto classes = static_cast<int>(std::sqrt(counts.size()));
+  if (classes * classes != counts.size() ||
+      std::ranges::any_of(counts, [](int64_t n) { return n < 0; })) {
+    return absl::InvalidArgumentError(
+        "its confusion matrix must be square, with counts >= 0");
+  }
   return CheckHeldOutOf(evaluation);
 }
 

@@ -32,7 +32,7 @@ struct PeerEntry {
 
   bool connected = false;  // It has a session with this coordinator.
   absl::Time heard_at =
-      absl::InfinitePast();  // Of one that waits: when it came.
+      absl::InfinitePast();  // Its arrival, or its latest message.
   absl::Time lost_at = absl::InfinitePast();
   std::optional<v1::PeerStatus> status;  // Peers of 0.5 and earlier have none.
   std::optional<v1::PeerCheckpoint> resumes_from;

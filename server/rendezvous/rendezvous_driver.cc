@@ -91,6 +91,13 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   } else if (ended && ended->state() == v1::FINISHED && machine.membership) {
     machine.membership->clear_last_round();
   }
+  // If no peer delivered the new result, the old one would pass for it.
+  for (const char* name : {kModelFile, kBestFile}) {
+    if (machine.ended || !machine.membership) break;
+    const absl::Status moved = RenameFile(
+        store->Path(name), store->Path(absl::StrCat("earlier-", name)));
+    if (!absl::IsNotFound(moved)) PARLEY_RETURN_IF_ERROR(moved);
+  }
   std::unique_ptr<RendezvousDriver> driver(new RendezvousDriver(
       std::move(options), std::move(store), std::move(machine)));
   PARLEY_RETURN_IF_ERROR(driver->OpenFiles());

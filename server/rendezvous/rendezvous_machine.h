@@ -45,7 +45,7 @@ struct RendezvousMachineOptions {
   // were told.
   std::optional<v1::Membership> membership;
   int64_t told_rounds = 0;
-  absl::Duration elapsed;  // that they took
+  absl::Duration elapsed;  // The duration of those rounds.
   // Whether the coordinator exits with the run, and so has to wait for the
   // sites to download its report.
   bool awaits_downloads = false;

@@ -142,7 +142,7 @@ class RendezvousMachine::Impl {
   absl::Time told_at_ = absl::InfinitePast();
   absl::Time changed_at_ = absl::InfinitePast();  // or said what it waits for
   std::string unfit_;  // why no client fits; empty: some may
-  std::string holds_;  // As Misfits::HoldsText, until the run begins.
+  std::string holds_;  // As Misfits::Explain, until the run begins.
   std::string waits_for_;
   std::string stays_;  // why the membership does, as was said last
   absl::Time timer_ = absl::InfiniteFuture();

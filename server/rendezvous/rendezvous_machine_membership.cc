@@ -103,7 +103,10 @@ void RendezvousMachine::Impl::ResumeIfDue() {
     epochs_.EndAfter(rounds_);
   }
   const std::vector<PeerEntry> before = peers_.entries();
-  // The last round is told again, together with the final average.
+  // The reports of the last moments before a crash are routinely lost.
+  const int64_t reported = LatestRound();
+  const bool has_gap = round - reported > std::max<int64_t>(round / 10, 20);
+  // The last round is reported again, together with the final average.
   RollBackTo(std::min(round, LastRound() - 1));
   peers_.Resume(std::move(plan->members), plan->cut, plan->exact);
   ledger_ = MakeLedger(judged_);
@@ -111,6 +114,10 @@ void RendezvousMachine::Impl::ResumeIfDue() {
   out_.Say(absl::StrCat("resuming after round ", round, " with ",
                         plan->exact ? "all " : "", peers_.peers(),
                         " peers (peer list version ", peers_.epoch(), ")"));
+  if (has_gap) {
+    peers_.NoteLoss(round, absl::StrCat("the metrics of rounds ", reported + 1,
+                                        " to ", round, " were lost"));
+  }
   for (const PeerEntry& entry : peers_.entries()) {
     if (!entry.resumes_from)
       NoteRestart(entry.name, round + 1, "another peer's model");
@@ -173,8 +180,11 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
     return "";
   }
   absl::Time until = absl::InfinitePast();
+  // A peer that has returned needs the others' checkpoints too.
+  const bool all_present = absl::c_all_of(
+      peers_.entries(), [](const auto& e) { return e.lost || e.connected; });
   for (const PeerEntry& entry : peers_.entries()) {
-    if (!entry.lost || peers_.Waits(entry.name)) continue;
+    if (!entry.lost || (peers_.Waits(entry.name) && all_present)) continue;
     if (!entry.keeps_checkpoints() || diverged_.contains(entry.name)) return "";
     until = std::max(until, entry.lost_at + ReturnTime(config));
   }

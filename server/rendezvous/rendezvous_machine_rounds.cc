@@ -248,7 +248,10 @@ void RendezvousMachine::Impl::EndIfDone() {
   if (end->first == v1::FAILED) {
     if (NoneHasAverage(peers_)) out_.Add(effect::OfferAverage{});
   } else if (options_.config.gossip().send_result()) {
-    if (!result_.Advance(LastRound())) return;
+    // Peers of ad_psgd that end early do so after different steps.
+    const bool uneven =
+        peers_.last_round() > 0 && options_.config.gossip().has_ad_psgd();
+    if (!result_.Advance(uneven ? judged_ : LastRound())) return;
     if (const std::string missing = result_.Missing(); !missing.empty()) {
       absl::StrAppend(&end->second, "; but ", missing);
     }
@@ -330,7 +333,7 @@ void RendezvousMachine::Impl::TellStatus() {
     owes_ = true;
   }
   const std::string holds =
-      end_ || peers_.begun() ? "" : registry_.misfits().HoldsText();
+      end_ || peers_.begun() ? "" : registry_.misfits().Explain("");
   if (std::exchange(holds_, holds) != holds) owes_ = true;
   if (!owes_) return;
   if (!end_ && !begins && out_.now < told_at_ + kStatusEvery) return;
@@ -349,7 +352,7 @@ void RendezvousMachine::Impl::TellStatus() {
     status.set_detail("stopping: the peers are computing their average");
   }
   if (!holds_.empty()) {
-    status.set_detail(absl::StrCat(holds_, "; ", status.detail()));
+    status.set_detail(registry_.misfits().Explain(status.detail()));
     status.set_blocked(registry_.misfits().Unwilling() > 0);
   }
   if (!unfit_.empty()) {

@@ -1,11 +1,14 @@
 #include "server/rendezvous/resume_planner.h"
 
 #include <algorithm>
+#include <deque>
 #include <tuple>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/wire/checksum.h"
 #include "server/rendezvous/epoch_keeper.h"
 
 namespace parley {
@@ -35,6 +38,23 @@ std::map<CutId, std::vector<const PeerEntry*>> HoldersOfCuts(
     }
   }
   return holders;
+}
+
+// One of the first peers that has no checkpoint yet can still start over.
+std::optional<v1::PeerCheckpoint> InitialCut(const PeerTable& peers,
+                                             const PeerEntry& entry) {
+  const int index = peers.IndexOf(entry.name);
+  if (peers.epoch() > 0 || index < 0 || !entry.keeps_checkpoints() ||
+      entry.has_checkpoints()) {
+    return std::nullopt;
+  }
+  std::vector<absl::string_view> names;
+  for (const PeerEntry& member : peers.entries()) names.push_back(member.name);
+  v1::PeerCheckpoint cut;
+  cut.set_index(index);
+  cut.set_peers(peers.peers());
+  cut.set_names_hash(Checksum(absl::StrJoin(names, " ")));
+  return cut;
 }
 
 // Those that hold the cut come first, in their order in it.
@@ -79,6 +99,13 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
   for (const auto* entries : {&peers_.waiting(), &peers_.entries()}) {
     for (const PeerEntry& entry : *entries) {
       if (entry.connected && !entry.lost) present.push_back(&entry);
+    }
+  }
+  std::deque<PeerEntry> at_start;
+  for (const PeerEntry*& entry : present) {
+    if (const auto cut = InitialCut(peers_, *entry)) {
+      *at_start.emplace_back(*entry).status->add_checkpoint() = *cut;
+      entry = &at_start.back();
     }
   }
   if (std::optional<Plan> plan = FindWholeCut(present)) return plan;

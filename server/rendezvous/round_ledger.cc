@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "common/report/evaluations.h"
+#include "common/report/gossip_watch.h"
 #include "common/report/measured_peers.h"
 #include "server/rendezvous/peer_evaluations.h"
 
@@ -157,7 +158,8 @@ std::optional<RoundReport> RoundLedger::TakeLast() {
     last = Tell(round, open);
   } else if (told_ < rounds_) {
     last.emplace();
-    last->round = rounds_;
+    // Peers that are not in step may have ended early.
+    last->round = in_step_ ? rounds_ : told_ + 1;
   } else {
     return std::nullopt;
   }
@@ -231,11 +233,15 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
   told.metrics[kUsedEdges] = static_cast<double>(used);
   told.metrics[kLostEdges] = static_cast<double>(lost);
   // Over what a peer may have told under the same names.
-  for (const char* name :
-       {kMassAdded, kSumAdded, kBalanceError, kRowsRatio, kHeldOutOfAverage}) {
+  for (const char* name : {kMassAdded, kSumAdded, kBalanceError, kRowsRatio,
+                           kPeerRows, kFinishedPeers, kHeldOutOfAverage}) {
     told.metrics.erase(name);
   }
   NoteUnequalRows(rows, &told);
+  const auto finished = absl::c_count_if(
+      latest_, [this](const auto& peer) { return peer.second == rounds_; });
+  if (!in_step_ && finished > 0 && round < rounds_)
+    told.metrics[kFinishedPeers] = static_cast<double>(finished);
   if (of_average && !told.held_out.empty()) told.metrics[kHeldOutOfAverage] = 1;
   for (const auto& [name, value] : Audit(reports)) told.metrics[name] = value;
   told.seconds = {{"round", seconds}};

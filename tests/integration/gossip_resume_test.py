@@ -24,7 +24,7 @@ TRACKING = "gradient_tracking {} topology { ring {} }"
 
 def has_stable_checkpoint(folder):
     """A peer deletes the checkpoint of round 0 once all peers have a later one."""
-    files = [file.name for file in folder.glob("**/checkpoint-*")]
+    files = [file.name for file in folder.glob("**/checkpoint-*") if not file.suffix]
     return files and "checkpoint-0-0" not in files
 
 
@@ -92,6 +92,7 @@ class ConsortiumTest(ConsortiumCase):
                 stopped_after = reached
                 self.call("parley submit --resume ring-1")
         self.assertEqual([line["round"] for line in rounds_of(run)], list(range(1, reached + 1)))
+        self.assertTrue((run / "earlier-model.safetensors").exists())
         self.assertIn(f"resuming after round {stopped_after} with all 2 peers",
                       (self.folder / "1.log").read_text())
 
@@ -154,8 +155,32 @@ class ResumeTest(PeersTest):
         shutil.rmtree(self.folder / "simulated")
         self.assertEqual(self.listed_models(4), {self.simulated()})
 
+    def test_listed_peers_resume_if_one_has_a_later_checkpoint(self):
+        self.write(3, gossip=TRACKING, rounds=ROUNDS, extra=EVERY)
+        self.start_until_checkpoint(3)
+        for i in range(3):
+            shutil.copytree(self.folder_of(i), self.folder / f"before-{i}")
+        before = len(rounds_of(self.folder_of(0)))
+        for i in range(3):
+            self.start_listed(i)
+        with self.slowed(0, 1, 2):
+            later = "checkpoints/checkpoint-1-*0"
+            self.wait_until(lambda: len(rounds_of(self.folder_of(0))) > before
+                            and any(self.folder_of(0).glob(later)), "a later checkpoint")
+            for i in range(3):
+                self.kill(i)
+        # The power fails after the first peer has saved, and before the others have.
+        for file in self.folder_of(0).glob(later):
+            shutil.copy(file, self.folder / "before-0/checkpoints")
+        for i in range(3):
+            shutil.rmtree(self.folder_of(i))
+            (self.folder / f"before-{i}").rename(self.folder_of(i))
+            self.start_listed(i)
+        self.ends_well(0, 1, 2)
+        self.assertEqual(self.listed_models(3), {self.simulated()})
+
     def test_listed_peer_without_its_folder_copies_a_model(self):
-        self.write(3, rounds=ROUNDS, extra=EVERY)
+        self.write(3, gossip=TRACKING + " weights: ROWS", rounds=ROUNDS, extra=EVERY)
         self.start_until_checkpoint(3)
         shutil.rmtree(self.folder_of(1))
         for i in range(3):
@@ -209,6 +234,33 @@ class ResumeTest(PeersTest):
                          "the time limit stop.wall_seconds was reached")
         self.assertIn("test_set", rounds_of(self.folder / "run")[-1])
         self.assertTrue((self.folder / "run/model.safetensors").exists())
+        last = rounds_of(self.folder / "run")[-1]["round"]
+        self.assertLess(last, 10**8)
+        self.parley("run", "--resume", "run", "--set", f"stop.rounds={last + 20}",
+                    "--set", "stop.wall_seconds=0")
+        self.assertEqual([line["round"] for line in rounds_of(self.folder / "run")],
+                         list(range(1, last + 21)))
+
+    def test_rows_are_counted_again_on_resuming(self):
+        def train(rounds, *counts):
+            self.write(2, gossip="exact_average {} weights: ROWS", rounds=rounds, own_data=True)
+            for i, count in enumerate(counts):
+                self.start_listed(i, "--data", f"libsvm:{self.write_rows(f'{i}.txt', [i], count)}")
+            self.ends_well(0, 1)
+
+        self.list_peers(2)
+        train(2, 100, 100)
+        for i in range(2):
+            shutil.copytree(self.folder_of(i), self.folder / f"before-{i}")
+        train(3, 100, 20)
+        self.assertIn("rows changed from 100 to 20 in round 3", self.log(1))
+        # The first peer's rows are the same, so only their weight changes its step.
+        added = rounds_of(self.folder_of(0))[2]["metrics"]["sum_added"]
+        for i in range(2):
+            shutil.rmtree(self.folder_of(i))
+            (self.folder / f"before-{i}").rename(self.folder_of(i))
+        train(3, 100, 100)
+        self.assertNotEqual(rounds_of(self.folder_of(0))[2]["metrics"]["sum_added"], added)
 
     def test_patience_stops_processes_and_the_simulator_alike(self):
         self.write(4, rounds=500, extra="evaluation { every: 2 }")

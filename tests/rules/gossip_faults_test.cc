@@ -441,10 +441,7 @@ TEST(GossipCheckpoint, EveryCheckpoint) {
   for (int index = 1; index < count; ++index) CheckCheckpoint(index);
 }
 
-// This fails: until all peers have saved their initial states, no cut is whole.
-// A peer that crashes before that joins with another's model, and a blackout
-// can make the run fail.
-TEST(GossipCheckpoint, DISABLED_InitialState) { CheckCheckpoint(0); }
+TEST(GossipCheckpoint, InitialState) { CheckCheckpoint(0); }
 
 // The best round is before the cut, so only the checkpoints hold its model.
 TEST(GossipResume, KeepsTheBestRound) {
@@ -540,6 +537,19 @@ TEST(GossipResume, PeersOutliveTheCoordinator) {
   ASSERT_TRUE(RunToRound(*run, 10));
   run->CrashCoordinator();
   ASSERT_OK(run->StartCoordinator());
+  ExpectUndisturbed(Complete(*run), expected, Gaps::kAllowed);
+}
+
+// The other peers take longer to reconnect than the one that has restarted.
+TEST(GossipResume, PeerRestartsWithTheCoordinator) {
+  const Reference& expected = ReferenceOf(kLong);
+  const auto run = Launch(kLong);
+  ASSERT_TRUE(RunToRound(*run, 10));
+  run->CrashCoordinator();
+  run->CrashSite("west", Crash::kKill);
+  run->RunFor(absl::Seconds(10));
+  ASSERT_OK(run->StartCoordinator());
+  StartPeer(*run, "west");
   ExpectUndisturbed(Complete(*run), expected, Gaps::kAllowed);
 }
 

@@ -24,6 +24,7 @@
 #include "common/files/safetensors.h"
 #include "common/report/conservation.h"
 #include "common/report/evaluations.h"
+#include "common/report/gossip_watch.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "common/report/run_warnings.h"
@@ -362,6 +363,10 @@ class Recorder {
           ContractionInRound(options_.config, report.round, *rho_);
     }
     NoteUnequalRows(round.rows, &report);
+    if (!in_step_ && !IsLast(number) && rounds_.contains(last_round_)) {
+      report.metrics[kFinishedPeers] =
+          static_cast<double>(rounds_[last_round_].models.count());
+    }
     AddTraffic({}, &report);
     // All that are simulated live to the end.
     report.metrics.merge(AuditConservation(round.books, {}, in_step_));
@@ -372,7 +377,7 @@ class Recorder {
     const ParameterVector& model = round.average ? *round.average : mean_;
     if (Evaluates(number))
       Evaluate(model, settings_.evaluates_average(), &round);
-    // The mean costs nothing here, so it is evaluated unless the run objects.
+    // The mean costs nothing here, so it is evaluated by default.
     if (const v1::Gossip& gossip = options_.config.gossip();
         gossip.has_evaluate_average() && !gossip.evaluate_average()) {
       report.test_set = {};

@@ -168,7 +168,7 @@ absl::Status CheckpointStore::Commit(const v1::PeerCheckpoint& head,
     MutexLock lock(mu_);
     std::erase_if(heads_, [&](const auto& h) { return SameCut(h, head); });
     heads_.insert(absl::c_upper_bound(heads_, head, IsOlder), head);
-    // Ballots that epochs interrupt leave files behind. The oldest is stable.
+    // Ballots that epochs interrupt leave files behind. Keep the oldest.
     if (std::ssize(heads_) > kMaxPeerCheckpoints / 2) surplus = heads_[1];
   }
   RemoveIf([&](const auto& h) { return SameCut(h, surplus); });
@@ -181,7 +181,8 @@ absl::Status CheckpointStore::Load(const v1::PeerCheckpoint& head,
   StateReader reader(file.get());
   if (reader.Head().round() > 0) visit(reader);
   PARLEY_RETURN_IF_ERROR(reader.Finish());
-  RemoveIf([&](const auto& h) { return !SameCut(h, head); });
+  // Earlier ones stay, because the other peers may lack this one.
+  RemoveIf([&](const auto& h) { return IsOlder(head, h); });
   return SyncFolder(folder_);
 }
 

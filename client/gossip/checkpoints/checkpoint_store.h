@@ -27,7 +27,7 @@ class CheckpointStore {
 
   // Reads all checkpoints in `folder`, which need not exist, and sets damaged
   // ones aside with a warning. `on_change` may be null; it is called without a
-  // lock whenever List changes. Returns any error of the file system.
+  // lock whenever List may have changed. Returns any error of the file system.
   static absl::StatusOr<std::unique_ptr<CheckpointStore>> Open(
       std::string folder, OnChange on_change = nullptr);
 
@@ -35,12 +35,12 @@ class CheckpointStore {
   std::vector<v1::PeerCheckpoint> List() const;
 
   // Writes a file without waiting for the disk. It is a checkpoint only after
-  // Commit, which does wait, and for which the state is free to change.
+  // Commit, which does wait. The state may change during Commit.
   absl::StatusOr<std::unique_ptr<FileReplacer>> Write(
       const v1::PeerCheckpoint& head, Visit visit) const;
   absl::Status Commit(const v1::PeerCheckpoint& head, FileReplacer& file);
 
-  // Reads the state, and deletes all other checkpoints, since the run continues
+  // Reads the state, and deletes all later checkpoints, since the run continues
   // from this one. Returns DataLoss if the file is damaged or is for another
   // model or algorithm.
   absl::Status Load(const v1::PeerCheckpoint& head, Visit visit);

@@ -18,16 +18,18 @@ std::optional<ResumePoint> Reconcile(const ResumePoint& own,
   const int64_t floor = own.joins_after.value_or(0);
   const ResumePoint joining = {hello.epoch(), theirs.round(),
                                std::max(floor, theirs.oldest())};
-  // Peers of 0.5 and earlier cannot go back.
-  if (!hello.has_resume_point()) {
-    if (same) return std::nullopt;
-    // If this peer has saved anything, nobody may make it go back to that.
-    return ResumePoint{hello.epoch(), 0, kMaxNumber};
-  }
   const int64_t oldest = std::max(floor, rounds.empty() ? 0 : rounds.front());
   const int64_t newest = std::max(floor, rounds.empty() ? 0 : rounds.back());
+  // Peers of 0.5 and earlier cannot go back, so a peer that has just restarted
+  // follows one that is ahead. The maximum makes other such peers do the same.
+  if (!hello.has_resume_point()) {
+    if (same || newest > own.round || hello.round() < own.round)
+      return std::nullopt;
+    return ResumePoint{hello.epoch(), 0, kMaxNumber};
+  }
   if (newest < theirs.oldest()) {
-    if (same && own.joins_after) return std::nullopt;
+    if (same && (own.joins_after || theirs.oldest() == kMaxNumber))
+      return std::nullopt;
     return joining;
   }
   const bool prevails =

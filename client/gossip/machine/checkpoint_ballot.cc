@@ -31,6 +31,8 @@ CheckpointBallot::CheckpointBallot(const Context* context,
 }
 
 void CheckpointBallot::OnRoundEnded(bool savable) {
+  // A longer run must not take the final average for a round of training.
+  if (context_.rounds.IsFinal()) return;
   ended_ = context_.round();
   ++measured_rounds_;
   const bool last = ended_ == context_.rounds.training_rounds();
@@ -52,7 +54,9 @@ void CheckpointBallot::OnBallot(const v1::PeerBallot& received) {
   const auto in_range = [](int64_t n) { return n >= 0 && n < kMaxRound; };
   if (received.voters().size() != ballot_.voters().size() ||
       !in_range(received.number()) || !in_range(received.round()) ||
-      !in_range(received.next())) {
+      !in_range(received.next()) || !in_range(received.stable()) ||
+      static_cast<unsigned char>(received.voters().back()) >>
+          ((context_.epoch.peers() - 1) % 8 + 1)) {
     return;
   }
   active_ = true;
@@ -151,7 +155,7 @@ int64_t CheckpointBallot::Propose() {
       every > 0) {
     return (earliest + every - 1) / every * every;
   }
-  // After a pause, this is too low only once.
+  // A pause shortens only the next interval.
   const double in_interval =
       static_cast<double>(rounds) *
       absl::FDivDuration(pace_.interval(),

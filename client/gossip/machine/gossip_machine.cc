@@ -113,6 +113,7 @@ void GossipMachine::OnMessage(int peer, const v1::PeerMessage& message) {
   // These do not show that the neighbour's round makes progress.
   if (message.has_ballot()) return ballot_.OnBallot(message.ballot());
   if (message.has_rows()) {
+    links_.OnMessage(peer, message);
     if (auto news = weigher_.Merge(message.rows()))
       links_.dialer().Broadcast(*news);
     return;

@@ -74,10 +74,10 @@ class NeighbourLinks {
   // Returns the latest round of any required neighbour that is up, or 0. For
   // one that requests no payload, `lead` is added to the round it last stated.
   int64_t LatestRound(int lead) const;
-  // Returns whether a required neighbour has ever reported a round after 1.
   // Returns the number of peers, with this one, that its links do not show to
   // be gone.
   int MostReachable() const;
+  // Returns whether a required neighbour has ever been past the first round.
   bool saw_second_round() const { return saw_second_round_; }
 
  private:

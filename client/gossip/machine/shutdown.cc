@@ -29,6 +29,8 @@ std::optional<int64_t> Shutdown::RetryRound() {
        {context_.epoch.successor(), context_.epoch.predecessor()}) {
     const Neighbour& n = links_.Get(peer);
     if (!n.up || n.left) return std::nullopt;
+    // A failed attempt closes the link, and then only the hello has the round.
+    round = std::max(round, n.round);
     if (n.ready &&
         (n.ready->use() == v1::AVERAGE || n.ready->use() == v1::ALL_TO_ALL)) {
       round = std::max(round, n.ready->round());

@@ -201,7 +201,9 @@ void PairwiseMachine::MaybeSave() {
                        ? every > 0 && step_ % every == 0 &&
                              save_at_ != absl::InfiniteFuture()
                        : now_ >= save_at_;
-  const bool last = step_ == options_.rounds || ends_early_ || leaving_;
+  // A peer that is about to pause may be stopped before its next step.
+  const bool last =
+      step_ == options_.rounds || ends_early_ || leaving_ || HasTooFewPeers();
   if (!options_.saves || (!due && !last)) return;
   save_at_ = absl::InfiniteFuture();
   Do(gossip_effect::Save{step_});

@@ -193,7 +193,7 @@ class PairwiseMachine {
                                            false};
   RowWeigher weigher_{options_};
   CheckpointPace pace_{options_.model_bytes};
-  absl::Time save_at_ = absl::InfiniteFuture();  // It is that while it saves.
+  absl::Time save_at_ = absl::InfiniteFuture();  // Also during a save.
   bool trained_ = false;
   bool mixing_ = false;
   std::optional<Want> want_;

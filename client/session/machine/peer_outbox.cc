@@ -5,7 +5,7 @@
 namespace parley {
 
 void PeerOutbox::Add(v1::PeerReport report) {
-  // The coordinator's verdict pays for this message.
+  // The peer is blocked, so this report skips the rate limit.
   if (report.awaits_verdict()) not_before_ = absl::InfinitePast();
   reports_.push_back(std::move(report));
   if (reports_.size() <= kMaxReports) return;

@@ -171,7 +171,7 @@ std::optional<PeerRelay::Departure> PeerRelay::OnEnded(
   done_at_ = step_->now();
   averaged_ = event.done->averaged();
   outbox_.SetDone(*std::move(event.done));
-  step_->Log(LogLevel::kInfo, "completed all rounds");
+  step_->Log(LogLevel::kInfo, "completed the last round");
   return std::nullopt;
 }
 
@@ -219,7 +219,7 @@ std::string PeerRelay::Describe() const {
     case Stage::kLeaving:
       return "finishing a last round before leaving";
     case Stage::kDone:
-      return "completed all rounds; waiting for the other peers";
+      return "completed the last round; waiting for the other peers";
     default:
       return "";
   }

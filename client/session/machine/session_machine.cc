@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "client/session/machine/message_check.h"
 #include "client/tasks/failure_marks.h"
@@ -14,9 +15,13 @@ namespace parley {
 
 using session_internal::LinkState;
 
+// Marks the status of a peer whose run has been stopped or has failed.
+constexpr char kMayResume[] = "parley/may-resume";
+
 bool MayBeTemporary(const absl::Status& status) {
-  return absl::IsNotFound(status) || absl::IsDataLoss(status) ||
-         absl::IsUnknown(status) || absl::IsResourceExhausted(status);
+  return status.GetPayload(kMayResume) || absl::IsNotFound(status) ||
+         absl::IsDataLoss(status) || absl::IsUnknown(status) ||
+         absl::IsResourceExhausted(status);
 }
 
 SessionMachine::SessionMachine(SessionMachineOptions options, Rng jitter)
@@ -320,8 +325,11 @@ void SessionMachine::OnGoodbye(const std::string& run,
     request_.ForgetRefusals();
     return Disconnect(text);
   }
-  Exit(link_.exit_status().ok() ? absl::FailedPreconditionError(text)
-                                : link_.exit_status());
+  absl::Status status = absl::FailedPreconditionError(text);
+  if (link_.Is(LinkState::kJoined) && run_.config().has_gossip()) {
+    status.SetPayload(kMayResume, {});
+  }
+  Exit(link_.exit_status().ok() ? status : link_.exit_status());
 }
 
 void SessionMachine::OnRunMessage(v1::ServerMessage message) {

@@ -101,147 +101,143 @@ Feature AlgorithmFeature(const google::protobuf::FieldDescriptor& field) {
   return feature;
 }
 
+constexpr char kAverages[] = "it averages all peers' models of a round";
+
+// The settings that decide what the result is, and who sees it.
+std::vector<Feature> ResultFeatures() {
+  return {
+      {.setting = {"gossip.weights",
+                   [](Run r) {
+                     return r.gossip().weights() == v1::Gossip::ROWS;
+                   },
+                   "ROWS"},
+       .needs = kNone,
+       .removes = kNone,
+       .capability = Capability{By::kProgram},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone,
+       .excludes = {{"gossip.clipped_gossip",
+                     "a faulty peer could claim any number of rows"}}},
+
+      // CountGossip counts the traffic and the memory. A run that only
+      // has a target admits older peers, and then judges the peers'
+      // own models.
+      {.setting = {"gossip.evaluate_average",
+                   [](Run r) { return r.gossip().evaluate_average(); }},
+       .needs = Claims{{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}},
+       .removes = kNone,
+       .capability =
+           Capability{.by = By::kProgram,
+                      .advice = ". The best round and stop.patience need it",
+                      .when =
+                          [](Run r) {
+                            return r.gossip().evaluate_average() ||
+                                   (r.has_gossip() && RanksRounds(r));
+                          }},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      {.setting = {"gossip.send_result",
+                   [](Run r) { return r.gossip().send_result(); }},
+       .needs = Claims{{kGlobalAverage, "it sends the final average"}},
+       .removes = kNone,
+       .capability = Capability{By::kProgram},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+  };
+}
+
 }  // namespace
 
 std::vector<Feature> GossipFeatures() {
-  static constexpr char kAverages[] =
-      "it averages all peers' models of a round";
   static constexpr char kReadsAll[] =
       "it reads all rows and each client's own update";
   static constexpr char kSameStart[] =
       "it assumes that all updates start from the same model";
-  std::vector<Feature>
-      table = {{.setting = {"gossip", [](Run r) { return r.has_gossip(); }},
-                .needs = kNone,
-                .removes =
-                    Claims{{kCoordinator,
-                            "gossip peers run their rounds and exchange their "
-                            "models on their own"}},
-                .capability = kNone,
-                .sends = Disclosures{{Topic::kEachRound, ModelsToPeers}},
-                .keeps_state = kNone,
-                .cost = kNone},
+  std::vector<Feature> table = {
+      {.setting = {"gossip", [](Run r) { return r.has_gossip(); }},
+       .needs = kNone,
+       .removes = Claims{{kCoordinator,
+                          "gossip peers run their rounds and exchange their "
+                          "models on their own"}},
+       .capability = kNone,
+       .sends = Disclosures{{Topic::kEachRound, ModelsToPeers}},
+       .keeps_state = kNone,
+       .cost = kNone},
 
-               Constraint(
-                   {"gossip.average_every",
-                    [](Run r) { return r.gossip().average_every() > 0; }},
-                   {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
+      Constraint({"gossip.average_every",
+                  [](Run r) { return r.gossip().average_every() > 0; }},
+                 {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
 
-               // AlgorithmTraits counts the memory of the momentum.
-               {.setting = {"gossip.outer",
-                            [](Run r) { return r.gossip().has_outer(); }},
-                .needs = kNone,
-                .removes = Claims{{kRunningStatistics,
-                                   "the outer step would corrupt them",
-                                   "remove it, or use a model without them"}},
-                .capability = Capability{By::kProgram},
-                .sends = kNone,
-                .keeps_state = kNone,
-                .cost = kNone},
+      // AlgorithmTraits counts the memory of the momentum.
+      {.setting = {"gossip.outer",
+                   [](Run r) { return r.gossip().has_outer(); }},
+       .needs = kNone,
+       .removes =
+           Claims{{kRunningStatistics, "the outer step would corrupt them",
+                   "remove it, or use a model without them"}},
+       .capability = Capability{By::kProgram},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
 
-               {.setting = {"gossip.keep_ensemble",
-                            [](Run r) { return r.gossip().keep_ensemble(); }},
-                .needs =
-                    Claims{{kGlobalAverage,
-                            "it saves the models before the final average"}},
-                .removes = kNone,
-                .capability = Capability{By::kProgram, {kPeerModelsFeature}},
-                .sends = kNone,
-                .keeps_state = kNone,
-                .cost = kNone},
+      {.setting = {"gossip.keep_ensemble",
+                   [](Run r) { return r.gossip().keep_ensemble(); }},
+       .needs = Claims{{kGlobalAverage,
+                        "it saves the models before the final average"}},
+       .removes = kNone,
+       .capability = Capability{By::kProgram, {kPeerModelsFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
 
-               {.setting = {"gossip.weights",
-                            [](Run r) {
-                              return r.gossip().weights() == v1::Gossip::ROWS;
-                            },
-                            "ROWS"},
-                .needs = kNone,
-                .removes = kNone,
-                .capability = Capability{By::kProgram},
-                .sends = kNone,
-                .keeps_state = kNone,
-                .cost = kNone,
-                .excludes = {{"gossip.clipped_gossip",
-                              "a faulty peer could claim any number of rows"}}},
-
-               // CountGossip counts the traffic and the memory. A run that only
-               // has a target admits older peers, and then judges the peers'
-               // own models.
-               {.setting = {"gossip.evaluate_average",
-                            [](Run r) {
-                              return r.gossip().evaluate_average();
-                            }},
-                .needs = Claims{{kPeersInStep, kAverages},
-                                {kGlobalAverage, kAverages}},
-                .removes = kNone,
-                .capability =
-                    Capability{
-                        .by = By::kProgram,
-                        .advice = ". The best round and stop.patience need it",
-                        .when =
-                            [](Run r) {
-                              return r.gossip().evaluate_average() ||
-                                     (r.has_gossip() && RanksRounds(r));
-                            }},
-                .sends = kNone,
-                .keeps_state = kNone,
-                .cost = kNone},
-
-               {.setting = {"gossip.send_result",
-                            [](Run r) { return r.gossip().send_result(); }},
-                .needs = Claims{{kGlobalAverage, "it sends the final average"}},
-                .removes = kNone,
-                .capability = Capability{By::kProgram},
-                .sends = kNone,
-                .keeps_state = kNone,
-                .cost = kNone},
-
-               ClientOption(
-                   {"start.random.per_peer",
+      ClientOption({"start.random.per_peer",
                     [](Run r) { return r.start().random().per_peer(); }},
                    {By::kProgram}),
 
-               // MeasuringBytes gives the memory of the one peer that measures.
-               {.setting = {"diagnostics.average_direction",
-                            [](Run r) {
-                              return r.diagnostics().has_average_direction();
-                            }},
-                .needs = Claims{{kPeersInStep, kAverages},
-                                {kGlobalAverage, kAverages},
-                                {kBuiltinTrainer,
-                                 "it needs the loss and its gradient at other "
-                                 "parameters",
-                                 "use a built-in or exported model"}},
-                .removes = kNone,
-                .capability = Capability{By::kTrainer, {kPeerModelsFeature}},
-                .sends = kNone,
-                .keeps_state = kNone,
-                .cost = kNone},
-               // Clients of 0.2 measure only built-in models.
-               ClientOption({"diagnostics.average_direction.exported",
-                             [](Run r) {
-                               return r.diagnostics().has_average_direction() &&
-                                      r.model().has_exported();
-                             }},
-                            {By::kTrainer}),
+      // MeasuringBytes gives the memory of the one peer that measures.
+      {.setting = {"diagnostics.average_direction",
+                   [](Run r) {
+                     return r.diagnostics().has_average_direction();
+                   }},
+       .needs = Claims{{kPeersInStep, kAverages},
+                       {kGlobalAverage, kAverages},
+                       {kBuiltinTrainer,
+                        "it needs the loss and its gradient at other "
+                        "parameters",
+                        "use a built-in or exported model"}},
+       .removes = kNone,
+       .capability = Capability{By::kTrainer, {kPeerModelsFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+      // Clients of 0.2 measure only built-in models.
+      ClientOption({"diagnostics.average_direction.exported",
+                    [](Run r) {
+                      return r.diagnostics().has_average_direction() &&
+                             r.model().has_exported();
+                    }},
+                   {By::kTrainer}),
 
-               {.setting =
-                    {"diagnostics.direction_gap",
-                     [](Run r) { return r.diagnostics().has_direction_gap(); }},
-                .needs = Claims{{kCoordinator, "it measures the global model"},
-                                {kModelUpdates, "it measures updates"},
-                                {kIndividualUpdates, kReadsAll},
-                                {kNoiselessReports, kReadsAll},
-                                {kSynchronousRounds, kSameStart},
-                                {kCurrentModel, kSameStart},
-                                {kEqualRows,
-                                 "it assumes that all rows count equally"}},
-                .removes = kNone,
-                .capability = kNone,
-                .sends = kNone,
-                .keeps_state = kNone,
-                // The reference, the drift and centralized descent.
-                .cost = Cost{.coordinator_float64_vectors = 8}}};
+      {.setting = {"diagnostics.direction_gap",
+                   [](Run r) { return r.diagnostics().has_direction_gap(); }},
+       .needs = Claims{{kCoordinator, "it measures the global model"},
+                       {kModelUpdates, "it measures updates"},
+                       {kIndividualUpdates, kReadsAll},
+                       {kNoiselessReports, kReadsAll},
+                       {kSynchronousRounds, kSameStart},
+                       {kCurrentModel, kSameStart},
+                       {kEqualRows, "it assumes that all rows count equally"}},
+       .removes = kNone,
+       .capability = kNone,
+       .sends = kNone,
+       .keeps_state = kNone,
+       // The reference, the drift and centralized descent.
+       .cost = Cost{.coordinator_float64_vectors = 8}}};
+  for (Feature& feature : ResultFeatures()) table.push_back(std::move(feature));
   for (const auto* field : ChoicesOf<v1::Gossip>("algorithm")) {
     table.push_back(AlgorithmFeature(*field));
   }

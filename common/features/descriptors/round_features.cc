@@ -57,6 +57,7 @@ void AddCohortFeatures(std::vector<Feature>& table) {
   const google::protobuf::Descriptor& cohort = *v1::Cohort::descriptor();
   for (int i = 0; i < cohort.field_count(); ++i) {
     const google::protobuf::FieldDescriptor* const field = cohort.field(i);
+    if (field->name() == "min") continue;
     if (field->name() == "clients" || field->name() == "label") continue;
     const auto is_set = [field](Run r) {
       const auto& reflection = *v1::Cohort::GetReflection();
@@ -66,9 +67,7 @@ void AddCohortFeatures(std::vector<Feature>& table) {
     table.push_back(Constraint(
         {"cohort." + std::string(field->name()), is_set},
         {{kCoordinator, "it says how a coordinator fills its rounds"}}));
-    if (field->name() == "min") {
-      table.pop_back();
-    } else if (field->name() == "min_to_continue") {
+    if (field->name() == "min_to_continue") {
       table.back().needs = kNone;
       table.back().removes = Claims{kLeavesClientsOut};
     } else if (field->name() == "check_in_seconds") {

@@ -5,6 +5,7 @@ const GOSSIP_METRICS = ["consensus", "contraction", "rho", "neighbour_distance",
                         "used_edges", "lost_edges", "mass", "conservation_error", "in_doubt",
                         "written_off", "mass_in_flight", "mass_added", "sum", "sum_written_off",
                         "sum_in_flight", "sum_added", "balance_error", "models", "rows_ratio",
+                        "peer_rows", "finished_peers",
                         "held_out_of_average"];
 const isGossip = (run) => run.gossip !== null;
 const allGossip = (runs) => runs.length > 0 && runs.every(isGossip);

@@ -44,16 +44,17 @@ class CheckpointStoreTest : public ::testing::Test {
       CheckpointStore::Open(folder_).value();
 };
 
-TEST_F(CheckpointStoreTest, LoadsOneAndDeletesOthers) {
+TEST_F(CheckpointStoreTest, LoadsOneAndDeletesLaterOnes) {
+  Save(0, 5);
   const v1::PeerCheckpoint head = Save(0, 10);
   Save(0, 20);
   ParameterVector longer(DType::kFloat64, 3), x(DType::kFloat64, 2);
   EXPECT_TRUE(absl::IsDataLoss(
       store_->Load(head, [&](StateVisitor& v) { v.Vector(&longer); })));
-  EXPECT_THAT(Rounds(), ElementsAre(10, 20));
+  EXPECT_THAT(Rounds(), ElementsAre(5, 10, 20));
   EXPECT_OK(store_->Load(head, [&](StateVisitor& v) { v.Vector(&x); }));
   EXPECT_THAT(ToVector(x), ElementsAre(1.5, 10));
-  EXPECT_THAT(Rounds(), ElementsAre(10));
+  EXPECT_THAT(Rounds(), ElementsAre(5, 10));
 }
 
 TEST_F(CheckpointStoreTest, PrunesOnlyIfStableOneIsHere) {

@@ -23,13 +23,14 @@ struct Peer {
     stated.set_newest(point.joins_after ? *point.joins_after : rounds.back());
     return hello;
   }
-  // Returns whether it starts again, which leaves it at most one checkpoint.
+  // Returns whether it starts again.
   bool Meet(const Peer& other) {
     const auto next = Reconcile(point, rounds, other.Hello());
     if (!next) return false;
     point = *next;
-    rounds.clear();
-    if (!point.joins_after) rounds = {point.round};
+    std::erase_if(rounds, [this](int64_t round) {
+      return point.joins_after || round > point.round;
+    });
     return true;
   }
 };
@@ -77,9 +78,21 @@ TEST(ResumePoint, StalePeersJoinWithoutTakingOthersBack) {
 
 TEST(ResumePoint, FollowsPeersOfEarlierReleases) {
   EXPECT_FALSE(Reconcile({0, 0}, {0}, v1::PeerHello()));
-  const auto next = Reconcile({1, 20}, {20}, v1::PeerHello());
+  v1::PeerHello running;
+  running.set_round(25);
+  const auto next = Reconcile({1, 20}, {20}, running);
   ASSERT_TRUE(next && next->joins_after);
   EXPECT_EQ(next->epoch, 0);
+  // A peer that has kept running keeps its model.
+  EXPECT_FALSE(Reconcile({0, 0}, {20}, Peer{*next, {}}.Hello()));
+}
+
+TEST(ResumePoint, KeepsCheckpointsIfPeerOfEarlierReleaseStartsOver) {
+  v1::PeerHello restarted;
+  restarted.set_round(1);
+  EXPECT_FALSE(Reconcile({1, 20}, {20}, restarted));
+  restarted.set_round(50);  // It has trained alone.
+  EXPECT_FALSE(Reconcile({1, 20}, {20, 30}, restarted));
 }
 
 }  // namespace

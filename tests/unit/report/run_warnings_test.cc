@@ -95,5 +95,32 @@ TEST(RunWarningsTest, NamesMeasuresThatNeverArrived) {
             "f1\nstop.auc had no effect, because no evaluation reported auc");
 }
 
+// The warnings of a gossip run whose rounds have these values of a metric.
+std::string WarningsOfPeers(const std::vector<std::string>& peers,
+                            const std::string& metric,
+                            const std::vector<double>& values) {
+  v1::RunConfig config;
+  config.mutable_gossip();
+  RunWarnings warnings(config);
+  for (size_t i = 0; i < values.size(); ++i) {
+    RoundReport report;
+    report.round = static_cast<int64_t>(i) + 1;
+    report.asked = report.counted = peers;
+    if (values[i] > 0) report.metrics[metric] = values[i];
+    warnings.Add(report);
+  }
+  return absl::StrJoin(warnings.Get(), "\n");
+}
+
+TEST(RunWarningsTest, SaysWhatAGossipRunHasLeftOut) {
+  EXPECT_THAT(WarningsOfPeers({"a", "b"}, kPeerRows, {9, 9, 7, 7}),
+              testing::HasSubstr("rows changed from 9 to 7 in round 3"));
+  EXPECT_EQ(WarningsOfPeers({"a", "b"}, kPeerRows, {9, 7, 9, 7}), "");
+  EXPECT_THAT(WarningsOfPeers({"a"}, kLostEdges, {0, 1, 2}),
+              testing::HasSubstr("failed in 2 of 3 rounds"));
+  EXPECT_THAT(WarningsOfPeers({"a", "b"}, kFinishedPeers, {0, 0, 1, 0}),
+              testing::HasSubstr("took 1 of its 4 steps after another"));
+}
+
 }  // namespace
 }  // namespace parley

@@ -120,12 +120,15 @@ absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
   for (const std::string& run : runs) {
     if (!request.resume) PARLEY_RETURN_IF_ERROR(StopRestoredRun(*queue, run));
   }
-  return absl::StrCat(notes,
-                      request.resume
-                          ? "- These runs will resume: "
-                          : "- These runs may have continued after the backup, "
-                            "so they are now stopped; submit them again: ",
-                      absl::StrJoin(runs, ", "), ".\n");
+  return absl::StrCat(
+      notes,
+      request.resume ? "- These runs will resume: "
+                     : "- These runs may have continued after the backup, "
+                       "so they are now stopped; submit them again: ",
+      absl::StrJoin(runs, ", "), ".\n",
+      request.resume
+          ? ""
+          : "  `parley submit --resume RUN` continues a gossip run.\n");
 }
 
 absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request,

@@ -289,7 +289,11 @@ absl::StatusOr<SourcedModel> ReadModel(const AdminTarget& target,
   if (chosen && choice.prefers_chosen) {
     absl::StatusOr<SourcedModel> model = read(true);
     if (!absl::IsNotFound(model.status())) return model;
-    LogWarning("using the latest model, because ", model.status().message());
+    absl::StatusOr<SourcedModel> latest = read(choice.best);
+    if (latest.ok()) {
+      LogWarning("using the latest model, because ", model.status().message());
+    }
+    return latest;
   } else if (chosen) {
     LogWarning(
         "using the latest model, although the run's result is its best round; "

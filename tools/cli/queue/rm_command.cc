@@ -9,7 +9,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/clock.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
@@ -22,27 +21,16 @@
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
 #include "tools/cli/local/run_folder.h"
+#include "tools/cli/queue/closing_run.h"
 
 namespace parley {
 namespace {
 
-// A run that has just ended may need a moment to close its files.
-constexpr absl::Duration kRemovalPatience = absl::Seconds(30);
-
 absl::StatusOr<uint64_t> AskToRemove(const AdminTarget& target,
                                      const std::string& run) {
   CoordinatorConnection coordinator(target);
-  const absl::Time deadline = absl::Now() + kRemovalPatience;
-  absl::Duration pause = absl::Milliseconds(50);
-  while (true) {
-    absl::StatusOr<uint64_t> bytes =
-        coordinator.Call(&AdminClient::Remove, run);
-    if (!absl::IsAborted(bytes.status()) || absl::Now() + pause > deadline) {
-      return bytes;
-    }
-    absl::SleepFor(pause);
-    pause *= 2;
-  }
+  return RetryWhileClosing(
+      [&] { return coordinator.Call(&AdminClient::Remove, run); });
 }
 
 // `parley-server --dir` accepts a folder that holds the user's own files too.

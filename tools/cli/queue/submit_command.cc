@@ -20,6 +20,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/cli/queue/closing_run.h"
 #include "tools/cli/queue/show_run.h"
 
 namespace parley {
@@ -141,7 +142,8 @@ int SubmitCommand(int argc, const char* const* argv) {
   }
   if (!request.ok()) return Complain(request.status(), kExitUsage);
   CoordinatorConnection coordinator(*target);
-  const auto reply = coordinator.Call(&AdminClient::Submit, *request);
+  const auto reply = RetryWhileClosing(
+      [&] { return coordinator.Call(&AdminClient::Submit, *request); });
   if (!reply.ok()) {
     return Complain(reply.status(), absl::IsInvalidArgument(reply.status())
                                         ? kExitUsage

@@ -1,0 +1,64 @@
+#include "common/report/gossip_watch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "common/base/map_lookup.h"
+
+namespace parley {
+
+GossipWatch::GossipWatch(const v1::RunConfig& config)
+    : warns_of_sizes_(
+          config.has_gossip() && !config.gossip().has_clipped_gossip() &&
+          config.gossip().weights() == v1::Gossip::WEIGHTS_UNSPECIFIED) {}
+
+std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
+  ++rounds_;
+  late_ += report.metrics.contains(kFinishedPeers);
+  cut_off_ += report.asked.size() == 1 &&
+              FindValue(report.metrics, kLostEdges).value_or(0) > 0;
+  if (const double rows = FindValue(report.metrics, kPeerRows).value_or(0);
+      rows > 0 && report.counted.size() >= counted_.size()) {
+    if (rows != rows_ &&
+        std::ranges::is_permutation(report.counted, counted_)) {
+      ++changes_;
+      change_ = absl::StrFormat(
+          "the number of training rows changed from %.0f to %.0f in round %d, "
+          "but the report's row counts and the preparation are from the start",
+          rows_, rows, report.round);
+    }
+    counted_ = report.counted;
+    rows_ = rows;
+  }
+  const std::optional<double> ratio = FindValue(report.metrics, kRowsRatio);
+  if (!ratio || !std::exchange(warns_of_sizes_, false)) return std::nullopt;
+  unequal_sizes_ = absl::StrFormat(
+      "the largest peer has %.1f times the rows of the smallest, but all peers "
+      "count equally, so the model is not that of the pooled rows; set "
+      "gossip.weights to ROWS, or to EQUAL if that is intended",
+      *ratio);
+  return unequal_sizes_;
+}
+
+void GossipWatch::AppendWarnings(std::vector<std::string>* warnings) const {
+  if (unequal_sizes_) warnings->push_back(*unequal_sizes_);
+  // A trainer that reports the rows of its batches changes them all the time.
+  if (changes_ > 0 && changes_ <= std::ssize(counted_))
+    warnings->push_back(change_);
+  if (cut_off_ > 0) {
+    warnings->push_back(absl::StrCat(
+        "an exchange with a neighbour failed in ", cut_off_, " of ", rounds_,
+        " rounds, so the model may lack that peer's data from them"));
+  }
+  if (10 * late_ > rounds_) {
+    warnings->push_back(absl::StrCat(
+        "the slowest peer took ", late_, " of its ", rounds_,
+        " steps after another had finished; if their data differ, the model "
+        "leans towards the slower peers, which a synchronous algorithm "
+        "avoids"));
+  }
+}
+
+}  // namespace parley
