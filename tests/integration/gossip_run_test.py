@@ -128,8 +128,8 @@ class GossipRunTest(PeersTest):
         measured = [r["metrics"]["contraction"] for r in rounds[1:]]
         self.assertAlmostEqual(contraction, math.prod(measured) ** (1 / len(measured)), delta=1e-3)
         self.assertLess(contraction, rho)
-        # A model to two neighbours in each round, and the exact average of eight.
-        sent = (3 * 2 + 2 * 7 / 8) * os.path.getsize(self.folder / "ring/model.safetensors") / 1e6
+        # A model to two neighbours and an exact average of eight, in each round.
+        sent = 3 * (2 + 2 * 7 / 8) * os.path.getsize(self.folder / "ring/model.safetensors") / 1e6
         self.assertAlmostEqual(up, sent, delta=0.06)
         self.assertEqual(up, down)
 
@@ -217,7 +217,8 @@ class GossipRunTest(PeersTest):
                 self.join(1, server.address)  # at another port
                 self.wait_for_log(1, "joining gossip with 3 peers")
             self.finish(server, range(3))
-        self.assertEqual(status_of(folder)["reason"], "all rounds are done")
+        self.assertRegex(status_of(folder)["reason"],
+                         f"^all rounds are done; {name(1)} restarted .* another peer's model$")
         self.assertEqual(len(rounds_of(folder)[-1]["counted"]), 3)
         for told in rounds_of(folder):
             self.assertLess(told["metrics"]["conservation_error"], 1e-6)
@@ -290,7 +291,8 @@ class GossipRunTest(PeersTest):
         self.assertIn(f"{name(1)} was restarted; {name(1)} rejoins", self.rendezvous_log())
         self.assertIn("joining gossip with 3 peers (peer list version 1) at round ", self.log(1))
         self.assertEqual(len(self.saved_models(range(3))), 1)
-        self.assertEqual(status_of(folder)["reason"], "all rounds are done")
+        self.assertRegex(status_of(folder)["reason"],
+                         f"^all rounds are done; {name(1)} restarted .* another peer's model$")
         rounds = rounds_of(folder)
         self.assertEqual([r["round"] for r in rounds], list(range(1, 2 * LONG + 1)))
         # Both of its edges, in each round before its restart. It may then copy a model and take

@@ -86,7 +86,8 @@ class PairwiseTest(PeersTest):
             self.ends_well(*range(4))
             self.assertEqual(server.wait(), 0)
         # The membership has not changed, and the average is of all.
-        self.assertEqual(status_of(folder)["reason"], "all rounds are done")
+        self.assertRegex(status_of(folder)["reason"],
+                         f"^all rounds are done; {name(2)} restarted .* the initial model$")
         self.assertEqual(len(self.saved_models(range(4))), 1)
         for i in range(4):
             self.assertNotIn("the set of peers changed", self.log(i))

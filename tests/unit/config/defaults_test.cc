@@ -108,6 +108,8 @@ std::map<std::string, const char*> MeansSomething() {
           {"checkpoints.best", "it is kept of models up to 64 MiB"},
           {"checkpoints.best_by", "the loss"},
           {"limits.unfit_seconds", "a day"},
+          {"gossip.weights", "equal, with a warning if the sizes differ"},
+          {"gossip.evaluate_average", "only if the run needs it"},
           {"gossip.clipped_gossip.radius", "it adapts"},
           {"aggregation.schedule.kind", "there is only the warm-up"},
           {"gossip.choco.compress.direction", "gossip has no directions"},

@@ -147,18 +147,17 @@ TEST(RunGossipTest, CombinationsThatDoNotGo) {
 TEST(RunGossipTest, WhatOnlyAServerDoes) {
   for (const char* more :
        {"aggregation { median {} }", "cohort { fraction: 0.5 }",
-        "wire { up: ENCODING_BFLOAT16 }", "checkpoints { every: 5 }",
+        "wire { up: ENCODING_BFLOAT16 }", "checkpoints { keep: 5 }",
         "round_values { name: \"x\" }"}) {
     EXPECT_EQ(ErrorsAdding(more).find("gossip"), std::string::npos) << more;
     EXPECT_THAT(ErrorsOfGossip("", more),
                 HasSubstr("cannot be combined with gossip"))
         << more;
   }
-  EXPECT_THAT(ErrorsOf(absl::StrCat(kGood, "gossip {}"),
-                       {"stop.accuracy=0.9", "data.held_out=0.1",
-                        "stop.wall_seconds=5"}),
-              testing::AllOf(HasSubstr("stop.wall_seconds cannot"),
-                             testing::Not(HasSubstr("stop.accuracy"))));
+  EXPECT_EQ(ErrorsOf(absl::StrCat(kGood, "gossip {}"),
+                     {"stop.accuracy=0.9", "data.held_out=0.1",
+                      "stop.wall_seconds=5"}),
+            "");
   EXPECT_THAT(
       ErrorsOf(
           absl::StrCat(kGood, "gossip { ad_psgd {} topology { ring {} } }"),

@@ -134,7 +134,8 @@ TEST_F(RendezvousDriverTest, ARunEndsAsItsFilesSay) {
   Join("a");
   Join("b");
   driver_->Stop("enough");
-  RunToTheEnd();
+  driver_->Stop("enough");  // The first one waits for the peers' average.
+  ASSERT_NO_FATAL_FAILURE(RunToTheEnd());
   EXPECT_EQ(end_->state(), v1::STOPPED);
   EXPECT_EQ(end_->detail(), "enough");
   EXPECT_EQ(StateOfFile(), "stopped");
@@ -189,7 +190,7 @@ TEST_F(RendezvousDriverTest, NobodyHearsOfAMembershipThatThereIsNoRoomFor) {
   work_.RunAll();  // the journal's sync
   control_.RunAll();
   EXPECT_TRUE(sink->hears_of_peers());
-  driver_->Stop("enough");
+  for (int i = 0; i < 2; ++i) driver_->Stop("enough");
   RunToTheEnd();
   ASSERT_OK_AND_ASSIGN(const RecordedRun run, ReadRecordedRun(folder_));
   EXPECT_EQ(run.membership->member_size(), 2);
@@ -201,7 +202,7 @@ TEST_F(RendezvousDriverTest, ASyncThatFailsAtTheEndFailsTheRun) {
   Join("a");
   Join("b");
   control_.RunAll();  // all are there: the membership is to be synced
-  driver_->Stop("enough");
+  for (int i = 0; i < 2; ++i) driver_->Stop("enough");
   control_.RunAll();
   failing_syncs = 1;
   RunToTheEnd();

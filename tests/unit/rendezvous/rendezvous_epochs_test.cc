@@ -93,7 +93,8 @@ TEST_F(RendezvousEpochsTest, APeerThatLeavesIsDroppedSooner) {
       world.Said("version 1 from round 11: 2 peers; b left: Terminated"));
   world.Leave("c", "Terminated");
   Pass(absl::Seconds(3), {"a"});
-  EXPECT_EQ(world.Told("a"), "epoch 2 from 11: 0=a@h:1");  // goes on alone
+  EXPECT_EQ(world.Told("a"), "epoch 1 from 11: 0=a@h:1 1=c@h:3");
+  EXPECT_TRUE(world.Said("paused, because only 1 of the 2 peers"));
   world.Leave("a", "Terminated");
   Pass(absl::Seconds(3), {});
   EXPECT_TRUE(world.end);
@@ -104,8 +105,7 @@ TEST_F(RendezvousEpochsTest, APeerThatLeavesIsDroppedSooner) {
 TEST_F(RendezvousEpochsTest, SilentPeersAreWaitedForUntilOthersHaveTheirNames) {
   RendezvousWorld& world = Begin(2);
   Pass(absl::Minutes(5), {});
-  EXPECT_EQ(world.TimesSaid("all peers that have the model are disconnected"),
-            1);
+  EXPECT_TRUE(world.Said("waiting for peers to return"));
   world.Restart("a", "h:11");
   world.Restart("b", "h:22");
   Pass(absl::Seconds(5), {"a", "b"});
@@ -131,8 +131,7 @@ TEST_F(RendezvousEpochsTest, WhoeverHasJoinedWithoutAModelYetIsNoRun) {
     if (has) world.Report("new", 12, 1, 1, 0.5);
     world.Leave("a", "Terminated");
     Pass(absl::Seconds(5), {"new"});
-    EXPECT_EQ(world.TimesSaid("all peers that have the model are disconnected"),
-              has ? 0 : 1);
+    EXPECT_EQ(world.Said("waiting for peers to return"), !has);
     EXPECT_EQ(world.records.size(), has ? 3u : 2u);
     world.Done("new");
     EXPECT_TRUE(world.end);

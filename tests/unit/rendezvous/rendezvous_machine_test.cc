@@ -275,7 +275,9 @@ TEST(RendezvousMachineTest, PeersEndTogetherOnceAMeasureIsReached) {
   world.Done("b");
   ASSERT_TRUE(world.end);
   EXPECT_EQ(world.end->state, v1::FINISHED);
-  EXPECT_EQ(world.end->reason, "stop.loss was reached in round 4");
+  EXPECT_EQ(world.end->reason,
+            "stop.loss was reached in round 4, by the mean over the peers' own "
+            "models");
   EXPECT_EQ(world.reports.back().round, last);
 }
 
@@ -419,6 +421,8 @@ TEST(RendezvousMachineTest, WhoDoesNotComeBackIsNotWaitedForForEver) {
 TEST(RendezvousMachineTest, StopEndsItForAll) {
   RendezvousWorld world(GossipRun(2, 4));
   JoinAll(world, 2);
+  world.Step(event::StopRequested{"enough"});
+  EXPECT_FALSE(world.end);  // It waits for the peers' average.
   world.Step(event::StopRequested{"enough"});
   ASSERT_TRUE(world.end);
   EXPECT_EQ(world.end->state, v1::STOPPED);

@@ -68,7 +68,9 @@ TEST(HtmlReportTest, ThePageReadsAllThatItIsGiven) {
   }
   ASSERT_OK_AND_ASSIGN(const Json read, Json::Parse(ReportJson({Hostile()})));
   for (const auto& [name, value] : read.Find("runs")->items()[0].members()) {
-    const std::regex used(absl::StrCat("[.{]", name, "\\b"));  // as run.name
+    // As run.name, or as `${evaluation}_loss`.
+    const std::regex used(absl::StrCat("[.{]", name, "\\b|\\}_",
+                                       name.substr(name.rfind('_') + 1), "`"));
     EXPECT_TRUE(std::regex_search(code, used)) << name;
   }
 }
