@@ -24,6 +24,7 @@ set(PARLEY_QUICK_TESTS
   "personal models: integration.personal.test_ditto_follows_the_paper"
   "gossip with a coordinator: integration.peer_starts.test_all_ways_to_run_make_the_same_model"
   "gossip with a list: integration.gossip.test_mutual_tls"
+  "resuming gossip: integration.gossip_resume.test_listed_peers_resume_if_one_has_a_later_checkpoint"
   "pairwise gossip: integration.pairwise.test_a_run_learns_and_ends_with_one_model"
   "secure sums: integration.secure_sum.test_run_equals_its_simulation_and_replays"
   "differential privacy: integration.private_survey.test_one_run_with_its_survey_may_use_a_whole_budget"

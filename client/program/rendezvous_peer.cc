@@ -142,7 +142,12 @@ class RendezvousPeer final : public PeerHost {
                 config,
                 run.spec,
                 setup.name,
-                [this] {
+                [this, notify = setup.on_notice] {
+                  // This is the kind of notice that the run's status shows.
+                  if (notify) {
+                    notify(v1::SiteNotice::PEER_UNREACHABLE,
+                           "is waiting for disk space to save the model");
+                  }
                   absl::SleepFor(absl::Seconds(1));
                   return !stopped_;
                 }};

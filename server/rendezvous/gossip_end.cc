@@ -82,7 +82,9 @@ std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum) {
   if (const std::string lost = SayLost(peers); !lost.empty()) {
     absl::StrAppend(&rounds, early ? "; " : "", peers.done(), " of ",
                     peers.peers() + peers.gone().size(),
-                    " peers completed all rounds: ", lost);
+                    early ? " peers completed the last round: "
+                          : " peers completed all rounds: ",
+                    lost);
   }
   if (rounds.empty()) rounds = "all rounds are done";
   for (const auto& loss : notes.loss())

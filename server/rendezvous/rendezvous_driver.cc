@@ -1,5 +1,7 @@
 #include "server/rendezvous/rendezvous_driver.h"
 
+#include <unistd.h>
+
 #include <cstring>
 #include <optional>
 #include <utility>
@@ -31,6 +33,11 @@ std::optional<v1::RunStatus> EndedBefore(const BasicDriverOptions& options) {
   absl::StatusOr<v1::RunStatus> status = ReadStatusJson(*text);
   if (!status.ok()) return std::nullopt;
   return *std::move(status);
+}
+
+// Returns where a result is kept while its run is resumed.
+std::string EarlierPath(const RunStore& store, const char* name) {
+  return store.Path(absl::StrCat("earlier-", name));
 }
 
 // Returns whether that run has nothing left to do, or no peers that could.
@@ -94,8 +101,8 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   // If no peer delivered the new result, the old one would pass for it.
   for (const char* name : {kModelFile, kBestFile}) {
     if (machine.ended || !machine.membership) break;
-    const absl::Status moved = RenameFile(
-        store->Path(name), store->Path(absl::StrCat("earlier-", name)));
+    const absl::Status moved =
+        RenameFile(store->Path(name), EarlierPath(*store, name));
     if (!absl::IsNotFound(moved)) PARLEY_RETURN_IF_ERROR(moved);
   }
   std::unique_ptr<RendezvousDriver> driver(new RendezvousDriver(
@@ -197,6 +204,7 @@ void RendezvousDriver::Perform(effect::SaveResult& e) {
   FileNotes notes = ModelNotes(config());
   notes[kRoundNote] = absl::StrCat(e.round);
   if (e.best) notes[kBestNote] = "true";
+  has_result_ = true;
   WriteFile(
       [this, path = store()->Path(e.best ? kBestFile : kModelFile),
        model = std::move(result_), notes = std::move(notes)] {
@@ -215,6 +223,18 @@ void RendezvousDriver::Perform(effect::OfferAverage&) {
 }
 
 void RendezvousDriver::Perform(effect::EndRun& e) {
+  const auto exists = [](const std::string& path) {
+    return access(path.c_str(), F_OK) == 0;
+  };
+  if (e.state != v1::FINISHED && !has_result_ && advice_.empty() &&
+      !exists(store()->Path(kModelFile)) &&
+      RenameFile(EarlierPath(*store(), kModelFile), store()->Path(kModelFile))
+          .ok()) {
+    // There may be none.
+    RenameFile(EarlierPath(*store(), kBestFile), store()->Path(kBestFile))
+        .IgnoreError();
+    e.reason += "; the saved model is from before the run was resumed";
+  }
   e.reason += advice_;
   BasicDriver::Perform(e);
 }

@@ -52,6 +52,7 @@ class RendezvousDriver final : public BasicDriver {
   bool told_rounds_ = false;  // since the latest verdict
   std::vector<effect::Send> held_;
   std::string advice_;                       // to go with the reason of the end
+  bool has_result_ = false;                  // A peer has sent the average.
   std::shared_ptr<ParameterVector> result_;  // while its pieces arrive
   absl::Time sync_at_ = absl::InfinitePast();  // of the metrics
 };

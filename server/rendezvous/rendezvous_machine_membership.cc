@@ -105,7 +105,8 @@ void RendezvousMachine::Impl::ResumeIfDue() {
   const std::vector<PeerEntry> before = peers_.entries();
   // The reports of the last moments before a crash are routinely lost.
   const int64_t reported = LatestRound();
-  const bool has_gap = round - reported > std::max<int64_t>(round / 10, 20);
+  constexpr int64_t kFewRounds = 20;
+  const bool has_gap = round - reported > std::max(round / 10, kFewRounds);
   // The last round is reported again, together with the final average.
   RollBackTo(std::min(round, LastRound() - 1));
   peers_.Resume(std::move(plan->members), plan->cut, plan->exact);
@@ -114,7 +115,11 @@ void RendezvousMachine::Impl::ResumeIfDue() {
   out_.Say(absl::StrCat("resuming after round ", round, " with ",
                         plan->exact ? "all " : "", peers_.peers(),
                         " peers (peer list version ", peers_.epoch(), ")"));
-  if (has_gap) {
+  if (round == 0 && reported > kFewRounds) {
+    peers_.NoteLoss(0, absl::StrCat("the peers had no common checkpoint, and "
+                                    "repeated the first ",
+                                    reported, " rounds"));
+  } else if (has_gap) {
     peers_.NoteLoss(round, absl::StrCat("the metrics of rounds ", reported + 1,
                                         " to ", round, " were lost"));
   }

@@ -117,9 +117,11 @@ std::vector<std::string> RendezvousMachine::Impl::AwaitedIn(
   std::vector<std::string> awaited;
   // A peer that joins cannot get past neighbours that await a verdict.
   const bool judged = Settings().awaits_verdicts();
+  // A peer for which the run is paused may return with its reports.
+  const bool may_return = pause_ends_ != absl::InfiniteFuture();
   for (const PeerEntry& entry : peers_.entries()) {
-    if (!entry.lost && !entry.done && peers_.FirstRoundOf(entry) <= round &&
-        (!judged || entry.has_model())) {
+    if ((!entry.lost || may_return) && !entry.done &&
+        peers_.FirstRoundOf(entry) <= round && (!judged || entry.has_model())) {
       awaited.push_back(entry.name);
     }
   }
@@ -244,14 +246,24 @@ void RendezvousMachine::Impl::EndAfter(int64_t round, const std::string& reason,
 void RendezvousMachine::Impl::EndIfDone() {
   const bool robust = TraitsOf(AlgorithmOptionsOf(options_.config)).robust;
   std::optional<RunEnd> end = EndOf(peers_, robust, Settings().minimum_peers());
-  if (!end) return;
+  const bool sends = options_.config.gossip().send_result();
+  // Peers of ad_psgd that end early do so after different steps.
+  const int64_t last =
+      peers_.last_round() > 0 && options_.config.gossip().has_ad_psgd()
+          ? judged_
+          : LastRound();
+  if (!end) {
+    // A peer that cannot finish must not keep the result from the analyst.
+    const auto holders = absl::c_count_if(peers_.entries(), [](const auto& e) {
+      return e.connected && e.done && e.done->averaged();
+    });
+    if (sends && 2 * holders >= peers_.peers()) result_.Advance(last);
+    return;
+  }
   if (end->first == v1::FAILED) {
     if (NoneHasAverage(peers_)) out_.Add(effect::OfferAverage{});
-  } else if (options_.config.gossip().send_result()) {
-    // Peers of ad_psgd that end early do so after different steps.
-    const bool uneven =
-        peers_.last_round() > 0 && options_.config.gossip().has_ad_psgd();
-    if (!result_.Advance(uneven ? judged_ : LastRound())) return;
+  } else if (sends) {
+    if (!result_.Advance(last)) return;
     if (const std::string missing = result_.Missing(); !missing.empty()) {
       absl::StrAppend(&end->second, "; but ", missing);
     }

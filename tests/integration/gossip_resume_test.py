@@ -76,8 +76,8 @@ class ConsortiumTest(ConsortiumCase):
             gossip {{ send_result: true edge_seconds: 60 }} stop {{ rounds: {10**6} }}""")
         self.serve()
         self.call(f"parley join {self.invite('alice --role analyst')}")
-        for site in ("north", "south"):
-            self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=died")
+        sites = [self.site(f"parley join {self.invite(site)} --data csv:{site}.csv,target=died")
+                 for site in ("north", "south")]
         self.call("parley submit ring.textproto")
         run = next(self.folder.glob("hub/**/ring-1"))
         self.assertIn("neither been stopped", self.call("parley submit --resume ring-1", code=1))
@@ -95,6 +95,16 @@ class ConsortiumTest(ConsortiumCase):
         self.assertTrue((run / "earlier-model.safetensors").exists())
         self.assertIn(f"resuming after round {stopped_after} with all 2 peers",
                       (self.folder / "1.log").read_text())
+
+        # A run that is cut short keeps the model that it had.
+        for site in sites:
+            site.kill()
+        self.call("parley submit --resume ring-1")
+        wait_until(lambda: not (run / "model.safetensors").exists(), logs=self.folder)
+        self.call("parley stop --run ring-1")
+        self.assertIn("from before the run was resumed",
+                      self.call("parley watch --run ring-1", code=3))
+        self.call("parley model export kept.npz --run ring-1")
 
     def test_result_stays_at_the_sites_by_default(self):
         (self.folder / "ring.textproto").write_text("""

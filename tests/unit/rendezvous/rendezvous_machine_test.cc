@@ -418,6 +418,23 @@ TEST(RendezvousMachineTest, WhoDoesNotComeBackIsNotWaitedForForEver) {
   EXPECT_THAT(world.end->reason, HasSubstr("b did not reconnect"));
 }
 
+TEST(RendezvousMachineTest, CollectsResultWhileOnePeerCannotFinish) {
+  v1::RunConfig config = GossipRun(3, 1);
+  config.mutable_gossip()->set_send_result(true);
+  RendezvousWorld world(config);
+  for (const std::string name : {"a", "b", "c"}) {
+    v1::Register hello = world.Hello(name);
+    hello.add_features("gossip.send_result");
+    world.Join(name, hello);
+    hello.set_peer_address(name + ":1");
+    world.Join(name, hello);
+  }
+  world.Done("a");
+  world.Done("b");
+  EXPECT_FALSE(world.end);
+  EXPECT_TRUE(world.peer("a").asked_for_result);
+}
+
 TEST(RendezvousMachineTest, StopEndsItForAll) {
   RendezvousWorld world(GossipRun(2, 4));
   JoinAll(world, 2);

@@ -68,9 +68,10 @@ TEST(HtmlReportTest, ThePageReadsAllThatItIsGiven) {
   }
   ASSERT_OK_AND_ASSIGN(const Json read, Json::Parse(ReportJson({Hostile()})));
   for (const auto& [name, value] : read.Find("runs")->items()[0].members()) {
-    // As run.name, or as `${evaluation}_loss`.
-    const std::regex used(absl::StrCat("[.{]", name, "\\b|\\}_",
-                                       name.substr(name.rfind('_') + 1), "`"));
+    // As run.name, or with the name of an evaluation, as `${kind}_${name}`.
+    const std::string kind = name.substr(0, name.rfind('_'));
+    const std::regex used(
+        absl::StrCat("[.{]", name, "\\b|\\[\"", kind, "\", \"test set\""));
     EXPECT_TRUE(std::regex_search(code, used)) << name;
   }
 }

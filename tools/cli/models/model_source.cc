@@ -286,20 +286,17 @@ absl::StatusOr<SourcedModel> ReadModel(const AdminTarget& target,
                               choice.run.empty() ? "" : ", run ", choice.run);
     return model;
   };
+  std::string why =
+      "although the run's result is its best round; --best selects that model "
+      "(best=True in Python)";
   if (chosen && choice.prefers_chosen) {
     absl::StatusOr<SourcedModel> model = read(true);
     if (!absl::IsNotFound(model.status())) return model;
-    absl::StatusOr<SourcedModel> latest = read(choice.best);
-    if (latest.ok()) {
-      LogWarning("using the latest model, because ", model.status().message());
-    }
-    return latest;
-  } else if (chosen) {
-    LogWarning(
-        "using the latest model, although the run's result is its best round; "
-        "--best selects that model (best=True in Python)");
+    why = absl::StrCat("because ", model.status().message());
   }
-  return read(choice.best);
+  absl::StatusOr<SourcedModel> model = read(choice.best);
+  if (chosen && model.ok()) LogWarning("using the latest model, ", why);
+  return model;
 }
 
 absl::StatusOr<ParameterSpec> SpecOfRun(const std::string& run) {

@@ -144,6 +144,12 @@ int SubmitCommand(int argc, const char* const* argv) {
   CoordinatorConnection coordinator(*target);
   const auto reply = RetryWhileClosing(
       [&] { return coordinator.Call(&AdminClient::Submit, *request); });
+  if (resume && absl::IsInvalidArgument(reply.status()) &&
+      absl::StartsWith(reply.status().message(), "protocol error")) {
+    return Complain(absl::UnimplementedError(
+                        "--resume needs a coordinator of Parley 0.6 or later"),
+                    kExitFailed);
+  }
   if (!reply.ok()) {
     return Complain(reply.status(), absl::IsInvalidArgument(reply.status())
                                         ? kExitUsage
