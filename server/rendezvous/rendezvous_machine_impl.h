@@ -127,6 +127,8 @@ class RendezvousMachine::Impl {
   absl::Time pause_ends_ = absl::InfiniteFuture();  // By itself.
   // A stop that older peers may never complete ends without them.
   absl::Time stop_by_ = absl::InfiniteFuture();
+  // The previous coordinator died while the run was being stopped.
+  bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;
   std::set<std::string> diverged_;  // The peers that have left for that reason.
   bool ended_ = false;

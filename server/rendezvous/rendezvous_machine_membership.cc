@@ -93,6 +93,14 @@ void RendezvousMachine::Impl::UpdateConnections() {
 }
 
 void RendezvousMachine::Impl::ResumeIfDue() {
+  // If no peer is left to complete that stop, the run is meant to continue.
+  if (inherited_stop_ && peers_.done() == 0 && !peers_.AnyHasModel()) {
+    inherited_stop_ = false;
+    peers_.EndAfter(0);
+    epochs_.EndAfter(rounds_);
+    ledger_.EndAfter(rounds_);
+    RecordMembership();
+  }
   std::optional<ResumePlanner::Plan> plan =
       planner_.Decide(Settings().minimum_peers(), out_.now);
   if (!plan) return;

@@ -531,6 +531,19 @@ TEST(GossipResume, StoppedRunResumes) {
   }
 }
 
+TEST(GossipResume, RunKilledWhileStoppingResumes) {
+  const Reference& expected = ReferenceOf(kLong);
+  const auto run = Launch(kLong);
+  ASSERT_TRUE(RunToRound(*run, 10));
+  ASSERT_OK(run->StopRun());
+  run->RunFor(absl::Seconds(1));
+  for (const std::string& peer : kPeers) run->CrashSite(peer, Crash::kKill);
+  run->CrashCoordinator();
+  ASSERT_OK(run->StartCoordinator());
+  for (const std::string& peer : kPeers) StartPeer(*run, peer);
+  ExpectUndisturbed(Complete(*run), expected, Gaps::kAllowed);
+}
+
 TEST(GossipResume, PeersOutliveTheCoordinator) {
   const Reference& expected = ReferenceOf(kLong);
   const auto run = Launch(kLong);

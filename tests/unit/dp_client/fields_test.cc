@@ -48,12 +48,13 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"ClientMessage", "notice", kInside},
       {"SiteNotice", "kind text run until", kOpen},
       // Gossip runs cannot have `privacy`.
-      {"ClientMessage", "peer_reports peer_done", kNever},
+      {"ClientMessage", "peer_reports peer_done result_piece", kNever},
       {"Register",
        "protocol_version name incarnation labels encodings features kinds "
        "software wants_part part except_runs",
        kOpen},
-      {"Register", "peer_address", kNever},
+      {"Register", "peer_address peer_status", kNever},
+      {"Heartbeat", "peer_status", kNever},
       // The site's file and the headers of its data decide these.
       {"Register", "datasets", kInside},
       {"Register", "only_datasets returning once", kOpen},

@@ -83,8 +83,9 @@ TEST(MetricWatchTest, NamesTheMissingMetricAndTheReportedOnes) {
 
 TEST(MetricWatchTest, IsRefusedWhereItCannotWork) {
   for (const auto& [more, error] :
-       {std::pair("stop { rounds: 9 patience: 2 } gossip {}",
-                  "stop.patience cannot be combined with gossip"),
+       {std::pair("stop { rounds: 9 patience: 2 } gossip { ad_psgd {} topology "
+                  "{ ring {} } }",
+                  "stop.patience cannot be combined with gossip.ad_psgd"),
         std::pair("stop { rounds: 9 } gossip {} evaluation { custom: true }",
                   "evaluation.custom cannot be combined with gossip"),
         std::pair(

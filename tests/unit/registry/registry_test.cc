@@ -274,6 +274,10 @@ TEST(Registry, RefusesClientsThatWouldPassOverPartsOfTheRunFile) {
   config.mutable_stop()->set_auc(0.9);
   EXPECT_OK(status(config, false));
   config.mutable_gossip();
+  EXPECT_THAT(status(config, true),
+              StatusIs(absl::StatusCode::kFailedPrecondition,
+                       "The best round and stop.patience need it"));
+  config.clear_checkpoints();
   EXPECT_OK(status(config, true));
   EXPECT_THAT(
       status(config, false),

@@ -307,7 +307,8 @@ TEST(ClippedGossip, EqualsDSgdWithAHugeRadius) {
   for (size_t i = 0; i < plain.size(); ++i) {
     EXPECT_EQ(clipped[i].evaluations.size(), 6u);
     EXPECT_TRUE(clipped[i].evaluations == plain[i].evaluations) << i;
-    EXPECT_EQ(clipped[i].bytes_up, plain[i].bytes_up);
+    // The last round of d_sgd includes the final average.
+    EXPECT_EQ(clipped[i].bytes_up, plain[std::min<size_t>(i, 4)].bytes_up);
   }
 }
 

@@ -88,7 +88,8 @@ TEST(GossipSimulator, TellsConsensusContractionLossAndBytes) {
     if (round.round == 1) continue;  // all are equal when it begins
     EXPECT_LE(round.metrics.at("contraction"), rho + 1e-4);
     EXPECT_GT(round.metrics.at("contraction"), 0.2);
-    EXPECT_EQ(round.bytes_up, 8 * 2 * result.model.bytes());
+    const int average = round.round == 30 ? 2 * 7 : 0;
+    EXPECT_EQ(round.bytes_up, (8 * 2 + average) * result.model.bytes());
     EXPECT_EQ(round.bytes_down, round.bytes_up);
   }
   EXPECT_LT(*rounds.back().test_set.loss, *rounds[0].test_set.loss);
@@ -152,13 +153,14 @@ TEST(GossipSimulator, SaysWhereItTookTheAverageItself) {
   std::vector<RoundReport> rounds;
   std::string said;
   SimulatorOptions options = OptionsOf(
-      Load(kMostAveragingPeers + 2, 2, "topology { ring {} }"), 2, &rounds);
+      Load(kMostAveragingPeers + 2, 2, "topology { ring {} } weights: EQUAL"),
+      2, &rounds);
   options.say = [&](LogLevel, const std::string& text) { said = text; };
   ASSERT_OK_AND_ASSIGN(const SimulatorResult many, Simulate(options));
   EXPECT_THAT(said, testing::HasSubstr("more than 128"));
   EXPECT_THAT(many.status.detail(), testing::HasSubstr("more than 128"));
   said.clear();
-  options.config = Load(4, 2, "topology { ring {} }");
+  options.config = Load(4, 2, "topology { ring {} } weights: EQUAL");
   ASSERT_OK_AND_ASSIGN(const SimulatorResult few, Simulate(options));
   EXPECT_EQ(said, "");
   EXPECT_EQ(few.status.detail(), "all rounds are done");
