@@ -38,7 +38,8 @@ absl::Status Save(const PeerResults& results, const ParameterVector& model,
                   const std::string& path, FileNotes notes = {}) {
   const std::string own = absl::StrCat(path, ".", results.name);
   const bool alone = IsAlone(path);
-  if (alone) notes.merge(ModelNotes(results.config));
+  if (alone || notes.contains(kBestNote))
+    notes.merge(ModelNotes(results.config));
   const auto write = [&]() -> absl::Status {
     PARLEY_RETURN_IF_ERROR(PrepareModelFile(
         path, alone ? results.config.model().exported().path() : ""));

@@ -405,8 +405,10 @@ class RendezvousPeer final : public PeerHost {
       sent_best_ = best;
     }
     // All peers have saved the last round. If the run has ended early, they may
-    // have ended in different ones.
-    if (checkpoints_ != nullptr && round == results_.config.stop().rounds()) {
+    // have ended in different ones, and a lost peer has only an earlier one.
+    if (checkpoints_ != nullptr && round == results_.config.stop().rounds() &&
+        std::ssize(node_->machine().names()) >=
+            results_.config.data().partition().parts()) {
       checkpoints_->KeepNewest();
     }
     return absl::OkStatus();

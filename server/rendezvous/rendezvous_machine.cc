@@ -153,8 +153,13 @@ void RendezvousMachine::Impl::On(event::StopRequested& e) {
       })) {
     stop_by_ = out_.now + absl::Minutes(1);
   }
+  // Too few peers pause by themselves, before the others count as lost.
+  const auto present = absl::c_count_if(peers_.entries(), [](const auto& peer) {
+    return peer.connected && !peer.lost;
+  });
+  const bool trains = pause_.empty() && present >= Settings().minimum_peers();
   const int64_t last =
-      pause_.empty() ? SoonestLastRound() : std::max<int64_t>(LatestRound(), 1);
+      trains ? SoonestLastRound() : std::max<int64_t>(LatestRound(), 1);
   EndAfter(std::min(last, LastRound()), e.reason, /*stopped=*/true);
 }
 

@@ -43,7 +43,8 @@ SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**
 # Files that use a checklist's example, and need not know of another one like it.
 USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          "train_loss": {"server/round/round_flow.cc",
-                        "server/rendezvous/gossip_progress.cc", "common/report/divergence_watch.cc",
+                        "server/rendezvous/gossip_figures.cc", "common/report/divergence_watch.cc",
+                        "common/report/page/gossip.js",
                         "tools/cli/local/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/setup/earlier_model.cc",

@@ -295,6 +295,9 @@ class ResumeTest(PeersTest):
         self.assertEqual(best, real["round"] - 4)
         self.assertEqual(self.tensors_in("run/best.safetensors"),
                          self.tensors_in("simulated/best.safetensors"))
+        rows = self.write_rows("rows.txt", range(5))
+        for run in ("run", "simulated"):
+            self.parley("evaluate", run, f"libsvm:{rows}", "--best")
         shutil.rmtree(self.folder / "simulated")
         self.assertEqual(self.tensors_in("run/best.safetensors"),
                          self.simulated(*sets[2:], "--set", f"stop.rounds={best}"))

@@ -577,7 +577,10 @@ TEST(GossipResume, PeersThatFinishedAloneDeliverTheResult) {
     ASSERT_EQ(run->site(peer).exit, absl::OkStatus());
     StartPeer(*run, peer);
   }
-  ExpectUndisturbed(Complete(*run), expected, Gaps::kAllowed);
+  const Outcome outcome = Complete(*run);
+  ASSERT_NO_FATAL_FAILURE(ExpectFinished(outcome));
+  EXPECT_TRUE(outcome.average == expected.average);
+  EXPECT_THAT(outcome.status.detail(), HasSubstr("to 32 were lost"));
 }
 
 // The backup lacks the epoch that the peers are in.

@@ -214,10 +214,11 @@ class Recorder {
     PARLEY_RETURN_IF_ERROR(WriteSafetensors(
         absl::StrCat(folder, "/", kModelFile), model_.spec, model));
     if (best_.elements() > 0) {
+      FileNotes notes = ModelNotes(options_.config);
+      notes[kRoundNote] = absl::StrCat(judge_.best_round());
+      notes[kBestNote] = "true";
       PARLEY_RETURN_IF_ERROR(WriteSafetensors(
-          absl::StrCat(folder, "/", kBestFile), model_.spec, best_,
-          {{kRoundNote, absl::StrCat(judge_.best_round())},
-           {kBestNote, "true"}}));
+          absl::StrCat(folder, "/", kBestFile), model_.spec, best_, notes));
     }
     PARLEY_RETURN_IF_ERROR(ReplaceFile(absl::StrCat(folder, "/", kStatusFile),
                                        StatusJson(status_)));

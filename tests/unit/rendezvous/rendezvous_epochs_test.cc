@@ -102,6 +102,13 @@ TEST_F(RendezvousEpochsTest, APeerThatLeavesIsDroppedSooner) {
       world.Said("no remaining peer has the model: a left: Terminated"));
 }
 
+TEST_F(RendezvousEpochsTest, StopDoesNotTrainBelowMinimum) {
+  RendezvousWorld& world = Begin(3);
+  for (const char* name : {"b", "c"}) world.Break(name);
+  world.Step(event::StopRequested{"enough"});
+  EXPECT_TRUE(world.Said("the peers will stop after round 10"));
+}
+
 TEST_F(RendezvousEpochsTest, SilentPeersAreWaitedForUntilOthersHaveTheirNames) {
   RendezvousWorld& world = Begin(2);
   Pass(absl::Minutes(5), {});

@@ -214,7 +214,8 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
   options->client_state =
       (ClientsKeepState(config) || follows_up) && options->client.empty();
   options->save_personal = HasPersonalModels(config) && options->client.empty();
-  if (options->resume && ClientsKeepState(config) && !options->client_state) {
+  if (options->resume && ClientsKeepState(config) && !options->client_state &&
+      !config.has_gossip()) {
     absl::FPrintF(
         stderr,
         "warning: the clients' state, such as LOCAL tensors or SCAFFOLD's "
