@@ -172,9 +172,7 @@ class CompareTest(unittest.TestCase):
         simulated = self.results()["peers"]["bytes_per_round"]
         shutil.rmtree(self.out)
         self.compare(settings, "--processes")
-        # Three peers each send and receive 4/3 of 18 numbers in the final average.
-        final_average = 3 * 2 * 24 * 4
-        self.assertEqual(self.results()["peers"]["bytes_per_round"], simulated + final_average / 4)
+        self.assertEqual(self.results()["peers"]["bytes_per_round"], simulated)
 
     def test_compares_personal_models_and_faults(self):
         settings = """

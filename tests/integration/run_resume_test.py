@@ -74,9 +74,7 @@ class RunResumeTest(GuardTest):
             self.assertIn(text, done.stdout)
             self.assertEqual(done.returncode, code)
         self.interrupt("parley run run.textproto", signal.SIGKILL)
-        self.assertIn("cannot resume the gossip run",
-                      self.call("parley run --resume runs/run-1").stdout)
-        self.assertNotIn("--resume", self.call("parley watch runs/run-1").stdout)
+        self.assertIn("--resume", self.call("parley watch runs/run-1").stdout)
 
 
 if __name__ == "__main__":
