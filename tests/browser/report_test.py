@@ -366,7 +366,8 @@ class ReportTest(unittest.TestCase):
         site = self.browser.shown(f"{self.cwd}/{names[0]}/results/g.report.html")
         self.assertEqual(site["titles"][:5], ["Loss", "Accuracy", *CONSENSUS, TRAFFIC])
         self.assertEqual({*site["titles"], "Topology"}, {*shown["titles"]})
-        self.assertEqual((site["notes"], site["loss"]), (shown["notes"], shown["loss"]))
+        self.assertEqual((site["notes"], site["loss"]),  # A site gets no advice on the run file.
+                         (shown["notes"].partition(";")[0] + ".", shown["loss"]))
         self.shows_how_far_apart_peers_are(pathlib.Path(page))
 
     def test_gossip_keeps_the_average_apart_from_the_peers_own_models(self):

@@ -275,7 +275,8 @@ class Combination(unittest.TestCase):
         """Runs to the end, killing and restarting the victims on the way. Returns the log."""
         folder, log = self.folder / run, self.folder / f"{run}.log"
         address = f"unix:{self.folder}/{run}.socket"
-        everybody = ["--set", f"cohort.expected={CLIENTS}"] * self.has("cohort.min")
+        everybody = ["--set", f"cohort.expected={CLIENTS}"] * (
+            self.has("cohort.min") and not self.has("gossip"))
         processes = {}
 
         def start(who: str | int) -> None:

@@ -41,8 +41,8 @@ absl::StatusOr<std::vector<int64_t>> AskedHere(const v1::RunConfig& config,
 
 bool ShouldExpect(const v1::RunConfig& config, int64_t clients) {
   const v1::Cohort& cohort = config.cohort();
-  return cohort.has_min() && cohort.min() < clients && cohort.expected() == 0 &&
-         !ChecksIn(config);
+  return !config.has_gossip() && cohort.has_min() && cohort.min() < clients &&
+         cohort.expected() == 0 && !ChecksIn(config);
 }
 
 }  // namespace parley
