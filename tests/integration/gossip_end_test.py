@@ -93,7 +93,7 @@ class GossipEndTest(PeersTest):
 
     def test_everybody_says_that_a_run_has_several_models(self):
         """The peers cannot reach each other: the address that they announce never answers."""
-        run = self.write(3, rounds=8, edge=1)
+        run = self.write(3, rounds=8, edge=1, extra="cohort { min_to_continue: 1 }")
         folder = self.folder / "run"
         with contextlib.closing(socket.create_server(("127.0.0.1", 0))) as deaf:
             client = self.folder / "client"
