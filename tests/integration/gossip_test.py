@@ -177,6 +177,7 @@ class GossipTest(PeersTest):
         self.assertIn("leaving (a second signal exits immediately): Interrupt", self.log(0))
         self.assertFalse((self.folder / "peer-0" / "model.safetensors").exists())
         # Its folder is not taken for another run.
+        self.write(3, steps=11)
         again = self.start_listed(0)
         self.assertEqual(again.wait(PATIENCE), 1)
         self.assertIn("already contains a run", self.log(0))

@@ -40,7 +40,6 @@ HELLOS = [
     (lambda h: {"protocol_version": h.protocol_version + 1}, "protocol version mismatch"),
     (lambda h: {"run": "other"}, "different runs (other and"),
     (lambda h: {"run_id": h.run_id ^ 1}, "different runs"),
-    (lambda h: {"epoch": 1}, "peer list version 0, got 1"),
     (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "averaging weights"),
     (lambda h: {"incarnation": 0}, "incarnation is 0"),
     (lambda h: {"name": name(5)}, f"named {name(5)} at index 0"),

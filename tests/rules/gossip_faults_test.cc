@@ -578,7 +578,7 @@ TEST(GossipResume, PeersThatFinishedAloneDeliverTheResult) {
     StartPeer(*run, peer);
   }
   const Outcome outcome = Complete(*run);
-  ASSERT_NO_FATAL_FAILURE(ExpectFinished(outcome));
+  ASSERT_NO_FATAL_FAILURE(ExpectFinished(outcome, Gaps::kAllowed));
   EXPECT_TRUE(outcome.average == expected.average);
   EXPECT_THAT(outcome.status.detail(), HasSubstr("to 32 were lost"));
 }
