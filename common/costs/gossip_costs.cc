@@ -44,14 +44,14 @@ int64_t DrawnBytes(int64_t count) {
 }
 
 // Of the places that a compressor puts down: `top` sorts those of all numbers,
-// `random` draws its own and those of what arrives, and the allocator of a
-// third thread may still hold an earlier draw.
+// `random` draws its own and those of what arrives, and the allocators of
+// other threads may still hold two earlier draws.
 int64_t PlacesBytes(const AlgorithmOptions& options, int64_t elements) {
   switch (CompressorOf(options)) {
     case v1::Choco::kTop:
       return Times(elements, 4);
     case v1::Choco::kRandom:
-      return Times(DrawnBytes(SentNumbers(options, elements)), 3);
+      return Times(DrawnBytes(SentNumbers(options, elements)), 4);
     case v1::Choco::kCompress:  // a copy of the vector, and its factors
       return Times(elements, 8);
     case v1::Choco::kInt8:
