@@ -215,7 +215,7 @@ TEST(ExplainTest, GossipCostsPeers) {
       ComputeCosts(
           run("choco { random { share: 0.5 } } topology { ring {} }")));
   EXPECT_EQ(random.client_memory,
-            9 * model + 5 * 40 + 2 * (10 * 8 + 32 * 17 * 3 / 4) + rows);
+            9 * model + 5 * 40 + 4 * (10 * 8 + 32 * 17 * 3 / 4) + rows);
   v1::RunConfig more = run("topology { ring {} }");
   more.mutable_local()->set_momentum(0.9);
   more.mutable_local()->set_proximal(0.1);
