@@ -53,10 +53,19 @@ nav:
   - Start:
       - getting-started.md
       - first-experiment.md
+      - first-gossip.md
+      - containers.md
+      - consortium.md
+  - Research:
+      - local-gd.md
+      - decentralization.md
+      - studies.md
+      - gossip-diagnostics.md
+      - uncertainty.md
+  - Uses:
       - hospital-study.md
       - pytorch.md
       - flower.md
-      - consortium.md
   - Training:
       - run-files.md
       - gossip.md
@@ -95,7 +104,6 @@ nav:
       - upkeep.md
       - security.md
       - service.md
-      - containers.md
       - standby.md
       - proxies.md
       - packages.md
@@ -111,9 +119,3 @@ nav:
       - performance.md
       - design.md
       - glossary.md
-  - Research:
-      - studies.md
-      - local-gd.md
-      - decentralization.md
-      - gossip-diagnostics.md
-      - uncertainty.md

@@ -25,7 +25,7 @@ from reader import Reader  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
-README, GOSSIP, UNCERTAINTY = "README.md", "docs/gossip.md", "docs/uncertainty.md"
+README, GOSSIP, UNCERTAINTY = "README.md", "docs/first-gossip.md", "docs/uncertainty.md"
 PRIVACY, STUDY, BY_HAND = "docs/privacy.md", "docs/hospital-study.md", "docs/by-hand.md"
 
 
@@ -60,8 +60,8 @@ class WalkthroughTest(unittest.TestCase):
     def test_the_readme_prints_what_it_shows(self) -> None:
         page = Page(README)
         with TestFolder() as folder, Reader(BIN, pathlib.Path(folder), page) as reader:
-            printed = reader.run(page.block("python3 examples").text)
-        self.assertIn(page.block("Rows:").text, printed)
+            command, ending, _ = page.block("$ parley demo").text.splitlines()
+            self.assertIn(ending, reader.run(command.removeprefix("$ ")))
 
     def test_the_operator_trains_by_hand_with_a_coordinator_and_with_a_list(self) -> None:
         folder = self.follow(Page(BY_HAND))
@@ -133,9 +133,22 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
                           reader.run("parley study plan a"))
 
     def test_gossip_makes_one_model_with_a_coordinator(self) -> None:
-        with self.reading(Page(GOSSIP)) as (folder, _):
+        page = Page(GOSSIP)
+        with self.reading(page) as (folder, reader):
+            ring, fast = (rounds_of(folder / "runs" / run)[-1] for run in ("ring", "fast"))
+            self.assertLess(fast["metrics"]["consensus"], ring["metrics"]["consensus"])
             self.assert_gossip_learns(folder / "hub/runs/ring-1", 200)
-            self.assert_one_model(folder, "north/results/ring-1", "south/results/ring-1")
+            self.assert_one_model(folder, "north/results/ring-1", "south/results/ring-1", "ring")
+
+            long = folder / "hub/runs/long-1"
+            submit, stop, resume = page.block("parley submit").commands()
+            reader.run(submit)
+            wait_until(lambda: rounds_of(long), "the first round")
+            reader.run(stop)
+            wait_until(lambda: re.search(r"long-1 +stopped", reader.run("parley ls")), "the stop")
+            stopped = len(rounds_of(long))
+            reader.run(resume)
+            wait_until(lambda: len(rounds_of(long)) > stopped, "a further round")
 
     def test_the_mean_of_the_last_ensemble_is_the_model_of_the_run(self) -> None:
         folder = self.follow(Page(UNCERTAINTY))
