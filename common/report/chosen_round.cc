@@ -22,16 +22,26 @@ absl::Status ReadChosenRound(const std::string& folder,
   if (!ChoosesBest(config)) return absl::OkStatus();
   const std::string path = absl::StrCat(folder, "/", kBestFile);
   absl::StatusOr<FileNotes> notes = ReadFileNotes(path);
-  if (absl::IsNotFound(notes.status())) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(notes.status());
+  // Gossip peers keep the best model to themselves unless gossip.send_result is
+  // set, so its round is found by ranking the evaluations of their average.
+  const bool ranks = absl::IsNotFound(notes.status());
+  if (ranks && !config.has_gossip()) return absl::OkStatus();
   int64_t round = 0;
-  if (!absl::SimpleAtoi((*notes)[kRoundNote], &round)) {
-    return absl::DataLossError(absl::StrCat(path, " does not name its round"));
+  if (!ranks) {
+    PARLEY_RETURN_IF_ERROR(notes.status());
+    if (!absl::SimpleAtoi((*notes)[kRoundNote], &round)) {
+      return absl::DataLossError(
+          absl::StrCat(path, " does not name its round"));
+    }
   }
+  RoundRanking ranking(config);
   std::optional<RoundReport> chosen;
   const absl::Status read = ForEachRound(
       absl::StrCat(folder, "/", kMetricsFile), [&](RoundReport report) {
-        if (report.round == round) chosen = std::move(report);
+        if (ranks ? ScoresAverage(report) && ranking.Add(report)
+                  : report.round == round) {
+          chosen = std::move(report);
+        }
       });
   if (!chosen) return absl::IsNotFound(read) ? absl::OkStatus() : read;
   LatestEvaluation details;
@@ -42,7 +52,7 @@ absl::Status ReadChosenRound(const std::string& folder,
   for (const auto& [name, value] : NumbersOf(chosen->quality())) {
     numbers.Set(name, value);
   }
-  run->chosen.Set("round", round).Set("numbers", std::move(numbers));
+  run->chosen.Set("round", chosen->round).Set("numbers", std::move(numbers));
   return absl::OkStatus();
 }
 

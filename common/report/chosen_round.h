@@ -10,8 +10,8 @@
 
 namespace parley {
 
-// If the run ChoosesBest and `folder` has its best model, sets run->chosen to
-// the results of that model's round.
+// If the run ChoosesBest, and is a gossip run or `folder` has its best model,
+// sets run->chosen to the results of that model's round.
 // Fails if one of the files is damaged.
 absl::Status ReadChosenRound(const std::string& folder,
                              const v1::RunConfig& config, ReportRun* run);

@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/goals.h"
 #include "common/config/model_options.h"
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
@@ -16,10 +15,8 @@
 #include "common/report/chosen_round.h"
 #include "common/report/description_file.h"
 #include "common/report/direction_facts.h"
-#include "common/report/evaluations.h"
 #include "common/report/metrics_log.h"
 #include "common/report/provenance_file.h"
-#include "common/report/round_ranking.h"
 #include "common/report/run_warnings.h"
 #include "common/report/workloads/workload_report.h"
 #include "common/setup/build.h"
@@ -73,31 +70,6 @@ std::vector<std::string> ClassTitles(const v1::Model& model) {
     titles.push_back(absl::StrCat(c));
   }
   return titles;
-}
-
-// Gossip peers keep the best model to themselves unless gossip.send_result is
-// set, so this finds its round by ranking the evaluations of their average.
-absl::Status FindBestAverage(const std::string& folder,
-                             const v1::RunConfig& config, ReportRun* run) {
-  RoundRanking ranking(config);
-  std::optional<RoundReport> best;
-  const absl::Status read = ForEachRound(
-      absl::StrCat(folder, "/", kMetricsFile), [&](RoundReport round) {
-        const bool of_average = !round.test_set.empty() ||
-                                round.metrics.contains(kHeldOutOfAverage);
-        if (of_average && ranking.Add(round)) best = std::move(round);
-      });
-  if (!best) return absl::IsNotFound(read) ? absl::OkStatus() : read;
-  LatestEvaluation details;
-  details.Add(*best);
-  PARLEY_ASSIGN_OR_RETURN(run->chosen, Json::Parse(absl::StrCat(
-                                           "{", details.ToJsonMembers(), "}")));
-  Json numbers = Json::Object();
-  for (const auto& [name, value] : NumbersOf(best->quality())) {
-    numbers.Set(name, value);
-  }
-  run->chosen.Set("round", best->round).Set("numbers", std::move(numbers));
-  return absl::OkStatus();
 }
 
 // Completes the provenance of a run whose rounds used `counted`.
@@ -160,9 +132,6 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
                          const CountedClients& counted, ReportRun* run) {
   run->chosen = Json();
   PARLEY_RETURN_IF_ERROR(ReadChosenRound(folder, config, run));
-  if (config.has_gossip() && ChoosesBest(config) && !run->chosen.is_object()) {
-    PARLEY_RETURN_IF_ERROR(FindBestAverage(folder, config, run));
-  }
   const WorkloadReport workload = WorkloadReportOf(WorkloadOf(config));
   run->provenance.reset();
   if (workload.read != nullptr) {

@@ -36,12 +36,10 @@ std::string SpreadOf(const RoundReport& report) {
 }
 
 std::string CaptionOf(const RoundReport& report) {
-  const bool of_average =
-      !report.test_set.empty() ||
-      (report.peers.empty() && report.metrics.contains(kHeldOutOfAverage));
   const std::string spread = SpreadOf(report);
-  return absl::StrCat(of_average ? "scores of the average"
-                                 : "mean scores of the peers' own models",
+  return absl::StrCat(ScoresAverage(report)
+                          ? "scores of the average"
+                          : "mean scores of the peers' own models",
                       spread.empty() ? "" : "; ", spread);
 }
 

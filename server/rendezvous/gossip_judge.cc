@@ -10,7 +10,6 @@ namespace parley {
 GossipJudge::GossipJudge(const v1::RunConfig& config, bool of_average)
     : stop_(config.stop()),
       of_average_(of_average),
-      central_(EvaluatesCentrally(config)),
       watch_(config),
       ranking_(config) {}
 
@@ -23,10 +22,7 @@ std::string GossipJudge::Add(const RoundReport& report) {
     if (!reached.empty()) reached += ", by the mean over the peers' own models";
     return reached;
   }
-  if (central_ ? report.test_set.empty()
-               : !report.metrics.contains(kHeldOutOfAverage)) {
-    return "";
-  }
+  if (!ScoresAverage(report)) return "";
   ranking_.Add(report);
   watch_.Add(report);
   std::string reached =

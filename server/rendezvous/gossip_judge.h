@@ -28,7 +28,6 @@ class GossipJudge {
  private:
   v1::Stop stop_;
   bool of_average_;
-  bool central_;
   SameSites own_models_;
   MetricWatch watch_;
   RoundRanking ranking_;
