@@ -188,7 +188,12 @@ void GossipWorld::StartNode(int peer) {
         --running_;
         if (node != nodes_[peer].get()) return;  // one that was killed
         done_[peer] = true;
-        if (!status.ok() && !killed_[peer]) error_.Update(status);
+        if (status.ok() || killed_[peer]) return;
+        absl::Status named(status.code(), absl::StrCat(NameOf(options_, peer), ": ", status.message()));
+        status.ForEachPayload([&named](absl::string_view url, const absl::Cord& payload) {
+          named.SetPayload(url, payload);
+        });
+        error_.Update(named);
       });
 }
 
