@@ -10,6 +10,7 @@ add_library(parley_client_gossip STATIC
   algorithms/outer_step.cc
   byte_chunks.cc
   checkpoints/checkpoint_store.cc
+  checkpoints/restore_state.cc
   checkpoints/resume_point.cc
   edge_plan.cc
   ensemble.cc

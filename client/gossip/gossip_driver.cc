@@ -9,7 +9,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
+#include "client/gossip/checkpoints/restore_state.h"
 #include "client/gossip/lane.h"
 #include "client/gossip/link_events.h"
 #include "common/base/lifetime.h"
@@ -17,7 +17,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
-#include "common/wire/checksum.h"
+#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
@@ -33,46 +33,6 @@ GossipMachineOptions ForTheAverage(GossipMachineOptions options) {
   options.resumes = options.saves = false;
   options.settings.Clear();
   return options;
-}
-
-v1::PeerCheckpoint HeadOf(int64_t epoch, int64_t graph_epoch, int64_t round,
-                          const std::vector<std::string>& names, int index) {
-  v1::PeerCheckpoint head;
-  head.set_epoch(epoch);
-  head.set_round(round);
-  head.set_graph_epoch(graph_epoch);
-  head.set_index(index);
-  head.set_peers(static_cast<int>(names.size()));
-  head.set_names_hash(Checksum(absl::StrJoin(names, " ")));
-  return head;
-}
-
-// Loads the checkpoint to resume from, or records that the run is at its start.
-absl::Status Restore(CheckpointStore& store, GossipDriverOptions& options,
-                     PeerState& state) {
-  GossipMachineOptions& machine = options.machine;
-  const v1::PeerCheckpoint now = HeadOf(
-      machine.hello.epoch(), options.graph_epoch, machine.first_round - 1,
-      machine.names.list(), machine.hello.index());
-  const auto visit = [&state](StateVisitor& visitor) { state.Visit(visitor); };
-  if (const auto& from = options.resumes_from) {
-    // The initial state needs no file.
-    const absl::Status loaded = store.Load(*from, visit);
-    if (from->round() > 0) PARLEY_RETURN_IF_ERROR(loaded);
-    state.OnLoaded(machine.first_round,
-                   from->round() == now.round() &&
-                       from->graph_epoch() == now.graph_epoch() &&
-                       from->names_hash() == now.names_hash());
-    machine.resumes = true;
-    machine.rows = state.rows();
-  } else if (!machine.joins && now.round() == 0) {
-    // Training goes on without checkpoints, as it does if a later one fails.
-    const auto file = store.Write(now, visit);
-    const absl::Status saved =
-        file.ok() ? store.Commit(now, **file) : file.status();
-    if (!saved.ok()) LogWarning("cannot save a checkpoint: ", saved.message());
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace
@@ -390,7 +350,7 @@ class GossipDriver::Impl {
     last_saved_ = e.round;
     const int64_t epoch = machine_.epoch();
     const bool first = epoch == options_.machine.hello.epoch();
-    mixing_.Run([this, head = HeadOf(
+    mixing_.Run([this, head = CheckpointHead(
                            epoch, first ? options_.graph_epoch : epoch, e.round,
                            machine_.names(), machine_.self())]() -> Closure {
       const absl::Time begin = seams_.clock->Now();
@@ -415,7 +375,9 @@ class GossipDriver::Impl {
               absl::StrCat("cannot save a checkpoint of round ", round, ": ",
                            status.message()));
         }
-        Handle(gossip_event::Saved{round, pause, seams_.clock->Now() - begin});
+        if (options_.on_saved) options_.on_saved(status.ok());
+        Handle(gossip_event::Saved{round, pause, seams_.clock->Now() - begin,
+                                   /*failed=*/!status.ok()});
       };
     });
   }
@@ -565,7 +527,7 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
       options.algorithm, std::move(options.start), hello.index(),
       static_cast<int>(peers), options.machine.joins && options.machine.flows);
   if (seams.checkpoints != nullptr) {
-    PARLEY_RETURN_IF_ERROR(Restore(*seams.checkpoints, options, *state));
+    PARLEY_RETURN_IF_ERROR(RestoreState(*seams.checkpoints, options, *state));
   }
   return std::unique_ptr<GossipDriver>(new GossipDriver(
       std::make_unique<Impl>(std::move(options), seams, std::move(state))));

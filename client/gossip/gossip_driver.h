@@ -70,6 +70,8 @@ struct GossipDriverOptions {
   std::function<void(const v1::PeerHello&)> on_met;
   // Runs like on_round, if the unreachable neighbours change. May be null.
   std::function<void(const gossip_effect::Unreachable&)> on_unreachable;
+  // Runs like on_round, with whether a checkpoint was saved. May be null.
+  std::function<void(bool)> on_saved;
   std::function<void(LogLevel, absl::string_view)> log;  // null: Log()
 };
 

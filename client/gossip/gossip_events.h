@@ -85,6 +85,7 @@ struct Saved {
   int64_t round;
   absl::Duration pause;  // for which the peer could not train
   absl::Duration total;  // until the file was synced
+  bool failed = false;
 };
 // As v1::PeerVerdict.
 struct Judged {

@@ -131,15 +131,6 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
   return run;
 }
 
-void ResumeFromNewest(const CheckpointStore& checkpoints,
-                      GossipDriverOptions* node) {
-  const std::vector<v1::PeerCheckpoint> held = checkpoints.List();
-  if (held.empty() || held.back().round() == 0) return;
-  node->resumes_from = held.back();
-  node->machine.first_round = held.back().round() + 1;
-  LogInfo("resuming from this peer's checkpoint of step ", held.back().round());
-}
-
 uint64_t TrainingHash(v1::RunConfig config) {
   config.clear_stop();
   config.clear_limits();

@@ -31,10 +31,6 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
                                         const Membership& membership,
                                         absl::string_view self = "");
 
-// Makes a peer of ad_psgd continue from its newest checkpoint, if it has one.
-void ResumeFromNewest(const CheckpointStore& checkpoints,
-                      GossipDriverOptions* node);
-
 // Returns a hash of the settings that must stay the same if a run is resumed.
 uint64_t TrainingHash(v1::RunConfig config);
 

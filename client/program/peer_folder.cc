@@ -7,6 +7,7 @@
 
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
+#include "client/gossip/checkpoints/restore_state.h"
 #include "client/gossip/gossip_run.h"
 #include "client/state/identity.h"
 #include "common/base/status_macros.h"
@@ -14,14 +15,13 @@
 #include "common/files/output.h"
 #include "common/report/metrics_log.h"
 #include "common/setup/load.h"
+#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
 
 constexpr char kCheckpointFolder[] = "/checkpoints";
 constexpr char kRecordFile[] = "/checkpoints/resume";
-// A peer that keeps crashing takes the others back to one round only so often.
-constexpr int kMaxRollbacks = 2;
 
 }  // namespace
 

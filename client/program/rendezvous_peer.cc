@@ -27,6 +27,7 @@
 #include "common/report/measured_peers.h"
 #include "common/topology/schedule.h"
 #include "common/wire/protocol.h"
+#include "client/gossip/checkpoints/restore_state.h"
 
 namespace parley {
 namespace {
@@ -143,9 +144,8 @@ class RendezvousPeer final : public PeerHost {
                 run.spec,
                 setup.name,
                 [this, notify = setup.on_notice] {
-                  // This is the kind of notice that the run's status shows.
                   if (notify) {
-                    notify(v1::SiteNotice::PEER_UNREACHABLE,
+                    notify(v1::SiteNotice::CANNOT_SAVE,
                            "is waiting for disk space to save the model");
                   }
                   absl::SleepFor(absl::Seconds(1));
@@ -200,6 +200,11 @@ class RendezvousPeer final : public PeerHost {
                             const GossipRound& round, const PeerState& state) {
       Tell(round, state, ReportOf(round, state, node_->machine().epoch(), seed),
            report);
+    };
+    run.node.on_saved = [notify = setup.on_notice](bool saved) {
+      if (!notify) return;
+      notify(v1::SiteNotice::CANNOT_SAVE,
+             saved ? "" : "cannot save its checkpoints (see its log)");
     };
     run.node.on_unreachable = [this, notify = std::move(setup.on_notice)](
                                   const gossip_effect::Unreachable& report) {
@@ -403,13 +408,6 @@ class RendezvousPeer final : public PeerHost {
     if (results_.config.gossip().send_result()) {
       sent_average_ = average;
       sent_best_ = best;
-    }
-    // All peers have saved the last round. If the run has ended early, they may
-    // have ended in different ones, and a lost peer has only an earlier one.
-    if (checkpoints_ != nullptr && round == results_.config.stop().rounds() &&
-        std::ssize(node_->machine().names()) >=
-            results_.config.data().partition().parts()) {
-      checkpoints_->KeepNewest();
     }
     return absl::OkStatus();
   }

@@ -7,7 +7,6 @@
 #include <system_error>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -27,6 +26,7 @@
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
+#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
@@ -210,9 +210,7 @@ absl::StatusOr<v1::RunConfig> QueueFolder::Reopen(
     return absl::FailedPreconditionError(absl::StrCat(
         "run ", run, " ended before it began; submit its run file again"));
   }
-  if (absl::c_none_of(outline->membership->member(), [](const auto& member) {
-        return member.keeps_checkpoints();
-      })) {
+  if (!AnyKeepsCheckpoints(*outline->membership)) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the peers of run ", run,
         " kept no checkpoints, for which they need Parley 0.6 and a folder"));

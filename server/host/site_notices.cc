@@ -22,6 +22,8 @@ const char* TitleOfNotice(v1::SiteNotice::Kind kind) {
       return "a transfer was refused";
     case v1::SiteNotice::PEER_UNREACHABLE:
       return "a neighbour is unreachable";
+    case v1::SiteNotice::CANNOT_SAVE:
+      return "a file cannot be written";
     default:
       return "a notice of an unknown kind";
   }
@@ -55,7 +57,8 @@ std::string SiteNotices::Notice::ToString(absl::Time now) const {
 
 bool SiteNotices::Notice::IsError() const {
   return kind == v1::SiteNotice::TRANSFER_REFUSED ||
-         kind == v1::SiteNotice::PEER_UNREACHABLE;
+         kind == v1::SiteNotice::PEER_UNREACHABLE ||
+         kind == v1::SiteNotice::CANNOT_SAVE;
 }
 
 bool SiteNotices::Take(uint64_t session, const v1::SiteNotice& notice) {

@@ -87,6 +87,12 @@ std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum) {
                     lost);
   }
   if (rounds.empty()) rounds = "all rounds are done";
+  for (const PeerEntry& entry : peers.entries()) {
+    // An exact average needs all members of its epoch.
+    if (entry.done || !entry.has_model() || NoneHasAverage(peers)) continue;
+    absl::StrAppend(&rounds, "; the average includes ", Printable(entry.name),
+                    ", which may not have saved it");
+  }
   for (const auto& loss : notes.loss())
     absl::StrAppend(&rounds, "; ", loss.text());
   const bool has_best = absl::c_any_of(peers.entries(), [](const PeerEntry& e) {

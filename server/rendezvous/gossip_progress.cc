@@ -36,8 +36,8 @@ v1::RunStatus GossipProgress::Status(const std::optional<RunEnd>& end,
   } else {
     status.set_state(v1::RUNNING);
     status.set_phase("gossip");
-    status.set_detail(unreachable_.empty() ? figures_.caption()
-                                           : Unreachable());
+    status.set_detail(problems_.empty() ? figures_.caption()
+                                           : FirstProblem());
     status.set_round(std::min(ledger_.told() + 1, rounds_));
     int32_t done = 0;
     for (const PeerEntry& entry : peers_.entries()) {
@@ -83,16 +83,16 @@ void GossipProgress::DescribePeers(v1::RunStatus* status) const {
   }
 }
 
-void GossipProgress::SetUnreachable(const std::string& name, std::string text) {
+void GossipProgress::SetProblem(const std::string& name, std::string text) {
   if (text.empty()) {
-    unreachable_.erase(name);
+    problems_.erase(name);
   } else {
-    unreachable_[name] = std::move(text);
+    problems_[name] = std::move(text);
   }
 }
 
-std::string GossipProgress::Unreachable() const {
-  const auto& [name, text] = *unreachable_.begin();
+std::string GossipProgress::FirstProblem() const {
+  const auto& [name, text] = *problems_.begin();
   return absl::StrCat(name, " ", text);
 }
 
@@ -121,7 +121,7 @@ std::string GossipProgress::WaitsFor(size_t registered) const {
   }
   return absl::StrCat("round ", round, ": waiting for ", names,
                       more == 0 ? "" : absl::StrCat(" and ", more, " more"),
-                      unreachable_.empty() ? "" : "; " + Unreachable());
+                      problems_.empty() ? "" : "; " + FirstProblem());
 }
 
 }  // namespace parley

@@ -34,9 +34,8 @@ class GossipProgress {
 
   // A round was told.
   void Take(const RoundReport& report) { figures_.Take(report); }
-  // Records a peer's notice of unreachable neighbours, or removes it if `text`
-  // is empty.
-  void SetUnreachable(const std::string& name, std::string text);
+  // Records a peer's notice of a problem, or removes it if `text` is empty.
+  void SetProblem(const std::string& name, std::string text);
 
   // `registered` clients have a lease.
   v1::RunStatus Status(const std::optional<RunEnd>& end,
@@ -45,7 +44,7 @@ class GossipProgress {
 
  private:
   void DescribePeers(v1::RunStatus* status) const;
-  std::string Unreachable() const;  // Returns the first of the notices.
+  std::string FirstProblem() const;  // Returns the first of the notices.
 
   const std::string run_;
   const int64_t rounds_;
@@ -54,7 +53,7 @@ class GossipProgress {
   const RoundLedger& ledger_;
 
   GossipFigures figures_;
-  std::map<std::string, std::string> unreachable_;  // notices, by peer
+  std::map<std::string, std::string> problems_;  // notices, by peer
 };
 
 }  // namespace parley

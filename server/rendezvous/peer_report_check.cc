@@ -13,6 +13,7 @@
 #include "common/features/run_gossip.h"
 #include "common/report/measured_peers.h"
 #include "common/wire/protocol.h"
+#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
@@ -191,15 +192,13 @@ absl::Status CheckPeerDone(const v1::PeerDone& done) {
 }
 
 absl::Status CheckPeerStatus(const v1::PeerStatus& status) {
-  constexpr int64_t kMaxNumber = int64_t{1} << 40;
-  const auto in_range = [](int64_t n) { return n >= 0 && n < kMaxNumber; };
-  const auto is_valid = [&](const v1::PeerCheckpoint& held) {
-    return in_range(held.epoch()) && in_range(held.round()) &&
-           in_range(held.graph_epoch()) && held.index() >= 0 &&
+  const auto is_valid = [](const v1::PeerCheckpoint& held) {
+    return IsPeerCounter(held.epoch()) && IsPeerCounter(held.round()) &&
+           IsPeerCounter(held.graph_epoch()) && held.index() >= 0 &&
            held.index() < held.peers();
   };
   if (status.checkpoint_size() <= kMaxPeerCheckpoints &&
-      in_range(status.running_epoch()) &&
+      IsPeerCounter(status.running_epoch()) &&
       absl::c_all_of(status.checkpoint(), is_valid)) {
     return absl::OkStatus();
   }

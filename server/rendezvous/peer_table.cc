@@ -216,12 +216,14 @@ void PeerTable::Resume(std::vector<PeerEntry> members,
     entry.since = epoch_;
     entry.joined = entry.resumes_from.has_value();
     entry.awaits_verdict.reset();
+    entry.done.reset();
   }
   // Those that have joined since the cut have to join again.
   for (PeerEntry& entry : before) {
     if (entry.lost || !entry.connected || IndexOf(entry.name) >= 0) continue;
     entry.joined = false;
     entry.resumes_from.reset();
+    entry.done.reset();
     waiting_.push_back(std::move(entry));
   }
   if (exact) graph_epoch_ = cut.graph_epoch();

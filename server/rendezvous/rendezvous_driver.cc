@@ -7,7 +7,6 @@
 #include <utility>
 #include <variant>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
@@ -21,6 +20,7 @@
 #include "server/registry/registry.h"
 #include "server/rendezvous/start_file.h"
 #include "server/run/run_files.h"
+#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
@@ -45,10 +45,7 @@ bool StaysEnded(const v1::RunStatus& ended, const RunStore& store,
                 const v1::RunConfig& config) {
   if (ended.state() == v1::FINISHED) return !store.stop_changed();
   return ended.models() > 0 && ended.rounds() == config.stop().rounds() &&
-         (!store.membership() ||
-          absl::c_none_of(store.membership()->member(), [](const auto& member) {
-            return member.keeps_checkpoints();
-          }));
+         !(store.membership() && AnyKeepsCheckpoints(*store.membership()));
 }
 
 }  // namespace

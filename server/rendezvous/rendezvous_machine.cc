@@ -210,10 +210,10 @@ void RendezvousMachine::Impl::OnNotice(const std::string& name,
       client->session != e.session) {
     return;
   }
-  progress_.SetUnreachable(
-      name, e.message.notice().kind() == v1::SiteNotice::PEER_UNREACHABLE
-                ? Printable(e.message.notice().text(), kMaxNoticeBytes)
-                : "");
+  const v1::SiteNotice& notice = e.message.notice();
+  const bool shown = notice.kind() == v1::SiteNotice::PEER_UNREACHABLE ||
+                     notice.kind() == v1::SiteNotice::CANNOT_SAVE;
+  progress_.SetProblem(name, shown ? Printable(notice.text(), kMaxNoticeBytes) : "");
   waits_for_.clear();
   owes_ = true;
 }
@@ -239,8 +239,9 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   diverged_.erase(admission->client->name);
   const Client& client = *admission->client;
   if (admission->kind == Admission::Kind::kNew) {
-    out_.Say(absl::StrCat(client.name, " joined, ", registry_.size(), " of ",
-                          peers_.peers(), " peers"));
+    out_.Say(absl::StrCat(
+        client.name, " joined, ", registry_.size(), " of ",
+        std::max<size_t>(peers_.peers(), registry_.size()), " peers"));
   }
   const PeerTable::Change change =
       peers_.Register(request, client.part, out_.now);
@@ -297,7 +298,7 @@ void RendezvousMachine::Impl::Lose(const std::string& name,
   registry_.Remove(name);
   registry_.Yield(name);
   peers_.Lose(name, reason, out_.now);
-  progress_.SetUnreachable(name, "");
+  progress_.SetProblem(name, "");
   out_.Say(absl::StrCat(name, " ", reason, "; ", registry_.size(), " of ",
                         peers_.peers(), " peers are registered"));
 }

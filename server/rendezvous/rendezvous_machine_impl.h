@@ -85,6 +85,7 @@ class RendezvousMachine::Impl {
   void TellMembership();                      // Does both.
   void NoteContraction(int64_t first_round);  // of the present epoch
   void TellRounds();
+  void TellIncompleteRounds();  // Stops waiting for the reports that they lack.
   std::vector<std::string> AwaitedIn(int64_t round) const;
   void Annotate(RoundReport& report) const;
   void Tell(RoundReport report);

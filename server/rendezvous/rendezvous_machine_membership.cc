@@ -1,5 +1,6 @@
 // The rendezvous machine's epochs: beginning, resuming, pausing and changing.
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -115,10 +116,13 @@ void RendezvousMachine::Impl::ResumeIfDue() {
   const int64_t reported = LatestRound();
   constexpr int64_t kFewRounds = 20;
   const bool has_gap = round - reported > std::max(round / 10, kFewRounds);
-  // The last round is reported again, together with the final average.
+  // The last round is written together with the final average.
   RollBackTo(std::min(round, LastRound() - 1));
   peers_.Resume(std::move(plan->members), plan->cut, plan->exact);
-  ledger_ = MakeLedger(judged_);
+  // Peers that resume after the last round do not report it again.
+  if (round < LastRound() || ledger_.told() != judged_)
+    ledger_ = MakeLedger(judged_);
+  result_.Restart();
   NoteContraction(round + 1);
   out_.Say(absl::StrCat("resuming after round ", round, " with ",
                         plan->exact ? "all " : "", peers_.peers(),
@@ -143,12 +147,8 @@ void RendezvousMachine::Impl::ResumeIfDue() {
 }
 
 void RendezvousMachine::Impl::RollBackTo(int64_t round) {
-  const auto nobody = [](int64_t) { return std::vector<std::string>(); };
   ledger_.EndAfter(round + 1);
-  while (std::optional<RoundReport> report = ledger_.Next(nobody)) {
-    Annotate(*report);
-    Tell(*std::move(report));
-  }
+  TellIncompleteRounds();
   out_.Add(effect::RollBack{round});
   judged_ = begun_after_ = round;
   begun_at_ = out_.now;
@@ -166,14 +166,18 @@ void RendezvousMachine::Impl::NoteRestart(const std::string& name,
 // Returns an empty string if the peers may train.
 std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
   pause_ends_ = absl::InfiniteFuture();
-  if (peers_.lost() == 0 || peers_.done() > 0 || peers_.notes().stopped())
+  if (peers_.lost() == 0 || peers_.notes().stopped()) return "";
+  // Once a peer is done, the run waits only for as long as others may return.
+  const bool ending = peers_.done() > 0;
+  if (ending && !absl::c_all_of(peers_.entries(),
+                                std::mem_fn(&PeerEntry::keeps_checkpoints)))
     return "";
-  const int minimum = Settings().minimum_peers();
+  const int minimum = ending ? 0 : Settings().minimum_peers();
   const int staying = peers_.peers() - peers_.lost();
   const int present = staying + static_cast<int>(peers_.waiting().size());
   const std::string lost = SayLost(peers_);
   *awaited = std::max(minimum - present, 0);
-  if (!peers_.AnyHasModel()) {
+  if (!ending && !peers_.AnyHasModel()) {
     *awaited = std::max(*awaited, 1);
     if (!planner_.obstacle().empty()) return planner_.obstacle();
     return absl::StrCat("waiting for peers to return with their checkpoints (",
@@ -197,7 +201,8 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
   const bool all_present = absl::c_all_of(
       peers_.entries(), [](const auto& e) { return e.lost || e.connected; });
   for (const PeerEntry& entry : peers_.entries()) {
-    if (!entry.lost || (peers_.Waits(entry.name) && all_present)) continue;
+    if (!entry.lost || entry.done || (peers_.Waits(entry.name) && all_present))
+      continue;
     if (!entry.keeps_checkpoints() || diverged_.contains(entry.name)) return "";
     until = std::max(until, entry.lost_at + ReturnTime(config));
   }

@@ -252,7 +252,7 @@ void RendezvousMachine::Impl::EndIfDone() {
       peers_.last_round() > 0 && options_.config.gossip().has_ad_psgd()
           ? judged_
           : LastRound();
-  if (!end) {
+  if (!end || pause_ends_ != absl::InfiniteFuture()) {
     // A peer that cannot finish must not keep the result from the analyst.
     const auto holders = absl::c_count_if(peers_.entries(), [](const auto& e) {
       return e.connected && e.done && e.done->averaged();
@@ -271,14 +271,17 @@ void RendezvousMachine::Impl::EndIfDone() {
   end_ = std::move(end);
 }
 
-void RendezvousMachine::Impl::TellLastRound() {
-  if (!peers_.begun()) return;
-  // What could still come will not.
+void RendezvousMachine::Impl::TellIncompleteRounds() {
   const auto nobody = [](int64_t) { return std::vector<std::string>(); };
   while (std::optional<RoundReport> report = ledger_.Next(nobody)) {
     Annotate(*report);
     Tell(*std::move(report));
   }
+}
+
+void RendezvousMachine::Impl::TellLastRound() {
+  if (!peers_.begun()) return;
+  TellIncompleteRounds();
   // Without any peer's result, the run has not reached its last round.
   if (peers_.done() == 0) return;
   std::optional<RoundReport> last = ledger_.TakeLast();

@@ -80,6 +80,14 @@ void ResultCollector::OnPiece(const std::string& peer,
   deadline_ = absl::InfiniteFuture();
 }
 
+void ResultCollector::Restart() {
+  stage_ = Stage::kAverage;
+  source_.clear();
+  failed_.clear();
+  missing_ = nullptr;
+  deadline_ = absl::InfiniteFuture();
+}
+
 void ResultCollector::DropSource() {
   out_.Warn(
       absl::StrCat(source_, " did not deliver the model that it has reported"));

@@ -37,6 +37,8 @@ class ResultCollector {
   // Returns true once there is nothing more to fetch. `last_round` is that of
   // the final average.
   bool Advance(int64_t last_round);
+  // Forgets all progress, because the peers have gone back to a checkpoint.
+  void Restart();
   void OnPiece(const std::string& peer, const v1::ResultPiece& piece);
   absl::Time wake_at() const { return deadline_; }
 

@@ -7,8 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
-#include "common/wire/checksum.h"
+#include "common/wire/peer_checkpoint.h"
 #include "server/rendezvous/epoch_keeper.h"
 
 namespace parley {
@@ -48,13 +47,7 @@ std::optional<v1::PeerCheckpoint> InitialCut(const PeerTable& peers,
       entry.has_checkpoints()) {
     return std::nullopt;
   }
-  std::vector<absl::string_view> names;
-  for (const PeerEntry& member : peers.entries()) names.push_back(member.name);
-  v1::PeerCheckpoint cut;
-  cut.set_index(index);
-  cut.set_peers(peers.peers());
-  cut.set_names_hash(Checksum(absl::StrJoin(names, " ")));
-  return cut;
+  return CheckpointHead(0, 0, 0, *peers.NamesIn(0), index);
 }
 
 // Those that hold the cut come first, in their order in it.
@@ -91,14 +84,20 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
   const absl::Time enough_since =
       std::exchange(enough_since_, absl::InfiniteFuture());
   // Under ad_psgd, each peer resumes by itself.
-  if (peers_.done() > 0 || config_.gossip().has_ad_psgd() ||
-      (peers_.waiting().empty() && peers_.AnyHasModel())) {
+  if (config_.gossip().has_ad_psgd()) return std::nullopt;
+  // Peers that are done go back only for one that lacks the result.
+  const bool ending = peers_.done() > 0;
+  if ((ending && peers_.lost() == 0) ||
+      (peers_.waiting().empty() && (ending || peers_.AnyHasModel()))) {
     return std::nullopt;
   }
   Present present;
   for (const auto* entries : {&peers_.waiting(), &peers_.entries()}) {
     for (const PeerEntry& entry : *entries) {
-      if (entry.connected && !entry.lost) present.push_back(&entry);
+      const bool replaced =
+          entries == &peers_.entries() && peers_.Waits(entry.name);
+      if (entry.connected && !entry.lost && !replaced)
+        present.push_back(&entry);
     }
   }
   std::deque<PeerEntry> at_start;
@@ -111,7 +110,7 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
   if (std::optional<Plan> plan = FindWholeCut(present)) return plan;
 
   const int count = static_cast<int>(present.size());
-  if (peers_.AnyHasModel() || count < minimum) return std::nullopt;
+  if (peers_.AnyHasModel() || ending || count < minimum) return std::nullopt;
   const std::optional<v1::PeerCheckpoint> cut = FindBestCut(present);
   if (!cut) return std::nullopt;
   enough_since_ = std::min(enough_since, now);

@@ -24,10 +24,6 @@ absl::Duration ReturnTime(const v1::RunConfig& config);
 // joins, which is EpochKeeper's concern. Pure; its caller changes the table.
 class ResumePlanner {
  public:
-  // A peer that keeps crashing takes running peers back to one cut only so
-  // often.
-  static constexpr int kMaxRollbacks = 2;
-
   // Borrows both.
   ResumePlanner(const v1::RunConfig* config, const PeerTable* peers)
       : config_(*config), peers_(*peers) {}

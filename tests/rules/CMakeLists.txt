@@ -4,7 +4,8 @@ parley_test(rules_test
           virtual_app.cc virtual_peer.cc
   LIBS parley_virtual_time parley_server_host parley_bridge parley_client_program
   MORE *.secure_*_site *.secure_changed_file *.secure_resume *.secure_takeover
-       *.ResumesAtEveryStep/* *.EveryCheckpoint *.PowerLossOfEveryPeer GossipCheckpoint.Kill)
+       *.ResumesAtEveryStep/* *.LaterCheckpoints GossipCheckpoint.Kill
+  TIMEOUT 1500)
 target_compile_definitions(rules_test PRIVATE RELEASED="${PROJECT_SOURCE_DIR}/tests/released")
 # rules_test disturbs each run at a few of its questions or checkpoints, and this at all of them.
 add_test(NAME rules_test.every_question COMMAND rules_test)

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -14,6 +15,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/types/span.h"
 #include "common/base/log.h"
 #include "common/report/metrics_log.h"
 #include "common/report/round_ranking.h"
@@ -347,16 +349,22 @@ void CheckEveryPeer(const Variant& variant, Failure failure) {
   }
 }
 
-// Crashes one peer at each kind of step.
-void CheckPeersInTurn(const Variant& variant, Failure failure) {
-  auto turn = static_cast<size_t>(failure);
+bool IsExhaustive() { return std::getenv("PARLEY_EVERY_QUESTION") != nullptr; }
+
+// Crashes one peer at each kind of step, with `failures` in turn. With
+// PARLEY_EVERY_QUESTION, it tries every peer with every failure.
+void CheckInTurn(const Variant& variant, absl::Span<const Failure> failures) {
+  if (IsExhaustive()) {
+    for (const Failure failure : failures) CheckEveryPeer(variant, failure);
+    return;
+  }
+  auto turn = static_cast<size_t>(failures.front());
   for (const int step : KindsOfSteps(variant, kPeers.front())) {
-    const std::string& peer = kPeers[turn++ % kPeers.size()];
-    CheckCrash(variant, {peer, kMiddleCheckpoint, step}, failure);
+    CheckCrash(variant, {kPeers[turn % kPeers.size()], kMiddleCheckpoint, step},
+               failures[turn % failures.size()]);
+    ++turn;
   }
 }
-
-bool IsExhaustive() { return std::getenv("PARLEY_EVERY_QUESTION") != nullptr; }
 
 // The other tests rely on this order.
 TEST(GossipCheckpoint, IsWrittenThenSyncedThenRenamed) {
@@ -386,17 +394,10 @@ TEST(GossipCheckpoint, IsWrittenThenSyncedThenRenamed) {
 TEST(GossipCheckpoint, Kill) { CheckEveryPeer(kPlain, Failure::kKill); }
 
 TEST(GossipCheckpoint, PowerLoss) {
-  CheckPeersInTurn(kPlain, Failure::kPowerLoss);
+  CheckInTurn(kPlain, {Failure::kPowerLoss});
 }
 
-TEST(GossipCheckpoint, Blackout) {
-  CheckPeersInTurn(kPlain, Failure::kBlackout);
-}
-
-TEST(GossipCheckpoint, PowerLossOfEveryPeer) {
-  CheckEveryPeer(kPlain, Failure::kPowerLoss);
-  CheckEveryPeer(kPlain, Failure::kBlackout);
-}
+TEST(GossipCheckpoint, Blackout) { CheckInTurn(kPlain, {Failure::kBlackout}); }
 
 class GossipAlgorithm : public ::testing::TestWithParam<Variant> {};
 
@@ -407,9 +408,7 @@ TEST_P(GossipAlgorithm, Resumes) {
 }
 
 TEST_P(GossipAlgorithm, ResumesAtEveryStep) {
-  for (const Failure failure : kFailures) {
-    (IsExhaustive() ? CheckEveryPeer : CheckPeersInTurn)(GetParam(), failure);
-  }
+  CheckInTurn(GetParam(), kFailures);
 }
 
 INSTANTIATE_TEST_SUITE_P(All, GossipAlgorithm, ::testing::ValuesIn(kVariants),
@@ -436,9 +435,11 @@ void CheckCheckpoint(int index) {
   }
 }
 
-TEST(GossipCheckpoint, EveryCheckpoint) {
+TEST(GossipCheckpoint, LaterCheckpoints) {
   const auto count = std::ssize(ReferenceOf(kPlain).checkpoints.at("west"));
-  for (int index = 1; index < count; ++index) CheckCheckpoint(index);
+  for (int index = IsExhaustive() ? 1 : static_cast<int>(count) - 2;
+       index < count; ++index)
+    CheckCheckpoint(index);
 }
 
 TEST(GossipCheckpoint, InitialState) { CheckCheckpoint(0); }
@@ -491,6 +492,115 @@ TEST(GossipResume, OthersFinishWithoutAPeerThatIsGone) {
   for (const auto& [peer, bits] : outcome.saved) {
     EXPECT_TRUE(bits == (peer == "west" ? "" : outcome.average)) << peer;
   }
+}
+
+TEST(GossipResume, OthersKeepTheCutOfAPeerThatCannotSave) {
+  const Reference& expected = ReferenceOf(kLong);
+  const auto run = Launch(kLong);
+  ASSERT_TRUE(RunToRound(*run, 10));
+  run->disk().Fail(run->site("west").state_folder + "/gossip-", ENOSPC);
+  ASSERT_TRUE(RunToRound(*run, 24));
+  EXPECT_THAT(run->status().detail(),
+              HasSubstr("west cannot save its checkpoints"));
+  run->disk().Fail("", 0);
+  run->CrashSite("west", Crash::kKill);
+  StartPeer(*run, "west");
+  ExpectUndisturbed(Complete(*run), expected);
+}
+
+// The peer has taken part in the final average.
+bool CrashBeforeSavingTheModel(Federation& run, const std::string& peer) {
+  const std::string file = run.site(peer).model_file;
+  bool crashed = false;
+  run.disk().SetWatcher([&](const std::string& path) {
+    if (absl::StartsWith(path, file) && !std::exchange(crashed, true))
+      run.CrashSite(peer, Crash::kKill);
+  });
+  const bool reached = run.RunUntil([&] { return crashed; });
+  run.disk().SetWatcher(nullptr);
+  fs::remove(file);
+  return reached;
+}
+
+TEST(GossipResume, PeersRepeatTheAverageForOneThatLostIt) {
+  const Reference& expected = ReferenceOf(kPlain);
+  for (const Failure failure : {Failure::kKill, Failure::kPowerLoss}) {
+    const auto run = Launch(kPlain);
+    ASSERT_TRUE(CrashBeforeSavingTheModel(*run, "west"));
+    Recover(*run, "west", failure);
+    const Outcome outcome = Complete(*run);
+    ExpectUndisturbed(outcome, expected);
+    EXPECT_GE(outcome.rounds.back().counted.size(), kPeers.size() - 1);
+  }
+}
+
+TEST(GossipResume, DonePeerRestartsWithOneThatLostTheAverage) {
+  const Reference& expected = ReferenceOf(kPlain);
+  const auto run = Launch(kPlain);
+  ASSERT_TRUE(CrashBeforeSavingTheModel(*run, "west"));
+  run->RunFor(absl::Seconds(5));
+  run->CrashSite("east", Crash::kPowerLoss);
+  for (const char* peer : {"east", "west"}) StartPeer(*run, peer);
+  ExpectUndisturbed(Complete(*run), expected);
+}
+
+TEST(GossipResume, PeerWithoutItsLastCheckpointGetsTheAverage) {
+  const Reference& expected = ReferenceOf(kPlain);
+  const auto run = Launch(kPlain);
+  ASSERT_TRUE(CrashBeforeSavingTheModel(*run, "west"));
+  for (const auto& file :
+       fs::recursive_directory_iterator(run->site("west").state_folder)) {
+    if (file.path().filename() == "checkpoint-0-20") fs::resize_file(file, 0);
+  }
+  Recover(*run, "west", Failure::kKill);
+  ExpectUndisturbed(Complete(*run), expected);
+}
+
+TEST(GossipResume, ClippedPeersNeverAverage) {
+  const auto complete = [](bool crashes) {
+    Federation run(absl::StrCat(kRun, " gossip { ", kRing,
+                                " clipped_gossip {} } ", kPlain.rest),
+                   {});
+    EXPECT_OK(run.StartCoordinator());
+    for (const std::string& peer : kPeers) StartPeer(run, peer);
+    if (crashes) {
+      EXPECT_TRUE(CrashBeforeSavingTheModel(run, "west"));
+      Recover(run, "west", Failure::kKill);
+    }
+    return Complete(run).saved;
+  };
+  const auto expected = complete(false);
+  EXPECT_NE(expected.at("east"), expected.at("west"));
+  EXPECT_TRUE(complete(true) == expected);
+}
+
+TEST(GossipResume, ResultNamesAPeerThatLostTheAverage) {
+  const Reference& expected = ReferenceOf(kPlain);
+  const auto run = Launch(kPlain);
+  ASSERT_TRUE(CrashBeforeSavingTheModel(*run, "west"));
+  const Outcome outcome = Complete(*run);
+  EXPECT_TRUE(outcome.average == expected.average);
+  EXPECT_THAT(outcome.status.detail(), HasSubstr("the average includes west"));
+}
+
+TEST(GossipResume, ResultSaysThatTheRunStartedOver) {
+  const auto run = Launch(kLong, {"checkpoints.every=0"});
+  ASSERT_TRUE(RunToRound(*run, 25));
+  run->CrashSite("west", Crash::kPowerLoss);
+  Recover(*run, "west", Failure::kBlackout);
+  EXPECT_THAT(Complete(*run).status.detail(),
+              HasSubstr("had no common checkpoint, and repeated the first"));
+}
+
+TEST(GossipResume, ResultNamesAPeerWithoutTheBestModel) {
+  // Without steps, the first round remains the best.
+  const auto run =
+      Launch(kLong, {"checkpoints.best=true", "local.step_size.initial=1e-30"});
+  ASSERT_TRUE(RunToRound(*run, 10));
+  LoseFolder(*run, "west");
+  StartPeer(*run, "west");
+  EXPECT_THAT(Complete(*run).status.detail(),
+              HasSubstr("west lacks the best round's model"));
 }
 
 TEST(GossipResume, PausesBelowTheMinimum) {

@@ -3,15 +3,15 @@
 #include <algorithm>
 #include <iterator>
 
+#include "common/wire/peer_checkpoint.h"
+
 namespace parley {
 
 std::optional<ResumePoint> Reconcile(const ResumePoint& own,
                                      const std::vector<int64_t>& rounds,
                                      const v1::PeerHello& hello) {
-  constexpr int64_t kMaxNumber = int64_t{1} << 40;
   const v1::ResumePoint& theirs = hello.resume_point();
-  if (std::min(hello.epoch(), theirs.round()) < 0 ||
-      std::max(hello.epoch(), theirs.round()) > kMaxNumber) {
+  if (!IsPeerCounter(hello.epoch()) || !IsPeerCounter(theirs.round())) {
     return std::nullopt;
   }
   const bool same = hello.epoch() == own.epoch && theirs.round() == own.round;
@@ -25,10 +25,10 @@ std::optional<ResumePoint> Reconcile(const ResumePoint& own,
   if (!hello.has_resume_point()) {
     if (same || newest > own.round || hello.round() < own.round)
       return std::nullopt;
-    return ResumePoint{hello.epoch(), 0, kMaxNumber};
+    return ResumePoint{hello.epoch(), 0, kMaxPeerCounter};
   }
   if (newest < theirs.oldest()) {
-    if (same && (own.joins_after || theirs.oldest() == kMaxNumber))
+    if (same && (own.joins_after || theirs.oldest() == kMaxPeerCounter))
       return std::nullopt;
     return joining;
   }

@@ -5,11 +5,15 @@
 #include <string>
 #include <utility>
 
+#include "common/wire/peer_checkpoint.h"
+
 namespace parley::gossip_parts {
 namespace {
 
-constexpr int64_t kMaxRound = int64_t{1} << 40;
 constexpr int64_t kMaxSlack = 1 << 16;
+// If a peer fails to save more often in a row, the others no longer keep their
+// old checkpoints for it, since a crash of all would cost ever more rounds.
+constexpr int kMaxFailures = 4;
 
 int CountVoters(const v1::PeerBallot& ballot) {
   int count = 0;
@@ -47,14 +51,15 @@ void CheckpointBallot::OnRoundEnded(bool savable) {
 
 void CheckpointBallot::OnSaved(const gossip_event::Saved& saved) {
   saved_ = saved.round;
-  pace_.OnSaved(saved);
+  failures_ = saved.failed ? failures_ + 1 : 0;
+  if (!saved.failed) return pace_.OnSaved(saved);
+  if (failures_ <= kMaxFailures && saving_ == saved.round) saving_ = 0;
 }
 
 void CheckpointBallot::OnBallot(const v1::PeerBallot& received) {
-  const auto in_range = [](int64_t n) { return n >= 0 && n < kMaxRound; };
   if (received.voters().size() != ballot_.voters().size() ||
-      !in_range(received.number()) || !in_range(received.round()) ||
-      !in_range(received.next()) || !in_range(received.stable()) ||
+      !IsPeerCounter(received.number()) || !IsPeerCounter(received.round()) ||
+      !IsPeerCounter(received.next()) || !IsPeerCounter(received.stable()) ||
       static_cast<unsigned char>(received.voters().back()) >>
           ((context_.epoch.peers() - 1) % 8 + 1)) {
     return;

@@ -312,6 +312,9 @@ void GossipMachine::AdvanceJoining() {
     copier_.OnRestart();
     links_.AddPlanned();
   }
+  if (options_.resumes && !options_.final_average && round() > rounds()) {
+    return Finish(/*leaves_early=*/false);
+  }
   BeginRound();
 }
 

@@ -99,7 +99,7 @@ void PairwiseMachine::On(const gossip_event::Trained& event) {
 }
 
 void PairwiseMachine::On(const gossip_event::Saved& event) {
-  pace_.OnSaved(event);
+  if (!event.failed) pace_.OnSaved(event);
   save_at_ = now_ + pace_.interval();
   Do(gossip_effect::Prune{event.round, event.round});
 }

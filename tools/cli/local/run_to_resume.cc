@@ -11,6 +11,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/features/client_state.h"
+#include "common/wire/peer_checkpoint.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
 #include "server/store/recorded_run.h"
@@ -57,8 +58,7 @@ absl::Status CheckResumable(const std::string& folder,
   }
   if (const auto run = ReadRunOutline(folder);
       config.has_gossip() && run.ok() && run->membership &&
-      std::ranges::none_of(run->membership->member(),
-                           &v1::Membership::Member::keeps_checkpoints)) {
+      !AnyKeepsCheckpoints(*run->membership)) {
     return absl::FailedPreconditionError(
         absl::StrCat("cannot resume the gossip run in ", folder,
                      ": its peers kept no checkpoints, and have exited; "
