@@ -110,6 +110,17 @@ TEST_F(SupervisorTest, TellsOfSignalsToTheParent) {
   EXPECT_TRUE(supervisor_->running(0));
 }
 
+TEST_F(SupervisorTest, IgnoresHangupUnderNohup) {
+  supervisor_.reset();
+  const auto before = signal(SIGHUP, SIG_IGN);
+  ASSERT_OK_AND_ASSIGN(supervisor_, Supervisor::Create());
+  kill(getpid(), SIGHUP);
+  kill(getpid(), SIGTERM);
+  EXPECT_EQ(supervisor_->Wait(kLong).signal, SIGTERM);
+  supervisor_->Wait(absl::ZeroDuration());
+  signal(SIGHUP, before);
+}
+
 TEST_F(SupervisorTest, StopsWhatIgnoresSigterm) {
   MakePipe();
   ASSERT_OK(Shell(absl::StrCat("trap '' TERM; echo >/dev/fd/", write_,

@@ -50,7 +50,11 @@ absl::Status Errno(int error, const Supervisor::Child& child,
 absl::StatusOr<std::unique_ptr<Supervisor>> Supervisor::Create() {
   sigset_t mask, old_mask;
   sigemptyset(&mask);
-  for (const int s : {SIGINT, SIGTERM, SIGHUP, SIGCHLD}) sigaddset(&mask, s);
+  for (const int s : {SIGINT, SIGTERM, SIGCHLD}) sigaddset(&mask, s);
+  // A blocked signal is queued even if nohup has set it to be ignored.
+  struct sigaction hangup = {};
+  sigaction(SIGHUP, nullptr, &hangup);
+  if (hangup.sa_handler != SIG_IGN) sigaddset(&mask, SIGHUP);
   const int fd = signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
   if (fd < 0) {
     return absl::ErrnoToStatus(errno, "cannot set up signal handling");
