@@ -16,6 +16,7 @@
 #include "common/base/mutex.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/certs/page_passwords.h"
 #include "common/certs/request.h"
 #include "common/files/file_io.h"
 #include "common/rpc/tls/certificate_name.h"
@@ -114,6 +115,9 @@ absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
   if (lost.empty()) return "";
   absl::Time since = absl::InfiniteFuture();
   for (const auto& [serial, date] : lost) since = std::min(since, date);
+  // This comes first, because only a recovery that fails is repeated.
+  PARLEY_ASSIGN_OR_RETURN(const bool had_passwords,
+                          RemovePagePasswords(folder, since));
 
   // A withdrawn invitation may have been used since the restore.
   PARLEY_ASSIGN_OR_RETURN(auto invitations, ReadInvitations(folder.path()));
@@ -146,7 +150,8 @@ absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
   }
   return absl::StrCat("recovered revocations that this folder had lost",
                       names.empty() ? "" : ", including those of ",
-                      Printable(absl::StrJoin(names, ", "), 1000));
+                      Printable(absl::StrJoin(names, ", "), 1000),
+                      had_passwords ? ", and removed their passwords" : "");
 }
 
 absl::Status CheckSecret(const std::string& path,
@@ -169,6 +174,10 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
   PARLEY_ASSIGN_OR_RETURN(v1::StoredInvitation stored,
                           MatchInvitation(path, request, now));
   const bool is_fleet = stored.max_devices() > 0;
+  if (is_fleet) {
+    PARLEY_RETURN_IF_ERROR(
+        ReleaseFailedPlace(*folder, request.name(), &stored));
+  }
   const std::string name =
       is_fleet ? DeviceName(request.name(), key) : request.name();
   const std::optional<CertificateEntry> before = folder->Find(name);
@@ -188,7 +197,12 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
                    "operator must revoke this name)");
   }
   if (repeats && has_key && before->IsInForce(now)) {
-    return Grant(path, name, std::nullopt);
+    absl::StatusOr<Granted> granted = Grant(path, name, std::nullopt);
+    if (!absl::IsNotFound(granted.status())) return granted;
+    // The earlier call has recorded a certificate, but failed to store it.
+    PARLEY_ASSIGN_OR_RETURN(CertificateEntry renewed,
+                            folder->Renew(name, {.reuse_key = true}));
+    return Grant(path, name, std::move(renewed));
   }
   // AlreadyExists would make a device return at once with a new key.
   if (is_fleet && folder->lists().LatestRevocationOf(
@@ -205,8 +219,9 @@ absl::StatusOr<Granted> EnrolMember(const std::string& path,
   // This comes first, so that no crash lets too many keys use the invitation.
   if (!repeats) {
     stored.set_used_by(key);
-    PARLEY_RETURN_IF_ERROR(is_fleet ? CountDevice(*folder, request.name())
-                                    : WriteInvitation(*folder, name, stored));
+    PARLEY_RETURN_IF_ERROR(
+        is_fleet ? CountDevice(*folder, request.name(), stored, name)
+                 : WriteInvitation(*folder, name, stored));
   }
   PARLEY_ASSIGN_OR_RETURN(
       CertificateEntry issued,

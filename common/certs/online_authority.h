@@ -26,9 +26,9 @@ absl::Status AnnounceAddresses(const AuthorityFolder& folder,
                                std::set<std::string> earlier);
 
 // Takes back the revocations in the PEM `lists` that a restore has lost, and
-// also revokes what those members have obtained since. Returns a sentence about
-// them, which is empty if none was lost, or the errors of
-// AuthorityFolder::AssumeRevocations.
+// also revokes what those members have obtained since, and their passwords.
+// Returns a sentence about them, which is empty if none was lost, or the errors
+// of AuthorityFolder::AssumeRevocations.
 absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
                                                const std::string& lists);
 

@@ -16,6 +16,7 @@ namespace {
 
 constexpr char kInvitationEnding[] = ".invitation";
 constexpr char kCountEnding[] = ".count";
+constexpr char kLatestEnding[] = ".latest";
 constexpr size_t kDeviceDigits = 16;
 
 }  // namespace
@@ -140,9 +141,29 @@ absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
   return all;
 }
 
-absl::Status CountDevice(const AuthorityFolder& folder,
-                         const std::string& name) {
+absl::Status CountDevice(const AuthorityFolder& folder, const std::string& name,
+                         const v1::StoredInvitation& stored,
+                         const std::string& device) {
+  PARLEY_RETURN_IF_ERROR(folder.writer().Replace(
+      name + kLatestEnding, absl::StrCat(stored.devices() + 1, " ", device)));
   return folder.writer().Append(name + kCountEnding, ".");
+}
+
+absl::Status ReleaseFailedPlace(const AuthorityFolder& folder,
+                                const std::string& name,
+                                v1::StoredInvitation* stored) {
+  const auto latest = ReadWhole(folder.Path(name + kLatestEnding));
+  if (absl::IsNotFound(latest.status())) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(latest.status());
+  absl::string_view device = *latest;
+  if (!absl::ConsumePrefix(&device, absl::StrCat(stored->devices(), " ")) ||
+      stored->devices() == 0 || folder.Find(std::string(device))) {
+    return absl::OkStatus();
+  }
+  PARLEY_RETURN_IF_ERROR(folder.status());
+  stored->set_devices(stored->devices() - 1);
+  return folder.writer().Replace(name + kCountEnding,
+                                 std::string(stored->devices(), '.'));
 }
 
 InvitationState StateOfInvitation(const AuthorityFolder& folder,

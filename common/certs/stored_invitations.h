@@ -47,10 +47,16 @@ absl::StatusOr<v1::StoredInvitation> ReadInvitation(const std::string& path,
 absl::Status WriteInvitation(const AuthorityFolder& folder,
                              const std::string& name,
                              const v1::StoredInvitation& stored);
-// Counts a device by adding a byte to NAME.count, from which ReadInvitation
-// takes the field `devices`.
-absl::Status CountDevice(const AuthorityFolder& folder,
-                         const std::string& name);
+// Counts `device` by adding a byte to NAME.count, from which ReadInvitation
+// takes the field `devices`. `stored` is the invitation before that.
+absl::Status CountDevice(const AuthorityFolder& folder, const std::string& name,
+                         const v1::StoredInvitation& stored,
+                         const std::string& device);
+// Takes back the latest count, also in `stored`, if its device has received no
+// certificate. The folder must be open for writing.
+absl::Status ReleaseFailedPlace(const AuthorityFolder& folder,
+                                const std::string& name,
+                                v1::StoredInvitation* stored);
 // Returns them by name, and warns of those that cannot be read.
 absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
     const std::string& path);

@@ -103,10 +103,10 @@ grpc::Status MembersService::Refresh(grpc::ServerContext* context,
           const std::string recovered,
           RecoverRevocations(*folder, request->revocations()));
       if (!recovered.empty()) {
-        ReportRecovery(
-            *access_, caller,
-            recovered +
-                "; remove any password that they have for the live page");
+        ReportRecovery(*access_, caller,
+                       recovered +
+                           "; with an --http-token file of your own, remove "
+                           "their lines from it");
       }
     }
     return RefreshMember(authority_, caller.certificate, absl::Now());

@@ -37,7 +37,7 @@ COMMON = {
     "bridge": {"base", "model", "wire"},
     "rpc": {"base", "files", "privacy", "wire"},
     "http": {"base", "rpc"},
-    "certs": {"base", "files", "privacy", "rpc"},
+    "certs": {"base", "files", "http", "privacy", "rpc"},
     "config": {"base", "expressions", "model"},
     "features": {"base", "config", "data", "expressions", "measures", "model", "onnx", "prepare",
                  "privacy", "statistics", "topology", "trees", "wire"},

@@ -17,6 +17,7 @@
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/public_key.h"
 #include "common/rpc/tls/trust_store.h"
+#include "tests/support/faulty_disk.h"
 
 namespace parley {
 namespace {
@@ -216,6 +217,49 @@ TEST_F(OnlineAuthorityTest, RecoveredRevocationCoversARenewalAfterTheRestore) {
   EXPECT_TRUE(Admits(
       RefreshMember(path_, genuine, Day(201))->credentials.certificate(), 201));
   EXPECT_EQ(*RecoverRevocations(*FolderOn(201), lists), "");
+}
+
+TEST_F(OnlineAuthorityTest, RecoveredRevocationRemovesThePassword) {
+  const std::string hub = path_;
+  path_ += "/certs";
+  ASSERT_TRUE(
+      AuthorityFolder::Create(path_, "test", kAuthorityLifetime, Day(0)).ok());
+  ASSERT_TRUE(ReplaceFile(hub + "/serve.textproto", "").ok());
+  ASSERT_TRUE(
+      ReplaceFile(hub + "/tokens", "shared\nuser=north one\nuser=south two\n")
+          .ok());
+  CertificateFor(key_.get());
+  BackUp();
+  ASSERT_TRUE(FolderOn(1)->Revoke({"north"}).ok());
+  const std::string lists = Restore();
+  EXPECT_TRUE(RecoverRevocations(*FolderOn(2), lists).ok());
+  EXPECT_EQ(*ReadWhole(hub + "/tokens"), "shared\nuser=south two\n");
+  path_ = hub;
+}
+
+TEST_F(OnlineAuthorityTest, InterruptedEnrolmentCanBeRepeated) {
+  const v1::EnrolRequest request = InvitedOn(0, key_.get());
+  {
+    FaultyDisk disk(path_);
+    disk.Fail(path_ + "/north.pem", ENOSPC);
+    EXPECT_FALSE(EnrolMember(path_, request, Day(0)).ok());
+  }
+  const auto granted = EnrolMember(path_, request, Day(0));
+  ASSERT_TRUE(granted.ok()) << granted.status();
+  EXPECT_TRUE(Admits(granted->credentials.certificate(), 0));
+}
+
+TEST_F(OnlineAuthorityTest, FailedEnrolmentUsesNoPlace) {
+  const v1::EnrolRequest request = FleetOf(1);
+  {
+    FaultyDisk disk(path_);
+    for (const KeyPtr* key : {&other_key_, &key_, &other_key_}) {
+      disk.Fail("meter-", ENOSPC);
+      EXPECT_FALSE(Enrol(request, *key).ok());
+    }
+  }
+  EXPECT_TRUE(Enrol(request, key_).ok());
+  EXPECT_FALSE(Enrol(request, other_key_).ok());
 }
 
 TEST_F(OnlineAuthorityTest,

@@ -27,10 +27,6 @@ void AddAuthorityFlag(Flags& flags, std::string* folder);
 absl::StatusOr<std::unique_ptr<AuthorityFolder>> EditAuthority(
     const std::string& folder);
 
-// Removes the live page's personal passwords of those who were revoked `since`.
-absl::Status RemovePagePasswords(const AuthorityFolder& folder,
-                                 absl::Time since);
-
 // --valid, and the hidden --days.
 struct LifetimeFlags {
   std::optional<int64_t> days;

@@ -5,22 +5,19 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
+#include "common/certs/page_passwords.h"
 #include "common/certs/revocation_receipt.h"
 #include "common/certs/stored_invitations.h"
 #include "common/files/file_io.h"
-#include "common/files/private_file.h"
-#include "common/http/login.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
 #include "tools/cli/consortium/consortium_folder.h"
@@ -83,8 +80,11 @@ absl::StatusOr<std::vector<std::string>> RevokeNames(
                             DescribeRevocation(*folder, name));
   }
   PARLEY_RETURN_IF_ERROR(folder->Revoke(names));
-  PARLEY_RETURN_IF_ERROR(
+  PARLEY_ASSIGN_OR_RETURN(
+      const bool had_passwords,
       RemovePagePasswords(*folder, folder->now() - absl::Seconds(1)));
+  if (had_passwords)
+    absl::PrintF("removed revoked members' passwords for the live page\n");
   return done;
 }
 
@@ -103,25 +103,6 @@ absl::StatusOr<int> AwaitConfirmation(const std::string& authority) {
 }
 
 }  // namespace
-
-absl::Status RemovePagePasswords(const AuthorityFolder& folder,
-                                 absl::Time since) {
-  const std::string hub = FullPath(folder.Path("..")),
-                    path = hub + kServeTokens;
-  if (!IsPresent(hub + kServeSettings) || !IsPresent(path)) {
-    return absl::OkStatus();
-  }
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
-  std::vector<absl::string_view> lines = absl::StrSplit(text, '\n');
-  const size_t removed = std::erase_if(lines, [&](absl::string_view line) {
-    return folder.lists().LatestRevocationOf(
-               UserOfToken(absl::StripAsciiWhitespace(line))) >= since;
-  });
-  if (removed == 0) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, absl::StrJoin(lines, "\n")));
-  absl::PrintF("removed revoked members' passwords from %s\n", path);
-  return absl::OkStatus();
-}
 
 int CertsRevoke(int argc, const char* const* argv) {
   std::string path;

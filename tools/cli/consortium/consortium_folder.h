@@ -13,15 +13,14 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/certs/page_passwords.h"
 #include "parley/v1/enrolment.pb.h"
 
 namespace parley {
 
 // These are appended to a coordinator's folder.
-inline constexpr char kServeSettings[] = "/serve.textproto";
 inline constexpr char kServeAuthority[] = "/certs";
 inline constexpr char kServeQueue[] = "/runs";
-inline constexpr char kServeTokens[] = "/tokens";
 inline constexpr char kServeAudit[] = "/audit.jsonl";
 // It marks a backup, or a restore that is incomplete.
 inline constexpr char kBackupTime[] = "/backup-time";

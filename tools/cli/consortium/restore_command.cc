@@ -152,7 +152,7 @@ absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request,
     absl::StrAppend(&notes, "  ", file, ": ",
                     recovered->empty() ? "nothing new" : *recovered, "\n");
   }
-  PARLEY_RETURN_IF_ERROR(RemovePagePasswords(*folder, time));
+  PARLEY_RETURN_IF_ERROR(RemovePagePasswords(*folder, time).status());
   notes +=
       "- Members that joined later stay admitted, and are listed again once "
       "they connect. Later invitations no longer work.\n";
