@@ -157,7 +157,12 @@ absl::Status ReleaseFailedPlace(const AuthorityFolder& folder,
   PARLEY_RETURN_IF_ERROR(latest.status());
   absl::string_view device = *latest;
   if (!absl::ConsumePrefix(&device, absl::StrCat(stored->devices(), " ")) ||
-      stored->devices() == 0 || folder.Find(std::string(device))) {
+      stored->devices() == 0) {
+    return absl::OkStatus();
+  }
+  // The file is quicker to find than the record, which is written before it.
+  if (FileReader::Open(folder.Path(absl::StrCat(device, ".pem"))).ok() ||
+      folder.Find(std::string(device))) {
     return absl::OkStatus();
   }
   PARLEY_RETURN_IF_ERROR(folder.status());

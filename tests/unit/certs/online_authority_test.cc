@@ -254,8 +254,9 @@ TEST_F(OnlineAuthorityTest, FailedEnrolmentUsesNoPlace) {
   {
     FaultyDisk disk(path_);
     for (const KeyPtr* key : {&other_key_, &key_, &other_key_}) {
-      disk.Fail("meter-", ENOSPC);
+      disk.Fail("/issued/", ENOSPC);
       EXPECT_FALSE(Enrol(request, *key).ok());
+      EXPECT_EQ(ReadInvitation(path_, "meter")->devices(), 1);
     }
   }
   EXPECT_TRUE(Enrol(request, key_).ok());
