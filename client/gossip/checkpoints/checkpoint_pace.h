@@ -10,18 +10,18 @@
 
 namespace parley {
 
-// Keeps the pauses for writing to 1 % of the time, and the disk, which syncs in
-// the background, busy for at most 5 %.
+// Keeps the pauses for writing to 0.5 % of the time, and the disk busy for at
+// most 5 %. Syncing in the background costs about as much again as the pauses.
 class CheckpointPace {
  public:
   static constexpr absl::Duration kShortest = absl::Seconds(1);
 
   // Until a checkpoint has been measured, it assumes 500 MB/s.
   explicit CheckpointPace(int64_t model_bytes)
-      : interval_(std::max(kShortest, absl::Nanoseconds(model_bytes * 200))) {}
+      : interval_(std::max(kShortest, absl::Nanoseconds(model_bytes * 400))) {}
 
   void OnSaved(const gossip_event::Saved& saved) {
-    interval_ = std::max({kShortest, 100 * saved.pause, 20 * saved.total});
+    interval_ = std::max({kShortest, 200 * saved.pause, 20 * saved.total});
   }
   absl::Duration interval() const { return interval_; }
 
