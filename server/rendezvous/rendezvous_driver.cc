@@ -139,12 +139,10 @@ void RendezvousDriver::Perform(effect::Send& e) {
   // a coordinator that is started anew must find what it has judged.
   if (e.message.has_peer_verdict() && std::exchange(told_rounds_, false)) {
     ++verdict_syncs_;
-    WriteFile([this] { return store()->SyncAll(); },
-              [this](const absl::Status& synced) {
-                if (!synced.ok()) Fail(synced);
-                --verdict_syncs_;
-                SendHeld();
-              });
+    SyncRounds([this] {
+--verdict_syncs_;
+SendHeld();
+});
   }
   if (holds_ || verdict_syncs_ > 0) {
     held_.push_back(std::move(e));
@@ -170,10 +168,14 @@ void RendezvousDriver::Perform(effect::TellRound& e) {
   // again.
   if (clock()->Now() < sync_at_) return;
   sync_at_ = absl::InfiniteFuture();
+  SyncRounds([this] { sync_at_ = clock()->Now() + absl::Seconds(1); });
+}
+
+void RendezvousDriver::SyncRounds(std::function<void()> then) {
   WriteFile([this] { return store()->SyncAll(); },
-            [this](const absl::Status& synced) {
+            [this, then = std::move(then)](const absl::Status& synced) {
               if (!synced.ok()) Fail(synced);
-              sync_at_ = clock()->Now() + absl::Seconds(1);
+              then();
             });
 }
 

@@ -2,6 +2,7 @@
 #ifndef PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_DRIVER_H_
 #define PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_DRIVER_H_
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -29,6 +30,8 @@ class RendezvousDriver final : public BasicDriver {
 
   void Bring(RunEvent event) override;
   void OnRoom() override;
+  // Calls `then` once the rounds so far are on the disk.
+  void SyncRounds(std::function<void()> then);
   void SendHeld();
   void Rejudge();
   using BasicDriver::Perform;

@@ -53,6 +53,26 @@ namespace {
 // line.
 constexpr int kMostPeersInFull = 256;
 
+// What peers have sent and received.
+struct Traffic {
+  uint64_t up = 0, down = 0;
+  std::map<std::pair<int, int>, uint64_t> edges;
+
+  void Add(int peer, const GossipRound& told, bool with_edges) {
+    up += told.bytes_sent;
+    down += told.bytes_received;
+    if (!with_edges) return;
+    for (const auto& [to, bytes] : told.sent) edges[{peer, to}] += bytes;
+  }
+  void WriteTo(RoundReport* report) const {
+    report->bytes_up = up;
+    report->bytes_down = down;
+    report->edges.clear();
+    for (const auto& [edge, bytes] : edges)
+      report->edges.push_back({edge.first, edge.second, bytes});
+  }
+};
+
 // A round of all peers, while they come in.
 struct OpenRound {
   ConsensusMeter models, sent, mixed;
@@ -68,6 +88,7 @@ struct OpenRound {
   std::map<int, ParameterVector> to_measure = {};  // by peer
   ParameterVector first_model = {};                // of a robust algorithm
   std::vector<double> rows = {};
+  Traffic traffic = {};
   int awaited_averages = 0;  // From the peers whose evaluation is to follow.
   std::shared_ptr<const ParameterVector> average = {};  // if they computed it
 };
@@ -142,8 +163,7 @@ class Recorder {
       round.trained[name].first += value;
       ++round.trained[name].second;
     }
-    round.report.bytes_up += told.bytes_sent;
-    round.report.bytes_down += told.bytes_received;
+    round.traffic.Add(peer, told, InFull());
     round.report.metrics[kUsedEdges] += told.used_edges;
     round.report.metrics[kLostEdges] += told.lost_edges;
     round.books.push_back(BooksOf(peer, state));
@@ -153,7 +173,6 @@ class Recorder {
     if (round.report.seconds.empty()) round.report.seconds = {{"round", 0}};
     double& seconds = round.report.seconds.front().second;
     seconds = std::max(seconds, absl::ToDoubleSeconds(told.elapsed));
-    if (InFull()) AddEdges(peer, told, &round.report);
     if (honest && Evaluates(told.round) && InFull()) {
       const ParameterVector model = state.Model();
       OpenRound::Found& found = round.evaluations[names_[peer]];
@@ -191,7 +210,8 @@ class Recorder {
   // `note` says what is particular about the model.
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
     if (last_) {
-      AddTraffic(final_average_, &last_->report);
+      last_->traffic.WriteTo(&last_->report);
+      if (average_seconds_) last_->report.seconds.push_back({"average", *average_seconds_});
       last_->report.model_hash = model.Hash();
       if (models_.size() > 1) last_->report.metrics[kModels] = models_.size();
       Evaluate(model, /*on_held_out=*/!robust_, &*last_);
@@ -240,35 +260,10 @@ class Recorder {
 
   bool InFull() const { return std::ssize(names_) <= kMostPeersInFull; }
 
-  static void AddEdges(int peer, const GossipRound& told, RoundReport* report) {
-    for (const auto& [to, bytes] : told.sent)
-      report->edges.push_back({peer, to, bytes});
-  }
-
-  // Its traffic counts in the last round.
+  // Its traffic counts in the last round, which may still be open.
   void AddFinalAverage(int peer, const GossipRound& told) {
-    auto& seconds = final_average_.seconds;
-    if (seconds.empty()) seconds = {{"average", 0}};
-    seconds[0].second =
-        std::max(seconds[0].second, absl::ToDoubleSeconds(told.elapsed));
-    final_average_.bytes_up += told.bytes_sent;
-    final_average_.bytes_down += told.bytes_received;
-    if (InFull()) AddEdges(peer, told, &final_average_);
-  }
-
-  // Also puts the edges in order.
-  static void AddTraffic(const RoundReport& more, RoundReport* report) {
-    for (const auto& phase : more.seconds) report->seconds.push_back(phase);
-    report->bytes_up += more.bytes_up;
-    report->bytes_down += more.bytes_down;
-    std::map<std::pair<int, int>, uint64_t> edges;
-    for (const auto* list : {&more.edges, &std::as_const(report->edges)}) {
-      for (const EdgeTraffic& edge : *list)
-        edges[{edge.from, edge.to}] += edge.bytes;
-    }
-    report->edges.clear();
-    for (const auto& [edge, bytes] : edges)
-      report->edges.push_back({edge.first, edge.second, bytes});
+    average_seconds_ = std::max(average_seconds_.value_or(0), absl::ToDoubleSeconds(told.elapsed));
+    (last_ ? *last_ : rounds_[last_round_]).traffic.Add(peer, told, InFull());
   }
 
   void EvaluateHeldOut(int peer, const ParameterVector& model,
@@ -368,7 +363,7 @@ class Recorder {
       report.metrics[kFinishedPeers] =
           static_cast<double>(rounds_[last_round_].models.count());
     }
-    AddTraffic({}, &report);
+    round.traffic.WriteTo(&report);
     // All that are simulated live to the end.
     report.metrics.merge(AuditConservation(round.books, {}, in_step_));
     mean_ = robust_ ? std::move(round.first_model)
@@ -418,7 +413,7 @@ class Recorder {
   GossipFigures figures_;
   ParameterVector best_;
   std::map<int, int64_t> evaluated_round_;  // The latest, by peer.
-  RoundReport final_average_;               // Its traffic.
+  std::optional<double> average_seconds_;  // Of the final average.
   std::unique_ptr<MetricsLog> log_;
   std::map<int64_t, OpenRound> rounds_;
   std::optional<OpenRound> last_;  // waits for the run's model
