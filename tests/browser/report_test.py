@@ -156,6 +156,10 @@ class Browser:
         with self._opened(page, query) as opened:
             return opened.evaluate("document.documentElement.outerHTML")
 
+    def value(self, page, expression):
+        with self._opened(page) as opened:
+            return opened.evaluate(expression)
+
     def shown(self, page, action=""):
         """SHOWN, after the JavaScript `action`."""
         with self._opened(page) as opened:
@@ -323,6 +327,21 @@ class ReportTest(unittest.TestCase):
         for text in map(urllib.parse.unquote, saved.values()):
             self.assertEqual(ElementTree.fromstring(text).tag, "{http://www.w3.org/2000/svg}svg")
             self.assertNotIn("NaN", text)
+
+    def test_a_rare_outcome(self):
+        name = "a long name " * 4 + "ends here"
+        rows = [f"{int(i % 301 == 0)},{i % 100 + 1},{name if i < 3000 else 'b'},{1 + i % 3}\n"
+                for i in range(6000)]
+        pathlib.Path(self.cwd, "rare.csv").write_text("ill,days,arm,score\n" + "".join(rows))
+        parley(*"describe rare.csv --target ill --time days --by arm --min-rows 1 --dir km".split(),
+               cwd=self.cwd)
+        page = f"{self.cwd}/km/report.html"
+        self.assertIn(f"</svg>{name}</span>", self.browser.dom(page))
+        self.assertGreater(self.browser.value(page, "Chart.instances[0].scales.y.min"), 0.8)
+        parley("validate", "Surv(days, ill) ~ score / 1000", "rare.csv", "--horizon", "50.5",
+               "--dir", "rare", cwd=self.cwd)
+        self.assertRegex(self.browser.dom(f"{self.cwd}/rare/report.html"),
+                         r">3000 at risk at time 50.5</text>.*Decision curve.*>0.002</text>")
 
     def simulate_gossip(self, text):
         pathlib.Path(self.cwd, "g.textproto").write_text(text)

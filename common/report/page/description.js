@@ -13,7 +13,8 @@ function textTable(lines, classOf = () => "") {
   return element("div", {className: "scroll"}, table);
 }
 
-const noteLines = (notes) => notes.map((textContent) => element("p", {className: "quiet", textContent}));
+const noteLines = (notes) => notes.map((textContent) =>
+    element("p", {textContent, className: textContent.startsWith("Caution") ? "caution" : "quiet"}));
 
 // The overall column of Table 1, and those of one kind. The tests follow the last stratum.
 function tableOneCard(description, kind, title) {
@@ -43,22 +44,27 @@ function variablesCard(description, columns, title) {
 
 const AT_RISK_LINE = 17;  // pixels
 
-// A chart plugin that writes each curve's number at risk under the ticks.
-function atRiskPlugin(curves, colors) {
+// Breaks a text into lines that fit a phone, if possible between words.
+const wrapLines = (text) => text.match(/.{1,44}(\s|$)|.{1,44}/gu) ?? [];
+
+// A chart plugin that writes each curve's name, and then its numbers at risk under the ticks.
+// `names` has the lines of each name.
+function atRiskPlugin(curves, names, colors) {
   return {
     id: "atRisk",
-    afterDraw({ctx, scales: {x}}) {
+    afterDraw({ctx, width, scales: {x}}) {
       ctx.save();
       ctx.font = `11px ${Chart.defaults.font.family}`;
       ctx.textBaseline = "top";
       ctx.textAlign = "left";
       ctx.fillStyle = css("--quiet");
       ctx.fillText("At risk", 0, x.bottom);
-      curves.forEach(({group, rows, exact, steps, points}, i) => {
-        const y = x.bottom + (i + 1) * AT_RISK_LINE;
+      let y = x.bottom;
+      curves.forEach(({rows, exact, steps, points}, i) => {
         ctx.fillStyle = colors[i];
         ctx.textAlign = "left";
-        ctx.fillText(shorten(group, 12), 0, y);
+        for (const line of names[i]) ctx.fillText(line, 0, y += AT_RISK_LINE, width);
+        y += AT_RISK_LINE;
         ctx.textAlign = "center";
         for (const {value} of x.ticks) {
           const step = steps.find(({time}) => time === value);
@@ -85,7 +91,7 @@ function survivalChart(into, survival) {
   const colors = curves.map((_, i) => css(`--c${i % 8}`));
   const datasets = curves.flatMap(({group, steps, points = steps}, i) => {
     const color = colors[i], borderDash = i < 8 ? [] : [6, 4];
-    keys.append(element("span", {}, dash(color, borderDash, 0), shorten(group, 40)));
+    keys.append(element("span", {}, dash(color, borderDash, 0), group));
     const all = points.filter((point) => point.survival !== null);
     // Chart.js fills a band wrongly if it runs off the axis.
     const known = all.filter((point) => point.time <= until);
@@ -96,26 +102,29 @@ function survivalChart(into, survival) {
     return [line("survival", {borderWidth: 2, borderDash}),
             line("low", {fill: "+1", backgroundColor: `rgba(${rgb(color).join()}, 0.14)`}), line("high")];
   });
-  const below = (curves.length + 1) * AT_RISK_LINE;
+  const lowest = Math.min(...datasets.flatMap(({data}) => data.map(({y}) => y ?? 1)));
+  const names = curves.map(({group}) => wrapLines(group));
+  const below = (names.flat().length + curves.length + 1) * AT_RISK_LINE;
   canvas.parentElement.style.height = `${320 + below}px`;
   box.append(...survival.medians ? [textTable(survival.medians)] : [],
              ...noteLines([...survival.notes, "The bands are 95 % intervals."]),
              element("details", {}, element("summary", {textContent: "All numbers"}), textTable(survival.table)));
   into.append(box);
-  const x = scale({format: String, title: survival.time});
+  const x = scale({format: String, title: wrapLines(survival.time)});
   // Only ticks with room for a number at risk are kept.
   const afterBuildTicks = (axis) => {
-    const least = 48 * until / Math.max(axis.chart.width - 130, 48);
+    const least = 48 * until / Math.max(axis.chart.width - 90, 48);
     axis.ticks = [{value: 0}];
     for (const value of times) if (value - axis.ticks.at(-1).value >= least) axis.ticks.push({value});
   };
   return new Chart(canvas, {
-    type: "line", data: {datasets}, plugins: [atRiskPlugin(curves, colors)],
+    type: "line", data: {datasets}, plugins: [atRiskPlugin(curves, names, colors)],
     options: {
       animation: false, maintainAspectRatio: false, parsing: false, events: [],
-      plugins: {legend: {display: false}}, layout: {padding: {bottom: below, left: 56, right: 16}},
+      plugins: {legend: {display: false}}, layout: {padding: {bottom: below, right: 24}},
       scales: {x: {...x, ticks: {...x.ticks, autoSkip: false}, afterBuildTicks, min: 0, max: until},
-               y: {...scale({format: FORMATS.percent, title: ""}), min: 0, max: 1}},
+               y: {...scale({format: (share) => `${+(100 * share).toFixed(4)} %`, title: ""}),
+                   min: lowest > 0.8 && lowest < 1 ? undefined : 0, max: 1}},
     },
   });
 }

@@ -68,19 +68,14 @@ function fitTable(lines, estimates, ratios) {
   return element("div", {className: "scroll"}, table);
 }
 
-function fitNotes(notes) {
-  return notes.map((textContent) =>
-      element("p", {textContent, className: textContent.startsWith("Caution") ? "caution" : "quiet"}));
-}
-
 function fitCard(fit) {
   const ratios = fit.ratio_name !== null;
   const plot = `The plot shows each ${ratios ? `${fit.ratio_name} on a logarithmic axis,` : "coefficient"} ` +
       "with its interval. An arrow marks an interval that runs off the axis.";
   return element("article", {className: "card"},
       element("h2", {textContent: fit.heading[0]}), element("p", {textContent: fit.heading[1]}),
-      fitTable(fit.table, fit.terms.map((term) => term.intercept ? null : term), ratios),
-      ...fitNotes([plot, ...fit.notes]));
+      fitTable(fit.table, fit.terms.map((term) => term.intercept || term.failure ? null : term), ratios),
+      ...noteLines([plot, ...fit.notes]));
 }
 
 // A table of tests, or a term's estimates by site with their meta-analysis.
@@ -93,7 +88,7 @@ function sectionCard(fit, section) {
   return element("article", {className: term ? "card" : "card half"},
       element("h2", {textContent: section.title}),
       fitTable(section.table, estimates, fit.ratio_name !== null),
-      ...fitNotes([section.note + (term?.meta_analysis ? ` ${plot}` : "")]));
+      ...noteLines([section.note + (term?.meta_analysis ? ` ${plot}` : "")]));
 }
 
 // The page shows the warnings at its top.
