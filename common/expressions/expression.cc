@@ -601,6 +601,9 @@ class ExpressionChecker {
     if (args["labels"] != nullptr) {
       PARLEY_ASSIGN_OR_RETURN(labels, CheckList(*args["labels"]));
     }
+    // As in R, the list may have levels that a factor lacks.
+    if (x.is_factor && !x.levels.empty())
+      x.levels.insert(x.levels.end(), levels.begin(), levels.end());
     PARLEY_ASSIGN_OR_RETURN(x, Match(call, std::move(x), levels));
     return Labelled(call, std::move(x), labels, levels.size());
   }

@@ -121,6 +121,12 @@ absl::StatusOr<const ExpressionFunction*> FindFunction(const Syntax& call) {
     if (call.text == function.name) return &function;
   }
   if (call.text == "~") return BadExpression(call, "write ! to negate");
+  if (call.text == "poly" || call.text == "bs" || call.text == "rcs" ||
+      call.text == "pspline") {
+    return BadExpression(
+        call,
+        "write x + I(x^2) for a polynomial, or ns(x, df = 3) for a spline");
+  }
   if (call.text == "c" || call.text == ":" || call.text == "seq") {
     return BadExpression(call,
                          "a list is not a single value; test it with %in%");

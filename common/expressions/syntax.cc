@@ -197,6 +197,10 @@ class SyntaxParser {
     }
     std::string word(TakeWord());
     if (word.empty()) return Expected("a column, a number or a text");
+    if (Takes("::")) {
+      return Error(absl::StrCat("write ", Printable(TakeWord(), 40),
+                                " without ", Printable(word, 40), "::"));
+    }
     if (Takes("(")) return ParseArguments(std::move(word), ")", nesting);
     if (word == "Inf") {
       return Syntax{.number = std::numeric_limits<double>::infinity()};
