@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <functional>
 #include <optional>
 #include <tuple>
 #include <utility>
@@ -135,6 +136,11 @@ class TableOne {
           "confidence interval. A dash marks a number that is withheld or has "
           "no bounds.");
     }
+    if (uncertain_) {
+      notes.emplace_back(
+          "A quartile with * is uncertain. The next line has the bounds within "
+          "which that of the pooled rows lies.");
+    }
     if (tested_) {
       notes.emplace_back(
           "p is from a chi-squared test (with continuity correction for 2 × 2) "
@@ -159,7 +165,9 @@ class TableOne {
       lines.push_back({shown.name, shown.Label(level)});
     }
     if (!categorical) {
-      lines = {{shown.name, "mean (SD)"}, {shown.name, "median [Q1, Q3]"}};
+      lines = {{shown.name, "mean (SD)"},
+               {shown.name, "median [Q1, Q3]"},
+               {shown.name, "(bounds of *)"}};
     }
     // Each of these lines is shown only if it has a row.
     const std::array labels = {"(withheld)", "(not a number)", "(missing)"};
@@ -199,6 +207,9 @@ class TableOne {
     for (auto i = std::ssize(needed) - 1; i >= 0; --i) {
       if (!needed[i]) lines.erase(lines.begin() + first_label + i);
     }
+    if (!categorical && std::all_of(lines[2].begin() + 2, lines[2].end(),
+                                    std::mem_fn(&std::string::empty)))
+      lines.erase(lines.begin() + 2);
     withheld_ = withheld_ || needed[0];
     Json variable = Json::Object();
     variable.Set("name", shown.name)
@@ -324,29 +335,42 @@ class TableOne {
     const double tolerance =
         std::isnan(sd.low) ? 0 : kTableTolerance * std::fmin(sd.low, range);
 
-    // Every statistic passes this rule: it is close, bounded or absent.
+    // Every statistic is close, bounded or absent. A bounded quartile also has
+    // an estimate, which is marked.
     Json bounds = Json::Object();
+    TableLine marked;
     const auto add = [&](const char* name, const BoundedStatistic& found,
                          const DescribedColumn& unit, bool is_quartile) {
-      const auto [estimate, low, high] = found;
+      // An open bound at 0 is the nearest number to it.
+      const auto flush = [](double x) { return std::abs(x) < 1e-300 ? 0 : x; };
+      const double low = flush(found.low), high = flush(found.high);
       const bool close = high - low <= 2 * tolerance;
-      const double value = std::min(std::max({estimate, low, high - tolerance}),
-                                    std::min(high, low + tolerance));
+      const bool uncertain = is_quartile && !close && std::isfinite(high - low);
+      double value = flush(found.estimate);
+      if (close)
+        value = std::min(std::max({value, low, high - tolerance}),
+                         std::min(high, low + tolerance));
       Json json = close ? Json(value) : Json();
-      if (close && is_quartile) {
+      if (is_quartile && (close || uncertain)) {
         json = Json::Object();
-        json.Set("value", value).Set("low", low).Set("high", high);
+        json.Set("value", value)
+            .Set("low", low)
+            .Set("high", high)
+            .Set("uncertain", uncertain);
       }
       cell.Set(name, std::move(json));
       if (low != high && std::isfinite(high - low)) {
         bounds.Set(name, Json::Array(std::vector{low, high}));
       }
-      return StatisticText(unit, close ? value : NAN, low, high);
+      std::string text = StatisticText(unit, close ? value : NAN, low, high);
+      if (!uncertain || text == TableValue(unit, value)) return text;
+      marked.push_back(std::move(text));
+      return TableValue(unit, value) + "*";
     };
     const std::string mean_text = add("mean", mean, shown, false);
     const std::string sd_text = add("sd", sd, {}, false);
-    const std::string q1 = add("q1", quartiles[0], shown, true);
     const std::string median = add("median", quartiles[1], shown, true);
+    const std::string q1 = add("q1", quartiles[0], shown, true);
     const std::string q3 = add("q3", quartiles[2], shown, true);
     cell.Set("bounds", std::move(bounds));
     texts.push_back(mean_text == kNoCell
@@ -356,6 +380,8 @@ class TableOne {
     texts.push_back(q1 == kNoCell && median == kNoCell && q3 == kNoCell
                         ? kNoCell
                         : absl::StrCat(median, " [", q1, ", ", q3, "]"));
+    texts.push_back(absl::StrJoin(marked, "; "));
+    uncertain_ = uncertain_ || !marked.empty();
     return rows;
   }
 
@@ -385,6 +411,7 @@ class TableOne {
   std::vector<std::string> untested_;
   bool withheld_ = false;
   bool inexact_ = false;
+  bool uncertain_ = false;
   bool tested_ = false;
 };
 
