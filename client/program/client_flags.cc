@@ -25,6 +25,7 @@
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
+#include "common/statistics/site_intercept.h"
 #include "common/wire/check_in.h"
 
 namespace parley {
@@ -423,6 +424,9 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   flags->Add("log", &settings->log, "FILE",
              "Write the log to this file instead of standard\n"
              "error. SIGHUP reopens it.");
+  // parley fit sets this for the clients that it starts on a user's own files.
+  bool public_intercepts = false;
+  flags->Add("public-intercepts", &public_intercepts, "", /*help=*/"");
   if (std::optional<int> code = flags->ParseMain(argc, argv)) return *code;
   absl::Status status = script.Open(settings);
   status.Update(flags->CheckNotEmpty({"site-file", "data-root", "tls-crl"}));
@@ -448,6 +452,7 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   if (status.ok()) {
     status = ReadSettings(program, data, labels, max_offline, settings);
   }
+  if (!public_intercepts) UseSecretInterceptKey(settings->state);
   if (session.site.copies().empty() && !settings->state.empty()) {
     std::error_code ignored;
     session.site.set_copies(

@@ -48,6 +48,8 @@ class SumTrainer {
   virtual absl::Status CheckLimits(const v1::Site&) const {
     return absl::OkStatus();
   }
+  // Sets the fewest rows of a group that may get sums of its own.
+  virtual void SetMinGroupRows(int64_t) {}
   // Returns InvalidArgument if the request does not fit the run.
   virtual absl::StatusOr<SumAnswer> Answer(const SumRequest& request) = 0;
 

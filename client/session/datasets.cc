@@ -23,6 +23,7 @@
 #include "common/features/rules/formula_rules.h"
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
+#include "common/statistics/column_model.h"
 #include "common/wire/checksum.h"
 
 namespace parley {
@@ -289,7 +290,7 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
   if (client.empty() || !form.ok() ||
       !std::holds_alternative<CsvOptions>(*form))
     return data;
-  if (CallsFunction(config.data(), "site"))
+  if (CallsFunction(config.data(), "site") || PredictsByGroup(config.data()))
     absl::StrAppend(&data.spec, ",site=", client);
   if (const std::string person = UnitColumnOf(data.site);
       !person.empty() && CallsFunction(config.data(), "fold")) {

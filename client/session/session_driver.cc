@@ -34,6 +34,7 @@
 #include "common/base/wake_timer.h"
 #include "common/config/run_queries.h"
 #include "common/features/client_features.h"
+#include "common/report/html_report.h"
 #include "common/statistics/fit_gaps.h"
 #include "common/wire/query_hold.h"
 #include "common/wire/spec.h"
@@ -251,7 +252,7 @@ class SessionDriver::Impl {
   void Perform(session_effect::FetchResults& e) {
     if (e.fleet) return FetchFleetModel(e.run, *e.fleet);
     if (!served_ || served_->name() != e.run || !options_.save_model.empty() ||
-        ChecksIn(*served_)) {
+        ChecksIn(*served_) || !StoresReport(*served_)) {
       return;
     }
     RunWork(Kind::kResults, [this, config = *served_]() -> Closure {

@@ -353,7 +353,7 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
 
 absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
                         Trainer& trainer) {
-  const SumTrainer* const sums = trainer.AsSums();
+  SumTrainer* const sums = trainer.AsSums();
   if (sums == nullptr || config.evaluation().only() ||
       WorkloadOf(config).answers != Workload::Answers::kSums) {
     return absl::OkStatus();
@@ -366,6 +366,7 @@ absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
                      rules.min_persons, " effective rows"),
         "min_rows");
   }
+  sums->SetMinGroupRows(rules.min_persons);
   PARLEY_RETURN_IF_ERROR(sums->CheckLimits(site));
   // The gate has counted them exactly if the data is CSV, which has named
   // columns.

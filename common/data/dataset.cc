@@ -169,6 +169,7 @@ Dataset<T> Dataset<T>::Select(absl::Span<const int64_t> rows) const {
   CopyRows(All(), rows, selected);
   selected.unit = SelectEntries(units(), rows);
   selected.imputed = SelectEntries(imputed(), rows);
+  if (examples_) selected.stratum_labels = stratum_labels();
   return Dataset(std::move(selected));
 }
 

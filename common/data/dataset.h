@@ -3,7 +3,9 @@
 #define PARLEY_COMMON_DATA_DATASET_H_
 
 #include <cstdint>
+#include <map>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -35,6 +37,8 @@ struct Examples {
   // 1 for each row in which a value was imputed (CsvOptions::marks_imputed), or
   // empty.
   std::vector<uint8_t> imputed = {};
+  // With CsvOptions::labels_strata, the label of each value of the last column.
+  std::map<T, std::string> stratum_labels = {};
 };
 
 // ResourceExhausted where rows×features > kMaxDenseElements, or more than there
@@ -59,6 +63,10 @@ class Dataset {
   absl::Span<const T> targets() const;
   absl::Span<const uint64_t> units() const;  // As Examples::unit.
   absl::Span<const uint8_t> imputed() const;
+  // Requires that it has rows.
+  const std::map<T, std::string>& stratum_labels() const {
+    return examples_->stratum_labels;
+  }
 
   Batch<T> All() const;
   // Rows [begin, end) of this view.

@@ -64,8 +64,8 @@ std::string FindUnknown(const google::protobuf::Message& message,
 
 const std::vector<std::string>& ClientFeatureNames() {
   static const auto* const kNames = [] {
-    auto* names =
-        new std::vector<std::string>{kLossFactsFeature, kDevianceFeature};
+    auto* names = new std::vector<std::string>{
+        kLossFactsFeature, kDevianceFeature, kSiteEffectsFeature};
     for (const features::Feature& feature : features::AllFeatures()) {
       if (feature.capability->by == features::By::kAnyClient) continue;
       names->push_back(ClientFeatureOf(feature).name);

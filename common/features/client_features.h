@@ -16,6 +16,9 @@ namespace parley {
 
 // The client answers FitQuestion.saturated. No run requires it.
 inline constexpr char kDevianceFeature[] = "local.newton.deviance";
+// The client answers the fields and kinds of fit.proto that Parley 0.5 lacks.
+// No run requires it.
+inline constexpr char kSiteEffectsFeature[] = "local.newton.site_effects";
 
 // A run-file option that clients of Parley 0.1 do not implement.
 struct ClientFeature {

@@ -7,6 +7,7 @@
 #ifndef PARLEY_COMMON_REPORT_HTML_REPORT_H_
 #define PARLEY_COMMON_REPORT_HTML_REPORT_H_
 
+#include <algorithm>
 #include <string>
 
 #include "absl/status/status.h"
@@ -16,6 +17,14 @@
 namespace parley {
 
 inline constexpr char kReportFile[] = "report.html";
+
+// A run with this tag is a step towards another result, such as a fold. Its
+// report is made on request, and is stored neither in its folder nor at its
+// sites.
+inline constexpr char kNoReportTag[] = "no-report";
+inline bool StoresReport(const v1::RunConfig& config) {
+  return std::ranges::count(config.tags(), kNoReportTag) == 0;
+}
 
 // What the page shows: one JSON object in which no character means anything to
 // HTML. page/data.js says what its members are.

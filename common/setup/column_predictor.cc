@@ -1,5 +1,6 @@
 #include "common/setup/column_predictor.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <memory>
@@ -18,6 +19,7 @@
 #include "common/setup/build.h"
 #include "common/setup/sources.h"
 #include "common/setup/workloads/workload_model.h"
+#include "common/statistics/site_intercept.h"
 
 namespace parley {
 namespace {
@@ -70,6 +72,18 @@ class ColumnPredictor final : public RowModel {
 
   Prediction Predict(absl::Span<const absl::string_view> fields,
                      FieldForm form) const override {
+    double baseline = source_.baseline_hazard();
+    if (const auto& keys = source_.stratum_keys(); !keys.empty()) {
+      double key = 0;
+      if (fields.empty() ||
+          ReadNumber(fields.back(), form.decimal, key) != nullptr)
+        return {NAN};
+      const auto found = std::ranges::find(keys, key);
+      if (found == keys.end()) return {NAN};
+      baseline =
+          source_.stratum_hazards(static_cast<int>(found - keys.begin()));
+      fields.remove_suffix(1);
+    }
     if (fields.size() < columns_) return {NAN};
     const v1::Data& data = source_.run().data();
     const bool has_formula = !data.formula().empty();
@@ -108,11 +122,12 @@ class ColumnPredictor final : public RowModel {
                       .dense = features.data(),
                       .target = &target},
                      workspace, &sink);
-    return {Result(sink, offset)};
+    return {Result(sink, offset, baseline)};
   }
 
  private:
-  double Result(const OutputSink<T>& output, double offset) const {
+  double Result(const OutputSink<T>& output, double offset,
+                double baseline) const {
     const v1::Model& model = source_.run().model();
     if (model_->target_kind() != TargetKind::kReal) {
       const double score = std::log(output.value / output.others) + offset;
@@ -121,9 +136,7 @@ class ColumnPredictor final : public RowModel {
     if (!model.has_cox() && !model.has_poisson()) return output.value + offset;
     const double rate = output.value * std::exp(offset);
     if (source_.link()) return std::log(rate);
-    return source_.has_horizon()
-               ? -std::expm1(-source_.baseline_hazard() * rate)
-               : rate;
+    return source_.has_horizon() ? -std::expm1(-baseline * rate) : rate;
   }
 
   v1::ColumnModel source_;
@@ -137,7 +150,7 @@ class ColumnPredictor final : public RowModel {
 }  // namespace
 
 absl::StatusOr<std::shared_ptr<const RowModel>> MakeColumnPredictor(
-    const v1::ColumnModel& model, size_t arguments) {
+    const v1::ColumnModel& model, size_t arguments, absl::string_view site) {
   const v1::Model& kind = model.run().model();
   if (!LearnsTables(kind) && !kind.has_poisson() && !kind.has_cox()) {
     return UnusableModel(
@@ -151,7 +164,19 @@ absl::StatusOr<std::shared_ptr<const RowModel>> MakeColumnPredictor(
   *run.mutable_data() = model.run().data();
   std::vector<Problem> problems;
   CheckRanges(kind, "model.", &problems);
-  if (!problems.empty()) return UnusableModel("its settings are out of range");
+  if (!problems.empty() || model.parameters().empty() ||
+      model.stratum_keys_size() != model.stratum_hazards_size())
+    return UnusableModel("its settings are out of range");
+  if (!model.stratum_keys().empty()) --arguments;
+  for (const std::string& entry : model.sealed_intercepts()) {
+    if (SiteOfIntercept(entry) != site) continue;
+    const int last = model.parameters_size() - 1;
+    PARLEY_ASSIGN_OR_RETURN(
+        const double intercept,
+        UnsealIntercept(entry,
+                        absl::MakeConstSpan(model.parameters()).first(last)));
+    source.set_parameters(last, intercept);
+  }
 
   const WorkloadModel own = WorkloadModelOf(run);
   if (own.make_model == nullptr)

@@ -11,10 +11,12 @@
 namespace parley {
 
 // `arguments` is the number of arguments of predict(): one for each of the
-// model's columns, and then any offset. Returns InvalidArgument if the model is
-// not a valid built-in model for tables.
+// model's columns, and then any offset and stratum. `site` is the name of the
+// rows' site, or empty. Fails as UnsealIntercept does, and returns
+// InvalidArgument if the model is not a valid built-in model for tables.
 absl::StatusOr<std::shared_ptr<const RowModel>> MakeColumnPredictor(
-    const v1::ColumnModel& model, size_t arguments);
+    const v1::ColumnModel& model, size_t arguments,
+    absl::string_view site = "");
 
 }  // namespace parley
 

@@ -61,6 +61,8 @@ FileNotes ModelNotes(const v1::RunConfig& config) {
     if (texts.empty()) return;
     notes[name] = Json::Array(texts).ToString();
   };
+  if (config.local().newton().intercept_per_site())
+    notes[kMeanInterceptNote] = kMeanIntercept;
   add("columns", config.data().columns());
   add("class_names", config.model().class_names());
   if (config.has_model() && !config.model().has_custom()) {

@@ -11,6 +11,15 @@ namespace parley {
 inline constexpr char kModelNote[] = "model";
 // The optional metadata key for the round that produced the model.
 inline constexpr char kRoundNote[] = "parley_round";
+// Each of these is a sentence that limits the use of an exact fit's model.
+inline constexpr char kUnfinishedNote[] = "parley.unfinished";
+inline constexpr char kMeanInterceptNote[] = "parley.mean_intercept";
+inline constexpr char kUnfinishedFit[] =
+    "the fit has not finished, so its coefficients are not estimates; resume "
+    "it or fit the model again";
+inline constexpr char kMeanIntercept[] =
+    "the model was fitted with intercept_per_site, but predicts with the "
+    "sites' mean intercept here, so it is calibrated for none of them";
 // Marks the model of a run's best round, and its copies.
 inline constexpr char kBestNote[] = "parley_best";
 // With privacy.dp: a bound on the privacy loss of the model, its delta, the

@@ -44,8 +44,9 @@ absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv) {
     if (const Syntax* const call = FindCall(syntax, "predict")) {
       PARLEY_ASSIGN_OR_RETURN(const v1::ColumnModel model,
                               DecodeColumnModel(column.model()));
-      PARLEY_ASSIGN_OR_RETURN(csv.models[column.name()],
-                              MakeColumnPredictor(model, call->args.size()));
+      PARLEY_ASSIGN_OR_RETURN(
+          csv.models[column.name()],
+          MakeColumnPredictor(model, call->args.size(), csv.site));
     }
     csv.derived.emplace_back(column.name(), std::move(syntax));
   }

@@ -60,6 +60,8 @@ void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv) {
   AuxiliaryColumns auxiliary = AuxiliaryColumnsOf(config);
   auxiliary.weights = WeightsColumnOf(config);
   csv.auxiliary = auxiliary.Names();
+  csv.labels_strata =
+      !auxiliary.stratum.empty() && !config.local().newton().horizons().empty();
   ReplaceLackingVariables(config, csv);
   if (TargetKindOf(config.model()) != TargetKind::kReal) {
     // A run that has begun has by_name, and gets names only from its survey.

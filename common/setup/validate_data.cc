@@ -136,6 +136,7 @@ absl::StatusOr<v1::UpdateReady> ValidateOwn(
   answer.set_weight(1);
   if (question.step() == 0) {
     (*answer.mutable_blobs())[kValidationBlob] = table.target_name;
+    if (settings.has_horizon()) (*answer.mutable_blobs())[kFollowUpBlob] = "";
     return answer;
   }
   PARLEY_ASSIGN_OR_RETURN(ValidationSums sums, site.Answer(question, min_rows));

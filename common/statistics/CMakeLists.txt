@@ -1,5 +1,6 @@
 # Likelihoods, Newton's method, intervals and descriptions of tables.
 add_library(parley_statistics STATIC
+  baselines.cc
   column_model.cc
   correlations.cc
   derivatives.cc
@@ -28,6 +29,9 @@ add_library(parley_statistics STATIC
   quartiles.cc
   score_intervals.cc
   site_description.cc
+  site_effects.cc
+  site_intercept.cc
+  site_rates.cc
   site_table.cc
   small_cells.cc
   survival_curves.cc
@@ -43,7 +47,7 @@ add_library(parley_statistics STATIC
 )
 target_link_libraries(parley_statistics
   PUBLIC parley_base parley_expressions parley_prepare parley_privacy parley_proto
-  PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen> ZLIB::ZLIB)
+  PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen> parley_files parley_wire ZLIB::ZLIB)
 target_precompile_headers(parley_statistics REUSE_FROM parley_precompiled_messages)
 # -O2 leaves the plain loops over a row's terms as they are.
 set_source_files_properties(likelihood.cc PROPERTIES

@@ -2,6 +2,7 @@
 
 #include <zlib.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -12,9 +13,22 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
+#include "absl/strings/strip.h"
 #include "common/base/printable.h"
 
 namespace parley {
+namespace {
+
+// Parley 0.5 would ignore the groups, but refuses a text that begins with this.
+constexpr char kGroupedModel[] = "by-group:";
+
+}  // namespace
+
+bool PredictsByGroup(const v1::Data& data) {
+  return std::ranges::any_of(data.derive(), [](const auto& column) {
+    return column.model().starts_with(kGroupedModel);
+  });
+}
 
 std::string EncodeColumnModel(const v1::ColumnModel& model) {
   const std::string bytes = model.SerializeAsString();
@@ -23,13 +37,17 @@ std::string EncodeColumnModel(const v1::ColumnModel& model) {
   compress(reinterpret_cast<Bytef*>(packed.data()), &size,
            reinterpret_cast<const Bytef*>(bytes.data()), bytes.size());
   packed.resize(size);
-  return absl::StrCat(bytes.size(), ":", absl::Base64Escape(packed));
+  return absl::StrCat(
+      model.sealed_intercepts().empty() && model.stratum_keys().empty()
+          ? ""
+          : kGroupedModel,
+      bytes.size(), ":", absl::Base64Escape(packed));
 }
 
 absl::StatusOr<v1::ColumnModel> DecodeColumnModel(absl::string_view text) {
   constexpr uLongf kMaxUnpackedBytes = 32 << 20;
-  const std::pair<absl::string_view, absl::string_view> parts =
-      absl::StrSplit(text, absl::MaxSplits(':', 1));
+  const std::pair<absl::string_view, absl::string_view> parts = absl::StrSplit(
+      absl::StripPrefix(text, kGroupedModel), absl::MaxSplits(':', 1));
   uLongf size = 0;
   std::string packed;
   if (text.size() <= kMaxColumnModelBytes &&
@@ -68,7 +86,8 @@ std::string DefinitionOf(const v1::DerivedColumn& column) {
       " of the ", kind == nullptr ? "unknown" : std::string(kind->name()),
       " model ", Printable(model->origin()),
       run.data().formula().empty() ? "" : ", ",
-      Printable(run.data().formula(), 1000));
+      Printable(run.data().formula(), 1000),
+      model->sealed_intercepts().empty() ? "" : ", with an intercept per site");
 }
 
 }  // namespace parley

@@ -20,6 +20,9 @@ inline constexpr size_t kMaxColumnModelBytes = 1'500'000;
 std::string EncodeColumnModel(const v1::ColumnModel& model);
 absl::StatusOr<v1::ColumnModel> DecodeColumnModel(absl::string_view text);
 
+// Returns whether a model has intercepts by site or baselines by stratum.
+bool PredictsByGroup(const v1::Data& data);
+
 // Returns the column's expression, with a comment that describes any model.
 std::string DefinitionOf(const v1::DerivedColumn& column);
 

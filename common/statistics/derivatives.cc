@@ -5,6 +5,7 @@
 #include <cmath>
 #include <limits>
 #include <string>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "common/privacy/tally.h"
@@ -15,7 +16,12 @@ namespace {
 constexpr char kFitCounts[] = "fit:counts";
 constexpr char kFitReals[] = "fit:reals";
 constexpr char kFitInformation[] = "fit:information";
-constexpr char kFitExtras[] = "fit:extras";
+constexpr char kFitTexts[] = "fit:texts";
+// The lists that are in a tally only if they are not empty.
+constexpr std::pair<const char*, std::vector<double> Derivatives::*>
+    kFitLists[] = {{"fit:extras", &Derivatives::extras},
+                   {"fit:site_effects", &Derivatives::site_effects},
+                   {"fit:treatment", &Derivatives::treatment}};
 constexpr size_t kFitCountsSize = 5;
 constexpr int64_t kFitScalars = 3;       // The reals before the gradient.
 constexpr int64_t kFitWeightedSums = 4;  // The reals after it, if any.
@@ -77,11 +83,15 @@ Tally TallyDerivatives(const Derivatives& derivatives, int part) {
                    d.intercept_rows});
   const auto set_reals = [&](const char* name, const std::vector<double>& xs) {
     std::vector<ExactSum> sums(xs.size());
-    for (size_t i = 0; valid && i < xs.size(); ++i) sums[i].Add(xs[i]);
+    for (size_t i = 0; valid && i < xs.size(); ++i)
+      sums[i].Add(in_range(xs[i]) ? xs[i] : 0);
     tally.SetReals(EntryOfPart(name, part), sums);
   };
   set_reals(kFitReals, reals);
-  if (!d.extras.empty()) set_reals(kFitExtras, d.extras);
+  for (const auto& [name, list] : kFitLists) {
+    if (!(d.*list).empty()) set_reals(name, d.*list);
+  }
+  if (!d.texts.empty()) tally.SetCounts(EntryOfPart(kFitTexts, part), d.texts);
   Tally::Entry& triangle = tally.entries()[EntryOfPart(kFitInformation, part)];
   triangle.width = kFixedWidth;
   const size_t terms = d.gradient.size();
@@ -122,7 +132,6 @@ absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
     return xs;
   };
   const std::vector<double> reals = reals_of(kFitReals);
-  const std::vector<double> extras = reals_of(kFitExtras);
   const auto triangle =
       tally.entries().find(EntryOfPart(kFitInformation, part));
   const auto is_count = [](int64_t n) {
@@ -134,7 +143,11 @@ absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
       std::ssize(reals) !=
           kFitScalars + terms + (weighted ? kFitWeightedSums : 0) ||
       !std::ranges::all_of(reals, is_sum) ||
-      !std::ranges::all_of(extras, is_sum) ||
+      !std::ranges::all_of(kFitLists,
+                           [&](const auto& list) {
+                             return std::ranges::all_of(reals_of(list.first),
+                                                        is_sum);
+                           }) ||
       triangle == tally.entries().end() ||
       triangle->second.width != kFixedWidth ||
       std::ssize(triangle->second.words) !=
@@ -154,7 +167,8 @@ absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
                    .uniform_sites = counts[3],
                    .intercept_rows = counts[4],
                    .intercept_sum = reals[2],
-                   .extras = extras};
+                   .texts = tally.Counts(EntryOfPart(kFitTexts, part))};
+  for (const auto& [name, list] : kFitLists) d.*list = reals_of(name);
   if (const double* const sums = gradient + terms; weighted) {
     d.weighted = {sums[0], sums[1], sums[2], sums[3]};
   }

@@ -81,6 +81,9 @@ struct Derivatives {
   std::optional<WeightedSums> weighted = {};
   // The extra sums that fit.proto specifies for some questions and requests.
   std::vector<double> extras = {};
+  // The answers to the fields of FitQuestion with these names.
+  std::vector<double> site_effects = {}, treatment = {};
+  std::vector<int64_t> texts = {};  // A sketch, as in set_sketch.h.
 
   // Returns `weighted`, or what it would be without either.
   WeightedSums sums() const {

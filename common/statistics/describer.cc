@@ -375,6 +375,9 @@ absl::Status Describer::AskForProducts() {
         " numeric columns, but the data has ", found,
         ": list them with --column or data.columns"));
   }
+  question_.set_contrasts(!pairs && question_.revision() >= 2 &&
+                          sites_.size() > 1 && question_.classes_size() > 1);
+  if (NumberOfSums(question_) > kMaxProductSums) question_.clear_contrasts();
   if (NumberOfSums(question_) <= kMaxProductSums) return absl::OkStatus();
   return absl::InvalidArgumentError(
       absl::StrCat("the table of describe.weights would have over ",
@@ -410,7 +413,7 @@ void Describer::NoteColumns(v1::Provenance& provenance,
     if (const std::string doubt =
             DoubtSpellings("the values", SortedLevels(levels));
         !doubt.empty()) {
-      notes.push_back(absl::StrCat("In ", name, ", ", doubt,
+      notes.push_back(absl::StrCat("Caution: in ", name, ", ", doubt,
                                    ", and are counted separately."));
     }
     int64_t withheld = sum_.Present(i, 0);
@@ -463,7 +466,7 @@ void Describer::NoteSites(v1::Provenance& provenance,
     }
     if (!lacking.empty()) {
       notes.push_back(absl::StrCat(
-          "These columns count as missing at ", name,
+          "Caution: these columns count as missing at ", name,
           ", which lacks them: ", absl::StrJoin(lacking, ", "), "."));
     }
   }
@@ -471,7 +474,7 @@ void Describer::NoteSites(v1::Provenance& provenance,
       DifferentOutcomes(provenance).empty() ? columns_.back().name : "");
   if (const int64_t small = sum_.Get(Counted::kSmallSites); small > 0) {
     notes.push_back(absl::StrCat(
-        small, small == 1 ? " site is" : " sites are",
+        "Caution: ", small, small == 1 ? " site is" : " sites are",
         " left out of all numbers for having fewer rows than min_rows."));
   }
   if (sum_.Get(Counted::kRows) == 0) {
@@ -513,8 +516,8 @@ Json Describer::Result(const std::map<std::string, std::string>& absent) const {
   AddTableOne(options_, question_, columns, sum_, by_site_, result, notes);
   if (!options_.weights.empty()) {
     notes.emplace_back("This table and its tests are not weighted.");
-    result.Set("weighted",
-               WeightedTableResult(options_, question_, columns, sum_));
+    result.Set("weighted", WeightedTableResult(options_, question_, columns,
+                                               sum_, std::ssize(sites_)));
   } else if (options_.correlations) {
     result.Set("correlations",
                CorrelationsResult(options_, question_, columns, sum_));

@@ -14,6 +14,7 @@
 #include "common/prepare/declared_order.h"
 #include "common/privacy/tally.h"
 #include "common/statistics/correlations.h"
+#include "common/statistics/site_rates.h"
 #include "common/statistics/weighted_sums.h"
 
 namespace parley {
@@ -182,7 +183,8 @@ size_t NumberOfSums(const v1::DescribeQuestion& question) {
     return NumberOfPairSums(question);
   if (question.step() != v1::DescribeQuestion::TABLE) return 0;
   const size_t groups = question.groups_size();
-  return PlaceOfLogRank(question) + groups * (2 + groups);
+  return PlaceOfLogRank(question) + groups * (2 + groups) +
+         NumberOfRateSums(question);
 }
 
 std::vector<int> PartsOfStratum(const v1::DescribeQuestion& question,

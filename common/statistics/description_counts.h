@@ -32,7 +32,7 @@ inline constexpr size_t kMaxLevelBytes = 200;
 inline constexpr int kMaxDescribedCells = 400'000;  // They take 3.2 MB.
 inline constexpr size_t kMaxProductSums = 11'000;   // They take 3.1 MB.
 // The latest DescribeAnswer.revision.
-inline constexpr uint32_t kDescriptionRevision = 1;
+inline constexpr uint32_t kDescriptionRevision = 2;
 
 // The gate's limit for weighted sums and those of pairs of columns.
 struct LeverageLimit {

@@ -11,11 +11,15 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/data/encoding.h"
+#include "common/privacy/set_sketch.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/distributions.h"
 #include "common/statistics/fit_gaps.h"
 #include "common/statistics/fit_options.h"
 #include "common/statistics/meta_analysis.h"
 #include "common/statistics/original_units.h"
+#include "common/statistics/site_intercept.h"
 
 namespace parley {
 namespace {
@@ -25,6 +29,10 @@ using Eigen::VectorXd;
 
 constexpr char kGlobalTest[] = "GLOBAL";
 constexpr int64_t kMinClusters = 10;
+constexpr char kCollinearTerm[] =
+    "only the penalty determines it (constant or collinear)";
+constexpr char kSeparatingTerm[] =
+    "only the penalty determines it (separation)";
 constexpr char kExactSiteFit[] = "the model fits the site's rows exactly";
 
 template <typename Numbers>
@@ -55,39 +63,35 @@ int64_t ClustersNeeded(int64_t coefficients) {
   return std::max(kMinClusters, coefficients + 1);
 }
 
-absl::Status SetBaselines(const FitDesign& design,
-                          const std::vector<bool>& used, const Derivatives& at,
-                          v1::Fit& fit) {
-  const std::vector<double>& horizons = design.shape.horizons;
-  const auto too_large = [] {
-    return absl::FailedPreconditionError(
-        "the relative hazards are too extreme for local.newton.horizons: "
-        "centre the offset and the features");
-  };
-  if (at.overflows > 0 || at.extras.size() != 3 * horizons.size())
-    return too_large();
-  double score_at_zero = 0;
-  for (int j = 0, shown = 0; j < design.shape.features; ++j) {
-    if (!used[j]) continue;
-    score_at_zero -= fit.terms(shown++).coefficient() * design.terms[j].offset;
+int64_t InterceptChunks(const v1::Fit& fit) {
+  return std::min(kMaxSketchChunks,
+                  fit.sites_size() * SketchChunks(kMaxSealedInterceptBytes));
+}
+
+// Returns the valid texts in a sum of answers, or none if there are too many.
+std::vector<std::string> TextsIn(const Derivatives& at, int64_t capacity) {
+  std::vector<std::string> texts;
+  for (const auto& [text, sites] :
+       ReadSetSketch(at.texts, capacity).value_or(StringCounts())) {
+    if (AsUtf8(text) == text) texts.push_back(text);
   }
-  for (size_t k = 0; k < horizons.size(); ++k) {
-    const uint32_t rows = ExtraCount(at, 3 * k);
-    const double hazard = at.extras[3 * k + 2] / at.extras[3 * k + 1];
-    if (rows == 0 || hazard == 0) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          rows == 0 ? "no site's follow-up reaches" : "there is no event by",
-          " the horizon ", horizons[k],
-          "; choose another --horizon (local.newton.horizons), in the unit of ",
-          fit.time()));
-    }
-    if (!std::isfinite(std::log(hazard))) return too_large();
-    v1::BaselineHazard& baseline = *fit.add_baselines();
-    baseline.set_time(horizons[k]);
-    baseline.set_model_hazard(hazard);
-    baseline.set_log_hazard(std::log(hazard) + score_at_zero);
-    baseline.set_rows(rows);
+  return texts;
+}
+
+// Turns the job into that for the baselines of the strata.
+absl::Status TakeStratumLabels(const FitShape& shape, const Derivatives& at,
+                               v1::FitJob& job) {
+  const std::vector<std::string> labels = TextsIn(at, kStratumLabelChunks);
+  if (labels.empty() || labels.size() * shape.horizons.size() > kMaxBaselines) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the strata are too small or too many for absolute risks: a stratum "
+        "needs min_rows rows at a site, and a fit can have ",
+        kMaxBaselines,
+        " pairs of a stratum and a horizon; merge strata, or leave out "
+        "--horizon (local.newton.horizons)"));
   }
+  job.set_kind(v1::FitJob::BASELINES);
+  job.mutable_strata()->Assign(labels.begin(), labels.end());
   return absl::OkStatus();
 }
 
@@ -170,6 +174,19 @@ bool Changes(const double* direction, const VectorXd& map) {
   return std::abs(parts.sum()) > 1e-6 * parts.cwiseAbs().sum();
 }
 
+// Gives a failure to the terms that change along any of the directions.
+void MarkPenalized(const OriginalUnits& units,
+                   absl::Span<const double> directions, const char* cause,
+                   v1::Fit& fit) {
+  for (int i = 0; i < fit.terms_size(); ++i) {
+    const VectorXd map = units.map.row(i);
+    for (int64_t k = 0; k < std::ssize(directions); k += map.size()) {
+      if (Changes(&directions[k], map))
+        fit.mutable_terms(i)->set_failure(cause);
+    }
+  }
+}
+
 void LeaveOut(std::string reason, v1::SiteEstimate& estimate) {
   if (!estimate.failure().empty()) return;
   estimate.clear_coefficient();
@@ -213,7 +230,7 @@ void SetSiteCoefficients(const OriginalUnits& units,
 }  // namespace
 
 void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
-                        const NewtonSolution& solution,
+                        const NewtonSolution& solution, bool sites_are_current,
                         v1::NewtonState& state) const {
   const v1::Newton& newton = config_.local().newton();
   v1::FitProgress& progress = *state.mutable_progress();
@@ -240,7 +257,24 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
   }
   if (RefitsNullModel(design_.shape)) add(v1::FitJob::NULL_MODEL, 1);
   if (design_.shape.robust) add(v1::FitJob::ROBUST, 0);
-  if (!newton.horizons().empty()) add(v1::FitJob::BASELINES, 0);
+  if (!newton.horizons().empty()) {
+    const bool labels =
+        sites_are_current && !StrataWithinSites(fit.formula()).empty();
+    v1::FitJob* const job =
+        add(labels ? v1::FitJob::STRATUM_LABELS : v1::FitJob::BASELINES, 0);
+    if (sites_are_current) job->add_strata("");
+  }
+  if (newton.intercept_per_site() && sites_are_current)
+    add(v1::FitJob::INTERCEPTS, 0);
+  if (newton.ridge() > 0) {
+    v1::NewtonState unpenalized = state;
+    unpenalized.set_partial(true);
+    DropAliases(design_, at, unpenalized);
+    MarkPenalized(OriginalUnits(design_, solution.used), unpenalized.aliases(),
+                  kCollinearTerm, fit);
+    if (design_.shape.family != Family::kLinear && sites_are_current)
+      add(v1::FitJob::WITHOUT_PENALTY, 1);
+  }
   if (newton.hazards_test() != 0) {
     add(v1::FitJob::HAZARDS_TEST, 0);
     fit.set_hazards_time_scale(absl::AsciiStrToLower(
@@ -253,7 +287,13 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
   if (newton.term_tests()) {
     AddTests(fit, MarginalTerms(config_), *fit.mutable_term_tests());
     for (int i = 0; i < fit.term_tests_size(); ++i) {
-      add(v1::FitJob::TERM_TEST, 1)->set_test(i);
+      if (design_.shape.robust || fit.sampling_weights()) {
+        fit.mutable_term_tests(i)->set_failure(
+            design_.shape.robust ? "the test does not allow for robust errors"
+                                 : "the test does not allow for such weights");
+      } else {
+        add(v1::FitJob::TERM_TEST, 1)->set_test(i);
+      }
     }
   }
   *progress.mutable_fit() = std::move(fit);
@@ -274,7 +314,8 @@ bool FitAnalyses::IsValid(const v1::NewtonState& state) const {
   const auto is_job = [&](const v1::FitJob& job) {
     const auto kind = job.kind();
     if (kind == v1::FitJob::ROBUST || kind == v1::FitJob::BASELINES ||
-        kind == v1::FitJob::HAZARDS_TEST) {
+        kind == v1::FitJob::HAZARDS_TEST ||
+        kind == v1::FitJob::STRATUM_LABELS || kind == v1::FitJob::INTERCEPTS) {
       return job.refits().empty();
     }
     if (!absl::c_all_of(job.refits(), is_refit)) return false;
@@ -283,6 +324,7 @@ bool FitAnalyses::IsValid(const v1::NewtonState& state) const {
     }
     return job.refits_size() == 1 &&
            (kind == v1::FitJob::NULL_MODEL ||
+            kind == v1::FitJob::WITHOUT_PENALTY ||
             (job.test() >= 0 && job.test() < fit.term_tests_size()));
   };
   const auto is_term = [&](const v1::FitTerm& term) {
@@ -311,7 +353,16 @@ v1::FitQuestion FitAnalyses::Question(const v1::NewtonState& state,
     if (job.kind() == v1::FitJob::ROBUST) {
       request.set_kind(v1::FitRequest::GRADIENT_PRODUCTS);
     } else if (job.kind() == v1::FitJob::BASELINES) {
-      request.set_kind(v1::FitRequest::BASELINES);
+      request.set_kind(job.strata().empty()
+                           ? v1::FitRequest::BASELINES
+                           : v1::FitRequest::STRATUM_BASELINES);
+      *request.mutable_strata() = job.strata();
+    } else if (job.kind() == v1::FitJob::STRATUM_LABELS) {
+      request.set_kind(v1::FitRequest::STRATUM_LABELS);
+      request.set_capacity(kStratumLabelChunks);
+    } else if (job.kind() == v1::FitJob::INTERCEPTS) {
+      request.set_kind(v1::FitRequest::INTERCEPT);
+      request.set_capacity(InterceptChunks(state.progress().fit()));
     } else if (job.kind() == v1::FitJob::HAZARDS_TEST) {
       request.set_kind(state.progress().time_gradient().empty()
                            ? v1::FitRequest::TIMES
@@ -352,9 +403,21 @@ absl::StatusOr<bool> FitAnalyses::TakeSum(const Derivatives& at,
                                           v1::FitProgress& progress) const {
   v1::Fit& fit = *progress.mutable_fit();
   if (job.kind() == v1::FitJob::BASELINES) {
-    PARLEY_RETURN_IF_ERROR(SetBaselines(design_, used, at, fit));
+    PARLEY_RETURN_IF_ERROR(SetBaselines(
+        design_, used, {job.strata().begin(), job.strata().end()}, at, fit));
     return true;
   }
+  if (job.kind() == v1::FitJob::STRATUM_LABELS) {
+    PARLEY_RETURN_IF_ERROR(TakeStratumLabels(design_.shape, at, job));
+    return false;
+  }
+  if (job.kind() == v1::FitJob::INTERCEPTS) {
+    for (const std::string& entry : TextsIn(at, InterceptChunks(fit)))
+      fit.add_sealed_intercepts(entry);
+    return true;
+  }
+  if (job.kind() == v1::FitJob::WITHOUT_PENALTY)
+    return TakeWithoutPenalty(at, used, *job.mutable_refits(0), fit);
   if (job.kind() == v1::FitJob::ROBUST) {
     const MatrixXd covariance =
         Sandwich(design_, OriginalUnits(design_, used), progress.inverse(), at);
@@ -418,6 +481,26 @@ absl::StatusOr<bool> FitAnalyses::TakeSum(const Derivatives& at,
   } else {
     test->set_failure("the fit without the term has not converged");
   }
+  return true;
+}
+
+bool FitAnalyses::TakeWithoutPenalty(const Derivatives& at,
+                                     const std::vector<bool>& used,
+                                     v1::Refit& refit, v1::Fit& fit) const {
+  refit.mutable_state()->set_partial(true);
+  const auto solution = Step(at, used, refit);
+  if (absl::IsDeadlineExceeded(solution.status())) {
+    fit.add_cautions(
+        "without the penalty, the fit has not converged within stop.rounds, so "
+        "the penalty alone may determine " +
+        MovingTerms(design_, refit.state()));
+    return true;
+  }
+  if (solution.ok() && !*solution) return false;
+  MarkPenalized(OriginalUnits(design_, used),
+                solution.ok() ? absl::MakeConstSpan((*solution)->divergence)
+                              : absl::MakeConstSpan(refit.state().step()),
+                kSeparatingTerm, fit);
   return true;
 }
 

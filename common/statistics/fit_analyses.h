@@ -21,13 +21,16 @@ namespace parley {
 // no jobs. Thread-safe.
 class FitAnalyses {
  public:
-  // Borrows both.
+  // Borrows the run.
   FitAnalyses(const v1::RunConfig* config, const FitDesign* design)
-      : config_(*config), design_(*design) {}
+      : config_(*config), design_(*design) {
+    design_.ridge = 0;
+  }
 
-  // Sets state.progress for a fit that has just converged.
+  // Sets state.progress for a fit that has just converged. It leaves out the
+  // requests that Parley 0.5 lacks unless `sites_are_current`.
   void Start(v1::Fit fit, const Derivatives& at, const NewtonSolution& solution,
-             v1::NewtonState& state) const;
+             bool sites_are_current, v1::NewtonState& state) const;
 
   // Returns whether the arrays of state.progress have the design's size. The
   // methods below require that.
@@ -56,11 +59,13 @@ class FitAnalyses {
   absl::StatusOr<bool> TakeSum(const Derivatives& at, std::vector<bool> used,
                                v1::FitJob& job,
                                v1::FitProgress& progress) const;
+  bool TakeWithoutPenalty(const Derivatives& at, const std::vector<bool>& used,
+                          v1::Refit& refit, v1::Fit& fit) const;
   bool TakeSite(const Derivatives& at, const std::vector<bool>& used, int site,
                 const v1::SiteGap& gap, v1::Refit& refit, v1::Fit& fit) const;
 
   const v1::RunConfig& config_;
-  const FitDesign& design_;
+  FitDesign design_;  // Without the penalty, which no refit has.
 };
 
 }  // namespace parley

@@ -70,6 +70,8 @@ void AddFitOptions(const v1::RunConfig& config, FitShape& shape) {
   }
   const int64_t jobs = RefitsNullModel(shape) + shape.robust + hazards +
                        newton.by_site() + !shape.horizons.empty() +
+                       newton.intercept_per_site() +
+                       (newton.ridge() > 0 && shape.family != Family::kLinear) +
                        (newton.term_tests() ? shape.features : 0);
   if (jobs == 0) return;
   shape.requests =

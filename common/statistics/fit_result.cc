@@ -12,6 +12,7 @@
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_gaps.h"
 #include "common/statistics/original_units.h"
+#include "common/statistics/site_effects.h"
 
 namespace parley {
 namespace {
@@ -104,6 +105,7 @@ absl::StatusOr<v1::Fit> FitOf(const v1::RunConfig& config,
     fit.set_log_likelihood(at.log_likelihood);
     fit.set_null_log_likelihood(state.null_log_likelihood());
     AddOriginalTerms(design, solution, 1, fit);
+    CheckSiteEffects(config, design, at, solution, fit);
     return fit;
   }
 
@@ -124,6 +126,7 @@ absl::StatusOr<v1::Fit> FitOf(const v1::RunConfig& config,
   if (null_squares > 0) fit.set_null_log_likelihood(gaussian(null_squares));
   fit.set_residual_variance(squares / fit.residual_degrees());
   AddOriginalTerms(design, solution, fit.residual_variance(), fit);
+  CheckSiteEffects(config, design, at, solution, fit);
   return fit;
 }
 

@@ -14,6 +14,7 @@
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/expressions/formula.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/distributions.h"
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_gaps.h"
@@ -30,6 +31,7 @@ struct FitWords {
 };
 
 constexpr uint32_t kFewClusters = 50;
+constexpr uint32_t kFewSites = 10;
 
 bool HasOnlyAnIntercept(const v1::Fit& fit) {
   return fit.terms_size() == 1 && fit.terms(0).intercept();
@@ -139,6 +141,50 @@ void AddGapNotes(const v1::Fit& fit, std::vector<std::string>& notes) {
   }
 }
 
+std::vector<std::string> InferenceCautions(const v1::Fit& fit) {
+  std::vector<std::string> cautions(fit.cautions().begin(),
+                                    fit.cautions().end());
+  std::vector<std::string> penalized, heterogeneous;
+  for (const v1::FitTerm& term : fit.terms()) {
+    if (!term.failure().empty()) penalized.push_back(term.name());
+    const v1::MetaAnalysis& meta = term.meta_analysis();
+    if ((!term.intercept() || HasOnlyAnIntercept(fit)) &&
+        meta.sites() < kFewSites && meta.i_squared() > 0.5)
+      heterogeneous.push_back(term.name());
+  }
+  if (!penalized.empty()) {
+    cautions.push_back(absl::StrCat(
+        "the data give no estimate for ", SiteNames(penalized),
+        ". The model's coefficients for these come from the penalty"));
+  }
+  if (!heterogeneous.empty()) {
+    cautions.push_back(absl::StrCat("the sites' estimates for ",
+                                    SiteNames(heterogeneous),
+                                    " differ. With so few sites, the combined "
+                                    "intervals tend to be too narrow"));
+  }
+  if (fit.sampling_weights() && !fit.robust()) {
+    cautions.emplace_back(
+        "the weights are not frequencies, so the intervals and p-values are "
+        "wrong without robust errors (--robust)");
+  }
+  if (!fit.term_tests().empty() && (fit.robust() || fit.sampling_weights())) {
+    cautions.emplace_back(
+        "likelihood-ratio and F tests of the terms are not valid for this fit; "
+        "use the coefficients' robust tests");
+  }
+  if (!fit.hazards_tests().empty() &&
+      (fit.has_clusters() || fit.sampling_weights())) {
+    cautions.emplace_back(
+        "the tests of proportional hazards take the rows to be independent and "
+        "any weights to be frequencies, so their p-values are not valid");
+  }
+  for (const v1::BaselineHazard& one : fit.baselines())
+    cautions.insert(cautions.end(), one.cautions().begin(),
+                    one.cautions().end());
+  return cautions;
+}
+
 std::vector<std::string> FitNotes(const v1::Fit& fit) {
   std::vector<std::string> notes = {
       "Coefficients are per unit of the original columns."};
@@ -197,6 +243,8 @@ std::vector<std::string> FitNotes(const v1::Fit& fit) {
         " rows. This can bias the coefficients, and the intervals do not "
         "account for it; skip_missing uses only complete rows."));
   }
+  for (const std::string& caution : InferenceCautions(fit))
+    notes.push_back(absl::StrCat("Caution: ", caution, "."));
   return notes;
 }
 
@@ -243,7 +291,14 @@ class SummaryBuilder {
     Json covariance = Json::Array();
     for (const v1::FitTerm& term : fit_.terms()) {
       terms.push_back(AddTerm(term));
-      covariance.Add(Json::Array(term.covariance()));
+      std::vector<double> row(term.covariance().begin(),
+                              term.covariance().end());
+      for (int j = 0;
+           j < std::min<int>(fit_.terms_size(), term.covariance_size()); ++j) {
+        if (!term.failure().empty() || !fit_.terms(j).failure().empty())
+          row[j] = NAN;
+      }
+      covariance.Add(Json::Array(row));
     }
     AddTermTests();
     AddHazardsTests();
@@ -262,6 +317,14 @@ class SummaryBuilder {
         !fit_.terms().empty() && !fit_.terms(0).covariance().empty();
     v1::Fit facts = fit_;
     facts.clear_terms();
+    for (auto* const tests :
+         {facts.mutable_term_tests(), facts.mutable_hazards_tests()}) {
+      for (v1::FitTest& test : *tests) {
+        if (test.failure().empty()) continue;
+        test.set_statistic(NAN);
+        test.set_p_value(NAN);
+      }
+    }
     summary_.json =
         WithMembers(Json::Object(), JsonOfMessage(facts), {"terms"});
     summary_.json.Set("level", level_)
@@ -346,8 +409,14 @@ class SummaryBuilder {
   }
 
   Json AddTerm(const v1::FitTerm& term) {
-    WaldEstimate estimate = Estimate(term.name(), term.coefficient(),
-                                     term.standard_error(), TestDegrees(fit_));
+    const bool estimated = term.failure().empty();
+    WaldEstimate estimate =
+        Estimate(term.name(), estimated ? term.coefficient() : NAN,
+                 estimated ? term.standard_error() : NAN, TestDegrees(fit_));
+    if (!estimated) {
+      estimate.cells = {term.name(), "no estimate: " + term.failure()};
+      estimate.json.Set("failure", term.failure());
+    }
     Json json = Json::Object();
     json.Set("name", term.name())
         .Set("column", term.column())
@@ -360,7 +429,12 @@ class SummaryBuilder {
     }
     AddRecord("pooled", term.name(), json);
     summary_.table.push_back(std::move(estimate.cells));
-    return json;
+    // Programs still get the coefficient with which the model predicts.
+    return estimated ? json
+                     : WithMembers(Json::Object()
+                                       .Set("name", term.name())
+                                       .Set("coefficient", term.coefficient()),
+                                   json);
   }
 
   void AddTests(const char* analysis,
@@ -381,7 +455,8 @@ class SummaryBuilder {
                   Json::Object().Set("failure", test.failure()));
       }
     }
-    if (fit_.robust()) note += " These tests do not use the robust errors.";
+    if (fit_.robust() && tests[0].failure().empty())
+      note += " These tests do not use the robust errors.";
     summary_.sections.push_back(
         {std::move(title), std::move(table), std::move(note)});
   }
@@ -406,20 +481,41 @@ class SummaryBuilder {
 
   void AddBaselines() {
     if (fit_.baselines().empty()) return;
+    const bool has_strata = !fit_.baselines(0).strata().empty();
     SummaryTable table = {
-        {"time", "rows", "cumulative hazard", "its logarithm", "survival"}};
+        {"time", "stratum", "rows", "at risk", "survival", "log hazard at 0"}};
+    const auto add = [&](const v1::BaselineHazard& one) {
+      const std::string stratum = absl::StrJoin(one.stratum(), "/");
+      table.push_back(
+          {absl::StrCat(one.time()), stratum, absl::StrCat(one.rows()),
+           one.has_at_risk() ? absl::StrCat(one.at_risk()) : "-",
+           WithDigits(std::exp(-one.model_hazard()),
+                      std::clamp(5 - std::ilogb(one.model_hazard() + 1e-9) / 3,
+                                 6, 15)),
+           WithDigits(one.model_hazard() > 0 ? one.log_hazard() : -INFINITY,
+                      6)});
+      Json record = WithMembers(Json::Object(), JsonOfMessage(one),
+                                {"strata", "stratum", "cautions"});
+      if (has_strata) record.Set("stratum", stratum);
+      AddRecord("baseline", fit_.time(), record);
+    };
     for (const v1::BaselineHazard& one : fit_.baselines()) {
-      const double hazard = std::exp(one.log_hazard());
-      table.push_back({absl::StrCat(one.time()), absl::StrCat(one.rows()),
-                       WithDigits(hazard, 6), WithDigits(one.log_hazard(), 6),
-                       WithDigits(std::exp(-hazard), 6)});
-      AddRecord("baseline", fit_.time(), JsonOfMessage(one));
+      std::ranges::for_each(one.strata(), add);
+      if (!has_strata) add(one);
+    }
+    for (auto& line : table) {
+      if (!has_strata) line.erase(line.begin() + 1);
     }
     summary_.sections.push_back(
         {"Baseline hazard", std::move(table),
-         "It is that of a row whose terms are all 0, averaged over the rows of "
-         "the sites and strata whose follow-up reaches the time. A row's risk "
-         "is 1 - survival ^ exp(linear predictor)."});
+         has_strata || StrataWithinSites(fit_.formula()).empty()
+             ? "It is averaged over the sites. A row's risk is 1 - survival ^ "
+               "exp(link), where link is the prediction of that type. "
+               "It is also 1 - exp(-exp(log hazard at 0 + s)), where s is the "
+               "sum of the row's terms times their coefficients, plus any "
+               "offset."
+             : "Caution: this baseline of Parley 0.5 is averaged over the "
+               "strata, so it gives no row's risk."});
   }
 
   // Adds the estimates by site of a term to its `json`, and to the summary.
@@ -507,7 +603,8 @@ absl::StatusOr<AnsweredFit> FitOfSummary(const Json& summary) {
     const auto& rows = covariance->items();
     for (int i = 0; i < fit.terms_size() && i < std::ssize(rows); ++i) {
       for (const Json& x : rows[i].items()) {
-        fit.mutable_terms(i)->add_covariance(x.AsDouble().value_or(NAN));
+        fit.mutable_terms(i)->add_covariance(
+            x.AsDouble().value_or(fit.ridge() > 0 ? 0 : NAN));
       }
     }
     PARLEY_RETURN_IF_ERROR(CheckCovariance(fit));

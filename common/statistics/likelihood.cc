@@ -327,10 +327,6 @@ Derivatives Likelihood::ValueAt(absl::Span<const double> coefficients) {
 Derivatives Likelihood::At(absl::Span<const double> coefficients,
                            v1::FitRequest::Kind kind) {
   Derivatives d = ValueAt(coefficients);
-  if (kind == v1::FitRequest::BASELINES) {
-    d.extras = BaselineSums(coefficients);
-    return d;
-  }
   if (kind == v1::FitRequest::GRADIENT_PRODUCTS && shape_.cluster) {
     d.extras = {static_cast<double>(clusters_.size())};
   }
@@ -431,35 +427,70 @@ std::vector<double> Likelihood::GradientProducts(
   return std::move(products).Sum();
 }
 
+double Likelihood::OwnIntercept(absl::Span<const double> coefficients) {
+  const Derivatives at = ValueAt(coefficients);
+  if (at.uniform_sites == 0)
+    return at.intercept_sum / static_cast<double>(at.rows);
+  constexpr double kCertainScore = 20;  // R's glm stops near it.
+  return (events_ == 0 ? -kCertainScore : kCertainScore) -
+         KernelsFor<double>().dot(shape_.terms(), origin_.data(),
+                                  coefficients.data());
+}
+
 // The cumulative hazard is that of R's survfit.coxph for Efron's ties.
-std::vector<double> Likelihood::BaselineSums(
-    absl::Span<const double> coefficients) const {
+std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
+    absl::Span<const double> coefficients, int64_t min_rows) {
+  using enum BaselineSums::Sum;
   const std::vector<double> scores = Scores(coefficients);
+  risk_sets_->SetScores(scores);
   const double at_origin = std::exp(KernelsFor<double>().dot(
       shape_.terms(), origin_.data(), coefficients.data()));
   const std::vector<double> steps = risk_sets_->HazardSteps();
-  const auto strata =
-      RowsByValue(shape_.stratum ? strata_ : std::vector<double>(rows_.rows));
-  std::vector<double> sums;
-  for (const double horizon : shape_.horizons) {
-    double rows = 0, risks = 0, hazards = 0;
-    for (const std::vector<int64_t>& stratum : strata) {
-      double risk = 0, hazard = 0;
-      bool has_begun = false, lasts = false;
-      for (const int64_t i : stratum) {
-        risk += Weight(i) * std::exp(scores[i]);
-        if (times_[i] <= horizon) hazard += steps[i];
-        has_begun = has_begun || !shape_.entry || entries_[i] < horizon;
-        lasts = lasts || times_[i] >= horizon;
-      }
-      if (!has_begun || !lasts) continue;
-      rows += static_cast<double>(stratum.size());
-      risks += risk * at_origin;
-      hazards += risk * hazard;
+  const auto sums_of = [&](const std::vector<int64_t>& stratum,
+                           double horizon) {
+    BaselineSums sums;
+    double hazard = 0;
+    bool has_begun = false, lasts = false;
+    for (const int64_t i : stratum) {
+      const bool entered = !shape_.entry || entries_[i] < horizon;
+      has_begun = has_begun || entered;
+      lasts = lasts || times_[i] >= horizon;
+      sums[kAtRisk] += entered && times_[i] >= horizon;
+      if (times_[i] > horizon) continue;
+      hazard += steps[i];
+      sums[kEvents] += rows_.target[i];
     }
-    sums.insert(sums.end(), {rows, risks, hazards});
+    if (!has_begun || !lasts) return BaselineSums();
+    for (const int64_t i : stratum) {
+      const double ratio = std::exp(scores[i]);
+      const double risk = -std::expm1(-hazard * ratio);
+      sums[kRisk] += Weight(i) * risk;
+      sums[kExposure] +=
+          Weight(i) * at_origin * (hazard > 0 ? risk / hazard : ratio);
+    }
+    sums[kRows] = static_cast<double>(stratum.size());
+    sums[kRiskTimesHazard] = sums[kRisk] * hazard / at_origin;
+    sums[kSites] = 1;
+    if (FewAreAtRisk(sums[kAtRisk], sums[kRows]))
+      sums[kRowsWithFewAtRisk] = sums[kRows];
+    return sums;
+  };
+  const std::vector<double> keys =
+      shape_.stratum ? strata_ : std::vector<double>(rows_.rows);
+  std::map<double, std::vector<BaselineSums>> baselines;
+  for (const std::vector<int64_t>& stratum : RowsByValue(keys)) {
+    double weight = 0, squares = 0;
+    for (const int64_t i : stratum) {
+      weight += Weight(i);
+      squares += Weight(i) * Weight(i);
+    }
+    if (std::ssize(stratum) < rows_.rows &&
+        weight * weight < static_cast<double>(min_rows) * squares)
+      continue;
+    for (const double horizon : shape_.horizons)
+      baselines[keys[stratum[0]]].push_back(sums_of(stratum, horizon));
   }
-  return sums;
+  return baselines;
 }
 
 }  // namespace parley

@@ -3,12 +3,14 @@
 #define PARLEY_COMMON_STATISTICS_LIKELIHOOD_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <vector>
 
 #include "absl/types/span.h"
 #include "common/model/batch.h"
 #include "common/model/risk_sets.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/derivatives.h"
 #include "parley/v1/fit.pb.h"
 
@@ -25,11 +27,21 @@ class Likelihood {
   Likelihood(const FitShape& shape, const Batch<double>& rows);
 
   // `coefficients` has one number for each term. The result may hold numbers
-  // that are not finite, and has no imputed_rows. The shape must allow `kind`.
+  // that are not finite, and has no imputed_rows. The shape must allow `kind`,
+  // which must ask for derivatives or their products.
   Derivatives At(absl::Span<const double> coefficients,
                  v1::FitRequest::Kind kind = v1::FitRequest::DERIVATIVES);
   // Returns the same without the gradient and the information, which is faster.
   Derivatives ValueAt(absl::Span<const double> coefficients);
+
+  // With an intercept per site, returns this site's. If all its outcomes are
+  // alike, the intercept is finite, but predicts them almost with certainty.
+  double OwnIntercept(absl::Span<const double> coefficients);
+  // Returns a Cox model's sums for each horizon, by the value of the stratum's
+  // column or else by 0. It omits strata of fewer than `min_rows` effective
+  // rows.
+  std::map<double, std::vector<BaselineSums>> Baselines(
+      absl::Span<const double> coefficients, int64_t min_rows);
 
   // Of a Poisson model that fits each row exactly.
   double saturated_log_likelihood() const {
@@ -64,10 +76,6 @@ class Likelihood {
   void Differentiate(const std::vector<double>& centre,
                      const std::vector<double>& factors, Derivatives& d) const;
   std::vector<double> GradientProducts(const std::vector<double>& centre) const;
-
-  // Returns the extra sums of FitRequest.BASELINES. The coefficients must be
-  // those of the latest scores.
-  std::vector<double> BaselineSums(absl::Span<const double> coefficients) const;
 
   const FitShape shape_;
   const Batch<double> rows_;

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -23,7 +24,6 @@ constexpr double kCollinearShare = 1e-10;
 constexpr double kSingularShare = 1e-13;  // The same, after the first point.
 // The decrement is the squared length of a step in standard errors.
 constexpr double kConvergedDecrement = 1e-18;
-constexpr char kRidgeAdvice[] = "set local.newton.ridge, such as to 0.01";
 
 VectorXd VectorOf(const Reals& x) {
   return Eigen::Map<const VectorXd>(x.data(), x.size());
@@ -123,22 +123,8 @@ VectorXd WithoutNoise(const VectorXd& direction, const VectorXd& scales) {
   return (sizes < 1e-5 * sizes.maxCoeff()).select(0, direction);
 }
 
-// Leaves out the collinear features that may be so: all, in a partial fit.
-void DropAliases(const FitDesign& design, const Derivatives& at,
-                 v1::NewtonState& state) {
-  Quadratic here(design, at, state);
-  const VectorXd scales = here.information.diagonal().cwiseAbs().cwiseSqrt();
-  for (const Alias& alias : here.Invert(kCollinearShare)) {
-    if (alias.term >= design.shape.features ||
-        !(state.partial() || design.terms[alias.term].may_be_aliased)) {
-      continue;
-    }
-    state.set_used(static_cast<int>(alias.term), false);
-    if (!state.partial()) continue;
-    VectorXd direction = WithoutNoise(alias.factors, scales);
-    direction[alias.term] = -1;
-    state.mutable_aliases()->Add(direction.begin(), direction.end());
-  }
+absl::Status NoSolution(absl::string_view why) {
+  return WithCause(absl::FailedPreconditionError(why), v1::Cause::NO_SOLUTION);
 }
 
 absl::Status Collinearity(const FitDesign& design, const Alias& alias,
@@ -164,24 +150,23 @@ absl::Status Collinearity(const FitDesign& design, const Alias& alias,
   } else {
     how = "has the same value in all rows, or nearly so";
   }
-  return absl::FailedPreconditionError(absl::StrCat(
+  return NoSolution(absl::StrCat(
       "collinearity: \"", design.terms[alias.term].name, "\" ", how,
-      design.from_formula
-          ? ". Remove the term from the formula, check that a factor's first "
-            "level has rows, or "
-          : ". Leave its column out (with data.columns, or the data's ignore "
-            "option), or ",
-      design.ridge > 0 ? "raise local.newton.ridge" : kRidgeAdvice));
+      ". The model cannot estimate it. ",
+      design.from_formula ? "Remove the term from the formula, or check that a "
+                            "factor's first level has rows"
+                          : "Leave its column out (with data.columns, or the "
+                            "data's ignore option)"));
 }
 
 absl::Status Separation(const FitDesign& design, const v1::NewtonState& state) {
-  return absl::FailedPreconditionError(absl::StrCat(
+  return NoSolution(absl::StrCat(
       "separation: the outcome of some or all rows is predicted perfectly by ",
       MovingTerms(design, state),
       ", so there is no finite coefficient. Leave the column out ",
       design.from_formula ? "of the formula"
                           : "(with data.columns, or the data's ignore option)",
-      ", merge its rare categories, or ", kRidgeAdvice));
+      ", or merge its rare categories"));
 }
 
 absl::Status CheckFirstPoint(const FitShape& shape, const Derivatives& at) {
@@ -289,6 +274,23 @@ bool IsStateOf(const FitDesign& design, const v1::NewtonState& state) {
          state.base_size() == stepped && state.variances_size() == stepped &&
          state.first_variances_size() == stepped &&
          state.aliases_size() % std::max(terms, 1) == 0;
+}
+
+void DropAliases(const FitDesign& design, const Derivatives& at,
+                 v1::NewtonState& state) {
+  Quadratic here(design, at, state);
+  const VectorXd scales = here.information.diagonal().cwiseAbs().cwiseSqrt();
+  for (const Alias& alias : here.Invert(kCollinearShare)) {
+    if (alias.term >= design.shape.features ||
+        !(state.partial() || design.terms[alias.term].may_be_aliased)) {
+      continue;
+    }
+    state.set_used(static_cast<int>(alias.term), false);
+    if (!state.partial()) continue;
+    VectorXd direction = WithoutNoise(alias.factors, scales);
+    direction[alias.term] = -1;
+    state.mutable_aliases()->Add(direction.begin(), direction.end());
+  }
 }
 
 absl::Status CheckSameRows(const Derivatives& at,

@@ -34,10 +34,16 @@ bool IsStateOf(const FitDesign& design, const v1::NewtonState& state);
 // the optimum, and otherwise moves them to the next point. A common intercept
 // is first fitted alone, and a step that overshoots is halved. Returns
 // FailedPrecondition, with the columns at fault and what to do, if there is no
-// unique finite optimum; `state` is then unspecified. To fit only some of the
-// terms, set state.used before the first call.
+// unique finite optimum, with the cause NO_SOLUTION if the terms are to blame;
+// `state` is then unspecified. To fit only some of the terms, set state.used
+// before the first call.
 absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
     const FitDesign& design, const Derivatives& at, v1::NewtonState& state);
+
+// Leaves the collinear features out of state.used that may be so. In a partial
+// fit all may, and they are added to state.aliases. TakeNewtonStep calls this.
+void DropAliases(const FitDesign& design, const Derivatives& at,
+                 v1::NewtonState& state);
 
 // Returns FailedPrecondition unless `at` has the rows of the first step.
 absl::Status CheckSameRows(const Derivatives& at, const v1::NewtonState& state);

@@ -8,9 +8,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "common/base/printable.h"
 #include "common/statistics/column_model.h"
 #include "common/statistics/fit_gaps.h"
 #include "common/statistics/message_json.h"
+#include "common/statistics/site_intercept.h"
 
 namespace parley {
 namespace {
@@ -86,6 +88,13 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
     v1::DerivedColumn& stated = *provenance.add_derive();
     stated.set_name(column.name());
     stated.set_expression(DefinitionOf(column));
+    const auto model = DecodeColumnModel(column.model());
+    if (!model.ok()) continue;
+    for (const std::string& warning : model->warnings())
+      provenance.add_warnings(Printable(
+          absl::StrCat("in the model ", model->origin(), ", ", warning), 1000));
+    for (const std::string& entry : model->sealed_intercepts())
+      provenance.add_intercept_sites(std::string(SiteOfIntercept(entry)));
   }
   provenance.set_formula(data.formula());
   for (const v1::PreparedColumn& column : data.prepare().prepared()) {
@@ -299,6 +308,16 @@ std::vector<std::string> ProvenanceCautions(const v1::Provenance& provenance) {
   }
   for (const std::string& warning : provenance.warnings()) {
     add("Warning: ", warning);
+  }
+  std::vector<std::string> others;
+  for (const v1::Provenance::Site& site : provenance.sites()) {
+    if (std::ranges::count(provenance.intercept_sites(), site.name()) == 0)
+      others.push_back(site.name());
+  }
+  if (!others.empty() && !provenance.intercept_sites().empty()) {
+    add("Warning: the model was fitted with intercept_per_site without ",
+        SiteNames(others),
+        ", so the predictions there have the other sites' mean intercept");
   }
   return lines;
 }

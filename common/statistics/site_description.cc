@@ -12,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/statistics/correlations.h"
 #include "common/statistics/quartiles.h"
+#include "common/statistics/site_rates.h"
 #include "common/statistics/small_cells.h"
 #include "common/statistics/survival_curves.h"
 #include "common/statistics/weighted_sums.h"
@@ -517,6 +518,9 @@ class SiteDescriber {
         out_.Add(Counted::kCutShort, 0, i, ungrouped);
       }
     }
+    // A group that is too small here would follow from the totals of Table 1.
+    if (NumberOfRateSums(question_) > 0 && ungrouped == 0)
+      SumSiteRates(groups, out_.sums);
     if (groups.size() > 1 && options_.weights.empty()) {
       SumLogRank(groups, &out_.sums[PlaceOfLogRank(question_)]);
     }

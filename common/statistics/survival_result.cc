@@ -10,6 +10,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/statistics/site_rates.h"
 #include "common/statistics/survival_curves.h"
 
 namespace parley {
@@ -257,9 +258,14 @@ class SurvivalWriter {
             ? "The rows at risk are those at the time, and the events and "
               "censorings those since the line before. A median is rounded up "
               "to three significant digits."
-            : "Warning: a site runs Parley 0.3, so the order of the events and "
+            : "Caution: a site runs Parley 0.3, so the order of the events and "
               "censorings between two listed times is unknown. For narrower "
               "bounds, list more times or upgrade the site.");
+    if (NumberOfRateSums(question_) > 0) {
+      std::string caution =
+          SiteRatesCaution(sum_.sums, !options_.weights.empty());
+      if (!caution.empty()) notes_.push_back(std::move(caution));
+    }
     if (gaps_) {
       notes_.push_back(absl::StrCat(
           "If the released counts do not fix an estimate to within ",

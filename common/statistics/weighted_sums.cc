@@ -137,6 +137,39 @@ class WeightedClassSummer {
   LeverageGuard joint_;
 };
 
+// The contrasts follow from the cells that the site releases, and from no
+// others.
+void AddContrasts(const v1::DescribeQuestion& question,
+                  std::vector<ExactSum>& sums) {
+  // The mean is the sum `total` of the cell at `place` over the weight of that
+  // at `present`. Both are relative to a class's first cell.
+  const auto add = [&](size_t place, WeightedSum total, size_t present) {
+    const auto sum_of = [&](int group, size_t offset) {
+      return sums[PlaceOfWeightedClass(question, group) + offset].ToDouble();
+    };
+    double weight = 0, sum = 0;
+    for (int i = 0; i < question.classes_size(); ++i) {
+      weight += sum_of(i, present + kSumOfW);
+      sum += sum_of(i, place + total);
+    }
+    for (int i = 0; weight > 0 && i < question.classes_size(); ++i) {
+      const double own = sum_of(i, present + kSumOfW);
+      ExactSum* const out = &sums[PlaceOfContrast(
+          question, PlaceOfWeightedClass(question, i) + place)];
+      out[0].Add(own * (1 - own / weight));
+      out[1].Add(sum_of(i, place + total) - sum * (own / weight));
+    }
+  };
+  size_t place = 0;
+  add(place, kSumOfWX, place);
+  for (const auto& variable : question.variables()) {
+    const size_t present = place += kSumsOfCell;
+    add(place, kSumOfWX, present);
+    for (int i = 0; i < variable.levels_size(); ++i)
+      add(place += kSumsOfCell, kSumOfW, present);
+  }
+}
+
 }  // namespace
 
 size_t PlaceOfWeightedClass(const v1::DescribeQuestion& question, int index) {
@@ -146,8 +179,16 @@ size_t PlaceOfWeightedClass(const v1::DescribeQuestion& question, int index) {
          cells * kSumsOfCell * index;
 }
 
+size_t PlaceOfContrast(const v1::DescribeQuestion& question,
+                       size_t cell_place) {
+  return PlaceOfWeightedClass(question, std::max(question.classes_size(), 1)) +
+         (cell_place - PlaceOfWeightedClass(question, 0)) / kSumsOfCell * 2;
+}
+
 size_t NumberOfWeightedSums(const v1::DescribeQuestion& question) {
-  return PlaceOfWeightedClass(question, std::max(question.classes_size(), 1));
+  const size_t end =
+      PlaceOfWeightedClass(question, std::max(question.classes_size(), 1));
+  return question.contrasts() ? PlaceOfContrast(question, end) : end;
 }
 
 bool CellWeights::IsSmall(int64_t min_rows) const {
@@ -192,6 +233,7 @@ void SumWeightedCells(const ProductSite& site, const SiteColumn& weights,
                         std::move(rows[i]))
         .Sum(&sums[PlaceOfWeightedClass(site.question, i)]);
   }
+  if (site.question.contrasts()) AddContrasts(site.question, sums);
 }
 
 }  // namespace parley

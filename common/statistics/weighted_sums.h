@@ -29,6 +29,10 @@ enum WeightedSum {
 
 // Returns the place of a class's first cell.
 size_t PlaceOfWeightedClass(const v1::DescribeQuestion& question, int index);
+// With DescribeQuestion.contrasts, the cells are followed by two sums for each:
+// h, and h times the difference between the weighted means of its class and of
+// the site's other classes. If their weights are A and B, h is AB / (A + B).
+size_t PlaceOfContrast(const v1::DescribeQuestion& question, size_t cell_place);
 size_t NumberOfWeightedSums(const v1::DescribeQuestion& question);
 
 // The weights of some rows.

@@ -10,28 +10,50 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/statistics/provenance.h"
+#include "common/statistics/site_effects.h"
 #include "common/statistics/weighted_sums.h"
 
 namespace parley {
 namespace {
 
+// A smaller standardized difference is negligible (Austin 2009).
+constexpr double kBalanced = 0.1;
+
 // A numeric column or a category's indicator in one group. NaN is withheld.
 struct BalanceMoments {
   double mean = NAN, variance = NAN, weighted_mean = NAN, weighted_sd = NAN;
+  double within =
+      NAN;  // Its difference from the other groups within the sites.
 };
+
+double PooledDeviation(const std::vector<BalanceMoments>& groups) {
+  double variance = 0;
+  for (const BalanceMoments& group : groups)
+    variance += group.variance / static_cast<double>(groups.size());
+  return std::sqrt(variance);
+}
 
 // As cobalt's bal.tab with binary = "std" and s.d.denom = "pooled".
 double BalanceDifference(const std::vector<BalanceMoments>& groups,
                          double BalanceMoments::*mean) {
-  double variance = 0;
   for (const BalanceMoments& group : groups) {
     if (std::isnan(group.*mean)) return NAN;
-    variance += group.variance / static_cast<double>(groups.size());
   }
   const auto [least, most] = std::ranges::minmax(groups, {}, mean);
   return (groups.size() == 2 ? groups[1].*mean - groups[0].*mean
                              : most.*mean - least.*mean) /
-         std::sqrt(variance);
+         PooledDeviation(groups);
+}
+
+double DifferenceWithinSites(const std::vector<BalanceMoments>& groups) {
+  double largest = 0;
+  for (const BalanceMoments& group : groups) {
+    if (std::isnan(group.weighted_mean + group.within)) return NAN;
+    largest = std::max(largest, std::abs(group.within));
+  }
+  return (groups.size() == 2 ? groups[1].within : largest) /
+         PooledDeviation(groups);
 }
 
 class WeightedTableWriter {
@@ -39,11 +61,12 @@ class WeightedTableWriter {
   WeightedTableWriter(const DescriptionOptions& options,
                       const v1::DescribeQuestion& question,
                       const std::vector<DescribedColumn>& columns,
-                      const DescriptionCounts& sum)
+                      const DescriptionCounts& sum, int64_t sites)
       : options_(options),
         question_(question),
         columns_(columns),
         sum_(sum),
+        sites_(sites),
         by_(IndexOfColumn(question, options.table_by)),
         ungrouped_(sum.Present(by_, 0)) {}
 
@@ -58,6 +81,8 @@ class WeightedTableWriter {
     }
     if (groups_.size() > 1)
       lines_[0].insert(lines_[0].end(), {"SMD before", "SMD after"});
+    if (groups_.size() > 1 && sites_ > 1)
+      lines_[0].emplace_back("within sites");
     size_t place = kSumsOfCell;
     for (const auto& variable : question_.variables()) {
       AddVariable(variable, place);
@@ -99,6 +124,31 @@ class WeightedTableWriter {
                    !cell.IsSmall(options_.min_rows)
                ? cell
                : CellWeights{0, NAN, NAN};
+  }
+
+  // Returns one of the two sums of a cell's contrast, or NaN.
+  double Contrast(const Group& group, size_t place, int index) const {
+    if (!question_.contrasts()) return NAN;
+    return sum_
+        .products[PlaceOfContrast(question_,
+                                  group.sums + place - sum_.products.data()) +
+                  index]
+        .ToDouble();
+  }
+
+  bool SharesDifferBetweenSites() const {
+    CellWeights all;
+    for (const Group& group : groups_) {
+      if (!group.weighted) return false;
+      all.sum += group.sums[kSumOfW].ToDouble();
+      all.squares += group.sums[kSumOfWW].ToDouble();
+    }
+    return absl::c_any_of(groups_, [&](const Group& group) {
+      const double own = group.sums[kSumOfW].ToDouble();
+      return SharesDiffer(
+          1 - Contrast(group, 0, 0) / (own * (1 - own / all.sum)),
+          all.effective_rows(), static_cast<double>(sites_));
+    });
   }
 
   void AddGroup(int stratum) {
@@ -189,7 +239,11 @@ class WeightedTableWriter {
       const auto found = categorical
                              ? Shares(group, variable, place)
                              : std::vector{Numbers(group, column, place)};
-      for (size_t i = 0; i < lines.size(); ++i) lines[i].push_back(found[i]);
+      for (size_t i = 0; i < lines.size(); ++i) {
+        const size_t cell = categorical ? place + (i + 1) * kSumsOfCell : place;
+        lines[i].emplace_back(found[i]).within =
+            Contrast(group, cell, 1) / Contrast(group, cell, 0);
+      }
     }
     for (int i = 0; i < std::ssize(lines); ++i) {
       AddLine(column,
@@ -226,7 +280,39 @@ class WeightedTableWriter {
       named.Set(key, smd);
       lines_.back().push_back(DecimalsOrDash(smd, 3));
     }
+    if (sites_ > 1) {
+      const double smd = ungrouped_ > 0 ? NAN : DifferenceWithinSites(groups);
+      named.Set("within", smd);
+      lines_.back().push_back(DecimalsOrDash(smd, 3));
+      if (std::abs(smd) > kBalanced &&
+          !absl::c_linear_search(unbalanced_, shown.name))
+        unbalanced_.push_back(shown.name);
+    }
     balance_.Add(std::move(named));
+  }
+
+  void AddSiteNotes(std::vector<std::string>& notes) const {
+    if (!question_.contrasts()) {
+      notes.push_back(absl::StrCat(
+          "Caution: the balance within the sites is not checked, because ",
+          question_.revision() < 2 ? "a site runs Parley 0.5."
+                                   : "the table has too many cells."));
+      return;
+    }
+    notes.emplace_back(
+        "The last column is the SMD after weighting among the rows of the same "
+        "site, which a Cox model compares.");
+    if (SharesDifferBetweenSites()) {
+      notes.push_back(absl::StrCat(
+          "Caution: after weighting, the share of ", columns_[by_].name,
+          " still differs between the sites. ", kUnbalancedSites, "."));
+    }
+    if (unbalanced_.empty()) return;
+    notes.push_back(
+        absl::StrCat("Caution: within the sites, the weights do not balance ",
+                     SiteNames(unbalanced_), " (SMD above ", kBalanced,
+                     "). Improve the propensity model, or adjust the outcome "
+                     "model for these columns."));
   }
 
   std::vector<std::string> Notes(int64_t zeros) const {
@@ -243,6 +329,7 @@ class WeightedTableWriter {
                        ", before and after weighting, divided by the "
                        "unweighted pooled SD."));
     }
+    if (groups_.size() > 1 && sites_ > 1) AddSiteNotes(notes);
     if (zeros > 0)
       notes.push_back(absl::StrCat(
           "Rows of weight 0, which count only in n and before weighting: ",
@@ -262,9 +349,11 @@ class WeightedTableWriter {
   const v1::DescribeQuestion& question_;
   const std::vector<DescribedColumn>& columns_;
   const DescriptionCounts& sum_;
+  const int64_t sites_;
   const int by_;
   int64_t ungrouped_;  // Rows whose class is withheld.
   std::vector<Group> groups_;
+  std::vector<std::string> unbalanced_;  // Columns, within the sites.
   std::vector<std::vector<std::string>> lines_;
   Json strata_ = Json::Array(), variables_ = Json::Array(),
        balance_ = Json::Array();
@@ -275,8 +364,8 @@ class WeightedTableWriter {
 Json WeightedTableResult(const DescriptionOptions& options,
                          const v1::DescribeQuestion& question,
                          const std::vector<DescribedColumn>& columns,
-                         const DescriptionCounts& sum) {
-  return WeightedTableWriter(options, question, columns, sum).Write();
+                         const DescriptionCounts& sum, int64_t sites) {
+  return WeightedTableWriter(options, question, columns, sum, sites).Write();
 }
 
 }  // namespace parley

@@ -2,6 +2,7 @@
 #ifndef PARLEY_COMMON_STATISTICS_WEIGHTED_TABLE_H_
 #define PARLEY_COMMON_STATISTICS_WEIGHTED_TABLE_H_
 
+#include <cstdint>
 #include <vector>
 
 #include "common/base/json.h"
@@ -13,7 +14,7 @@ namespace parley {
 Json WeightedTableResult(const DescriptionOptions& options,
                          const v1::DescribeQuestion& question,
                          const std::vector<DescribedColumn>& columns,
-                         const DescriptionCounts& sum);
+                         const DescriptionCounts& sum, int64_t sites);
 
 }  // namespace parley
 

@@ -186,15 +186,23 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
     return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
   }
   auto opened = absl::WrapUnique(new RunFileReader);
-  const absl::Status status =
+  absl::Status status =
       file == v1::RUN_FILE_MODEL
           ? opened->OpenModel(folder)
           : opened->OpenPlain(absl::StrCat(folder, "/", form.name), form.grows,
                               offset);
+  if (absl::IsNotFound(status) &&
+      (file == v1::RUN_FILE_REPORT || file == v1::RUN_FILE_SITE_RESULTS)) {
+    const absl::StatusOr<std::string> page = MakeUnstoredReport(folder);
+    opened->head_ = page.value_or("");
+    status = page.status();
+  }
   if (status.ok() && file == v1::RUN_FILE_SITE_RESULTS) {
-    PARLEY_ASSIGN_OR_RETURN(const std::string page,
-                            opened->plain_->Read(0, opened->end_));
-    PARLEY_ASSIGN_OR_RETURN(const Json data, DataOfReport(page));
+    if (opened->plain_) {
+      PARLEY_ASSIGN_OR_RETURN(opened->head_,
+                              opened->plain_->Read(0, opened->end_));
+    }
+    PARLEY_ASSIGN_OR_RETURN(const Json data, DataOfReport(opened->head_));
     opened->head_ = ReportForSites(data).ToString();
     opened->head_sent_ = offset;
     opened->at_ = opened->end_ = 0;  // Nothing of the file itself is sent.
@@ -264,6 +272,7 @@ absl::StatusOr<std::string> RunFileReader::Next() {
     head_sent_ += piece.size();
     return piece;
   }
+  if (at_ == end_) return "";
   const FileReader& file = plain_ ? *plain_ : checkpoint_->file();
   PARLEY_ASSIGN_OR_RETURN(std::string piece,
                           file.Read(at_, std::min(kPiece, end_ - at_)));

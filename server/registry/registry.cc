@@ -196,6 +196,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->wants_final_model = Has(request, kFinalModelFeature);
   known->splits_by_content = Has(request, kContentSplitFeature);
   known->sends_deviance = Has(request, kDevianceFeature);
+  known->sends_site_effects = Has(request, kSiteEffectsFeature);
   known->follows_up_sums = Has(request, kFollowUpSumsFeature);
   known->kinds.clear();
   for (const int kind : request.kinds()) {

@@ -42,12 +42,13 @@ struct Client {
   std::optional<int32_t> part;
   // Asked for any part, and has kPartChangeFeature.
   bool part_may_change = false;
-  bool voids_sums = false;         // It has kVoidSumsFeature.
-  bool wants_final_model = false;  // It has kFinalModelFeature.
-  bool splits_by_content = false;  // It has kContentSplitFeature.
-  bool sends_deviance = false;     // It has kDevianceFeature.
-  bool follows_up_sums = false;    // It has kFollowUpSumsFeature.
-  bool is_device = false;          // It has checked in, and leaves again.
+  bool voids_sums = false;          // It has kVoidSumsFeature.
+  bool wants_final_model = false;   // It has kFinalModelFeature.
+  bool splits_by_content = false;   // It has kContentSplitFeature.
+  bool sends_deviance = false;      // It has kDevianceFeature.
+  bool sends_site_effects = false;  // It has kSiteEffectsFeature.
+  bool follows_up_sums = false;     // It has kFollowUpSumsFeature.
+  bool is_device = false;           // It has checked in, and leaves again.
   // Of a device: the latest PrivacyUse.updates since it registered.
   int64_t reported_updates = 0;
   // The model version of the latest task that this process has completed.

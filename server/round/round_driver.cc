@@ -7,6 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/workload.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
 #include "common/setup/model_notes.h"
@@ -476,6 +477,8 @@ void RoundDriver::Perform(effect::WriteCheckpoint& e) {
 }
 
 void RoundDriver::Perform(effect::EndRun& e) {
+  if (WorkloadOf(config()).is_exact_analysis && e.state != v1::FINISHED)
+    notes_[kUnfinishedNote] = kUnfinishedFit;
   BeginEnd(e);
   patience_timer_.Cancel();
   for (const auto& observer : observers_) observer->OnEnd();

@@ -19,6 +19,7 @@
 #include "common/report/metrics_log.h"
 #include "common/report/report_run.h"
 #include "common/report/run_status.h"
+#include "common/setup/load.h"
 #include "common/statistics/provenance.h"
 #include "common/wire/failure.h"
 #include "google/protobuf/descriptor.h"
@@ -41,6 +42,15 @@ std::vector<const google::protobuf::FieldDescriptor*> OptionalNumbers() {
     }
   }
   return numbers;
+}
+
+absl::StatusOr<ReportRun> ReadEndedRun(const v1::RunConfig& config,
+                                       const v1::RunStatus& status,
+                                       const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(ReportRun run, ReadReportRun(folder, config));
+  run.state = absl::AsciiStrToLower(v1::RunState_Name(status.state()));
+  run.reason = status.detail();
+  return run;
 }
 
 }  // namespace
@@ -97,16 +107,28 @@ std::string StatusJson(const v1::RunStatus& status) {
 absl::Status WriteReport(const v1::RunConfig& config,
                          const v1::RunStatus& status,
                          const std::string& folder) {
-  PARLEY_ASSIGN_OR_RETURN(ReportRun run, ReadReportRun(folder, config));
-  run.state = absl::AsciiStrToLower(v1::RunState_Name(status.state()));
-  run.reason = status.detail();
+  PARLEY_ASSIGN_OR_RETURN(const ReportRun run,
+                          ReadEndedRun(config, status, folder));
   // A run that has not begun can still be resumed with another question.
   if (run.provenance && status.round() > 0) {
     PARLEY_RETURN_IF_ERROR(
         ReplaceFile(absl::StrCat(folder, "/", kProvenanceFile),
                     ProvenanceFileText(*run.provenance)));
   }
+  if (!StoresReport(config)) return absl::OkStatus();
   return WriteHtmlReport({run}, absl::StrCat(folder, "/", kReportFile));
+}
+
+absl::StatusOr<std::string> MakeUnstoredReport(const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(const std::string text,
+                          ReadWhole(absl::StrCat(folder, "/", kStatusFile)));
+  const auto config = LoadRunFile(absl::StrCat(folder, "/", kRunFile));
+  if (!config.ok() || StoresReport(*config))
+    return absl::NotFoundError("there is no report");
+  PARLEY_ASSIGN_OR_RETURN(const v1::RunStatus status, ReadStatusJson(text));
+  PARLEY_ASSIGN_OR_RETURN(const ReportRun run,
+                          ReadEndedRun(*config, status, folder));
+  return ReportOfJson(ReportJson({run}));
 }
 
 int64_t EndTimeInStatusJson(const std::string& text) {

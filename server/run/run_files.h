@@ -35,6 +35,10 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
                       const std::string& folder,
                       const std::string& submitted_by);
 
+// Returns the report of a run with kNoReportTag, or NotFound if the run has no
+// such tag or has not ended.
+absl::StatusOr<std::string> MakeUnstoredReport(const std::string& folder);
+
 }  // namespace parley
 
 #endif  // PARLEY_SERVER_RUN_RUN_FILES_H_

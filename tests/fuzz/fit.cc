@@ -67,7 +67,8 @@ PARLEY_FUZZ(fit) {
       return;
     } else if (*step) {
       const absl::StatusOr<v1::Fit> fit = FitOf(config, state, *at, **step);
-      if (fit.ok()) analyses.Start(*fit, *at, **step, state);
+      if (fit.ok())
+        analyses.Start(*fit, *at, **step, /*sites_are_current=*/true, state);
     }
     PARLEY_CHECK(IsStateOf(design, state) && analyses.IsValid(state));
   }

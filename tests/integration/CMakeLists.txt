@@ -11,7 +11,7 @@ parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat goss
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 # Data, statistics and studies.
 parley_process_tests(expressions)
-parley_process_tests(trees validation)
+parley_process_tests(trees unequal_sites validation)
 parley_process_tests(advice)
 parley_process_tests(compare data data_doubts decentralization newton provenance study study_paper
   table_checks)
@@ -55,6 +55,7 @@ parley_script_test(uncertainty_test)
 
 # These start R.
 parley_script_test(fit_command_test)
+parley_script_test(recipes_test WITH 8 PROPERTIES COST 60 TIMEOUT 900)
 parley_script_test(r_package_test PROPERTIES LABELS servers)  # Only CI installs broom.
 
 # Random combinations of features: a few seeds here, which include gossip, trees, a formula and a
@@ -124,6 +125,7 @@ set_tests_properties(integration.renewal.test_a_year_that_takes_two_minutes
   PROPERTIES LABELS slow TIMEOUT 1200)
 set(slow PROPERTIES LABELS slow)
 parley_script_test(many_combinations_test FILE combinations_test.py WITH 15 309 ${slow} TIMEOUT 7200)
+parley_script_test(many_recipes_test FILE recipes_test.py WITH 100 ${slow} TIMEOUT 7200)
 parley_script_test(soak_test ${slow} TIMEOUT 1800)
 # These run alone: one starts 64 processes, and the other takes 12 GiB.
 parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest ${slow} RUN_SERIAL TRUE)

@@ -60,6 +60,7 @@ add_library(parley_cli STATIC
   analysis/cross_validation.cc
   analysis/description_output.cc
   analysis/fit_flags.cc
+  analysis/same_rows.cc
   analysis/saved_model.cc
   analysis/validate_command.cc
   analysis/validation_run.cc

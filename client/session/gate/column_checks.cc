@@ -294,6 +294,7 @@ class DesignCheck {
         features_(auxiliary_ - !DurationColumnOf(config.model()).empty()) {}
 
   absl::StatusOr<CheckedColumns> Run() const {
+    PARLEY_RETURN_IF_ERROR(CheckStrata());
     ColumnValues weights(census_.trains.begin(), census_.trains.end());
     if (design_.shape.weights) weights = Scaled(Column(auxiliary_), weights);
     CheckedColumns result;
@@ -334,6 +335,26 @@ class DesignCheck {
   ColumnValues Offsets() const {
     return design_.shape.offset ? Column(auxiliary_ + design_.shape.weights)
                                 : ColumnValues(rows_.rows);
+  }
+
+  // The trainer reports the baseline of each stratum that has enough rows.
+  absl::Status CheckStrata() const {
+    if (!design_.shape.stratum || design_.shape.horizons.empty())
+      return absl::OkStatus();
+    const ColumnValues strata = Column(rows_.features - 1);
+    std::map<double, std::vector<int64_t>> persons;
+    for (int64_t i = 0; i < rows_.rows; ++i)
+      persons[strata[i]].push_back(census_.persons[i]);
+    for (const auto& [stratum, rows] : persons) {
+      if (std::ssize(rows) >= rules_.min_persons &&
+          std::ssize(std::set(rows.begin(), rows.end())) < rules_.min_persons)
+        return RefusedBySite(
+            "local.newton.horizons would reveal the baseline hazard of a "
+            "stratum with " +
+                rules_.TooFew(),
+            "min_rows");
+    }
+    return absl::OkStatus();
   }
 
   // Returns whether each row is at risk at the time of an event in its stratum,

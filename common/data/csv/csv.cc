@@ -366,6 +366,11 @@ class Parser {
     std::copy(made_.begin(), made_.end(), row_.begin());
     Examples<T>& kept = parsed_.kept;
     kept_rows_.push_back(targets_.rows() - 1);
+    if (options_.labels_strata && !layout_.auxiliary.empty() &&
+        !kept.stratum_labels.contains(row_.back())) {
+      kept.stratum_labels[row_.back()] =
+          rows_.StratumLabel(layout_.auxiliary.back());
+    }
     if (layout_.unit) {
       kept.unit.push_back(KeyOfId(fields[*layout_.unit]));
     }

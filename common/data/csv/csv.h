@@ -180,6 +180,9 @@ struct CsvOptions {
   std::string person = {};
   // An error from making these options, which reading returns.
   absl::Status status = {};
+  // Whether to fill in Examples::stratum_labels. The last of `auxiliary` must
+  // then be derived by strata().
+  bool labels_strata = false;
 };
 
 // Features are numbers as csv_number.h reads them, stored dense. Targets are

@@ -100,6 +100,11 @@ absl::Status CheckCsvTexts(const Expression& expression, bool keeps_none) {
   return absl::OkStatus();
 }
 
+// A hash does not depend on other rows. A double holds its 48 bits.
+double StratumKey(absl::string_view label) {
+  return static_cast<double>(KeyOfId(label) >> 16);
+}
+
 CsvEvaluator::CsvEvaluator(const CsvLayout& layout, bool lenient)
     : names_(layout.names),
       form_(layout.form()),
@@ -403,11 +408,23 @@ CsvEvaluator::Value CsvEvaluator::Stratum(const Expression& x) {
   for (const Expression& arg : x.args) {
     const Value a = Evaluate(arg);
     if (a.kind >= Value::kMissing) return a;
-    absl::StrAppend(&keys, a.kind < Value::kText ? UsualDigits(a.number) : "",
-                    KeyOf(a), "\n");
+    keys += LabelLine(a);
   }
-  // A hash does not depend on other rows. A double holds its 48 bits.
-  return {Value::kNumber, static_cast<double>(KeyOfId(keys) >> 16)};
+  return {Value::kNumber, StratumKey(keys)};
+}
+
+std::string CsvEvaluator::LabelLine(const Value& value) {
+  return absl::StrCat(
+      value.kind < Value::kText ? UsualDigits(value.number) : "", KeyOf(value),
+      "\n");
+}
+
+std::string CsvEvaluator::StratumLabel(size_t index) {
+  std::string label;
+  for (const Expression& arg : derived_[index].expression.args) {
+    if (!IsTextConstant(arg)) label += LabelLine(Evaluate(arg));
+  }
+  return label;
 }
 
 CsvEvaluator::Value CsvEvaluator::Fold(const Expression& x) {

@@ -30,6 +30,9 @@ absl::Status CheckCsvTexts(const Expression& expression,
 std::optional<size_t> LabelledSource(const Expression& x,
                                      const CsvLayout& layout);
 
+// Returns the value of strata() for the rows with this label.
+double StratumKey(absl::string_view label);
+
 // A value that does not fit its operation, such as text in a sum, is an error
 // only if the result depends on it. If `lenient`, it is a missing value.
 // Thread-compatible.
@@ -46,6 +49,9 @@ class CsvEvaluator {
   absl::StatusOr<bool> Keeps(absl::Span<const absl::string_view> fields);
   // Writes the row's derived columns, which are valid until the next row.
   absl::Status Derive(absl::Span<absl::string_view> derived);
+  // Returns the row's label (FitRequest.strata) in the derived column at
+  // `index`, which must be a call of strata(). It leaves out site().
+  std::string StratumLabel(size_t index);
 
   // Returns warnings about the rows so far: for each text that seems
   // misspelled, and if times of day may be unexpected. Returns InvalidArgument
@@ -79,6 +85,7 @@ class CsvEvaluator {
   Value Match(const Expression& x);
   Value Cut(const Expression& x);
   Value Stratum(const Expression& x);
+  std::string LabelLine(const Value& value);
   Value Fold(const Expression& x);
   Value Predict(const Expression& x);
   Value StartsWith(const Value& a, const Value& prefix) const;

@@ -38,6 +38,10 @@ class CsvRows {
   const std::vector<absl::string_view>& fields() const {
     return copies_ ? replaced_ : records_.fields();
   }
+  // As that of CsvEvaluator, for one of layout().names.
+  std::string StratumLabel(size_t column) {
+    return evaluator_->StratumLabel(column - layout_.file_columns);
+  }
   // Counts the rows up to the current one.
   const RowCounts& counts() const { return counts_; }
   // Returns the fields before replacements.

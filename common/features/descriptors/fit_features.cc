@@ -17,7 +17,8 @@ std::string FurtherSums(const Request& request) {
   std::string text;
   if (!newton.weights().empty()) {
     text =
-        "The fit's sums are weighted, and include that of the weights. They "
+        "The fit's sums are weighted, and include that of the weights, also by "
+        "treatment. They "
         "reveal most about the rows with the largest weights.";
   }
   if (newton.lacking() != 0) {
@@ -31,9 +32,9 @@ std::string FurtherSums(const Request& request) {
   }
   if (!newton.horizons().empty()) {
     sums.push_back(
-        "the total cumulative hazard at each horizon, which reveals about how "
-        "many events precede it, with the number and the total relative hazard "
-        "of the rows whose stratum is followed for that long");
+        "the cumulative hazard and the numbers of rows, events and rows at "
+        "risk at each horizon, "
+        "by the name of each stratum that has min_rows rows");
   }
   if (!newton.cluster().empty()) {
     sums.push_back(

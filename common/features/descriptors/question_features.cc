@@ -6,6 +6,7 @@
 
 #include "common/features/descriptors/tables.h"
 #include "common/features/rules/formula_rules.h"
+#include "common/statistics/column_model.h"
 
 namespace parley::features {
 namespace {
@@ -66,6 +67,10 @@ std::vector<Feature> QuestionFeatures() {
       FunctionOption("plogis"),
       FunctionOption("qlogis"),
       std::move(predict),
+      ClientOption(
+          {"predict()", [](Run r) { return PredictsByGroup(r.data()); },
+           "by site or stratum"},
+          {.by = By::kTrainer, .name = "predict.by_group"}),
       FunctionOption("fold"),
       FunctionOption("site"),
 

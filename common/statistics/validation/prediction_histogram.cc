@@ -18,16 +18,35 @@ constexpr int kRocPoints = 500;
 constexpr double kMinCalibrationRows = 20;
 
 // Sets a share and Wilson's interval for it, with Kish's effective number of
-// rows.
+// rows. The interval allows for `unknown` of the misses to be hits.
 void SetShare(const std::string& name, double hits, double misses,
-              double squares, Json& out) {
+              double squares, Json& out, double unknown = 0) {
   const double all = hits + misses;
   const ScoreInterval interval =
       all > 0 && squares > 0 ? AccuracyInterval(hits / all, all * all / squares)
                              : ScoreInterval{NAN, NAN};
   out.Set(name, hits / all)
       .Set(name + "_low", interval.low)
-      .Set(name + "_high", interval.high);
+      .Set(name + "_high", std::min(interval.high + unknown / all, 1.0));
+}
+
+// Returns each per cent, followed by finer steps if the outcome is rare or a
+// threshold is low.
+std::vector<double> DecisionThresholds(const v1::Validation& settings,
+                                       const ValidationSums& sums) {
+  double lowest = std::max(sums.totals[ValidationSums::kObserved], 1.0) /
+                  sums.totals[ValidationSums::kRows];
+  for (const double threshold : settings.thresholds())
+    lowest = std::min(lowest, threshold);
+  std::vector<double> thresholds;
+  for (const double steps : {1e2, 1e3, 1e4, 1e5}) {
+    for (int i = 1; i < kDecisionSteps; ++i) {
+      if (steps == kDecisionSteps || i % 10 != 0)
+        thresholds.push_back(i / steps);
+    }
+    if (lowest * steps >= 5) break;
+  }
+  return thresholds;
 }
 
 }  // namespace
@@ -46,15 +65,20 @@ std::vector<double> PredictionEdges(const v1::Validation& settings,
         settings, mean + deviation * std::sinh(4.0 * i / kPerSide) / 2));
   }
   edges.insert(settings.thresholds().begin(), settings.thresholds().end());
-  for (int i = 1; PredictsRisks(settings) && i < kDecisionSteps; ++i)
-    edges.insert(1.0 * i / kDecisionSteps);
+  if (PredictsRisks(settings)) {
+    for (const double threshold : DecisionThresholds(settings, sums))
+      edges.insert(threshold);
+  }
   return {edges.begin(), edges.end()};
 }
 
 Json CalibrationPoints(const v1::Validation& settings,
-                       const std::vector<PredictionBin>& groups) {
+                       const ValidationSums& sums) {
   Json points = Json::Array();
-  for (const PredictionBin& group : groups) {
+  for (size_t i = 0; i < sums.groups.size(); ++i) {
+    const PredictionBin& group = sums.groups[i];
+    const HorizonCounts follow_up =
+        sums.follow_up.empty() ? HorizonCounts() : sums.follow_up[i + 1];
     const double n = group.rows;
     Json point = Json::Object();
     point.Set("rows", n).Set("predicted", group.predictions / n);
@@ -69,19 +93,21 @@ Json CalibrationPoints(const v1::Validation& settings,
           .Set("observed_high", mean + margin);
     } else {
       SetShare("observed", group.cases, group.controls,
-               group.case_squares + group.control_squares, point);
+               group.case_squares + group.control_squares, point,
+               follow_up.unknown);
     }
+    if (!sums.follow_up.empty()) point.Set("at_risk", follow_up.at_risk);
     points.Add(std::move(point));
   }
   return points;
 }
 
 PredictionHistogram::PredictionHistogram(const v1::Validation& settings,
-                                         std::vector<double> edges,
-                                         std::vector<PredictionBin> bins,
+                                         const ValidationSums& sums,
                                          int64_t min_rows)
-    : edges_(std::move(edges)),
-      bins_(std::move(bins)),
+    : edges_(PredictionEdges(settings, sums)),
+      decision_thresholds_(DecisionThresholds(settings, sums)),
+      bins_(sums.bins),
       above_(edges_.size()),
       below_(edges_.size()),
       group_edges_{-INFINITY} {
@@ -110,8 +136,9 @@ PredictionHistogram::PredictionHistogram(const v1::Validation& settings,
   }
   group_edges_.push_back(INFINITY);
 
-  for (int i = 1; i < kDecisionSteps; ++i)
-    TryRelease(IndexOf(1.0 * i / kDecisionSteps), gap);
+  for (const double threshold : decision_thresholds_)
+    TryRelease(IndexOf(threshold), gap);
+  std::ranges::sort(decision_thresholds_);
   for (size_t i = 0; i < edges_.size(); ++i)
     TryRelease(i, std::max(gap, rows / kRocPoints));
 }
@@ -196,8 +223,7 @@ Json PredictionHistogram::RocCurve() const {
 
 Json PredictionHistogram::DecisionCurve() const {
   Json points = Json::Array();
-  for (int i = 1; i < kDecisionSteps; ++i) {
-    const double threshold = 1.0 * i / kDecisionSteps;
+  for (const double threshold : decision_thresholds_) {
     const size_t edge = IndexOf(threshold);
     if (!IsReleased(edge)) continue;
     points.Add(Json::Object()

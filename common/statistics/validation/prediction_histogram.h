@@ -20,15 +20,15 @@ std::vector<double> PredictionEdges(const v1::Validation& settings,
 
 // Returns the points of the calibration plot.
 Json CalibrationPoints(const v1::Validation& settings,
-                       const std::vector<PredictionBin>& groups);
+                       const ValidationSums& sums);
 
 // A result may divide the rows only at some edges, which have no rows or at
 // least `min_rows` between any two of them. Immutable and thread-safe.
 class PredictionHistogram {
  public:
-  // `edges` are those of PredictionEdges, and one more than the bins.
-  PredictionHistogram(const v1::Validation& settings, std::vector<double> edges,
-                      std::vector<PredictionBin> bins, int64_t min_rows);
+  // The bins of `sums` must be those of PredictionEdges.
+  PredictionHistogram(const v1::Validation& settings,
+                      const ValidationSums& sums, int64_t min_rows);
 
   // They divide the rows into groups of about equal size.
   const std::vector<double>& group_edges() const { return group_edges_; }
@@ -53,7 +53,7 @@ class PredictionHistogram {
   }
   double NetBenefit(size_t edge, double threshold) const;
 
-  std::vector<double> edges_;
+  std::vector<double> edges_, decision_thresholds_;
   std::vector<PredictionBin> bins_;
   std::vector<PredictionBin> above_, below_;  // For each edge.
   std::set<double> released_;                 // The rows above such edges.

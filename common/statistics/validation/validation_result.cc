@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/distributions.h"
 #include "common/statistics/meta_analysis.h"
 
@@ -44,6 +45,7 @@ struct MeasureKind {
 constexpr MeasureKind kMeasureKinds[] = {
     {"rows", "Rows", MeasureKind::kNone, "rows"},
     {"events", "Events", MeasureKind::kNone, "events"},
+    {"at_risk", "At risk at the horizon", MeasureKind::kNone, "at risk"},
     {"concordance", "Concordance", MeasureKind::kLogit, "concordance"},
     {"auc", "AUC", MeasureKind::kLogit, "AUC"},
     {"rmse", "Root mean squared error", MeasureKind::kNone, "RMSE"},
@@ -96,6 +98,7 @@ Json MeasureRecord(const MeasureKind& kind,
 
 // Returns null unless two sites have an estimate with a standard error. The
 // prediction interval is that of Higgins, Thompson and Spiegelhalter (2009).
+// With three sites it would rest on one degree of freedom, and is left out.
 Json MetaAnalysisRecord(const MeasureKind& kind,
                         const MeasuresBySite& by_site) {
   v1::FitTerm term;
@@ -113,7 +116,7 @@ Json MetaAnalysisRecord(const MeasureKind& kind,
   if (!term.has_meta_analysis()) return {};
   const v1::MetaAnalysis& meta = term.meta_analysis();
   const double margin = CriticalValue(0.05, INFINITY) * meta.standard_error();
-  const double spread = meta.sites() < 3
+  const double spread = meta.sites() < 4
                             ? NAN
                             : CriticalValue(0.05, meta.sites() - 2) *
                                   std::sqrt(meta.tau_squared() +
@@ -131,6 +134,38 @@ Json MetaAnalysisRecord(const MeasureKind& kind,
       .Set("prediction_high", at(spread))
       .Set("tau_squared", meta.tau_squared())
       .Set("i_squared", meta.i_squared());
+}
+
+// Returns what is wrong with the follow-up at the horizon, or an empty string.
+std::string FollowUpCaution(const ValidationSums& sums) {
+  if (sums.follow_up.empty()) {
+    return "a site runs Parley 0.5, so the rows at risk at the horizon are not "
+           "counted. If they are few, the measures and the calibration groups "
+           "are unreliable.";
+  }
+  const double rows = sums.totals[ValidationSums::kRows];
+  const auto [at_risk, thinly_followed] = sums.follow_up[0];
+  int cut_short = 0;
+  for (size_t i = 0; i < sums.groups.size(); ++i)
+    cut_short += sums.follow_up[i + 1].unknown > sums.groups[i].rows / 20;
+  const std::string count = absl::StrFormat(
+      "%.0f of the %.0f rows are still at risk at the horizon", at_risk, rows);
+  if (FewAreAtRisk(at_risk, rows))
+    return "only " + count +
+           ", so the measures and curves are unreliable; choose an earlier "
+           "horizon.";
+  if (thinly_followed > 0) {
+    return absl::StrFormat(
+        "%s, but few are at sites that have %.0f of the rows, so their part in "
+        "the measures is unreliable; choose an earlier horizon, or leave those "
+        "sites out.",
+        count, thinly_followed);
+  }
+  if (cut_short == 0) return "";
+  return absl::StrCat(
+      count, ", but in ", cut_short,
+      " of the calibration groups a site has none, so their observed risks may "
+      "be too low; choose an earlier horizon.");
 }
 
 std::vector<std::string> ValidationNotes(const Validator& validator,
@@ -153,6 +188,8 @@ std::vector<std::string> ValidationNotes(const Validator& validator,
        settings.horizon(),
        ", and later follow-up is ignored. Weights make up for earlier "
        "censoring, which must be independent of the risk at each site.");
+  const std::string follow_up = FollowUpCaution(validator.sums());
+  note(settings.has_horizon() && !follow_up.empty(), "Caution: ", follow_up);
   note(!validator.histogram(),
        "Calibration, ROC and decision curves need absolute risks; see "
        "--horizon.");
@@ -259,6 +296,10 @@ void AddMetaAnalyses(const MeasuresBySite& by_site, Json& result,
                     CellIn(record, "i_squared")});
   }
   result.Set("meta_analysis", std::move(combined));
+  if (std::all_of(meta.begin() + 1, meta.end(),
+                  [](const auto& line) { return line[4].empty(); })) {
+    for (auto& line : meta) line.erase(line.begin() + 4);
+  }
   if (meta.size() > 1)
     sections.Add(
         TableSection("Random-effects meta-analysis of the sites", meta));
@@ -289,7 +330,7 @@ Json ValidationResult(const Validator& validator,
       .Set("horizon",
            settings.has_horizon() ? Json(settings.horizon()) : Json())
       .Set("measures", std::move(records))
-      .Set("calibration", CalibrationPoints(settings, validator.groups()));
+      .Set("calibration", CalibrationPoints(settings, validator.sums()));
   if (const auto& histogram = validator.histogram();
       histogram && PredictsRisks(settings)) {
     result

@@ -12,8 +12,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "common/base/status_macros.h"
 #include "common/measures/rank_counter.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/likelihood.h"
 
 namespace parley {
@@ -31,6 +31,39 @@ std::pair<double, double> FollowUpOrder(const PredictedRow& row) {
   return {row.time, -row.outcome};
 }
 
+struct SurvivalAtHorizon {
+  double at_risk;
+  double survivors;  // The rows times their Kaplan-Meier estimate.
+  double variance;   // Of `survivors`, by Greenwood's formula.
+};
+
+// Sorts the rows, which must be censored at the horizon, by FollowUpOrder.
+// Their weight becomes the inverse of the Kaplan-Meier estimate of remaining
+// uncensored (Graf et al. 1999). Taking tied rows one by one gives the same
+// products.
+SurvivalAtHorizon WeightByCensoring(double horizon,
+                                    std::vector<PredictedRow>& rows) {
+  std::ranges::sort(rows, {}, FollowUpOrder);
+  auto at_risk = static_cast<double>(rows.size());
+  double uncensored = 1;
+  double survivors = at_risk;
+  double greenwood = 0;
+  for (PredictedRow& row : rows) {
+    row.weight = 1 / uncensored;
+    if (row.outcome == 1) {
+      survivors *= 1 - 1 / at_risk;
+      if (at_risk > 1) greenwood += 1 / (at_risk * (at_risk - 1));
+    } else if (row.time < horizon) {
+      row.weight = 0;
+      uncensored *= 1 - 1 / at_risk;
+    }
+    --at_risk;
+  }
+  return {static_cast<double>(
+              std::ranges::count(rows, horizon, &PredictedRow::time)),
+          survivors, survivors * survivors * greenwood};
+}
+
 }  // namespace
 
 absl::StatusOr<ValidationSite> ValidationSite::Create(
@@ -45,8 +78,20 @@ absl::StatusOr<ValidationSite> ValidationSite::Create(
     }
     std::ranges::sort(site.rows_, {}, FollowUpOrder);
     site.CountPairs();
-    if (settings.has_horizon())
-      PARLEY_RETURN_IF_ERROR(site.WeightByCensoring());
+  }
+  if (settings.has_horizon()) {
+    const SurvivalAtHorizon end =
+        WeightByCensoring(settings.horizon(), site.rows_);
+    if (end.at_risk == 0 && end.survivors > 0) {
+      return absl::InvalidArgumentError(
+          "this site's follow-up ends before the horizon; choose an earlier "
+          "one, "
+          "or leave the site out");
+    }
+    const auto count = static_cast<double>(site.rows_.size());
+    site.sums_.totals[ValidationSums::kObservedVariance] = end.variance;
+    site.sums_.follow_up = {
+        {end.at_risk, FewAreAtRisk(end.at_risk, count) ? count : 0}};
   }
   std::ranges::sort(site.rows_, {}, [](const PredictedRow& row) {
     return std::tuple(row.prediction, row.outcome, row.time);
@@ -55,32 +100,26 @@ absl::StatusOr<ValidationSite> ValidationSite::Create(
   return site;
 }
 
-// The weight is the inverse of the Kaplan-Meier estimate of remaining
-// uncensored (Graf et al. 1999). Taking tied rows one by one gives the same
-// products.
-absl::Status ValidationSite::WeightByCensoring() {
-  const auto rows = static_cast<double>(rows_.size());
-  double at_risk = rows;
-  double uncensored = 1;
-  double survivors = rows;
-  double greenwood = 0;
-  for (PredictedRow& row : rows_) {
-    row.weight = 1 / uncensored;
-    if (row.outcome == 1) {
-      survivors *= 1 - 1 / at_risk;
-      if (at_risk > 1) greenwood += 1 / (at_risk * (at_risk - 1));
-    } else if (row.time < settings_.horizon()) {
-      row.weight = 0;
-      uncensored *= 1 - 1 / at_risk;
-    }
-    --at_risk;
+void ValidationSite::EstimateWithinGroups(ValidationSums& sums) const {
+  auto next = rows_.begin();
+  for (PredictionBin& group : sums.groups) {
+    std::vector<PredictedRow> rows(next, next + std::llround(group.rows));
+    next += std::ssize(rows);
+    const SurvivalAtHorizon end = WeightByCensoring(settings_.horizon(), rows);
+    sums.follow_up.push_back(
+        {end.at_risk, end.at_risk == 0 ? end.survivors : 0});
+    group.controls = end.survivors;
+    group.cases = group.rows - end.survivors;
+    // With these squares, Wilson's interval has Greenwood's variance. Where
+    // that is 0, it counts the rows whose outcome is known.
+    const auto known = std::ranges::count_if(
+        rows, [](const auto& row) { return row.weight > 0; });
+    group.case_squares =
+        group.rows * group.rows *
+        (end.variance > 0 ? end.variance / (group.cases * group.controls)
+                          : 1 / std::max(1.0, static_cast<double>(known)));
+    group.control_squares = 0;
   }
-  sums_.totals[ValidationSums::kObservedVariance] =
-      survivors * survivors * greenwood;
-  if (uncensored > 0) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      "this site's follow-up ends before the horizon; choose an earlier one, "
-      "or leave the site out");
 }
 
 void ValidationSite::CountPairs() {
@@ -230,6 +269,8 @@ absl::StatusOr<ValidationSums> ValidationSite::Answer(
   ValidationSums sums = sums_;
   sums.totals[ValidationSums::kMergingSites] = min_rows > 1 ? 1 : 0;
   sums.groups = binned(question.group_edges());
+  if (settings_.has_horizon()) EstimateWithinGroups(sums);
+  sums.follow_up.resize(question.follow_up() ? 1 + sums.groups.size() : 0);
   sums.bins = binned(question.bin_edges());
   if (!PredictsRisks(settings_)) {
     for (PredictionBin& bin : sums.bins) bin = {bin.rows};

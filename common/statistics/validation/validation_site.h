@@ -41,17 +41,18 @@ class ValidationSite {
 
   ValidationSite() = default;
 
-  // These two require the rows in the order of their times, with events first.
-  absl::Status WeightByCensoring();
+  // Requires the rows in the order of their times, with events first.
   void CountPairs();
   void SumRows();
   std::vector<Point> Points(int64_t min_rows) const;
+  // Gives each of sums.groups its own Kaplan-Meier estimate and follow-up.
+  void EstimateWithinGroups(ValidationSums& sums) const;
   Derivatives Differentiate(bool slope,
                             absl::Span<const double> coefficients) const;
 
   v1::Validation settings_;
   std::vector<PredictedRow> rows_;  // In the order of their predictions.
-  ValidationSums sums_;             // Only the totals.
+  ValidationSums sums_;             // Only those of all rows.
 };
 
 }  // namespace parley

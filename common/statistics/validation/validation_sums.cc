@@ -71,6 +71,10 @@ Tally TallyValidation(const ValidationSums& sums) {
     for (const auto field : kGroupFields)
       reals.emplace_back().Add(group.*field);
   }
+  for (const HorizonCounts& rows : sums.follow_up) {
+    for (const double x : {rows.at_risk, rows.unknown})
+      reals.emplace_back().Add(x);
+  }
   std::vector<int64_t> counts;
   for (const PredictionBin& bin : sums.bins) {
     for (size_t i = 0; i < kBinFields; ++i)
@@ -92,6 +96,7 @@ absl::StatusOr<ValidationSums> ValidationOfTally(
   ValidationSums sums;
   sums.bins.resize(std::max(question.bin_edges_size() - 1, 0));
   sums.groups.resize(std::max(question.group_edges_size() - 1, 0));
+  if (question.follow_up()) sums.follow_up.resize(1 + sums.groups.size());
   const std::vector<ExactSum> reals = tally.Reals(kValidationReals);
   const std::vector<int64_t> counts = tally.Counts(kValidationBins);
   const auto is_finite = [](const ExactSum& x) {
@@ -101,8 +106,9 @@ absl::StatusOr<ValidationSums> ValidationOfTally(
     const double count = reals[1 + total].ToDouble();
     return count >= 0 && count < 1e12;
   };
-  if (reals.size() !=
-          1 + sums.totals.size() + kGroupFields.size() * sums.groups.size() ||
+  if (reals.size() != 1 + sums.totals.size() +
+                          kGroupFields.size() * sums.groups.size() +
+                          2 * sums.follow_up.size() ||
       counts.size() != kBinFields * sums.bins.size() ||
       !std::ranges::all_of(reals, is_finite) ||
       std::ranges::any_of(counts, [](int64_t n) { return n < 0; }) ||
@@ -119,6 +125,8 @@ absl::StatusOr<ValidationSums> ValidationOfTally(
   for (PredictionBin& group : sums.groups) {
     for (const auto field : kGroupFields) group.*field = real++->ToDouble();
   }
+  for (HorizonCounts& rows : sums.follow_up)
+    rows = {real++->ToDouble(), real++->ToDouble()};
   for (size_t i = 0; i < counts.size(); ++i) {
     sums.bins[i / kBinFields].*kGroupFields[i % kBinFields] =
         static_cast<double>(counts[i]) * kBinUnit;

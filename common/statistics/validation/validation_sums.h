@@ -17,6 +17,7 @@
 namespace parley {
 
 inline constexpr char kValidationBlob[] = "validation";
+inline constexpr char kFollowUpBlob[] = "validation.follow_up";
 inline constexpr int kMaxValidationBins = 2500;
 inline constexpr int kCalibrationGroups = 10;
 
@@ -46,6 +47,15 @@ struct PredictionBin {
 // Returns the weight of the pairs whose case is in a later bin than their
 // control, and half of that of the pairs within a bin.
 double ConcordantWeight(const std::vector<PredictionBin>& bins);
+
+// How many of some rows are followed up to the horizon.
+struct HorizonCounts {
+  double at_risk = 0;
+  // In a group: the estimated number of rows without an event when its
+  // follow-up ends, if that is before the horizon. Otherwise: the rows of the
+  // sites at which FewAreAtRisk.
+  double unknown = 0;
+};
 
 struct ValidationSums {
   // The order is part of the protocol.
@@ -81,6 +91,8 @@ struct ValidationSums {
   // What ConcordantWeight(bins) lacks for the pairs within the sites.
   double binning_error = 0;
   std::optional<Derivatives> slope, intercept;
+  // With ValidationQuestion.follow_up: of all rows, and then of each group.
+  std::vector<HorizonCounts> follow_up;
 };
 
 Tally TallyValidation(const ValidationSums& sums);

@@ -11,9 +11,11 @@
 
 namespace parley {
 
-Validator::Validator(const v1::Validation& settings, int64_t min_rows)
+Validator::Validator(const v1::Validation& settings, int64_t min_rows,
+                     bool follow_up)
     : settings_(settings), min_rows_(min_rows) {
   question_.set_step(1);
+  question_.set_follow_up(follow_up && settings.has_horizon());
   question_.add_slope_model(0);
   if (!settings.time().empty()) return;
   question_.add_slope_model(0);
@@ -69,14 +71,14 @@ absl::Status Validator::Take(const ValidationSums& sums) {
     for (const double edge : PredictionEdges(settings_, sums))
       question_.add_bin_edges(edge);
   } else if (!sums.bins.empty()) {
-    histogram_.emplace(settings_, PredictionEdges(settings_, sums), sums.bins,
-                       min_rows_);
+    histogram_.emplace(settings_, sums, min_rows_);
     sums_.binning_error = sums.binning_error;
     question_.clear_bin_edges();
     for (const double edge : histogram_->group_edges())
       question_.add_group_edges(edge);
   } else if (!sums.groups.empty()) {
     sums_.groups = sums.groups;
+    sums_.follow_up = sums.follow_up;
     question_.clear_group_edges();
   }
   question_.set_step(question_.step() + 1);
@@ -97,6 +99,8 @@ v1::SiteValidation Validator::Measures() const {
   const double n = total(kRows);
   add("rows", {n, NAN});
   if (!settings_.numeric()) add("events", {total(kEvents), NAN});
+  if (!sums_.follow_up.empty())
+    add("at_risk", {sums_.follow_up[0].at_risk, NAN});
   // The variance is that of the infinitesimal jackknife, as in R's
   // survival::concordance. Each pair is counted at both of its rows.
   const double c = total(kConcordant) / total(kPairs);

@@ -19,7 +19,9 @@ namespace parley {
 class Validator {
  public:
   // `settings` must be valid. See PredictionHistogram for `min_rows`.
-  Validator(const v1::Validation& settings, int64_t min_rows);
+  // `follow_up` says whether the sites know ValidationQuestion.follow_up.
+  Validator(const v1::Validation& settings, int64_t min_rows,
+            bool follow_up = true);
 
   bool done() const;
   const v1::ValidationQuestion& question() const { return question_; }
@@ -35,7 +37,7 @@ class Validator {
   double total(ValidationSums::Total which) const {
     return sums_.totals[which];
   }
-  const std::vector<PredictionBin>& groups() const { return sums_.groups; }
+  const ValidationSums& sums() const { return sums_; }  // Without the bins.
   // Empty if the predictions are relative hazards.
   const std::optional<PredictionHistogram>& histogram() const {
     return histogram_;

@@ -14,6 +14,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/workloads/workload.h"
 #include "common/privacy/sum_graph.h"
+#include "common/wire/failure.h"
 #include "server/algorithms/attendance.h"
 #include "server/algorithms/sums/sum_series.h"
 #include "server/algorithms/training.h"
@@ -97,8 +98,10 @@ class SumProgram final : public TrainingProgram, private SumHost {
       return waits ? Begin(round) : TrainingProgram::AfterPhase(round, outcome);
     }
     if (const absl::Status taken = TakeSum(round); !taken.ok()) {
-      return step::End{v1::FAILED, absl::StrCat("round ", round.number, ": ",
-                                                taken.message())};
+      return step::End{
+          v1::FAILED,
+          absl::StrCat("round ", round.number, ": ", taken.message()),
+          CauseOf(taken).code()};
     }
     if (protocol_->done()) {
       ProgramStep step = TrainingProgram::AfterPhase(round, outcome);
@@ -161,11 +164,11 @@ class SumProgram final : public TrainingProgram, private SumHost {
                                 std::back_inserter(late));
     return late;
   }
-  bool AllSendDeviance() const override {
+  bool AllHave(bool Client::*capability) const override {
     return std::ranges::all_of(
-        context().pool.Sorted(), [this](const std::string& site) {
+        context().pool.Sorted(), [&](const std::string& site) {
           const Client* const client = context().registry.Find(site);
-          return client != nullptr && client->sends_deviance;
+          return client != nullptr && client->*capability;
         });
   }
 

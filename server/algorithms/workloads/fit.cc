@@ -14,6 +14,8 @@
 #include "common/statistics/fit_gaps.h"
 #include "common/statistics/fit_result.h"
 #include "common/statistics/newton.h"
+#include "common/statistics/site_effects.h"
+#include "common/wire/failure.h"
 #include "server/aggregators/tally_sum.h"
 #include "server/algorithms/sums/sum_program.h"
 #include "server/algorithms/workloads/protocols.h"
@@ -57,7 +59,13 @@ class FitProtocol final : public ModelProtocol {
     v1::FitQuestion common = analyses_.Question(state_, /*site=*/0);
     // The answers in a secure sum must all have the same entries.
     common.set_saturated(design_.shape.family == Family::kPoisson &&
-                         host_.AllSendDeviance());
+                         host_.AllHave(&Client::sends_deviance));
+    if (common.requests().empty() && SitesAreCurrent()) {
+      common.set_site_effects(design_.shape.intercept ==
+                              FitShape::Intercept::kCommon);
+      if (const auto feature = WeightsOriginOf(config_, design_).treatment)
+        common.set_treatment(*feature);
+    }
     SumQuestion question = {common.SerializeAsString(), "train"};
     question.keeps_answers = config_.local().newton().lacking() != 0;
     if (!state_.progress().fit().by_site()) return question;
@@ -89,6 +97,10 @@ class FitProtocol final : public ModelProtocol {
   }
 
  private:
+  bool SitesAreCurrent() const {
+    return host_.AllHave(&Client::sends_site_effects);
+  }
+
   // Returns the answer to each request, or else the derivatives.
   absl::StatusOr<std::vector<Derivatives>> PartsOf(const Tally& tally) const {
     std::vector<Derivatives> parts;
@@ -185,7 +197,7 @@ class FitProtocol final : public ModelProtocol {
     }
     PARLEY_ASSIGN_OR_RETURN(v1::Fit fit, FitOf(config_, state, at, *solution));
     fit.set_rounds(static_cast<uint32_t>(round));
-    analyses_.Start(std::move(fit), at, *solution, state);
+    analyses_.Start(std::move(fit), at, *solution, SitesAreCurrent(), state);
     return absl::OkStatus();
   }
 
@@ -204,12 +216,14 @@ class FitProtocol final : public ModelProtocol {
 
   absl::Status NotConverged(const v1::NewtonState& state) const {
     const std::string moving = MovingTerms(design_, state);
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the fit has not converged within stop.rounds",
-        moving.empty() ? "" : "; still moving: ", moving,
-        ". Raise stop.rounds if it is below 30. Otherwise, look for extreme "
-        "values and for columns that predict the outcome perfectly, or set "
-        "local.newton.ridge"));
+    return WithCause(
+        absl::FailedPreconditionError(absl::StrCat(
+            "the fit has not converged within stop.rounds",
+            moving.empty() ? "" : "; still moving: ", moving,
+            ". Raise stop.rounds if it is below 30. Otherwise, look for "
+            "extreme "
+            "values and for columns that predict the outcome perfectly")),
+        v1::Cause::NO_SOLUTION);
   }
 
   void WarnOfRows(const Derivatives& at) {

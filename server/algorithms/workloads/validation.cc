@@ -1,5 +1,6 @@
 // describe.validation: asks the sites for its sums, and writes
 // description.json.
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -24,7 +25,7 @@ namespace {
 class ValidationInquiry final : public Inquiry {
  public:
   ValidationInquiry(const v1::RunConfig& config, Outbox* out)
-      : config_(config), out_(*out), validator_(NewValidator()) {}
+      : config_(config), out_(*out), validator_(NewValidator({})) {}
 
   Terms terms() const override {
     return {.title = "validation",
@@ -47,7 +48,7 @@ class ValidationInquiry final : public Inquiry {
   }
 
   absl::Status Start(const RollCall::Answers& answers) override {
-    validator_ = NewValidator();
+    validator_ = NewValidator(answers);
     by_site_.clear();
     for (const auto& [name, answer] : answers) {
       PARLEY_RETURN_IF_ERROR(CheckColumns(answer));
@@ -105,6 +106,7 @@ class ValidationInquiry final : public Inquiry {
            provenance.add_omitted_sites());
     }
     CombineSites(&provenance);
+    WarnOfIncompleteRows(provenance);
     Json result = Json::Object();
     result.Set("version", 1)
         .Set("sites", Json::Array(sites))
@@ -132,8 +134,28 @@ class ValidationInquiry final : public Inquiry {
     return flow;
   }
 
-  Validator NewValidator() const {
-    return {config_.describe().validation(), config_.describe().min_rows()};
+  // A site that codes a category differently loses those rows' predictions.
+  static void WarnOfIncompleteRows(v1::Provenance& provenance) {
+    const auto warn = [&](const v1::RowFlow& flow, const std::string& where) {
+      const int64_t selected = flow.used() + flow.incomplete();
+      if (20 * flow.incomplete() <= selected) return;
+      provenance.add_warnings(
+          absl::StrCat(flow.incomplete(), " of the ", selected, " rows", where,
+                       " are not validated, because they lack a value or have "
+                       "a category or stratum that the model does not know"));
+    };
+    for (const auto& site : provenance.sites())
+      warn(site.flow(), " at " + site.name());
+    if (std::ranges::none_of(provenance.sites(),
+                             &v1::Provenance::Site::has_flow))
+      warn(provenance.flow(), "");
+  }
+
+  Validator NewValidator(const RollCall::Answers& answers) const {
+    return {config_.describe().validation(), config_.describe().min_rows(),
+            std::ranges::all_of(answers, [](const auto& one) {
+              return one.second.blobs().contains(kFollowUpBlob);
+            })};
   }
   uint32_t step() const { return validator_.question().step(); }
   bool HasSiteMeasures() const {

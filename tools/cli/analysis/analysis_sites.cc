@@ -12,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/overrides.h"
 #include "common/features/plan/study_plan.h"
+#include "common/report/html_report.h"
 #include "tools/cli/analysis/ask_sites.h"
 #include "tools/cli/analysis/file_sites.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
@@ -130,6 +131,10 @@ absl::StatusOr<RunPlace> AnalysisSites::RunAt(
   AnalysisSites some = *this;
   some.folder_.clear();
   some.files_.clear();
+  // Programs take the last run that is submitted for the result.
+  some.events_.names_runs = !events_.json;
+  config.clear_tags();
+  config.add_tags(kNoReportTag);
   if (are_files()) {
     PARLEY_ASSIGN_OR_RETURN(const FileSites sites, NameFileSites(files_));
     for (const std::string& name : names) some.files_.push_back(sites.at(name));

@@ -22,6 +22,7 @@
 #include "common/features/rules/wanted_clients.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
+#include "common/wire/failure.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/await_run.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
@@ -247,8 +248,10 @@ std::string WhyHopeless(const v1::RunStatus& status, int64_t needed,
 
 absl::Status OutcomeOf(const v1::RunStatus& end) {
   if (end.state() == v1::FINISHED) return absl::OkStatus();
-  return end.state() == v1::STOPPED ? absl::CancelledError(FormatEnd(end))
-                                    : absl::AbortedError(FormatEnd(end));
+  return end.state() == v1::STOPPED
+             ? absl::CancelledError(FormatEnd(end))
+             : WithCause(absl::AbortedError(FormatEnd(end)),
+                         end.cause().code());
 }
 
 absl::StatusOr<std::string> AskSites(const AdminTarget& target,

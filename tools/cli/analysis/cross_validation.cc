@@ -3,6 +3,7 @@
 #include <array>
 #include <cmath>
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -27,7 +28,9 @@
 #include "common/report/sections.h"
 #include "common/statistics/message_json.h"
 #include "common/statistics/validation/validation_result.h"
+#include "common/wire/failure.h"
 #include "tools/cli/analysis/description_output.h"
+#include "tools/cli/analysis/same_rows.h"
 #include "tools/cli/analysis/validation_run.h"
 
 namespace parley {
@@ -180,29 +183,89 @@ v1::RunConfig SameRows(const v1::RunConfig& config, bool own_files) {
   return check;
 }
 
-absl::Status ScoreFold(const AnalysisSites& sites, const Fold& fold,
-                       GridPoint& point) {
-  PARLEY_ASSIGN_OR_RETURN(
-      const RunPlace trained,
-      sites.RunAt(fold.training_sites,
-                  ForFold(point.config, "fold-fit", fold.training_rows)));
-  PARLEY_ASSIGN_OR_RETURN(const SavedModel model, SavedModel::Read(trained));
-  if (model.Labels().size() > 2)
-    return absl::InvalidArgumentError(
-        "--folds needs an outcome with at most two classes");
-  v1::RunConfig check = ForFold(SameRows(point.config, sites.are_files()),
-                                "fold-validate", fold.test_rows);
-  PARLEY_RETURN_IF_ERROR(ValidateSavedModel(model, "", check));
-  PARLEY_ASSIGN_OR_RETURN(const RunPlace validated,
-                          sites.RunAt(fold.test_sites, std::move(check)));
-  PARLEY_ASSIGN_OR_RETURN(const Json result, FetchDescription(validated));
-  v1::SiteValidation& measures = point.by_fold[fold.name];
-  const Json* const validation = result.Find("validation");
-  if (validation == nullptr || !MessageOfJson(*validation, &measures))
-    return absl::DataLossError("the validation's result is damaged");
-  const Json& flow = MemberOrNull(MemberOrNull(result, "provenance"), "flow");
-  point.incomplete += MemberOrNull(flow, "incomplete").AsInt64().value_or(0);
-  return absl::OkStatus();
+// Runs the folds and the final model, and checks that all read the same data.
+// For that, it validates one model on all rows before and after them.
+class FoldRunner {
+ public:
+  FoldRunner(const AnalysisSites& sites, std::vector<std::string> names)
+      : sites_(sites), names_(std::move(names)) {}
+
+  absl::Status Score(const Fold& fold, GridPoint& point) {
+    if (!probe_) {
+      PARLEY_ASSIGN_OR_RETURN(probe_,
+                              Train(fold, point.config, /*test_rows=*/""));
+      PARLEY_RETURN_IF_ERROR(Validate(names_, *probe_, "", probed_).status());
+    }
+    PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig check,
+                            Train(fold, point.config, fold.test_rows));
+    PARLEY_ASSIGN_OR_RETURN(
+        const v1::RowFlow flow,
+        Validate(fold.test_sites, check, fold.name, point.by_fold[fold.name]));
+    point.incomplete += flow.incomplete();
+    return absl::OkStatus();
+  }
+
+  // Requires that a fold has been scored.
+  absl::StatusOr<RunPlace> TrainOnAllFolds(v1::RunConfig config) {
+    if (!sites_.are_files()) {
+      config.mutable_cohort()->clear_min();
+      config.mutable_cohort()->mutable_clients()->Assign(names_.begin(),
+                                                         names_.end());
+    }
+    PARLEY_ASSIGN_OR_RETURN(const RunPlace result,
+                            sites_.Run(std::move(config)));
+    PARLEY_RETURN_IF_ERROR(counts_.Add(result).status());
+    v1::SiteValidation measures;
+    PARLEY_RETURN_IF_ERROR(
+        Validate(names_, probe_.value_or(v1::RunConfig()), "", measures)
+            .status());
+    PARLEY_RETURN_IF_ERROR(CheckSameMeasures(probed_, measures));
+    return result;
+  }
+
+ private:
+  // Trains without the fold, and returns a run that validates that model.
+  absl::StatusOr<v1::RunConfig> Train(const Fold& fold,
+                                      const v1::RunConfig& config,
+                                      const std::string& test_rows) {
+    PARLEY_ASSIGN_OR_RETURN(
+        const RunPlace trained,
+        sites_.RunAt(fold.training_sites,
+                     ForFold(config, "fold-fit", fold.training_rows)));
+    PARLEY_RETURN_IF_ERROR(counts_.Add(trained).status());
+    PARLEY_ASSIGN_OR_RETURN(const SavedModel model, SavedModel::Read(trained));
+    if (model.Labels().size() > 2)
+      return absl::InvalidArgumentError(
+          "--folds needs an outcome with at most two classes");
+    v1::RunConfig check = ForFold(SameRows(config, sites_.are_files()),
+                                  "fold-validate", test_rows);
+    PARLEY_RETURN_IF_ERROR(
+        ValidateSavedModel(model, "", check, /*same_rows=*/true));
+    return check;
+  }
+
+  absl::StatusOr<v1::RowFlow> Validate(const std::vector<std::string>& at,
+                                       const v1::RunConfig& check,
+                                       const std::string& selection,
+                                       v1::SiteValidation& measures) {
+    PARLEY_ASSIGN_OR_RETURN(const RunPlace validated, sites_.RunAt(at, check));
+    PARLEY_ASSIGN_OR_RETURN(const Json result, FetchDescription(validated));
+    if (!MessageOfJson(MemberOrNull(result, "validation"), &measures))
+      return absl::DataLossError("the validation's result is damaged");
+    return counts_.Add(validated, selection);
+  }
+
+  const AnalysisSites& sites_;
+  const std::vector<std::string> names_;
+  RowCountCheck counts_;
+  std::optional<v1::RunConfig> probe_;  // The validation on all rows.
+  v1::SiteValidation probed_;           // Its first result.
+};
+
+// Returns whether the settings themselves have failed, and would do so again.
+bool BlamesSettings(const absl::Status& failure) {
+  const v1::Cause::Code cause = StatedCauseOf(failure).code();
+  return cause == v1::Cause::NO_SOLUTION || cause == v1::Cause::DIVERGED;
 }
 
 Json CrossValidationResult(const CrossValidationOptions& options,
@@ -265,9 +328,10 @@ Json CrossValidationResult(const CrossValidationOptions& options,
 
 }  // namespace
 
-absl::StatusOr<Json> CrossValidate(const CrossValidationOptions& options,
-                                   const AnalysisSites& sites,
-                                   v1::RunConfig& config) {
+absl::StatusOr<RunPlace> CrossValidate(const CrossValidationOptions& options,
+                                       const AnalysisSites& sites,
+                                       const v1::RunConfig& config,
+                                       Json& result) {
   if (config.privacy().has_dp() || config.local().newton().lacking() != 0) {
     return absl::InvalidArgumentError(
         "--folds cannot be combined with privacy.dp or --lacking: a validation "
@@ -287,18 +351,20 @@ absl::StatusOr<Json> CrossValidate(const CrossValidationOptions& options,
                           PlanFolds(options, names,
                                     config.privacy().has_secure_sum() ||
                                         config.study().secure_sum()));
+  FoldRunner runner(sites, names);
   for (GridPoint& point : points) {
     for (const Fold& fold : folds) {
       const std::string title =
           absl::StrCat("leaving out ", fold.name,
                        point.settings.empty() ? "" : ", with " + point.label());
       sites.events().Progress(title);
-      const absl::Status scored = ScoreFold(sites, fold, point);
+      const absl::Status scored = runner.Score(fold, point);
       if (scored.ok()) continue;
       if (absl::IsCancelled(scored) || absl::IsInvalidArgument(scored))
         return scored;
       point.status = {scored.code(),
                       absl::StrCat(title, ": ", scored.message())};
+      if (!BlamesSettings(scored)) return point.status;
       point.by_fold.clear();
       break;
     }
@@ -316,11 +382,8 @@ absl::StatusOr<Json> CrossValidate(const CrossValidationOptions& options,
       }
     }
     if (best == nullptr) continue;
-    config = best->config;
-    if (!sites.are_files())
-      config.mutable_cohort()->mutable_clients()->Assign(names.begin(),
-                                                         names.end());
-    return CrossValidationResult(options, points, *best, criterion);
+    result = CrossValidationResult(options, points, *best, criterion);
+    return runner.TrainOnAllFolds(best->config);
   }
   PARLEY_RETURN_IF_ERROR(points[0].status);
   return absl::FailedPreconditionError(

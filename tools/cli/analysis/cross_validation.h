@@ -18,12 +18,15 @@ struct CrossValidationOptions {
 };
 
 // Trains `config` without each fold and validates it on that fold, for each
-// point of the grid. Gives `config` the best settings, and returns the result
-// (common/statistics/validation/README.md). Settings that fail are listed with
-// the reason. If all do, this fails as AskSites does.
-absl::StatusOr<Json> CrossValidate(const CrossValidationOptions& options,
-                                   const AnalysisSites& sites,
-                                   v1::RunConfig& config);
+// point of the grid. Returns the run of the best settings on all folds, and
+// sets `result` (common/statistics/validation/README.md). Settings that have no
+// solution or diverge are listed with the reason, unless all do. Any other
+// failure is returned as by AskSites, and a change of the data as
+// FailedPrecondition.
+absl::StatusOr<RunPlace> CrossValidate(const CrossValidationOptions& options,
+                                       const AnalysisSites& sites,
+                                       const v1::RunConfig& config,
+                                       Json& result);
 
 }  // namespace parley
 

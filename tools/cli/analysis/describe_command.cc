@@ -16,6 +16,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/overrides.h"
 #include "common/config/run_text.h"
+#include "common/features/rules/formula_rules.h"
 #include "common/report/description_file.h"
 #include "common/setup/describe_data.h"
 #include "common/setup/load.h"
@@ -96,12 +97,18 @@ absl::StatusOr<v1::RunConfig> DescribingRun(const DescribeFlags& flags) {
 absl::StatusOr<Json> DescribeCsvFiles(const std::vector<std::string>& files,
                                       const std::string& target,
                                       const v1::RunConfig& config) {
-  PARLEY_ASSIGN_OR_RETURN(const auto sites, ReadSiteFiles(files, target));
+  FileSites sites;
+  // A model knows the sites by the names that they had as clients.
+  if (CallsFunction(config.data(), "predict")) {
+    PARLEY_ASSIGN_OR_RETURN(sites, NameFileSites(files, target));
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(const auto named, ReadSiteFiles(files, target));
+    for (const auto& [site, csv] : named) sites[site] = CsvArgumentOf(csv);
+  }
   std::map<std::string, SiteTable> tables;
-  for (const auto& [site, csv] : sites) {
+  for (const auto& [site, data] : sites) {
     PARLEY_ASSIGN_OR_RETURN(
-        tables[site],
-        ReadOwnTable(absl::StrCat(CsvArgumentOf(csv), ",site=", site), config));
+        tables[site], ReadOwnTable(absl::StrCat(data, ",site=", site), config));
   }
   return DescribeTables(DescriptionOptionsOf(config), tables);
 }
@@ -208,6 +215,7 @@ int DescribeCommand(int argc, const char* const* argv) {
   }
   if (curves && !csv) return misuse("--curves needs --csv");
   const auto print = [&](const absl::StatusOr<Json>& description) {
+    if (description.ok()) SendCautions(*description, events);
     return PrintDescription(description, json, csv, curves);
   };
   absl::StatusOr<v1::RunConfig> written = DescribingRun(what);

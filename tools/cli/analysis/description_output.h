@@ -5,6 +5,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
 #include "tools/cli/analysis/run_place.h"
+#include "tools/cli/coordinator/event_printer.h"
 
 namespace parley {
 
@@ -14,6 +15,10 @@ absl::StatusOr<Json> FetchDescription(const RunPlace& place);
 // Prints the description or the error, and returns the exit code.
 int PrintDescription(const absl::StatusOr<Json>& description, bool json,
                      bool csv, bool curves = false);
+
+// With --events, sends each warning and caution in the JSON of a description, a
+// validation or a fit as an event. Users of Python and R may never print it.
+void SendCautions(const Json& result, const EventPrinter& events);
 
 }  // namespace parley
 

@@ -36,19 +36,6 @@
 namespace parley {
 namespace {
 
-// Replaces each run of characters that a client's name cannot have by "-".
-std::string AsClientName(absl::string_view text) {
-  std::string name;
-  for (const char c : text) {
-    if (absl::ascii_isalnum(c) || c == '_' || (c == '.' && !name.empty())) {
-      name += c;
-    } else if (!name.empty() && name.back() != '-') {
-      name += '-';
-    }
-  }
-  return name.empty() ? "site" : name.substr(0, kMaxClientName / 2);
-}
-
 // Returns the first error in a program's log, or else the log's end. Unlike
 // what a client tells its coordinator, it has the offending value.
 std::string ErrorInLog(const std::string& path) {
@@ -128,10 +115,10 @@ class FileFederation {
       if (event.kind != Supervisor::Event::kTimeout) return FailureOf(event);
     }
     for (const auto& [name, data] : sites) {
-      PARLEY_RETURN_IF_ERROR(
-          Start("site " + name, "parley-client",
-                {"--server", address_, "--name", name, "--data", data},
-                descriptors_.at(name)));
+      PARLEY_RETURN_IF_ERROR(Start("site " + name, "parley-client",
+                                   {"--server", address_, "--name", name,
+                                    "--data", data, "--public-intercepts"},
+                                   descriptors_.at(name)));
     }
     return Supervise(std::ssize(sites));
   }
@@ -216,6 +203,18 @@ class FileFederation {
 };
 
 }  // namespace
+
+std::string AsClientName(absl::string_view text) {
+  std::string name;
+  for (const char c : text) {
+    if (absl::ascii_isalnum(c) || c == '_' || (c == '.' && !name.empty())) {
+      name += c;
+    } else if (!name.empty() && name.back() != '-') {
+      name += '-';
+    }
+  }
+  return name.empty() ? "site" : name.substr(0, kMaxClientName / 2);
+}
 
 absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
                                         const std::string& target) {

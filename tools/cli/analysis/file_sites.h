@@ -14,6 +14,9 @@
 
 namespace parley {
 
+// Replaces each run of characters that a client's name cannot have by "-".
+std::string AsClientName(absl::string_view text);
+
 // The value of --data for each site, by the site's name.
 using FileSites = std::map<std::string, std::string>;
 

@@ -90,11 +90,11 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
                          const FitOutput& output) {
   PARLEY_RETURN_IF_ERROR(AttachModels(sites.queue(), config));
   Json cross_validation;
-  if (!folds.folds.empty()) {
-    PARLEY_ASSIGN_OR_RETURN(cross_validation,
-                            CrossValidate(folds, sites, config));
-  }
-  PARLEY_ASSIGN_OR_RETURN(const RunPlace place, sites.Run(config));
+  PARLEY_ASSIGN_OR_RETURN(
+      const RunPlace place,
+      folds.folds.empty()
+          ? sites.Run(config)
+          : CrossValidate(folds, sites, config, cross_validation));
   v1::Provenance provenance;
   if (WorkloadOf(config).is_exact_analysis) {
     PARLEY_ASSIGN_OR_RETURN(const AnsweredFit fit,
@@ -108,7 +108,7 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
       sites.events().Warning(
           "the model is not kept; add --dir FOLDER to use it");
   }
-  // Python and R pass these on, since their users may never see the summary.
+  if (output.events.json) return absl::OkStatus();  // It has sent all cautions.
   for (const std::string& line : ProvenanceCautions(provenance)) {
     if (!output.json && !line.starts_with("Merged")) continue;
     sites.events().Warning(absl::StripPrefix(line, "Warning: "));
@@ -174,6 +174,7 @@ int FitCommand(int argc, const char* const* argv) {
         what.cluster}) {
     if (!column.empty()) folds.cluster = column;
   }
+  output.events = sites.events();
   const absl::Status done = FitAndPrint(*config, sites, folds, output);
   return done.ok() ? kExitOk : ComplainOfRun(done);
 }

@@ -15,6 +15,7 @@
 #include "common/statistics/fit_file.h"
 #include "common/statistics/provenance.h"
 #include "server/store/run_store.h"
+#include "tools/cli/analysis/description_output.h"
 #include "tools/cli/local/run_folder.h"
 #include "tools/cli/queue/run_files.h"
 
@@ -39,6 +40,8 @@ struct PrintedModel {
 void PrintModel(PrintedModel model, const FitOutput& output,
                 const Json& cross_validation) {
   const std::string folds = SectionsText(cross_validation);
+  SendCautions(model.json, output.events);
+  SendCautions(cross_validation, output.events);
   if (output.json) {
     if (!cross_validation.is_null())
       model.json.Set("cross_validation", cross_validation);

@@ -10,6 +10,7 @@
 #include "common/statistics/fit_summary.h"
 #include "tools/cli/analysis/run_place.h"
 #include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/event_printer.h"
 
 namespace parley {
 
@@ -29,6 +30,7 @@ struct FitOutput {
   double level = kUsualLevel;
   bool csv = false;
   bool json = false;
+  EventPrinter events;  // It gets the cautions; see SendCautions.
 };
 
 // Prints the summary to standard output, and the notes on a CSV table to

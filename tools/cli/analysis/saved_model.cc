@@ -18,14 +18,22 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
+#include "common/data/csv/csv_evaluator.h"
 #include "common/expressions/formula.h"
 #include "common/expressions/functions.h"
 #include "common/features/plan/run_needs.h"
+#include "common/report/description_file.h"
+#include "common/report/sections.h"
 #include "common/setup/column_predictor.h"
+#include "common/setup/model_notes.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/column_model.h"
+#include "common/statistics/provenance.h"
+#include "server/store/run_store.h"
 #include "tools/cli/analysis/fit_output.h"
+#include "tools/cli/queue/run_files.h"
 
 namespace parley {
 namespace {
@@ -80,9 +88,6 @@ absl::StatusOr<v1::DerivedColumn> PredictionOfCall(const Syntax& call,
   PARLEY_ASSIGN_OR_RETURN(
       const SavedModel model,
       SavedModel::Read(RunPlace::Named(args["run"]->text, queue)));
-  if (const auto warning = model.MeanInterceptWarning(); warning && !kind.link)
-    return BadExpression(call,
-                         *warning + "; use site() in its formula instead");
   return model.Prediction(kind, config);
 }
 
@@ -122,7 +127,52 @@ absl::StatusOr<SavedModel> SavedModel::Read(const RunPlace& place,
         place.name() +
         " does not describe a built-in model, or its run has not ended");
   }
-  return SavedModel(place, *std::move(source), std::move(part));
+  SavedModel model(place, *std::move(source), std::move(part));
+  PARLEY_RETURN_IF_ERROR(model.ReadResults());
+  return model;
+}
+
+absl::Status SavedModel::ReadResults() {
+  const absl::StatusOr<AnsweredFit> found = FindFit(place_.target, place_.run);
+  if (found.ok()) {
+    fit_ = found->fit;
+    std::vector<std::string> penalized;
+    for (const v1::FitTerm& term : fit_->terms()) {
+      if (!term.failure().empty()) penalized.push_back(term.name());
+    }
+    if (!penalized.empty())
+      warnings_.push_back(
+          "only the ridge penalty determines the coefficients of " +
+          SiteNames(penalized));
+    if (fit_->intercept_per_site() && fit_->sealed_intercepts().empty())
+      warnings_.push_back(absl::StrCat(
+          kMeanIntercept,
+          "; fit it again when no site runs Parley 0.5 or earlier"));
+    return absl::OkStatus();
+  }
+  fit_ = found.status();
+  if (source_.limits.contains(kMeanInterceptNote))
+    warnings_.emplace_back(kMeanIntercept);
+  if (!absl::IsNotFound(found.status())) {
+    // An outage must not pass for a model without a fit.
+    return place_.run.empty() || absl::IsPermissionDenied(found.status())
+               ? absl::OkStatus()
+               : found.status();
+  }
+  std::error_code ignored;
+  if (place_.run.empty() &&
+      !std::filesystem::exists(absl::StrCat(place_.target.name, "/", kRunFile),
+                               ignored))
+    return absl::OkStatus();
+  // A run gets its report when it ends.
+  const Json run =
+      RunInReport(FetchReportPage(place_.target, place_.run).value_or(""))
+          .value_or(Json());
+  if (TextOrEmpty(MemberOrNull(run, "state")) != "finished")
+    warnings_.emplace_back(
+        "the training was stopped or has not finished, so the model is "
+        "incomplete");
+  return absl::OkStatus();
 }
 
 std::vector<std::string> SavedModel::Labels() const {
@@ -211,30 +261,38 @@ absl::StatusOr<Syntax> SavedModel::Translate(const Syntax& expression,
                    " and their definitions are too long for one expression"));
 }
 
-std::optional<std::string> SavedModel::MeanInterceptWarning() const {
-  const v1::Model& model = part_.model();
-  if (!model.has_linear_regression() && !model.has_logistic() &&
-      !model.has_poisson())
-    return std::nullopt;
-  const absl::StatusOr<AnsweredFit> found = FindFit(place_.target, place_.run);
-  if (!found.ok() || !found->fit.intercept_per_site()) return std::nullopt;
-  return "the model was fitted with intercept_per_site, and predicts with the "
-         "sites' mean intercept, so it is calibrated for none of them";
-}
-
-absl::StatusOr<double> SavedModel::BaselineHazard(double horizon) const {
-  const absl::StatusOr<AnsweredFit> found = FindFit(place_.target, place_.run);
-  if (!found.ok()) {
+absl::Status SavedModel::AddBaselines(double horizon, v1::ColumnModel& model,
+                                      Syntax& call) const {
+  if (!fit_.ok()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the baseline hazard is in a run's fit, and not in a model's file: ",
-        found.status().message()));
+        fit_.status().message()));
   }
-  for (const v1::BaselineHazard& baseline : found->fit.baselines()) {
-    if (baseline.time() == horizon) return baseline.model_hazard();
+  const auto baseline =
+      std::ranges::find(fit_->baselines(), horizon, &v1::BaselineHazard::time);
+  if (baseline == fit_->baselines().end()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the model has no baseline hazard at that time; fit it with --horizon ",
+        horizon));
   }
-  return absl::InvalidArgumentError(absl::StrCat(
-      "the model has no baseline hazard at that time; fit it with --horizon ",
-      horizon));
+  model.set_horizon(horizon);
+  model.set_baseline_hazard(baseline->model_hazard());
+  model.mutable_warnings()->MergeFrom(baseline->cautions());
+  std::vector<Syntax> strata = StrataWithinSites(part_.data().formula());
+  if (strata.empty()) return absl::OkStatus();
+  if (baseline->strata().empty()) {
+    return absl::FailedPreconditionError(
+        "the model has one baseline hazard for all strata, which gives wrong "
+        "risks; fit it again when no site or coordinator runs Parley 0.5");
+  }
+  for (const v1::BaselineHazard& one : baseline->strata()) {
+    model.add_stratum_keys(
+        StratumKey(absl::StrJoin(one.stratum(), "\n") + "\n"));
+    model.add_stratum_hazards(one.model_hazard());
+  }
+  call.args.push_back(MakeCall("strata", std::move(strata)));
+  call.arg_names.emplace_back();
+  return absl::OkStatus();
 }
 
 absl::StatusOr<v1::DerivedColumn> SavedModel::Prediction(
@@ -258,16 +316,16 @@ absl::StatusOr<v1::DerivedColumn> SavedModel::Prediction(
   model.set_link(kind.link);
   PARLEY_ASSIGN_OR_RETURN(const size_t output, OutputOf(kind));
   model.set_output(static_cast<uint32_t>(output));
+  model.mutable_warnings()->Assign(warnings_.begin(), warnings_.end());
+  if (fit_.ok()) *model.mutable_sealed_intercepts() = fit_->sealed_intercepts();
+  Syntax inputs = InputsOfModel(part_);
   if (kind.horizon) {
     if (kind.link || !part_.model().has_cox())
       return absl::InvalidArgumentError(
           "only the risk of a Cox model has a horizon");
-    PARLEY_ASSIGN_OR_RETURN(const double hazard, BaselineHazard(*kind.horizon));
-    model.set_horizon(*kind.horizon);
-    model.set_baseline_hazard(hazard);
+    PARLEY_RETURN_IF_ERROR(AddBaselines(*kind.horizon, model, inputs));
   }
-  PARLEY_ASSIGN_OR_RETURN(const Syntax call,
-                          Translate(InputsOfModel(part_), config));
+  PARLEY_ASSIGN_OR_RETURN(const Syntax call, Translate(inputs, config));
   PARLEY_RETURN_IF_ERROR(MakeColumnPredictor(model, call.args.size()).status());
   v1::DerivedColumn column;
   column.set_expression(Deparse(call));

@@ -11,7 +11,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/expressions/syntax.h"
+#include "parley/v1/fit.pb.h"
 #include "parley/v1/run.pb.h"
+#include "parley/v1/validation.pb.h"
 #include "tools/cli/analysis/run_place.h"
 #include "tools/cli/models/model_source.h"
 
@@ -28,6 +30,7 @@ struct PredictionKind {
 class SavedModel {
  public:
   // By default, it is the model of the best round if the run has chosen one.
+  // Returns FailedPrecondition for an exact fit that has not finished.
   static absl::StatusOr<SavedModel> Read(
       const RunPlace& place,
       ModelChoice choice = {.prefers_chosen = true, .run = {}, .security = {}});
@@ -38,9 +41,6 @@ class SavedModel {
   // Returns a classifier's labels, and the index of the one that is predicted.
   std::vector<std::string> Labels() const;
   absl::StatusOr<size_t> OutputOf(const PredictionKind& kind) const;
-
-  // Returns a warning if the model has the mean of its sites' intercepts.
-  std::optional<std::string> MeanInterceptWarning() const;
 
   // Translates an expression of the earlier run for `config`. The earlier
   // derived columns are replaced by their definitions, unless `config` or its
@@ -60,6 +60,9 @@ class SavedModel {
         source_(std::move(source)),
         part_(std::move(part)) {}
 
+  // Sets `fit_` and `warnings_`.
+  absl::Status ReadResults();
+
   struct Translation {
     int64_t budget;  // Each node of an expression takes one.
     std::string conflict =
@@ -69,11 +72,15 @@ class SavedModel {
   // Only the first `visible` derived columns exist for the expression.
   Syntax Translate(Syntax expression, int visible, Translation& state,
                    v1::RunConfig& config) const;
-  absl::StatusOr<double> BaselineHazard(double horizon) const;
+  // Adds the baseline hazards to `model`, and any strata to predict()'s `call`.
+  absl::Status AddBaselines(double horizon, v1::ColumnModel& model,
+                            Syntax& call) const;
 
   RunPlace place_;
   SourcedModel source_;
   v1::RunConfig part_;
+  absl::StatusOr<v1::Fit> fit_;
+  std::vector<std::string> warnings_;  // As ColumnModel.warnings.
 };
 
 // Gives each derived column with predict("RUN") the run's model, and replaces

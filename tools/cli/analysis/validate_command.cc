@@ -52,8 +52,6 @@ absl::StatusOr<RunPlace> Validate(const std::string& model,
     PARLEY_ASSIGN_OR_RETURN(
         const SavedModel saved,
         SavedModel::Read(RunPlace::Named(model, sites.queue())));
-    if (const auto warning = saved.MeanInterceptWarning())
-      sites.events().Warning(*warning);
     PARLEY_RETURN_IF_ERROR(ValidateSavedModel(saved, what.label, config));
   }
   return sites.Run(std::move(config));
@@ -120,7 +118,9 @@ int ValidateCommand(int argc, const char* const* argv) {
   const auto place =
       Validate(flags.arguments()[0], what, sites, std::move(config));
   if (!place.ok()) return ComplainOfRun(place.status());
-  return PrintDescription(FetchDescription(*place), json, csv);
+  const absl::StatusOr<Json> result = FetchDescription(*place);
+  if (result.ok()) SendCautions(*result, sites.events());
+  return PrintDescription(result, json, csv);
 }
 
 }  // namespace parley

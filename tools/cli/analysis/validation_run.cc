@@ -9,6 +9,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/expressions/formula.h"
+#include "common/expressions/functions.h"
 #include "common/features/plan/run_needs.h"
 
 namespace parley {
@@ -18,6 +19,16 @@ absl::Status CheckNoEntry(const Formula& formula) {
   if (!formula.entry) return absl::OkStatus();
   return absl::InvalidArgumentError(
       R"(a validation has no delayed entry; for rows that start at time 0, validate 'Surv(time, event) ~ predict("RUN", type = "link")')");
+}
+
+// Removes the calls that only order an outcome's labels. They would make a
+// label that the model does not know a missing value, which a site cannot
+// refuse.
+Syntax WithAllLabels(const Syntax& outcome) {
+  if (!outcome.IsCall("factor") && !outcome.IsCall("relevel")) return outcome;
+  const auto args = MatchArguments(
+      outcome, outcome.IsCall("factor") ? "x levels" : "x ref", 1);
+  return args.ok() ? WithAllLabels(*(*args)["x"]) : outcome;
 }
 
 void SetPrediction(v1::DerivedColumn column, v1::RunConfig& config) {
@@ -38,8 +49,8 @@ std::string ColumnWithValue(const Syntax& value, v1::RunConfig& config) {
 }
 
 absl::Status ValidateSavedModel(const SavedModel& model,
-                                const std::string& label,
-                                v1::RunConfig& config) {
+                                const std::string& label, v1::RunConfig& config,
+                                bool same_rows) {
   const v1::RunConfig& part = model.part();
   v1::Data& data = *config.mutable_data();
   v1::Validation& settings = *config.mutable_describe()->mutable_validation();
@@ -57,14 +68,15 @@ absl::Status ValidateSavedModel(const SavedModel& model,
   if (data.outcome().empty() && !response.outcome.text.empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax outcome,
                             model.Translate(response.outcome, config));
-    data.set_outcome(ColumnWithValue(outcome, config));
+    data.set_outcome(
+        ColumnWithValue(same_rows ? outcome : WithAllLabels(outcome), config));
   }
   if (response.time && settings.time().empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax time,
                             model.Translate(*response.time, config));
     settings.set_time(ColumnWithValue(time, config));
   }
-  if (data.where().empty() && !part.data().where().empty()) {
+  if (!same_rows && data.where().empty() && !part.data().where().empty()) {
     PARLEY_ASSIGN_OR_RETURN(
         const Syntax where,
         model.Translate(ParseOrName(part.data().where()), config));

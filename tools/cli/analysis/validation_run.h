@@ -18,10 +18,11 @@ std::string ColumnWithValue(const Syntax& value, v1::RunConfig& config);
 // describe.validation with a horizon and thresholds.
 
 // The model supplies the outcome and the filter, unless `config` has them.
-// `label` is as in PredictionKind.
+// `label` is as in PredictionKind. With `same_rows`, as in a cross-validation,
+// only `config` filters, and labels that the fit has left out are not refused.
 absl::Status ValidateSavedModel(const SavedModel& model,
-                                const std::string& label,
-                                v1::RunConfig& config);
+                                const std::string& label, v1::RunConfig& config,
+                                bool same_rows = false);
 
 // `formula` has the form OUTCOME ~ EXPRESSION.
 absl::Status ValidateExpression(const std::string& formula,

@@ -31,7 +31,8 @@ void EventPrinter::AddTo(Flags& flags) {
 }
 
 void EventPrinter::Submitted(absl::string_view run) const {
-  PrintEvent(json, "submitted", run, absl::StrCat("run ", run), " ");
+  if (names_runs)
+    PrintEvent(json, "submitted", run, absl::StrCat("run ", run), " ");
 }
 
 void EventPrinter::Waiting(absl::string_view run,

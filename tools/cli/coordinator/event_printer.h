@@ -21,6 +21,7 @@ struct EventPrinter {
   void ConnectionChange(const RunEvent& event) const;
 
   bool json = false;
+  bool names_runs = true;  // If it is false, Submitted prints nothing.
 };
 
 }  // namespace parley

@@ -238,8 +238,7 @@ std::string LocalSettings(const StarterPlan& plan) {
           "# Some columns are collinear",
           linear ? "" : " or separate the targets",
           ", so the fit has a penalty.\n"
-          "# Without `ridge`, the run names the column that prevents an exact "
-          "fit.\n"
+          "# The model can predict, but has no estimates for those columns.\n"
           "local { newton { ridge: ",
           linear ? "1e-5" : "0.001", " } }\n");
     case StarterPlan::Method::kGradient:

@@ -176,6 +176,7 @@ int Save(const std::string& path, const ParameterSpec& spec,
 
 FileNotes NotesToExport(const SourcedModel& model) {
   FileNotes notes = model.privacy;
+  notes.insert(model.limits.begin(), model.limits.end());
   if (model.model) notes.merge(ModelNotes(*model.model));
   if (model.best && model.round) {
     notes[kRoundNote] = absl::StrCat(*model.round);

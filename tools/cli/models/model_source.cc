@@ -26,6 +26,7 @@
 #include "common/setup/model_notes.h"
 #include "common/survey/probe_data.h"
 #include "common/wire/spec.h"
+#include "parley/v1/fit.pb.h"
 #include "server/observers/best_model.h"
 #include "server/store/checkpoint.h"
 #include "server/store/run_store.h"
@@ -40,6 +41,13 @@ bool IsFolder(const std::string& path) {
   return std::filesystem::is_directory(path, error);
 }
 
+FileNotes LimitsInNotes(FileNotes notes) {
+  std::erase_if(notes, [](const auto& note) {
+    return note.first != kUnfinishedNote && note.first != kMeanInterceptNote;
+  });
+  return notes;
+}
+
 absl::StatusOr<SourcedModel> ReadCheckpoint(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const auto reader, CheckpointReader::Open(path));
   ParameterVector values(reader->spec().dtype(), reader->spec().elements());
@@ -51,6 +59,12 @@ absl::StatusOr<SourcedModel> ReadCheckpoint(const std::string& path) {
   if (reader->head().has_opened()) {
     model.model = ModelPart(reader->head().opened().config());
     model.privacy = PrivacyNotes(reader->head().opened().config());
+    model.limits = LimitsInNotes(ModelNotes(reader->head().opened().config()));
+  }
+  if (v1::NewtonState fit; !reader->head().newton_state().empty() &&
+                           fit.ParseFromString(reader->head().newton_state()) &&
+                           !fit.converged()) {
+    model.limits[kUnfinishedNote] = kUnfinishedFit;
   }
   if (!model.privacy.empty()) {
     // Without the run's metrics, the whole budget remains as the bound.
@@ -77,6 +91,7 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
     return part.status();
   }
   model.privacy = PrivacyNotesIn(*notes);
+  model.limits = LimitsInNotes(*notes);
   model.best = notes->contains(kBestNote);
   const auto round = notes->find(kRoundNote);
   int64_t number;
@@ -236,6 +251,9 @@ absl::StatusOr<SourcedModel> ReadModelOfRun(const std::string& file,
 }
 
 absl::Status CheckWholeModel(const SourcedModel& model) {
+  if (model.limits.contains(kUnfinishedNote))
+    return absl::FailedPreconditionError(
+        absl::StrCat(model.file, ": ", kUnfinishedFit));
   if (!model.model || !HasPersonalLayers(*model.model)) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       model.file,

@@ -28,6 +28,8 @@ struct SourcedModel {
   std::shared_ptr<const void> files = {};  // that go with it
   FileNotes privacy = {};                  // As PrivacyNotes.
   bool best = false;                       // `round` is its run's best round.
+  FileNotes limits =
+      {};  // kUnfinishedNote and kMeanInterceptNote, if they apply.
 };
 
 // `source` is a run's folder (its latest whole checkpoint, else
@@ -39,7 +41,8 @@ absl::StatusOr<SourcedModel> ReadModel(const std::string& source);
 absl::StatusOr<SourcedModel> ReadModelOfRun(const std::string& file,
                                             const std::string& run);
 
-// Returns FailedPrecondition if the model lacks its run's personal layers.
+// Returns FailedPrecondition if the model lacks its run's personal layers, or
+// is that of an exact fit that has not finished.
 absl::Status CheckWholeModel(const SourcedModel& model);
 
 // Which of a run's models, and how to get at it.

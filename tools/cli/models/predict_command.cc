@@ -1,5 +1,6 @@
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <optional>
@@ -11,9 +12,14 @@
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/features/plan/run_needs.h"
+#include "common/setup/model_notes.h"
+#include "common/statistics/column_model.h"
+#include "common/statistics/site_intercept.h"
+#include "tools/cli/analysis/file_sites.h"
 #include "tools/cli/analysis/saved_model.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/data/csv_argument.h"
 #include "tools/cli/models/ensemble_source.h"
 #include "tools/cli/models/model_source.h"
 #include "tools/cli/models/predictor.h"
@@ -35,19 +41,32 @@ absl::Status PrintPredictions(absl::string_view rows) {
 // Writes what predict() gives in a derived column.
 absl::Status PredictAsColumn(const AdminTarget& source,
                              const ModelChoice& choice,
-                             const PredictionKind& kind,
-                             const DataToPredict& data) {
+                             const PredictionKind& kind, DataToPredict data) {
   PARLEY_ASSIGN_OR_RETURN(const SavedModel model,
                           SavedModel::Read({source, choice.run}, choice));
   if (model.Labels().size() > 2) {
     return absl::InvalidArgumentError(
         "the model has more than two classes, so leave out --type");
   }
-  if (const auto warning = model.MeanInterceptWarning())
-    std::fprintf(stderr, "%s\n", warning->c_str());
   v1::RunConfig run;
   PARLEY_ASSIGN_OR_RETURN(v1::DerivedColumn column,
                           model.Prediction(kind, run));
+  PARLEY_ASSIGN_OR_RETURN(v1::ColumnModel used,
+                          DecodeColumnModel(column.model()));
+  PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv,
+                          ReadCsvArgument(data.data, data.target));
+  const std::string site = csv.site.empty() ? "" : AsClientName(csv.site);
+  if (site != csv.site) data.data += ",site=" + site;
+  if (const auto& entries = used.sealed_intercepts();
+      !entries.empty() &&
+      std::ranges::count(entries, site, SiteOfIntercept) == 0) {
+    used.add_warnings(
+        absl::StrCat(kMeanIntercept,
+                     "; for a fit to files or data frames, name one of its "
+                     "sites, as in csv:FILE,site=NAME"));
+  }
+  for (const std::string& warning : used.warnings())
+    std::fprintf(stderr, "%s\n", VisibleText(warning).c_str());
   column.set_name(kPredictionColumn);
   *run.mutable_data()->add_derive() = std::move(column);
   return WritePredictionColumn(run, data, PrintPredictions);

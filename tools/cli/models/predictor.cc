@@ -47,6 +47,7 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
         "\" can only be run by the program that defines it"));
   }
   PARLEY_RETURN_IF_ERROR(CheckWholeModel(model));
+  if (model.limits.contains(kMeanInterceptNote)) LogWarning(kMeanIntercept);
   v1::RunConfig run = *model.model;
   // Training with privacy.dp takes unreadable values for missing ones, and the
   // model's columns are read in the same way ever after.
