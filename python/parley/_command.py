@@ -5,21 +5,46 @@ from __future__ import annotations
 import json
 import logging
 import pathlib
+import re
 import subprocess
+import sys
+import warnings
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ._programs import Program, find
 
 _log = logging.getLogger("parley")
+_INFORMATION = re.compile(r"[\d-]+ [\d:.]+ I ")
+_WARNING_PREFIX = re.compile(
+    r"^([\d-]+ [\d:.]+ W |[Ww]arning: |Caution: )?(.*/(frame\.csv|dev/stdin): )?")
 
 
-def run_parley(words: list[str], output: pathlib.Path) -> tuple[str | None, list[str]]:
-    """Run parley, and log its events as they come. If it fails, its other messages are the error.
+def warn(message: str) -> None:
+    """Issue a UserWarning at the line that called this package.
 
-    Returns the name of the last run that it submitted, and those other messages.
+    Unlike with warnings.warn, it is shown again if that line gives another result with it.
     """
-    run, errors = None, []
+    frame = sys._getframe()
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame = frame.f_back
+    warnings.warn_explicit(message, UserWarning, frame.f_code.co_filename, frame.f_lineno,
+                           frame.f_globals.get("__name__", "<string>"))
+
+
+def warn_of_lines(lines: Iterable[str], known: Iterable[str] = ()) -> None:
+    """Issue each warning in a command's plain lines once, unless it is `known`."""
+    for message in dict.fromkeys(_WARNING_PREFIX.sub("", line).strip() for line in lines):
+        if message and message not in known and not _INFORMATION.match(message):
+            warn(message.replace("csv:FILE,site=NAME", 'site="NAME"'))
+
+
+def run_parley(words: list[str], output: pathlib.Path, quiet: bool = False) -> str | None:
+    """Run parley, pass on its events, and return the name of the last run that it submitted.
+
+    Its other messages are the error if it fails, and otherwise warnings, unless it is `quiet`.
+    """
+    run, errors, warned = None, [], set()
     words = [find("parley"), *words]
     with output.open("wb") as file, Program(words, stdin=subprocess.DEVNULL, stdout=file,
                                             stderr=subprocess.PIPE, encoding="utf-8") as program:
@@ -33,13 +58,18 @@ def run_parley(words: list[str], output: pathlib.Path) -> tuple[str | None, list
                     _log.info("submitted run %s", run)
                 elif event["event"] == "progress":
                     _log.info("%s", event["message"])
-                else:
+                elif event["event"] != "warning":
                     _log.warning("%s: %s", event["event"], event["message"])
+                elif event["message"] not in warned:
+                    warned.add(event["message"])
+                    warn(event["message"])
         code = program.process.wait()
     if code != 0:
         message = "".join(errors).strip() or f"parley {words[1]} ended with exit code {code}"
         raise ValueError(message) if code == 2 else RuntimeError(message)
-    return run, errors
+    if not quiet:
+        warn_of_lines(errors, warned)
+    return run
 
 
 def flag_words(flags: Mapping[str, object]) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NoReturn
 
 from ._command import as_list
 from ._dial import Path, Tls
@@ -21,7 +21,8 @@ def fit(formula: str, sites: Sites = None, *,
         tls: Tls | None = None, kit: Path | None = None, insecure: bool = False,
         cluster: str | None = None, horizon: float | Iterable[float] | None = None,
         lacking: str | None = None, folds: int | str | None = None,
-        tune: Mapping[str, Iterable[object]] | None = None) -> Fit:
+        tune: Mapping[str, Iterable[object]] | None = None, intercept_per_site: bool = False,
+        **unknown: NoReturn) -> Fit:
     """Fit a linear, logistic, Poisson or Cox regression to the rows of several sites.
 
         parley.fit("died ~ age + sex", ["a.csv", "b.csv"], family="binomial", where="age >= 18")
@@ -40,6 +41,7 @@ def fit(formula: str, sites: Sites = None, *,
         weights: The column with each row's weight.
         robust: Use sandwich standard errors.
         cluster: Use sandwich standard errors for the rows that share this column.
+        intercept_per_site: Give each site its own intercept, also in predictions.
         by_site: Add each site's estimates, and their meta-analysis.
         lacking: With `by_site`, if a site lacks a covariate: "omit-term" or "omit-site".
         horizon: The times at which a Cox model can then predict absolute risks.
@@ -59,9 +61,11 @@ def fit(formula: str, sites: Sites = None, *,
         ValueError: If an argument is invalid.
         RuntimeError: If the model cannot be fitted, or a site refuses.
     """
+    if intercept_per_site:
+        sets = {**(sets or {}), "local.newton.intercept_per_site": True}
     question = Question(sites, dataset=dataset, where=where, derive=derive, secure_sum=secure_sum,
                         only=only, clients=clients, study=study, sets=sets, folder=folder, tls=tls,
-                        kit=kit, insecure=insecure)
+                        kit=kit, insecure=insecure, **unknown)
     return Fit(*question.fit(formula, {
         "family": family, "weights": weights, "hazards-test": hazards_test, "level": level,
         "robust": bool(robust), "by-site": bool(by_site), "term-tests": bool(term_tests),

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import csv
 import html
+import json
 import pathlib
 import tempfile
-import warnings
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -16,7 +16,7 @@ import numpy.typing as npt
 
 from . import _plots
 from ._command import flag_words, run_parley
-from ._site_frames import write_frames
+from ._site_frames import site_name, write_frames
 from ._summary import Summary
 
 
@@ -33,10 +33,15 @@ class SavedModel:
         self._files = {"fit.json": summary.read_bytes()}
         model = summary.with_name("model.safetensors")
         try:
-            run_parley(["model", "export", *source, str(model)], summary.with_name("log"))
+            run_parley(["model", "export", *source, str(model)], summary.with_name("log"),
+                       quiet=True)
             self._files[model.name] = model.read_bytes()
         except (RuntimeError, ValueError) as error:  # The summary is useful without the model.
             self._failure = str(error)
+
+    @property
+    def provenance(self) -> Any:
+        return json.loads(self._files["fit.json"])["provenance"]
 
     def write(self, scratch: pathlib.Path) -> pathlib.Path:
         """Return a new folder with the model. Sites see its name, after "the model"."""
@@ -47,6 +52,16 @@ class SavedModel:
         for name, contents in self._files.items():
             (folder / name).write_bytes(contents)
         return folder
+
+
+def model_expressions(scratch: pathlib.Path) -> str:
+    """Return the formulas, filters and derived columns of the models written to a folder."""
+    texts = []
+    for path in scratch.glob("*/*/fit.json"):
+        question = json.loads(path.read_bytes())["provenance"]
+        texts += [question.get("formula"), question.get("where"),
+                  *(column["expression"] for column in question.get("derive", []))]
+    return "; ".join(filter(None, texts))
 
 
 @dataclass(frozen=True)
@@ -75,7 +90,8 @@ class FittedModel:
             type: "response", or "link" for the linear predictor.
             horizon: For a Cox model, predict the risk of an event by this time. fit() must have
                 had it too.
-            site: The name of the rows' site, if the formula has site().
+            site: The name of the rows' site, if the formula has site() or the model an
+                intercept for each site.
         """
         if not hasattr(frame, "to_csv"):
             raise TypeError("frame must be a pandas DataFrame")
@@ -84,14 +100,13 @@ class FittedModel:
         by_class = self._classes > 2 and type == "response" and horizon is None
         with tempfile.TemporaryDirectory(prefix="parley-") as temporary:
             scratch = pathlib.Path(temporary)
-            data = write_frames({"frame": frame}, scratch)[0] + (f",site={site}" if site else "")
+            data = write_frames({"frame": frame}, scratch)[0]
+            data += f",site={site_name(site)}" if site else ""
             flags = flag_words({"alone": True, "type": not by_class and type, "horizon": horizon})
-            _, notes = run_parley(["predict", str(self.saved.write(scratch)), data, *flags],
-                                  scratch / "output")
+            run_parley(["predict", str(self.saved.write(scratch)), data, *flags],
+                       scratch / "output")
             with (scratch / "output").open(encoding="utf-8", newline="") as file:
                 _, *rows = csv.reader(file)
-        for line in notes:
-            warnings.warn(line.split("/frame.csv: ", 1)[-1].strip(), stacklevel=2)
         if by_class:
             return np.array([row[1:] for row in rows], float).reshape(len(rows), self._classes)
         return np.array([row[0].replace("NA", "nan") for row in rows], float)

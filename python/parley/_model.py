@@ -8,13 +8,13 @@ import math
 import os
 import re
 import subprocess
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
+from ._command import warn_of_lines
 from ._dial import Path
 from ._frames import csv_text
 from ._own_data import CSV_FORM
@@ -99,8 +99,7 @@ class Model:
             input=_as_csv(frame), capture_output=True, check=False, encoding="utf-8")
         if done.returncode != 0:
             raise ValueError(done.stderr.strip())
-        for line in done.stderr.splitlines():
-            warnings.warn(line.split("/dev/stdin: ", 1)[-1], stacklevel=3)
+        warn_of_lines(done.stderr.splitlines())
         names, *rows = csv.reader(io.StringIO(done.stdout))
         return names, rows
 

@@ -1,4 +1,4 @@
-"""Translates patsy's C(), which statsmodels' formulas use, to R's factor()."""
+"""Translates patsy's C() and NumPy's functions, which statsmodels' formulas use, to R's."""
 
 from __future__ import annotations
 
@@ -7,6 +7,21 @@ import json
 import re
 
 _TOKEN = re.compile(r"""(["'`])(?:\\.|[^\\])*?\1|(?<![\w.])C\s*\(|[][(),]""")
+_NUMPY = re.compile(r"""(["'`])(?:\\.|[^\\])*?\1|(?<![\w.])(?:np|numpy)\.(\w+)(?=\s*\()""")
+_FUNCTIONS = {"ceil": "ceiling", "isnan": "is.na", "maximum": "pmax", "minimum": "pmin",
+              **{name: name for name in "abs exp floor log log10 log1p log2 round sqrt".split()}}
+_ADVICE = {"power": "I(x^2)", "square": "I(x^2)", "where": "ifelse(test, yes, no)",
+           "clip": "pmin(pmax(x, low), high)"}
+
+
+def from_numpy(expression: str) -> str:
+    """Replace functions such as np.log by R's, or raise a ValueError that says what to write."""
+    def translate(found: re.Match[str]) -> str:
+        if found[2] and found[2] not in _FUNCTIONS:
+            advice = _ADVICE.get(found[2], "a number, or a function of R that reads only one row")
+            raise ValueError(f"the sites cannot compute {found[0]}(); write {advice}")
+        return _FUNCTIONS.get(found[2], found[0])
+    return _NUMPY.sub(translate, expression)
 
 
 def from_patsy(formula: str) -> str:

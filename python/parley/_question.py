@@ -11,13 +11,20 @@ from typing import Any, Optional, Union
 
 from ._command import as_list, flag_words, run_parley
 from ._dial import Path, Tls
-from ._fitted import FittedModel, Prediction, SavedModel
-from ._patsy import from_patsy
-from ._site_frames import check_zones, factor_columns, frames_by_name, mark_strings, write_frames
+from ._fitted import FittedModel, Prediction, SavedModel, model_expressions
+from ._patsy import from_numpy, from_patsy
+from ._site_frames import (check_outcome_labels, check_zones, factor_columns, frames_by_name,
+                           mark_strings, with_factors, write_frames)
 from .config import as_sets
 
 Sites = Optional[Union[Path, Iterable[Any], Mapping[str, Any]]]
 Derived = Union[str, FittedModel, Prediction]
+
+# What to write for the arguments of statsmodels and lifelines.
+_ADVICE = {"data": 'sites=dict(list(frame.groupby("site"))), or sites=frame for one site',
+           "subset": 'where="age >= 18"', "freq_weights": 'weights="COLUMN"',
+           "cov_type": 'robust=True or cluster="COLUMN"', "offset": "offset(x) in the formula",
+           "exposure": "offset(log(x)) in the formula", "strata": "strata(x) in the formula"}
 
 
 class Question:
@@ -27,7 +34,11 @@ class Question:
                  derive: Mapping[str, Derived] | None = None, secure_sum: bool = False,
                  only: Iterable[str] = (), clients: int | None = None, study: Path | None = None,
                  sets: Mapping[str, object] | None = None, folder: Path | None = None,
-                 tls: Tls | None = None, kit: Path | None = None, insecure: bool = False) -> None:
+                 tls: Tls | None = None, kit: Path | None = None, insecure: bool = False,
+                 **unknown: object) -> None:
+        for name in unknown:
+            raise TypeError(f"unexpected keyword argument {name!r}"
+                            + (f"; write {_ADVICE[name]}" if name in _ADVICE else ""))
         if isinstance(sites, os.PathLike) or hasattr(sites, "to_csv"):
             sites = [sites]
         elif not isinstance(sites, Mapping):
@@ -58,9 +69,12 @@ class Question:
         with tempfile.TemporaryDirectory(prefix="parley-") as temporary:
             scratch = pathlib.Path(temporary)
             if isinstance(model, FittedModel):
+                if flags["target"] is None:
+                    check_outcome_labels(self.frames.values(), model.saved.provenance, self._derive,
+                                         self._where)
                 model = model.saved.write(scratch)
             output, _ = self._ask(command, model, {**flags, "dir": self._folder}, scratch, columns)
-            run_parley(["describe", temporary], scratch / "text")
+            run_parley(["describe", temporary], scratch / "text", quiet=True)
             return (json.loads(output.read_bytes()),
                     (scratch / "text").read_text(encoding="utf-8").rstrip())
 
@@ -71,23 +85,28 @@ class Question:
     def _ask(self, command: str, model: Path | None, flags: Mapping[str, object],
              scratch: pathlib.Path, columns: Iterable[Any] = ()) -> tuple[pathlib.Path, str | None]:
         """Return the file with the command's JSON, and the run's name if it is a queue's."""
-        where, places = self._where, self._places
+        for name, value in [*flags.items(), ("where", self._where)]:
+            if getattr(value, "ndim", 0) or hasattr(value, "link"):  # A family has a link.
+                raise TypeError(f'{name} must be a string, as in family="binomial", weights="w" or '
+                                'where="age >= 18"')
+        where, places = self._where and from_numpy(self._where), self._places
+        formula = from_numpy(model) if isinstance(model, str) and "~" in model else ""
+        model = formula or model
         derived = [(name, _expression(value, scratch)) for name, value in self._derive.items()]
         if self.frames:
             frames = self.frames.values()
-            formula = model if isinstance(model, str) and "~" in model else ""
             written = [item for item in derived if isinstance(self._derive[item[0]], str)]
             used = " ".join([formula, *(f"`{name}`" for name in columns)])
             check_zones(frames, " ".join([used, where or "", *dict(written).values()]))
-            derived = [(name, mark_strings(text))
-                       for name, text in [*factor_columns(frames, used, written), *derived]]
+            factors = factor_columns(frames, used, written, where or "", model_expressions(scratch))
+            derived = [(name, mark_strings(text)) for name, text in with_factors(derived, factors)]
             model, where = mark_strings(formula) or model, where and mark_strings(where)
             places = write_frames(self.frames, scratch)
         words = flag_words({**flags, **self._flags, "where": where, "json": True, "events": True,
                             "derive": [f"{name}={text}" for name, text in derived]})
         output = scratch / "description.json"
-        run, _ = run_parley([command, *words, *self._connection, "--",
-                             *([] if model is None else [os.fspath(model)]), *places], output)
+        run = run_parley([command, *words, *self._connection, "--",
+                          *([] if model is None else [os.fspath(model)]), *places], output)
         return output, run
 
 
@@ -95,7 +114,7 @@ def _expression(value: Derived, scratch: pathlib.Path) -> str:
     if isinstance(value, FittedModel):
         value = value.column()
     if not isinstance(value, Prediction):
-        return value
+        return from_numpy(str(value))
     options = "".join(f", {name} = {json.dumps(option, ensure_ascii=False)}"
                       for name, option in value.options.items() if option is not None)
     return f"predict({json.dumps(str(value.saved.write(scratch)), ensure_ascii=False)}{options})"

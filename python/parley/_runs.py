@@ -11,11 +11,12 @@ from typing import Any
 from google.protobuf import text_format
 
 from . import _files, _proto
+from ._command import warn
 from ._dial import Path
 from ._metrics import Metrics, read_metrics
 from ._run_state import RunState, state_of
 from ._summary import Summary, summarize
-from ._tensors import read_safetensors
+from ._tensors import read_notes, read_safetensors
 from ._types import types_of
 from ._wire import Parameters
 
@@ -133,6 +134,9 @@ class Run:
             tensors = read_safetensors(data, types_of(self.config))
         except ValueError as error:
             raise ValueError(f"{self.folder / name} {error}") from None
+        if self.config.local.HasField("newton") and self.state not in (RunState.FINISHED,
+                                                                       RunState.UNKNOWN):
+            warn(f"the exact fit {self.name} has not finished, so its parameters are not estimates")
         return self._complete(tensors)
 
     def _summary(self) -> str:
@@ -176,9 +180,12 @@ def load_parameters(path: Path) -> Parameters:
     All tensors have the run's precision. Raises ValueError if the file is damaged.
     """
     try:
-        return read_safetensors(pathlib.Path(path).read_bytes(), {})
+        parameters = read_safetensors(pathlib.Path(path).read_bytes(), {})
     except ValueError as error:
         raise ValueError(f"{path} {error}") from None
+    if unfinished := read_notes(path).get("parley.unfinished"):
+        warn(unfinished)
+    return parameters
 
 
 def make_run(folder: pathlib.Path, text: str, metrics: str, state: RunState, reason: str,

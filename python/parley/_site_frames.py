@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ._command import warn
 from ._frames import TEXT_MARK, csv_text, field, is_text
 from ._own_data import CSV_FORM
 
@@ -53,11 +54,14 @@ def check_zones(frames: Iterable[Any], expressions: str) -> None:
                              "at the others with .dt.tz_localize")
 
 
-def factor_columns(frames: Iterable[Any], formula: str,
-                   derived: list[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Return derived columns that give the categorical columns in use their order of levels."""
+def factor_columns(frames: Iterable[Any], formula: str, derived: list[tuple[str, str]], where: str,
+                   inherited: str) -> dict[str, str]:
+    """Return derived columns that give the categorical columns in use their order of levels.
+
+    `inherited` has the expressions of earlier models.
+    """
     columns = [item for frame in frames for item in frame.items()]
-    factors = []
+    factors = {}
     for name in dict.fromkeys(name for name, column in columns if column.dtype.name == "category"):
         word = _word(name)
         # A derived column that computes with the categories needs their values instead.
@@ -73,14 +77,81 @@ def factor_columns(frames: Iterable[Any], formula: str,
                       key=lambda column: bool(column.dtype.name != "category"))
         levels = [field(level) for column in same
                   for level in column.astype("category").cat.categories]
-        if re.match(rf"\s*{word}\s*~", formula):  # As in R, an outcome has only its used levels.
+        is_outcome = re.match(rf"\s*{word}\s*~", formula)
+        if is_outcome:  # As in R, an outcome has only its used levels.
             used = {field(value) for column in same for value in column.dropna().unique()}
             levels = [level for level in levels if level in used]
         if not any(map(is_text, same)):
             levels = [level.removesuffix(".0") for level in levels]
+        if not is_outcome and name not in dict(derived):
+            # The program refuses a comparison with an undeclared level, but new data may lack one.
+            if absent := _absent_levels(word, levels, f"{formula}; {others}; {where}"):
+                warn(f"no site has the level {', '.join(absent)} of {name}")
+            levels += absent + _absent_levels(word, levels, inherited, references=True)
+        # A model keeps the declaration, which makes the levels that new data add missing.
+        tests = rf"""is\.na\({word}|{word}\s*([=!]=|%in%|in|not in)\s*(c?[(\[])?["']"""
+        if not re.search(word, f"{formula} {re.sub(tests, '', others)}"):
+            continue
         quoted = ('"' + re.sub(r'["\\]', r"\\\g<0>", level) + '"' for level in levels)
-        factors.append((name, f"factor(`{name}`, levels = c({', '.join(dict.fromkeys(quoted))}))"))
+        factors[name] = f"factor(`{name}`, levels = c({', '.join(dict.fromkeys(quoted))}))"
     return factors
+
+
+def _absent_levels(word: str, levels: list[str], expressions: str,
+                   references: bool = False) -> list[str]:
+    """Return the constants other than `levels` that the expressions compare a column with.
+
+    With `references`, those that they give to relevel() count too.
+    """
+    constant = r""""[^"\\]*"|'[^'\\]*'""" + (r"|\d+" if all(map(str.isdigit, levels)) else "")
+    operator = "[=!]=|%in%|in|not in" + (r"|\)?,(?:\s*ref\s*=)?" if references else "")
+    lists = re.findall(rf"{word}\s*(?:{operator})\s*({constant}|c?[(\[](?:\s*(?:{constant}),?)+)",
+                       expressions.replace(TEXT_MARK, ""))
+    found = (one if one.isdigit() else one[1:-1] for one in re.findall(constant, " ".join(lists)))
+    return [level for level in dict.fromkeys(found) if level not in levels]
+
+
+def with_factors(derived: list[tuple[str, str]], factors: dict[str, str]) -> list[tuple[str, str]]:
+    """Put the factors before the user's derived columns.
+
+    A name can be derived only once, so a factor that the user replaces is written out instead,
+    wherever the order of its levels matters.
+    """
+    columns = [item for item in factors.items() if item[0] not in dict(derived)]
+    for i, (name, text) in enumerate(derived):
+        for replaced in factors.keys() & dict(derived[i:]):
+            word = _word(replaced)
+            before = rf"^(?=\s*{word}\s*$)|relevel\((?:x\s*=)?|factor\((?=\s*{word}\s*\))"
+            text = re.sub(rf"({before})\s*{word}", lambda found: found[1] + factors[replaced], text)
+        columns.append((name, text))
+    return columns
+
+
+def check_outcome_labels(frames: Iterable[Any], question: Any, replaced: Iterable[str],
+                         where: str | None) -> None:
+    """Refuse a label that a model's own categories lacked, or warn if `where` may leave it out.
+
+    An outcome such as status == "dead" would be missing there. `question` is a model's provenance.
+    """
+    outcome = question["formula"].split("~")[0] or question["outcome"]
+    for column in question.get("derive", []):
+        name, text = column["name"], column["expression"].replace(TEXT_MARK, "")
+        if (name in replaced or not re.search(_word(name), outcome)
+                or not re.match(rf"factor\({_word(name)}, levels = c\(\"", text)):
+            continue
+        levels = [re.sub(r"\\(.)", r"\1", level) for quote, level in _STRING.findall(text) if quote]
+        new = {value for frame in frames for value in frame.get(name, [])
+               if isinstance(value, str)}.difference(levels)
+        if new:
+            message = (f"the outcome has the label {min(new)}, but the model knows only {text}; "
+                       "recode it, or leave out those rows")
+            if not where:
+                raise ValueError(message)
+            warn(message)
+
+
+def site_name(name: Any) -> str:
+    return re.sub(r"[^\w.-]", "-", str(name))
 
 
 def write_frames(frames: Mapping[Any, Any], scratch: pathlib.Path) -> list[str]:
@@ -88,7 +159,7 @@ def write_frames(frames: Mapping[Any, Any], scratch: pathlib.Path) -> list[str]:
     texts = {name for frame in frames.values() for name, column in frame.items() if is_text(column)}
     places = []
     for number, (name, frame) in enumerate(frames.items()):
-        path = scratch / str(number) / (re.sub(r"[^\w.-]", "-", str(name)) + ".csv")
+        path = scratch / str(number) / f"{site_name(name)}.csv"
         path.parent.mkdir()
         path.write_text(csv_text(frame, texts, row_name=""), encoding="utf-8")
         places.append(f"csv:{path},{CSV_FORM}")

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import html
 import json
+import math
 import pathlib
 import subprocess
 import tempfile
 from typing import Any
 
 from . import _files, _plots
+from ._command import warn_of_lines
 from ._programs import find
+
+_CAUTIONS = ("Caution: ", "Warning: ", "Left out: ", "Dropped: ", "Merged: ")
 
 
 class Summary(list[dict[str, Any]]):
@@ -20,7 +24,8 @@ class Summary(list[dict[str, Any]]):
     (the coefficient's interval), "statistic" (z or t) and "p_value". Except in linear regression,
     there are also "ratio", "ratio_low" and "ratio_high". A number that is not finite is None.
     "r_name" is the name that R would use, and "group" the formula's term. A fit by site adds
-    "by_site" and "meta_analysis".
+    "by_site" and "meta_analysis". A term that only a ridge penalty determines has a "failure".
+    Its "coefficient" is then no estimate, and is NaN in `coefficients` and to_pandas().
 
     Attributes:
         fit: The other facts, such as "rows", "events", "sites", "log_likelihood", "covariance",
@@ -38,12 +43,13 @@ class Summary(list[dict[str, Any]]):
             import pandas
         except ImportError:
             raise ImportError("to_pandas() needs pandas: pip install pandas") from None
-        return pandas.DataFrame(list(self)).set_index("name")
+        return pandas.DataFrame([{**term, "coefficient": _estimate(term)} for term in self]
+                                ).set_index("name")
 
     @property
     def coefficients(self) -> dict[str, float]:
         """The coefficients by their names in R, such as "sexM:age"."""
-        return {term["r_name"]: term["coefficient"] for term in self}
+        return {term["r_name"]: _estimate(term) for term in self}
 
     def plot(self, ax: Any = None) -> Any:
         """Draw a forest plot with matplotlib, and return its figure."""
@@ -54,6 +60,10 @@ class Summary(list[dict[str, Any]]):
 
     def _repr_html_(self) -> str:
         return f"<pre>{html.escape(self._text)}</pre>"
+
+
+def _estimate(term: dict[str, Any]) -> Any:
+    return math.nan if term.get("failure") else term["coefficient"]
 
 
 def summarize(folder: pathlib.Path, files: _files.Files, level: float) -> Summary:
@@ -76,4 +86,6 @@ def summarize_file(source: pathlib.Path, level: float) -> Summary:
     if done.returncode != 0:
         raise ValueError(done.stderr.strip())
     fit = json.loads(done.stdout)
+    lines = [*fit["provenance"]["text"], *fit["notes"], *(one["note"] for one in fit["sections"])]
+    warn_of_lines(done.stderr.splitlines() + [line for line in lines if line.startswith(_CAUTIONS)])
     return Summary(fit, fit["text"].rstrip())

@@ -46,12 +46,16 @@ def _views(data: memoryview) -> Parameters:
         raise ValueError(f"is damaged: {error}") from None
 
 
-def read_privacy_notes(path: Path) -> dict[str, str]:
-    """Returns what a valid .safetensors file states about privacy.dp."""
+def read_notes(path: Path) -> dict[str, str]:
+    """Returns the metadata of a valid .safetensors file."""
     with open(path, "rb") as file:
         header = json.loads(file.read(int.from_bytes(file.read(8), "little")))
-    return {key: text for key, text in header.get("__metadata__", {}).items()
-            if key.startswith("dp_")}
+    return dict(header.get("__metadata__") or {})
+
+
+def read_privacy_notes(path: Path) -> dict[str, str]:
+    """Returns what a valid .safetensors file states about privacy.dp."""
+    return {key: text for key, text in read_notes(path).items() if key.startswith("dp_")}
 
 
 def write_safetensors(path: Path, layout: Mapping[str, tuple[np.dtype[Any], tuple[int, ...]]],

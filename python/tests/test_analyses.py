@@ -3,6 +3,7 @@
 import pickle
 import subprocess
 import sys
+import warnings
 
 import numpy as np
 import pandas
@@ -12,6 +13,7 @@ from sklearn import metrics
 
 import parley
 from parley._patsy import from_patsy
+from parley._tensors import write_start
 
 HEART = TOP / "examples/data/heart"
 
@@ -81,6 +83,65 @@ def test_trees_are_tuned_and_validated(sites):
     classes = parley.trees("pain ~ age + exang", sites, family="binomial", trees=1)
     assert classes.classes == list(rows.pain.cat.categories)
     np.testing.assert_allclose(classes.predict(rows).sum(axis=1), 1, atol=1e-5)
+
+
+def test_a_category_is_replaced_and_new_data_lack_it(sites):
+    old = sites["cleveland"]
+    old["state"] = pandas.Categorical.from_codes(1 * old.ill, ["b", "a"])
+    fit = parley.fit("state == 'a' ~ pain + np.log(age)", old, family="binomial",
+                     derive={"pain": "relevel(pain, ref = 'none')"})
+    assert list(fit.coefficients)[1:] == ["paintypical", "painNA", "painother", "log(age)"]
+    plain = parley.fit("age ~ C(pain, Treatment('none'))", old.astype({"pain": str}))
+    new = old[old.pain != "none"].astype({"pain": str}).astype({"pain": "category"})
+    with pytest.warns(UserWarning, match="no site has the level none"):
+        parley.describe(new, ["pain", "p"], derive={"p": fit}, where="pain != 'none'")
+    again = parley.fit("age ~ pain + offset(p)", new, derive={"p": plain})
+    assert list(again.coefficients.values()) == pytest.approx([0, 0, 0], abs=1e-5)
+    with pytest.raises(ValueError, match="deceased"):
+        parley.validate(fit, new.assign(state=np.where(new.ill, "deceased", "b")))
+
+
+def test_each_result_warns_once_and_a_penalty_is_no_estimate(sites, tmp_path, caplog):
+    sites = [frame.assign(arm=i) for i, frame in enumerate(sites.values())]
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("default", UserWarning)
+        fit = parley.fit("ill ~ age + arm", sites, family="binomial", intercept_per_site=True,
+                         sets={"local.newton.ridge": 0.01}, folder=tmp_path / "run")
+        for _ in range(2):
+            parley.load_run(tmp_path / "run").summary()
+    assert [one.filename for one in caught if "penalty of" in str(one.message)] == 3 * [__file__]
+    assert "penalty" not in caplog.text
+    assert np.isnan([fit.coefficients["arm"], fit.to_pandas().coefficient["arm"]]).all()
+    assert fit.plot().axes[0].get_yticklabels()[-1].get_text() == "arm (no estimate)"
+    write_start(tmp_path / "model", {"w": [1.0]}, {"parley.unfinished": "it was stopped"})
+    with pytest.warns(UserWarning, match="stopped"):
+        parley.load_parameters(tmp_path / "model")
+
+
+def test_plots_of_a_rare_outcome_with_long_labels():
+    i = np.arange(6000)
+    rows = pandas.DataFrame({"days": i % 100 + 1, "ill": i % 301 == 0, "w": 1 + i % 3,
+                             "arm": np.where(i < 3000, "a long name " * 5, "b"), "x_" * 50: i % 7})
+    figure = parley.describe([rows[::2], rows[1::2]], "x_" * 50, by="arm", target="ill",
+                             time="days", times=[50], weights="w", min_rows=1).plot()
+    survival, balance = figure.axes
+    assert survival.get_ylim()[0] > 0.98 and "1530" in [one.get_text() for one in survival.texts]
+    assert len(balance.get_legend().texts) == 3
+    figure.canvas.draw()
+    for text in [*survival.texts, *balance.get_yticklabels()]:
+        assert figure.bbox.count_contains(text.get_window_extent().corners()) == 4
+    check = parley.validate("Surv(days, ill) ~ w / 1000", rows, horizon=50.5)
+    _, calibration, decision = check.plot().axes
+    assert "3000 at risk" in calibration.get_xlabel() and decision.get_xlim()[1] < 0.01
+
+
+def test_the_arguments_of_statsmodels_say_what_to_write(sites):
+    with pytest.raises(TypeError, match="write sites="):
+        parley.fit("ill ~ age", data=sites["cleveland"])
+    with pytest.raises(TypeError, match='weights="w"'):
+        parley.fit("ill ~ age", sites, weights=sites["cleveland"].age)
+    with pytest.raises(ValueError, match="write I"):
+        parley.fit("ill ~ np.power(age, 2)", sites)
 
 
 def test_a_queue(sites, tmp_path):

@@ -45,6 +45,8 @@ def test_summary_is_a_table_and_a_frame(tmp_path):
     assert "<b>" not in summary._repr_html_()
     remote = dataclasses.replace(run, folder=tmp_path / "away", _source=ReportOnly(run.folder))
     assert remote.summary(0.9) == summary
+    with pytest.warns(UserWarning, match="not finished"):
+        assert dataclasses.replace(run, state=parley.RunState.STOPPED).parameters
     with pytest.raises(ValueError, match="level"):
         run.summary(95)
     (run.folder / "fit.json").unlink()
