@@ -19,7 +19,8 @@ from r_reference import run_r  # noqa: E402
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 POOLED = """
 d <- subset(patients, nodes > 0)
-ps <- fitted(glm(formula(propensity), binomial, d, control = exact_glm))
+ps <- fitted(glm(update(formula(propensity), ~ . + factor(hospital)), binomial, d,
+                 control = exact_glm))
 d$w <- ifelse(d$hormon == 1, 1, ps / (1 - ps))
 cox <- coxph(Surv(dtime, death) ~ hormon + strata(hospital), d, weights = w, robust = TRUE,
              control = exact_cox)

@@ -9,16 +9,20 @@ anova.parley_fit <- function(object, ..., test = NULL, sites = NULL) {
   if (!is.null(test) && !test %in% tests) {
     stop("the test for this model is ", tests[1], call. = FALSE)
   }
-  for (fit in fits) {
-    if (isTRUE(fit$result$robust) || isTRUE(fit$result$ridge > 0)) {
-      stop("the tests of anova do not hold for a fit with robust errors, clusters or a ridge ",
-           "penalty; use the Wald tests of summary()", call. = FALSE)
-    }
-  }
+  for (fit in fits) check_likelihood(fit, stop)
+  env <- parent.frame()
   table <- if (length(fits) > 1) compare_fits(fits) else
-    add_terms_in_turn(object, refitter(object, sites, parent.frame()))
+    each_warning_once(add_terms_in_turn(object, refitter(object, sites, env)))
   class(table) <- c("anova", "data.frame")
   table
+}
+
+each_warning_once <- function(code) {
+  seen <- character()
+  withCallingHandlers(code, warning = function(w) {
+    if (conditionMessage(w) %in% seen) invokeRestart("muffleWarning")
+    seen <<- c(seen, conditionMessage(w))
+  })
 }
 
 # The deviance, or for a Cox model its equivalent: -2 times the partial log-likelihood.

@@ -24,7 +24,7 @@ parley_validate <- function(model, sites = NULL, thresholds = NULL, horizon = NU
   formula <- ~ 1
   if (inherits(model, "formula")) {
     # The right side is one expression, and not a list of terms.
-    formula <- model
+    formula <- model <- without_packages(model)
     formula[[length(model)]] <- call("I", model[[length(model)]])
   } else if (is.character(model)) {
     model <- path.expand(model)

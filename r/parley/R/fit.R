@@ -5,8 +5,11 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
                        term_tests = FALSE, hazards_test = NULL, secure_sum = FALSE,
                        only = NULL, clients = NULL, set = NULL, dir = NULL, kit = NULL,
                        flags = NULL, study = NULL, cluster = NULL, horizon = NULL,
-                       lacking = NULL, folds = NULL, tune = list()) {
-  formula <- stats::as.formula(formula, env = parent.frame())
+                       lacking = NULL, folds = NULL, tune = list(), intercept_per_site = FALSE,
+                       ...) {
+  refuse_arguments(...)
+  formula <- without_packages(stats::as.formula(formula, env = parent.frame()))
+  if (intercept_per_site) set <- c(set, "local.newton.intercept_per_site=true")
   values <- list(
     family = family_name(family), weights = column_name(weights), robust = as.logical(robust),
     "by-site" = as.logical(by_site), "term-tests" = as.logical(term_tests),
@@ -17,14 +20,16 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
                       clients = clients, set = set, dir = dir, kit = kit, flags = flags,
                       study = study)
   # anova fits smaller models with these. The object must not hold the rows of data frames.
-  answer$arguments <- mget(c("family", "dataset", "where", "derive", "weights", "secure_sum", "only",
-                             "clients", "set", "kit", "flags", "study", "by_site", "lacking",
-                             if (!is.list(sites)) "sites"))
-  answer$arguments$family <- values$family
+  answer$arguments <- c(values[c("family", "weights")],
+                        mget(c("dataset", "where", "derive", "secure_sum", "only", "clients", "set",
+                               "kit", "flags", "study", "by_site", "lacking",
+                               if (!is.list(sites)) "sites")))
   result <- answer$result
   terms <- result$terms$r_name
-  structure(c(list(coefficients = stats::setNames(result$terms$coefficient, terms),
-                   covariance = matrix(result$covariance, length(terms),
+  # What only a ridge penalty determines is no estimate.
+  estimates <- replace(result$terms$coefficient, which(result$terms$failure != ""), NA_real_)
+  structure(c(list(coefficients = stats::setNames(estimates, terms),
+                   covariance = matrix(as.double(result$covariance), length(terms),
                                        dimnames = list(terms, terms)),
                    formula = formula, call = match.call()), answer),
             class = c("parley_fit", "parley_model"))
@@ -34,7 +39,7 @@ parley_trees <- function(formula, sites = NULL, family = NULL, trees = 100, dept
                          learning_rate = NULL, patience = NULL, increasing = NULL,
                          decreasing = NULL, weights = NULL, cluster = NULL, folds = NULL,
                          tune = list(), set = NULL, ...) {
-  formula <- stats::as.formula(formula, env = parent.frame())
+  formula <- without_packages(stats::as.formula(formula, env = parent.frame()))
   as_list <- function(x) if (length(x) > 0) as.character(jsonlite::toJSON(column_names(x)))
   if (any(lengths(list(trees, depth, learning_rate, patience)) > 1)) {
     stop("to try several values, give them as in tune = list(depth = 2:4)", call. = FALSE)

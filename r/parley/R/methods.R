@@ -4,6 +4,23 @@ is_linear <- function(fit) fit$result$model == "linear_regression"
 
 is_cox <- function(fit) fit$result$model == "cox"
 
+# Returns why the likelihood of a fit cannot compare models, or NULL if it can.
+likelihood_problem <- function(fit) {
+  result <- fit$result
+  cause <- if (isTRUE(result$ridge > 0)) {
+    "a ridge penalty; compare such models with folds"
+  } else if (isTRUE(result$robust)) {
+    "robust errors or clusters; use the Wald tests of summary()"
+  } else if (isTRUE(result$sampling_weights)) {
+    "weights that are not frequencies; use robust = TRUE and the Wald tests of summary()"
+  }
+  if (!is.null(cause)) paste("likelihood-ratio tests, F tests, AIC and BIC do not hold with", cause)
+}
+
+check_likelihood <- function(fit, signal) {
+  if (!is.null(problem <- likelihood_problem(fit))) signal(problem, call. = FALSE)
+}
+
 vcov.parley_fit <- function(object, ...) object$covariance
 
 # As in the survival package, the observations of a Cox model are its events.
@@ -31,10 +48,12 @@ fitted.parley_model <- function(object, ...) {
 residuals.parley_model <- fitted.parley_model
 
 drop1.parley_fit <- function(object, scope, ...) {
+  check_likelihood(object, stop)
   stop("fit the model with term_tests = TRUE to get the tests of drop1", call. = FALSE)
 }
 
 logLik.parley_fit <- function(object, ...) {
+  check_likelihood(object, warning)
   result <- object$result
   # The residual variance of a linear model is a parameter too.
   parameters <- result$rows - result$residual_degrees + is_linear(object)
@@ -64,7 +83,7 @@ print.parley_fit <- function(x, digits = max(3, getOption("digits") - 3), ...) {
 summary.parley_fit <- function(object, ...) {
   terms <- object$result$terms
   test <- if (is_linear(object)) "t" else "z"
-  table <- cbind(terms$coefficient, terms$standard_error, terms$statistic, terms$p_value)
+  table <- cbind(coef(object), terms$standard_error, terms$statistic, terms$p_value)
   dimnames(table) <- list(terms$r_name, c("Estimate", "Std. Error", paste(test, "value"),
                                           sprintf("Pr(>|%s|)", test)))
   structure(list(coefficients = table, text = object$text), class = "summary.parley_fit")

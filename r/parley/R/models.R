@@ -24,6 +24,12 @@ write_model <- function(object, scratch) {
   folder
 }
 
+# Returns the formulas, filters and derived columns of the models that write_model has written.
+model_expressions <- function(scratch) {
+  unlist(lapply(list.files(scratch, "^fit[.]json$", full.names = TRUE, recursive = TRUE),
+                function(path) jsonlite::read_json(path)$provenance[c("formula", "where", "derive")]))
+}
+
 # As in glm and coxph, the default for a regression is the linear predictor.
 prediction_type <- function(object, type, horizon) {
   if (is.null(type)) {
@@ -72,7 +78,7 @@ predict.parley_model <- function(object, newdata, type = NULL, horizon = NULL, s
   data <- write_frames(site_frames(list(newdata = newdata)), scratch)
   output <- file.path(scratch, "predictions.csv")
   run_parley(c("predict", write_model(object, scratch),
-               paste(c(data, sprintf("site=%s", site)), collapse = ","), "--alone",
+               paste(c(data, sprintf("site=%s", site_name(site))), collapse = ","), "--alone",
                flag_words(list(type = if (!has_classes) type, horizon = horizon))), output)
   table <- utils::read.csv(output, check.names = FALSE, encoding = "UTF-8")
   if (!has_classes) return(stats::setNames(as.double(table$prediction), rownames(newdata)))

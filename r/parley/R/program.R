@@ -7,16 +7,27 @@
 ask_sites <- function(command, model, values, formula = ~ 1, used = character(), sites = NULL,
                       dataset = NULL, where = NULL, derive = list(), secure_sum = FALSE,
                       only = NULL, clients = NULL, set = NULL, dir = NULL, kit = NULL,
-                      flags = NULL, study = NULL) {
+                      flags = NULL, study = NULL, ...) {
+  refuse_arguments(...)
+  # R takes `data =` for an abbreviation of `dataset =`.
+  if (is.list(dataset) || is.null(sites) && any(grepl("[.]csv$", dataset))) {
+    stop("instead of data = d, write sites = split(d, d$site), or sites = d for one site",
+         call. = FALSE)
+  }
   if (length(derive) > 0 && (is.null(names(derive)) || any(names(derive) == ""))) {
     stop("derive must be a named list, such as list(bmi = ~ weight / height^2)", call. = FALSE)
   }
   scratch <- make_scratch()
   on.exit(unlink(scratch, recursive = TRUE))
-  where <- expression_text(where)
-  derive <- vapply(derive, function(x) expression_text(with_saved_models(x, scratch)), "")
+  where <- expression_text(tryCatch(where, error = function(e) {
+    stop(conditionMessage(e), "; a filter needs a tilde, as in where = ~ age >= 18", call. = FALSE)
+  }))
+  derive <- vapply(derive, function(x) {
+    expression_text(with_saved_models(without_packages(x), scratch))
+  }, "")
   is_formula <- inherits(model, "formula")
   if (is_formula) model <- r_text(with_saved_models(model, scratch))
+  validated <- if (inherits(model, "parley_model") && is.null(values$target)) model
   if (inherits(model, "parley_model")) model <- write_model(model, scratch)
   if (is.null(sites) || is.character(sites)) {
     places <- path.expand(as.character(sites))
@@ -24,11 +35,13 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
     sites <- named_frames(sites)
     check_frames(sites, formula, derive, where)
     sites <- site_frames(sites)
+    check_outcome_labels(sites, validated, names(derive), where)
     places <- write_frames(sites, scratch)
     used <- vapply(used, function(name) r_text(as.name(name)), "")
     has_contrasts <- command == "fit" && is.null(values$trees)
-    derive <- mark_strings(c(factor_columns(sites, formula, c(where, derive, used), has_contrasts),
-                             derive))
+    factors <- factor_columns(sites, formula, c(where, derive, used), has_contrasts,
+                              model_expressions(scratch), names(derive))
+    derive <- mark_strings(with_factors(derive, factors))
     where <- mark_strings(where)
     if (is_formula) model <- mark_strings(model)
   }
@@ -50,10 +63,32 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
     answer$saved <- read_model(source, json, scratch)
     answer$text <- strsplit(answer$result$text, "\n")[[1]]
   } else {
-    run_parley(c("describe", scratch), text <- file.path(scratch, "text"))
+    suppressWarnings(run_parley(c("describe", scratch), text <- file.path(scratch, "text")))
     answer$text <- readLines(text, encoding = "UTF-8")
   }
   answer
+}
+
+# Says what to write for the arguments of glm and coxph that this package lacks.
+refuse_arguments <- function(...) {
+  if (...length() == 0) return()
+  given <- as.list(substitute(list(...)))[-1]
+  name <- c(names(given), "")[1]
+  value <- r_text(given[[1]])
+  advice <- switch(name, subset = paste("; write where = ~", value),
+                   data = , newdata = paste("; write sites =", value),
+                   offset = sprintf("; add offset(%s) to the formula", value),
+                   na.action = "; incomplete rows are always left out")
+  stop("unused argument ", if (nzchar(name)) name else value, advice, call. = FALSE)
+}
+
+# Removes prefixes such as survival:: from the functions that the sites have built in.
+without_packages <- function(x) {
+  if (!is.call(x)) return(x)
+  if (identical(x[[1]], quote(`::`)) &&
+      as.character(x[[2]]) %in% c("base", "splines", "stats", "survival")) return(x[[3]])
+  for (i in seq_along(x)) if (is.call(x[[i]])) x[[i]] <- without_packages(x[[i]])
+  x
 }
 
 make_scratch <- function() {
@@ -77,12 +112,17 @@ connection_flags <- function(flags) {
 
 # Without `control`, an integer would keep its suffix L.
 r_text <- function(x) {
+  # In the C locale, deparse would escape the letters outside ASCII, which then match no level.
+  if (Sys.getlocale("LC_CTYPE") == "C") {
+    on.exit(Sys.setlocale("LC_CTYPE", "C"))
+    suppressWarnings(Sys.setlocale("LC_CTYPE", "C.UTF-8"))
+  }
   paste(trimws(deparse(x, width.cutoff = 500L, backtick = TRUE, control = NULL)), collapse = " ")
 }
 
 expression_text <- function(x) {
   if (is.null(x) || (is.character(x) && length(x) == 1 && !is.na(x))) return(x)
-  if (inherits(x, "formula") && length(x) == 2) return(r_text(x[[2]]))
+  if (inherits(x, "formula") && length(x) == 2) return(r_text(without_packages(x[[2]])))
   stop("where and each of derive must be a string or a one-sided formula, ",
        "such as ~ age >= 18", call. = FALSE)
 }
@@ -96,15 +136,25 @@ column_names <- function(x) {
   all.vars(x)
 }
 
+# `x` must be an argument of the caller. As in glm, it may also be a column's name without quotes.
 column_name <- function(x) {
+  argument <- substitute(x)
+  written <- eval.parent(call("substitute", argument))
+  x <- tryCatch(x, error = identity)
+  if (!is.null(x) && !is.character(x) && !inherits(x, "formula")) {
+    if (is.name(written)) return(as.character(written))
+    stop(sprintf("%s names a column of the sites: write %1$s = ~ x, ", r_text(argument)),
+         "and to compute it, add derive = list(x = ~ ...)",
+         if (inherits(x, "error")) sprintf(" (%s)", conditionMessage(x)), call. = FALSE)
+  }
   name <- column_names(x)
   if (length(name) > 1) stop("expected one column, but got ", toString(name), call. = FALSE)
   name
 }
 
-# Runs the program with its output in the file `output`, and passes on its events as they come.
-# Its other messages are the error, or warnings if it succeeds. Returns the name of the last run
-# that it submitted, or NULL.
+# Runs the program with its output in the file `output`, and passes on its events. Its other
+# messages are the error, or warnings if it succeeds. Warnings wait until it has ended, because a
+# handler may leave this function. Returns the name of the last run that it submitted, or NULL.
 run_parley <- function(words, output) {
   folder <- Sys.getenv("PARLEY_BIN")
   program <- if (nzchar(folder)) file.path(folder, "parley") else Sys.which("parley")
@@ -115,14 +165,14 @@ run_parley <- function(words, output) {
   command <- paste(shQuote(c(program, words)), collapse = " ")
   messages <- pipe(paste("exec", command, "2>&1 </dev/null >", shQuote(output)), "r")
   on.exit(close(messages))
-  errors <- character()
+  errors <- warnings <- character()
   run <- NULL
   while (length(line <- readLines(messages, 1, encoding = "UTF-8")) > 0) {
     event <- parse_event(line)
     if (is.null(event)) {
       errors <- c(errors, line)
     } else if (event$event == "warning") {
-      warning(event$message, call. = FALSE)
+      warnings <- c(warnings, event$message)
     } else if (event$event == "submitted") {
       run <- event$run
     } else {
@@ -130,12 +180,21 @@ run_parley <- function(words, output) {
     }
   }
   on.exit()
-  if (close(messages) != 0) {
+  failed <- close(messages) != 0
+  if (!failed) warnings <- c(warnings, plain_warnings(errors))
+  for (text in unique(warnings)) warning(text, call. = FALSE, domain = NA)
+  if (failed) {
     stop(if (length(errors) > 0) paste(errors, collapse = "\n") else "parley was killed",
          call. = FALSE, domain = NA)
   }
-  for (line in errors) warning(sub(".*/newdata[.]csv: ", "", line), call. = FALSE, domain = NA)
   invisible(run)
+}
+
+# Returns the warnings in lines of standard error, without the log's times and temporary paths.
+plain_warnings <- function(lines) {
+  lines <- grep("^([0-9-]+ [0-9:.]+ I |$)", lines, value = TRUE, invert = TRUE)
+  lines <- sub("csv:FILE,site=NAME", "site = \"NAME\"", lines, fixed = TRUE)
+  sub("^([0-9-]+ [0-9:.]+ W |[Ww]arning: )?(.*/newdata[.]csv: )?", "", lines)
 }
 
 # Returns the event in a line of `--events`, or NULL if the line is plain text.

@@ -13,7 +13,8 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
            term_tests = FALSE, hazards_test = NULL, secure_sum = FALSE,
            only = NULL, clients = NULL, set = NULL, dir = NULL, kit = NULL,
            flags = NULL, study = NULL, cluster = NULL, horizon = NULL,
-           lacking = NULL, folds = NULL, tune = list())
+           lacking = NULL, folds = NULL, tune = list(),
+           intercept_per_site = FALSE, ...)
 }
 \arguments{
   \item{formula}{The model. With \code{Surv()}, it is a Cox regression.}
@@ -27,10 +28,10 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
   \item{dataset}{The name of the data set that a queue's sites offer.}
   \item{where}{The rows to use, as a one-sided formula such as
     \code{~ age >= 18}, or as a string.}
-  \item{derive}{A named list of new columns, each in the form of \code{where}.
+  \item{derive}{A named list of new or replaced columns, each in the form of \code{where}.
     They may use an earlier model, as in
     \code{list(ps = ~ predict(fit, type = "response"))}.}
-  \item{weights}{The column with the rows' weights, as \code{~ w} or
+  \item{weights}{The column with the rows' weights, as \code{w}, \code{~ w} or
     \code{"w"}.}
   \item{robust}{Whether to use sandwich standard errors.}
   \item{cluster}{A column, such as a patient ID, for sandwich standard errors
@@ -42,6 +43,10 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
     leave out each site in turn.}
   \item{tune}{With \code{folds}, a named list of values to choose from, such as
     \code{list(local.newton.ridge = c(0, 0.1))}.}
+  \item{intercept_per_site}{Whether each site has its own intercept, which its
+    predictions use too.}
+  \item{...}{Not used. For the \code{data} and \code{subset} of \code{glm}, write
+    \code{sites} and \code{where}.}
   \item{by_site}{Whether to add each site's estimates and their meta-analysis.}
   \item{term_tests}{Whether to test each term, as \code{drop1} does.}
   \item{hazards_test}{\code{"identity"} or \code{"log"}, to test for
@@ -64,8 +69,9 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
   can name only the sites' columns, and no variables or functions of the R
   session, except in \code{predict()}. Rows that lack a variable of the formula are left out. All factors
   get treatment contrasts, with a warning if R would use others, as it does for
-  an ordered factor. Merged categories, sites that were left out and doubts about
-  the data are warnings too.
+  an ordered factor. All warnings and cautions of the program are warnings too.
+  The prefixes \code{base::}, \code{splines::}, \code{stats::} and
+  \code{survival::} are ignored.
 
   Data frames keep their types, missing values and levels. A \code{Date} or
   \code{POSIXct} counts in days, and so does the difference of two; write
@@ -80,7 +86,10 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
   \code{glance} of \pkg{broom}. Given one model, \code{anova} asks the sites for
   a fit of it and of each smaller one; if it cannot find the data frames, give
   them as \code{sites}. The intervals are Wald's, as in
-  \code{confint.default}; those of a linear model use Student's t.
+  \code{confint.default}; those of a linear model use Student's t. A coefficient
+  that only a ridge penalty determines is \code{NA}. With a penalty, robust errors
+  or weights that are not frequencies, \code{anova} refuses the fit, and
+  \code{logLik}, \code{AIC} and \code{glance} warn.
 
   Its element \code{result} has the output of \command{parley fit --json},
   including \code{term_tests}, \code{hazards_tests}, \code{terms$by_site},

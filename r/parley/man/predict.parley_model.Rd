@@ -14,9 +14,11 @@
   \item{type}{\code{"link"} or \code{"lp"}, which is the default for a
     regression, or \code{"response"} or \code{"risk"}, the default for trees. Those
     of a Cox model are relative to an average row of all sites.}
-  \item{horizon}{For a Cox model, predict the risk of an event by this time. The
+  \item{horizon}{For a Cox model, predict the risk of an event by this time, in
+    the row's stratum. The
     model must have been fitted with it too.}
-  \item{site}{The name of the rows' site, if the formula has \code{site()}.}
+  \item{site}{The name of the rows' site, if the formula has \code{site()} or the
+    model has \code{intercept_per_site}.}
   \item{...}{Not used. There are no standard errors or intervals.}
 }
 \value{

@@ -55,12 +55,71 @@ stopifnot(grepl("have changed", error_of(anova(linear, sites = lapply(sites, tra
           grepl("one value", error_of(predict(linear, births, site = births$site))))
 same_table(anova(update(linear, . ~ age), linear), anova(update(pooled, . ~ age), pooled))
 
+warnings_of <- function(code) {
+  said <- character()
+  withCallingHandlers(code, warning = function(w) {
+    said <<- c(said, conditionMessage(w))
+    invokeRestart("muffleWarning")
+  })
+  said
+}
+
+# A factor may be replaced, and new data may lack its levels, reorder them or add to them.
+wards <- transform(complete, ward = factor(site))
+turned <- parley_fit(low ~ race + age, wards, binomial, where = ~ ward != "a",
+                     derive = list(race = ~ stats::relevel(race, "white")))
+reference <- glm(low ~ race + age, binomial, transform(wards, race = relevel(race, "white")),
+                 subset = ward != "a", control = exact)
+same(coef(turned), coef(reference))
+new <- transform(subset(wards, race != "white"), race = factor(race, c("black", "NA")), ward = "d")
+same(measure(parley_validate(turned, new), "predicted"), mean(predict(reference, new, "response")))
+said <- warnings_of(updated <- parley_fit(low ~ race + offset(lp), new, binomial, where = ~ race != "white",
+                                          derive = list(lp = ~ stats::predict(turned))))
+same(coef(updated), coef(glm(low ~ race, binomial, new, offset = predict(reference, new))))
+renamed <- transform(new, low = sub("low", "small", low))
+stopifnot(sum(grepl("no site has the level white", said)) == 1,
+          grepl("small", error_of(parley_validate(turned, renamed))),
+          grepl("small", error_of(parley_validate(update(turned, low == "low" ~ .), renamed))))
+
+# Calls in the style of glm work, or say what to write.
+weighted <- parley_fit(low ~ splines::ns(age, df = 2), complete, binomial, weights = w,
+                       derive = list(w = ~ lwt / 100))
+stopifnot(grepl("sites = split", error_of(parley_fit(low ~ age, binomial, data = births))),
+          grepl("where = ~ age > 20", error_of(parley_trees(bwt ~ age, sites, subset = age > 20))),
+          grepl("derive", error_of(parley_fit(bwt ~ age, sites, weights = 1 / lwt))),
+          grepl("not frequencies", error_of(anova(weighted))),
+          sum(grepl("AIC", warnings_of(AIC(weighted)))) == 1)
+
+# Only the penalty determines the effect of a column that is constant at each site.
+said <- warnings_of(ridge <- parley_fit(low ~ age + I(site == "a"), sites, binomial,
+                                        intercept_per_site = TRUE, set = "local.newton.ridge=0.01"))
+last <- length(coef(ridge))
+stopifnot(any(grepl("ridge", said)), !anyDuplicated(said),
+          is.na(c(coef(summary(ridge))[last, ], confint(ridge)[last, ])))
+own <- parley_fit(low ~ age + smoke, sites, binomial, intercept_per_site = TRUE)
+reference <- glm(low ~ site + age + smoke, binomial, births, control = exact)
+same(anova(own)[-1, 1:4], anova(reference)[-(1:2), 1:4])
+same(predict(own, sites$b, site = "b"), predict(reference, sites$b))
+
+# Returns the lines of a plot's PDF file.
+drawn <- function(x) {
+  pdf(file <- tempfile(), compress = FALSE, useKerning = FALSE)
+  plot(x)
+  dev.off()
+  readLines(file, encoding = "latin1")
+}
+rare <- parley_describe(data.frame(days = 1:4000 %% 100 + 1, ill = 1:4000 %% 301 == 0), "days",
+                        target = "ill", time = "days", times = 50, min_rows = 1)
+ridge$result$terms$r_name[last - 1] <- strrep("long_name_", 12)
+stopifnot(sum(grepl("[(](2040|0.9980?)[)]", drawn(rare))) == 2, any(grepl("no estimate", drawn(ridge))),
+          !any(grepl(" -[0-9.]+ [0-9.]+ Tm", drawn(ridge))))
+
 lung$site <- rep_len(1:2, nrow(lung))
 halves <- split(lung, lung$site)
-cox <- parley_fit(Surv(time, status == 2) ~ age + sex, halves, horizon = 365)
+cox <- parley_fit(survival::Surv(time, status == 2) ~ age + sex, halves, horizon = 365)
 stratified <- coxph(Surv(time, status == 2) ~ age + sex + strata(site), lung)
 same_table(anova(cox), anova(stratified))
-stopifnot(grepl("strata", error_of(anova(update(cox, . ~ age + strata(sex)), cox))))
+stopifnot(grepl("strata", error_of(anova(update(cox, . ~ age + survival::strata(sex)), cox))))
 single <- update(cox, sites = lung)
 same(predict(single, lung[1:9, ], horizon = 365),
      1 - c(summary(survfit(update(stratified, . ~ age + sex), lung[1:9, ]), times = 365)$surv))
