@@ -103,7 +103,7 @@ function survivalChart(into, survival) {
             line("low", {fill: "+1", backgroundColor: `rgba(${rgb(color).join()}, 0.14)`}), line("high")];
   });
   const lowest = Math.min(...datasets.flatMap(({data}) => data.map(({y}) => y ?? 1)));
-  const names = curves.map(({group}) => wrapLines(group));
+  const names = curves.map(({group}) => wrapLines(survival.by === "" ? group : `${survival.by}: ${group}`));
   const below = (names.flat().length + curves.length + 1) * AT_RISK_LINE;
   canvas.parentElement.style.height = `${320 + below}px`;
   box.append(...survival.medians ? [textTable(survival.medians)] : [],
