@@ -41,6 +41,10 @@ std::string TableOneColumns(const TextTable& table,
     if (i == 2 || (i > 2 && table[i][0] != table[i - 1][0])) {
       shown.emplace_back(columns.size() + 1)[0] = table[i][0];
     }
+    // The bounds of uncertain quartiles may all be in other columns.
+    if (absl::c_all_of(columns,
+                       [&](size_t column) { return table[i][column].empty(); }))
+      continue;
     shown.push_back({i == 0 ? "" : i == 1 ? table[i][0] : "  " + table[i][1]});
     for (const size_t column : columns)
       shown.back().push_back(table[i][column]);

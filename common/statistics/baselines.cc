@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "common/data/spelling.h"
 #include "common/expressions/formula.h"
 #include "common/statistics/distributions.h"
 #include "common/statistics/provenance.h"
@@ -36,6 +37,7 @@ class BaselineBuilder {
         one.add_stratum(std::string(value));
       Fill(sums, one);
       where = " in stratum " + absl::StrJoin(one.stratum(), "/");
+      names_.push_back(absl::StrJoin(one.stratum(), "/"));
     }
     if (FewAreAtRisk(sums[kAtRisk], sums[kRows]))
       few_.push_back(absl::StrCat(Count(sums[kAtRisk]), " of ",
@@ -63,13 +65,16 @@ class BaselineBuilder {
     if (result_.rows() < fit_.rows()) {
       Caution("the baseline hazard at time ", horizon_, " uses only ",
               result_.rows(), " of the ", fit_.rows(),
-              " rows, because the follow-up of the others' site or stratum "
-              "ends earlier",
+              " rows, and may not hold for the others. The follow-up of their "
+              "site or stratum does not include that time",
               result_.strata().empty()
                   ? ""
                   : ", or their stratum is too small at their site; a stratum "
                     "without a baseline gets no risk");
     }
+    if (const std::string doubt = DoubtSpellings("the strata", names_);
+        !doubt.empty())
+      Caution(doubt, ", and have separate baselines at time ", horizon_);
     if (!result_.has_at_risk()) {
       Caution("a site runs Parley 0.5, so the baseline hazard at time ",
               horizon_,
@@ -82,11 +87,11 @@ class BaselineBuilder {
               " are unreliable, because few rows are still at risk then (",
               SiteNames(few_), "); choose an earlier horizon");
     } else if (total_[kRowsWithFewAtRisk] > total_[kRows] / 4) {
-      Caution("risks by time ", horizon_,
-              " are unreliable, because few of the ", result_.at_risk(),
-              " rows that are still at risk then are at sites that have ",
-              Count(total_[kRowsWithFewAtRisk]),
-              " of the rows; choose an earlier horizon");
+      Caution("risks by time ", horizon_, " are unreliable, because ",
+              Count(total_[kRowsWithFewAtRisk]), " of the ", result_.rows(),
+              " rows are in sites or strata that have few still at risk then "
+              "(all have ",
+              result_.at_risk(), " together); choose an earlier horizon");
     }
     // The hazards' coefficient of variation must also exceed 0.1.
     if (degrees_ >= 1 && degrees_ <= fit_.rows() &&
@@ -96,7 +101,8 @@ class BaselineBuilder {
               ", so a predicted risk is their average and may be far from a "
               "site's own; for those, add "
               "strata(hospital) with a column that names the site, such as the "
-              "derived column hospital = site()");
+              "derived column hospital = site(), which needs a fit without a "
+              "secure sum");
     }
     return result_;
   }
@@ -125,7 +131,8 @@ class BaselineBuilder {
   const double horizon_, origin_;
   BaselineSums total_;
   double dispersion_ = 0, degrees_ = 0;
-  std::vector<std::string> few_;  // The strata with few rows at risk.
+  std::vector<std::string> names_;  // Of all strata.
+  std::vector<std::string> few_;    // The strata with few rows at risk.
   v1::BaselineHazard result_;
 };
 

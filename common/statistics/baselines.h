@@ -31,7 +31,7 @@ struct BaselineSums {
     kSumsOfOlderClients,
     kRiskTimesHazard = kSumsOfOlderClients,
     kSites,
-    kEvents,
+    kEvents,  // Their effective number: H² over its variance, rounded.
     kAtRisk,
     kRowsWithFewAtRisk,  // kRows, if FewAreAtRisk at the site.
     kSums

@@ -21,6 +21,7 @@ constexpr char kFitTexts[] = "fit:texts";
 constexpr std::pair<const char*, std::vector<double> Derivatives::*>
     kFitLists[] = {{"fit:extras", &Derivatives::extras},
                    {"fit:site_effects", &Derivatives::site_effects},
+                   {"fit:fractional", &Derivatives::fractional},
                    {"fit:treatment", &Derivatives::treatment}};
 constexpr size_t kFitCountsSize = 5;
 constexpr int64_t kFitScalars = 3;       // The reals before the gradient.

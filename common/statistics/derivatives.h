@@ -83,6 +83,8 @@ struct Derivatives {
   std::vector<double> extras = {};
   // The answers to the fields of FitQuestion with these names.
   std::vector<double> site_effects = {}, treatment = {};
+  // With site_effects and weights: the sites with a weight that is not whole.
+  std::vector<double> fractional = {};
   std::vector<int64_t> texts = {};  // A sketch, as in set_sketch.h.
 
   // Returns `weighted`, or what it would be without either.

@@ -266,6 +266,11 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
   }
   if (newton.intercept_per_site() && sites_are_current)
     add(v1::FitJob::INTERCEPTS, 0);
+  if (newton.intercept_per_site() && !sites_are_current) {
+    fit.add_cautions(
+        "a site runs Parley 0.5 or earlier, so all sites will predict with "
+        "their mean intercept");
+  }
   if (newton.ridge() > 0) {
     v1::NewtonState unpenalized = state;
     unpenalized.set_partial(true);

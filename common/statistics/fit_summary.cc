@@ -149,7 +149,8 @@ std::vector<std::string> InferenceCautions(const v1::Fit& fit) {
     if (!term.failure().empty()) penalized.push_back(term.name());
     const v1::MetaAnalysis& meta = term.meta_analysis();
     if ((!term.intercept() || HasOnlyAnIntercept(fit)) &&
-        meta.sites() < kFewSites && meta.i_squared() > 0.5)
+        meta.sites() < kFewSites && meta.i_squared() > 0.5 &&
+        meta.q_p_value() < 0.05)
       heterogeneous.push_back(term.name());
   }
   if (!penalized.empty()) {
@@ -509,7 +510,8 @@ class SummaryBuilder {
     summary_.sections.push_back(
         {"Baseline hazard", std::move(table),
          has_strata || StrataWithinSites(fit_.formula()).empty()
-             ? "It is averaged over the sites. A row's risk is 1 - survival ^ "
+             ? "Each line is an average over the sites that have its rows. A "
+               "row's risk is 1 - survival ^ "
                "exp(link), where link is the prediction of that type. "
                "It is also 1 - exp(-exp(log hazard at 0 + s)), where s is the "
                "sum of the row's terms times their coefficients, plus any "

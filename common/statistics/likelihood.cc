@@ -449,7 +449,8 @@ std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
   const auto sums_of = [&](const std::vector<int64_t>& stratum,
                            double horizon) {
     BaselineSums sums;
-    double hazard = 0;
+    double hazard = 0, variance = 0, events = 0, last_event = 0,
+           last_censoring = 0;
     bool has_begun = false, lasts = false;
     for (const int64_t i : stratum) {
       const bool entered = !shape_.entry || entries_[i] < horizon;
@@ -458,9 +459,15 @@ std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
       sums[kAtRisk] += entered && times_[i] >= horizon;
       if (times_[i] > horizon) continue;
       hazard += steps[i];
-      sums[kEvents] += rows_.target[i];
+      variance += steps[i] * steps[i];
+      events += rows_.target[i];
+      double& last = rows_.target[i] == 1 ? last_event : last_censoring;
+      last = std::max(last, times_[i]);
     }
-    if (!has_begun || !lasts) return BaselineSums();
+    // Leaving out a stratum whose rows have died would lower the average risk.
+    const bool has_died_out = last_event > last_censoring &&
+                              2 * events > static_cast<double>(stratum.size());
+    if (!has_begun || !(lasts || has_died_out)) return BaselineSums();
     for (const int64_t i : stratum) {
       const double ratio = std::exp(scores[i]);
       const double risk = -std::expm1(-hazard * ratio);
@@ -471,6 +478,7 @@ std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
     sums[kRows] = static_cast<double>(stratum.size());
     sums[kRiskTimesHazard] = sums[kRisk] * hazard / at_origin;
     sums[kSites] = 1;
+    if (variance > 0) sums[kEvents] = std::round(hazard * hazard / variance);
     if (FewAreAtRisk(sums[kAtRisk], sums[kRows]))
       sums[kRowsWithFewAtRisk] = sums[kRows];
     return sums;

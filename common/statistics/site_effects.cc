@@ -136,6 +136,15 @@ std::vector<double> TreatmentSums(const FitShape& shape,
   return sums;
 }
 
+bool HasFractionalWeights(const FitShape& shape, const Batch<double>& rows) {
+  for (int64_t i = 0; i < rows.rows; ++i) {
+    if (std::fmod(rows.dense[(i + 1) * rows.features - shape.auxiliary()], 1) !=
+        0)
+      return true;
+  }
+  return false;
+}
+
 // This is Pearson's test for a table with two rows. The floor equals a
 // standardized difference of 0.1 between two sites of equal size.
 bool SharesDiffer(double explained, double effective_rows, double cells) {
@@ -148,20 +157,20 @@ void CheckSiteEffects(const v1::RunConfig& config, const FitDesign& design,
                       const Derivatives& at, const NewtonSolution& solution,
                       v1::Fit& fit) {
   const WeightsOrigin origin = WeightsOriginOf(config, design);
-  const auto is_whole = [](double x) { return x == std::floor(x); };
+  const bool fractional = at.fractional.empty()
+                              ? std::fmod(at.sums().weights, 1) != 0
+                              : at.fractional[0] > 0;
   // A linear regression's weights may be inverse variances.
   fit.set_sampling_weights(
       origin.predicted ||
-      (design.shape.weights && design.shape.family != Family::kLinear &&
-       !(is_whole(at.sums().weights) &&
-         (is_whole(at.sums().events) || !is_whole(at.events)))));
+      (fractional && design.shape.family != Family::kLinear));
   if (at.uniform_sites > 0) {
     fit.add_cautions(
         absl::StrCat("at ", at.uniform_sites,
                      " of the sites, all rows have the same outcome, so they "
                      "add nothing to the coefficients. In a propensity "
                      "model, those rows have nobody to be compared with; leave "
-                     "such sites out"));
+                     "out those sites, which parley describe shows"));
   }
   if (const auto names = ConfoundedTerms(design, at, solution, fit);
       !names.empty()) {

@@ -33,6 +33,9 @@ std::vector<double> SiteEffectSums(const Derivatives& own);
 std::vector<double> TreatmentSums(const FitShape& shape,
                                   const Batch<double>& rows, int feature);
 
+// Returns whether any of the rows' weights is not a whole number.
+bool HasFractionalWeights(const FitShape& shape, const Batch<double>& rows);
+
 // Returns whether a group's weighted share differs between `cells` sites or
 // strata, which explain the part `explained` of its indicator's variance.
 bool SharesDiffer(double explained, double effective_rows, double cells);
@@ -42,7 +45,7 @@ inline constexpr char kUnbalancedSites[] =
     "If these are propensity weights, the estimated effect can be biased; fit "
     "the propensity model with "
     "local.newton.intercept_per_site, and with any strata of the outcome model "
-    "as terms";
+    "as terms, and leave out any site that has only one of the groups";
 
 // Adds to fit.cautions, and sets fit.sampling_weights. `at` is the sum of the
 // sites' answers at the solution.

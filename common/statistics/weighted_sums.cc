@@ -147,17 +147,28 @@ void AddContrasts(const v1::DescribeQuestion& question,
     const auto sum_of = [&](int group, size_t offset) {
       return sums[PlaceOfWeightedClass(question, group) + offset].ToDouble();
     };
-    double weight = 0, sum = 0;
+    double weight = 0, squares = 0, sum = 0;
     for (int i = 0; i < question.classes_size(); ++i) {
       weight += sum_of(i, present + kSumOfW);
       sum += sum_of(i, place + total);
+      squares += sum_of(i, present + kSumOfWW);
     }
-    for (int i = 0; weight > 0 && i < question.classes_size(); ++i) {
+    for (int i = 0; i < question.classes_size(); ++i) {
       const double own = sum_of(i, present + kSumOfW);
       ExactSum* const out = &sums[PlaceOfContrast(
           question, PlaceOfWeightedClass(question, i) + place)];
-      out[0].Add(own * (1 - own / weight));
-      out[1].Add(sum_of(i, place + total) - sum * (own / weight));
+      const double rest = weight - own, own_sum = sum_of(i, place + total),
+                   own_squares = sum_of(i, present + kSumOfWW);
+      const double d = own_sum / own - (sum - own_sum) / rest;
+      const double k = 1 / (own_squares / (own * own) +
+                            (squares - own_squares) / (rest * rest));
+      if (!(own > 0 && rest > 1e-6 * weight) ||
+          !std::isfinite(weight * d + k * d * d))
+        continue;
+      out[kSumOfH].Add(own * (rest / weight));
+      out[kSumOfHD].Add(own * (rest / weight) * d);
+      out[kSumOfK].Add(k);
+      out[kSumOfKDD].Add(k * d * d);
     }
   };
   size_t place = 0;
@@ -182,7 +193,8 @@ size_t PlaceOfWeightedClass(const v1::DescribeQuestion& question, int index) {
 size_t PlaceOfContrast(const v1::DescribeQuestion& question,
                        size_t cell_place) {
   return PlaceOfWeightedClass(question, std::max(question.classes_size(), 1)) +
-         (cell_place - PlaceOfWeightedClass(question, 0)) / kSumsOfCell * 2;
+         (cell_place - PlaceOfWeightedClass(question, 0)) / kSumsOfCell *
+             kSumsOfContrast;
 }
 
 size_t NumberOfWeightedSums(const v1::DescribeQuestion& question) {

@@ -29,9 +29,11 @@ enum WeightedSum {
 
 // Returns the place of a class's first cell.
 size_t PlaceOfWeightedClass(const v1::DescribeQuestion& question, int index);
-// With DescribeQuestion.contrasts, the cells are followed by two sums for each:
-// h, and h times the difference between the weighted means of its class and of
-// the site's other classes. If their weights are A and B, h is AB / (A + B).
+// With DescribeQuestion.contrasts, the cells are followed by these sums for
+// each. At a site, d is the difference between the weighted means of the cell's
+// class and of the other classes. h is AB / (A + B) for their weights A and B,
+// and k is the same for their effective rows.
+enum ContrastSum { kSumOfH, kSumOfHD, kSumOfK, kSumOfKDD, kSumsOfContrast };
 size_t PlaceOfContrast(const v1::DescribeQuestion& question, size_t cell_place);
 size_t NumberOfWeightedSums(const v1::DescribeQuestion& question);
 

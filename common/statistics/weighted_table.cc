@@ -10,6 +10,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/statistics/distributions.h"
 #include "common/statistics/provenance.h"
 #include "common/statistics/site_effects.h"
 #include "common/statistics/weighted_sums.h"
@@ -23,8 +24,9 @@ constexpr double kBalanced = 0.1;
 // A numeric column or a category's indicator in one group. NaN is withheld.
 struct BalanceMoments {
   double mean = NAN, variance = NAN, weighted_mean = NAN, weighted_sd = NAN;
-  double within =
-      NAN;  // Its difference from the other groups within the sites.
+  // Of its differences from the other groups within the sites: the mean, the
+  // mean square, and the precision for a variance of 1.
+  double within = NAN, within_squared = NAN, precision = NAN;
 };
 
 double PooledDeviation(const std::vector<BalanceMoments>& groups) {
@@ -54,6 +56,19 @@ double DifferenceWithinSites(const std::vector<BalanceMoments>& groups) {
   }
   return (groups.size() == 2 ? groups[1].within : largest) /
          PooledDeviation(groups);
+}
+
+// Opposite differences at two sites cancel in their mean, but not in an effect.
+// The level is low, because a table has many lines.
+bool IsUnbalancedAtSomeSite(const std::vector<BalanceMoments>& groups,
+                            int64_t sites) {
+  return absl::c_any_of(groups, [&](const BalanceMoments& group) {
+    const double smd =
+        std::sqrt(group.within_squared) / PooledDeviation(groups);
+    return std::isfinite(smd) && smd > kBalanced &&
+           ChiSquaredTail(smd * smd * group.precision,
+                          static_cast<double>(sites)) < 0.001;
+  });
 }
 
 class WeightedTableWriter {
@@ -126,8 +141,8 @@ class WeightedTableWriter {
                : CellWeights{0, NAN, NAN};
   }
 
-  // Returns one of the two sums of a cell's contrast, or NaN.
-  double Contrast(const Group& group, size_t place, int index) const {
+  // Returns one of the sums of a cell's contrast, or NaN.
+  double Contrast(const Group& group, size_t place, ContrastSum index) const {
     if (!question_.contrasts()) return NAN;
     return sum_
         .products[PlaceOfContrast(question_,
@@ -146,7 +161,7 @@ class WeightedTableWriter {
     return absl::c_any_of(groups_, [&](const Group& group) {
       const double own = group.sums[kSumOfW].ToDouble();
       return SharesDiffer(
-          1 - Contrast(group, 0, 0) / (own * (1 - own / all.sum)),
+          1 - Contrast(group, 0, kSumOfH) / (own * (1 - own / all.sum)),
           all.effective_rows(), static_cast<double>(sites_));
     });
   }
@@ -241,8 +256,11 @@ class WeightedTableWriter {
                              : std::vector{Numbers(group, column, place)};
       for (size_t i = 0; i < lines.size(); ++i) {
         const size_t cell = categorical ? place + (i + 1) * kSumsOfCell : place;
-        lines[i].emplace_back(found[i]).within =
-            Contrast(group, cell, 1) / Contrast(group, cell, 0);
+        BalanceMoments& one = lines[i].emplace_back(found[i]);
+        one.within =
+            Contrast(group, cell, kSumOfHD) / Contrast(group, cell, kSumOfH);
+        one.precision = Contrast(group, cell, kSumOfK);
+        one.within_squared = Contrast(group, cell, kSumOfKDD) / one.precision;
       }
     }
     for (int i = 0; i < std::ssize(lines); ++i) {
@@ -284,7 +302,8 @@ class WeightedTableWriter {
       const double smd = ungrouped_ > 0 ? NAN : DifferenceWithinSites(groups);
       named.Set("within", smd);
       lines_.back().push_back(DecimalsOrDash(smd, 3));
-      if (std::abs(smd) > kBalanced &&
+      if ((std::abs(smd) > kBalanced ||
+           IsUnbalancedAtSomeSite(groups, sites_)) &&
           !absl::c_linear_search(unbalanced_, shown.name))
         unbalanced_.push_back(shown.name);
     }
@@ -308,11 +327,12 @@ class WeightedTableWriter {
           " still differs between the sites. ", kUnbalancedSites, "."));
     }
     if (unbalanced_.empty()) return;
-    notes.push_back(
-        absl::StrCat("Caution: within the sites, the weights do not balance ",
-                     SiteNames(unbalanced_), " (SMD above ", kBalanced,
-                     "). Improve the propensity model, or adjust the outcome "
-                     "model for these columns."));
+    notes.push_back(absl::StrCat(
+        "Caution: within the sites, the weights do not balance ",
+        SiteNames(unbalanced_), " (SMD above ", kBalanced,
+        " on average, or at single sites). Adjust the outcome model for these "
+        "columns, or improve the propensity model; without a secure sum, it "
+        "can have their interactions with site()."));
   }
 
   std::vector<std::string> Notes(int64_t zeros) const {

@@ -140,7 +140,7 @@ void AddDroppedColumns(const AppliedSurvey& survey,
       dropped.set_reason("data.prepare does not list it, and has no auto {}");
     }
   }
-  provenance.mutable_warnings()->Assign(notes.begin(), notes.end());
+  provenance.mutable_warnings()->Add(notes.begin(), notes.end());
 }
 
 // Returns the categories of a column if all that sites report had a feature.

@@ -76,6 +76,28 @@ class UnequalSites(QuerySitesCase):
             self.assertIn("--robust", self.warnings)
             self.assertEqual([test["p_value"] for test in fit["term_tests"]], [None, None])
 
+    def test_opposite_imbalances_do_not_cancel(self):
+        for name, sign in (("a", 1), ("b", -1)):
+            self.write(f"{name}.csv", "x,t,w\n" + "".join(
+                f"{i % 11 + sign * 2 * (i % 2)},{i % 2},0.5\n" for i in range(440)))
+        table = self.result("describe a.csv b.csv --by t --weights w")["weighted"]
+        self.close([table["balance"][0]["within"]], [0])
+        self.assertIn("do not balance x", self.warnings)
+        # These weights have a whole sum, but are no frequencies.
+        fit = self.result("fit t~x --family binomial a.csv --weights w --term-tests")
+        self.assertIsNone(fit["term_tests"][0]["p_value"])
+
+    def test_follow_up_that_depends_on_the_risk(self):
+        for name, step in (("a", 0.1), ("b", 1)):
+            self.write(f"{name}.csv", "x,t,e\n" + "".join(
+                f"{i % 7},{step * i},1\n" for i in range(1, 200)))
+        fit = self.result("fit Surv(t,e)~x a.csv b.csv --horizon 50")
+        self.assertEqual(fit["baselines"][0]["rows"], 398)
+        self.assertIn("hazards differ", self.warnings)
+        self.result("validate Surv(pmin(months,end),died&months<end)~1-exp(-50*rate) north.csv "
+                    "--derive end=ifelse(rate>0.015&age%%3>0,1,999) --horizon 50")
+        self.assertIn("censoring depends", self.warnings)
+
     def test_only_a_site_reads_its_intercept(self):
         clients = {name: self.connect(name) for name in SITES}
         at = f"{self.address} --dataset cohort --secure-sum"
@@ -128,6 +150,8 @@ class UnequalSites(QuerySitesCase):
         self.assertIn("hazards differ at time 40", self.warnings)
         self.assertIn(f"at risk then ({found[1]['strata'][0]['at_risk']} of",
                       self.parley("predict pooled west.csv --horizon 170"))
+        self.result("fit age~r north.csv --derive r=predict('pooled',horizon=170)")
+        self.assertIn("at risk then", self.warnings)
         self.assertIn("too small or too many", self.parley(
             "fit Surv(months,died)~hormon+strata(age,smoker) west.csv --horizon 40", 1))
 
@@ -173,12 +197,21 @@ class UnequalSites(QuerySitesCase):
             for words in (f"predict {model}", f"evaluate {model}", f"validate {model}",
                           f"describe --derive p=predict('{model}')"):
                 self.assertIn("not finished", self.parley(f"{words} west.csv", 1), words)
+        # Parley 0.5 did not mark the file.
+        model = self.cwd / "runs/fit-1/model.safetensors"
+        model.write_bytes(model.read_bytes().replace(b"parley.unfinished", b"parley.irrelevant"))
+        self.assertIn("not finished", self.parley(f"predict {model} west.csv", 1))
 
     def test_a_validation_refuses_an_unknown_label(self):
         self.parley("fit factor(smoker,levels=c('yes','no'))~treatment --family binomial north.csv "
                     "--dir m")
         self.write("a.csv", self.read("west.csv").replace("yes", "daily"))
         self.assertIn("daily", self.parley("validate m a.csv", 1))
+        self.parley("fit Surv(months,factor(smoker,levels=c('yes','no'))=='yes')~age north.csv "
+                    "--dir cox")
+        self.assertIn("daily", self.parley("validate cox a.csv", 1))
+        self.assertEqual(self.result("validate cox west.csv")["validation"]["measures"][1]["estimate"],
+                         self.read("west.csv").count("yes"))
         self.write("a.csv", self.read("west.csv").replace("new", "novel"))
         self.result("validate m north.csv a.csv")
         self.assertIn("rows at a are not validated", self.warnings)

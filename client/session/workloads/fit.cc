@@ -107,7 +107,11 @@ class FitSumTrainer final : public SumTrainer {
                                       : likelihood_.ValueAt(coefficients);
     if (question.saturated())
       derivatives.extras = {likelihood_.saturated_log_likelihood()};
-    if (question.site_effects())
+    if (question.site_effects() && shape_.weights)
+      derivatives.fractional = {
+          HasFractionalWeights(shape_, rows_.All()) ? 1.0 : 0.0};
+    if (question.site_effects() &&
+        shape_.intercept == FitShape::Intercept::kCommon)
       derivatives.site_effects = SiteEffectSums(derivatives);
     if (question.has_treatment())
       derivatives.treatment = TreatmentSums(
@@ -138,8 +142,7 @@ class FitSumTrainer final : public SumTrainer {
  private:
   bool MayAnswer(const v1::FitQuestion& question) const {
     return question.requests_size() <= shape_.requests &&
-           (!question.site_effects() ||
-            shape_.intercept == FitShape::Intercept::kCommon) &&
+
            (!question.has_treatment() ||
             treatment_ == static_cast<int>(question.treatment())) &&
            std::ranges::all_of(question.requests(), [this](const auto& one) {

@@ -117,8 +117,11 @@ void CheckSiteCalls(const v1::RunConfig& config, Complaints& complaints) {
   } else if (config.privacy().has_secure_sum()) {
     complaints.Incompatible(
         path, "privacy.secure_sum",
-        "it would reveal a site's own sums; to adjust a fit for the site, set "
-        "local.newton.intercept_per_site",
+        config.model().has_cox()
+            ? "it would reveal a site's own sums, and a Cox model compares the "
+              "rows within each site in any case"
+            : "it would reveal a site's own sums; to adjust a fit for the "
+              "site, set local.newton.intercept_per_site",
         "with site()");
   }
 }

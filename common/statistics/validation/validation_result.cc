@@ -156,10 +156,25 @@ std::string FollowUpCaution(const ValidationSums& sums) {
            "horizon.";
   if (thinly_followed > 0) {
     return absl::StrFormat(
-        "%s, but few are at sites that have %.0f of the rows, so their part in "
+        "%s, but some sites, with %.0f of the rows, have very few, so their "
+        "part in "
         "the measures is unreliable; choose an earlier horizon, or leave those "
         "sites out.",
         count, thinly_followed);
+  }
+  // Within the groups, censoring may depend on the predicted risk.
+  const double events = sums.totals[ValidationSums::kObserved];
+  double by_group = 0;
+  for (const PredictionBin& group : sums.groups) by_group += group.cases;
+  if (cut_short == 0 &&
+      std::abs(by_group - events) >
+          std::max(0.02 * events,
+                   std::sqrt(sums.totals[ValidationSums::kObservedVariance]))) {
+    return absl::StrFormat(
+        "censoring depends on the predicted risk, so the measures are biased. "
+        "The observed risk is %.3g over all rows, but %.3g within the "
+        "calibration groups, which allow for that.",
+        events / rows, by_group / rows);
   }
   if (cut_short == 0) return "";
   return absl::StrCat(

@@ -61,8 +61,7 @@ class FitProtocol final : public ModelProtocol {
     common.set_saturated(design_.shape.family == Family::kPoisson &&
                          host_.AllHave(&Client::sends_deviance));
     if (common.requests().empty() && SitesAreCurrent()) {
-      common.set_site_effects(design_.shape.intercept ==
-                              FitShape::Intercept::kCommon);
+      common.set_site_effects(true);
       if (const auto feature = WeightsOriginOf(config_, design_).treatment)
         common.set_treatment(*feature);
     }

@@ -8,6 +8,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
+#include "common/expressions/expression.h"
 #include "common/expressions/formula.h"
 #include "common/expressions/functions.h"
 #include "common/features/plan/run_needs.h"
@@ -29,6 +30,24 @@ Syntax WithAllLabels(const Syntax& outcome) {
   const auto args = MatchArguments(
       outcome, outcome.IsCall("factor") ? "x levels" : "x ref", 1);
   return args.ok() ? WithAllLabels(*(*args)["x"]) : outcome;
+}
+
+// Does the same for an outcome of the form factor(x, levels = ...) == "event",
+// whose levels become the validation's classes.
+Syntax OutcomeToValidate(const Syntax& outcome, v1::Validation& settings) {
+  const Syntax test = ParseOrName(
+      Deparse(outcome.IsCall("I") && outcome.args.size() == 1 ? outcome.args[0]
+                                                              : outcome));
+  if (!test.IsCall("==") || test.args[1].kind != Syntax::Kind::kText ||
+      !test.args[0].IsCall("factor"))
+    return WithAllLabels(outcome);
+  std::vector<std::string> levels =
+      LevelsOf(CheckExpression(test.args[0]).value_or(Expression()));
+  if (levels.size() < 2 || std::erase(levels, test.args[1].text) == 0)
+    return outcome;
+  levels.push_back(test.args[1].text);
+  settings.mutable_classes()->Assign(levels.begin(), levels.end());
+  return WithAllLabels(test.args[0]);
 }
 
 void SetPrediction(v1::DerivedColumn column, v1::RunConfig& config) {
@@ -68,8 +87,14 @@ absl::Status ValidateSavedModel(const SavedModel& model,
   if (data.outcome().empty() && !response.outcome.text.empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax outcome,
                             model.Translate(response.outcome, config));
-    data.set_outcome(
-        ColumnWithValue(same_rows ? outcome : WithAllLabels(outcome), config));
+    const bool is_event = label.empty() && settings.classes().empty() &&
+                          part.model().positive_class().empty() &&
+                          (response.time || !model.Labels().empty());
+    data.set_outcome(ColumnWithValue(same_rows ? outcome
+                                     : is_event
+                                         ? OutcomeToValidate(outcome, settings)
+                                         : WithAllLabels(outcome),
+                                     config));
   }
   if (response.time && settings.time().empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax time,

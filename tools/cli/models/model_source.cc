@@ -16,6 +16,7 @@
 #include "common/config/goals.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
@@ -24,6 +25,7 @@
 #include "common/setup/build.h"
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
+#include "common/statistics/fit_file.h"
 #include "common/survey/probe_data.h"
 #include "common/wire/spec.h"
 #include "parley/v1/fit.pb.h"
@@ -160,8 +162,23 @@ bool HasChosenBest(RunFiles& files) {
          ChoosesBest(config);
 }
 
+// The model files of Parley 0.5 and earlier do not state their limits.
+void AddLimitsOfRun(const std::filesystem::path& folder, SourcedModel& model) {
+  const auto run = ReadWrittenRun(folder / kRunFile);
+  std::error_code error;
+  if (!run.ok() || !WorkloadOf(run->written).is_exact_analysis ||
+      run->written.evaluation().only() ||
+      !std::filesystem::exists(folder / kJournalFile, error))
+    return;
+  model.limits.merge(LimitsInNotes(ModelNotes(run->written)));
+  if (!std::filesystem::exists(folder / kFitFile, error))
+    model.limits[kUnfinishedNote] = kUnfinishedFit;
+}
+
 // Adds what the run's folder knows of the model.
 void CompleteFrom(const std::filesystem::path& folder, SourcedModel* model) {
+  if (std::filesystem::path(model->file).filename() == kModelFile)
+    AddLimitsOfRun(folder, *model);
   if (!model->model) {
     // Gossip's peers and Parley 0.1 write it into the run's folder alone.
     const auto run = LoadRunFile((folder / kRunFile).string());

@@ -47,7 +47,10 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
         "\" can only be run by the program that defines it"));
   }
   PARLEY_RETURN_IF_ERROR(CheckWholeModel(model));
-  if (model.limits.contains(kMeanInterceptNote)) LogWarning(kMeanIntercept);
+  if (model.limits.contains(kMeanInterceptNote))
+    LogWarning(kMeanIntercept,
+               "; a site's own is used by parley validate, and by parley "
+               "predict with --type");
   v1::RunConfig run = *model.model;
   // Training with privacy.dp takes unreadable values for missing ones, and the
   // model's columns are read in the same way ever after.
