@@ -50,7 +50,8 @@ absl::StatusOr<bool> IsEventLabel(const v1::Validation& settings,
           ? "0 or 1; write a condition such as status == 2 as the outcome, or "
             "use --family gaussian for a quantity"
           : "one of the model's classes: " +
-                Printable(absl::StrJoin(classes, ", "))));
+                Printable(absl::StrJoin(classes, ", ")) +
+                "; recode such rows, or leave them out with --where"));
 }
 
 absl::StatusOr<v1::SiteValidation> ValidateAlone(const v1::Validation& settings,

@@ -98,7 +98,7 @@ class BaselineBuilder {
         dispersion_ > 0.01 * total_[kEvents] &&
         ChiSquaredTail(dispersion_, degrees_) < 0.002) {
       Caution("the sites' baseline hazards differ at time ", horizon_,
-              ", so a predicted risk is their average and may be far from a "
+              ", so a predicted risk lies between theirs and may be far from a "
               "site's own; for those, add "
               "strata(hospital) with a column that names the site, such as the "
               "derived column hospital = site(), which needs a fit without a "

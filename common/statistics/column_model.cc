@@ -87,7 +87,9 @@ std::string DefinitionOf(const v1::DerivedColumn& column) {
       " model ", Printable(model->origin()),
       run.data().formula().empty() ? "" : ", ",
       Printable(run.data().formula(), 1000),
-      model->sealed_intercepts().empty() ? "" : ", with an intercept per site");
+      model->sealed_intercepts().empty()
+          ? ""
+          : ", with an intercept per site, which tells the sites apart");
 }
 
 }  // namespace parley

@@ -230,7 +230,7 @@ void SetSiteCoefficients(const OriginalUnits& units,
 }  // namespace
 
 void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
-                        const NewtonSolution& solution, bool sites_are_current,
+                        const NewtonSolution& solution, bool has_site_effects,
                         v1::NewtonState& state) const {
   const v1::Newton& newton = config_.local().newton();
   v1::FitProgress& progress = *state.mutable_progress();
@@ -259,14 +259,14 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
   if (design_.shape.robust) add(v1::FitJob::ROBUST, 0);
   if (!newton.horizons().empty()) {
     const bool labels =
-        sites_are_current && !StrataWithinSites(fit.formula()).empty();
+        has_site_effects && !StrataWithinSites(fit.formula()).empty();
     v1::FitJob* const job =
         add(labels ? v1::FitJob::STRATUM_LABELS : v1::FitJob::BASELINES, 0);
-    if (sites_are_current) job->add_strata("");
+    if (has_site_effects) job->add_strata("");
   }
-  if (newton.intercept_per_site() && sites_are_current)
+  if (newton.intercept_per_site() && has_site_effects)
     add(v1::FitJob::INTERCEPTS, 0);
-  if (newton.intercept_per_site() && !sites_are_current) {
+  if (newton.intercept_per_site() && !has_site_effects) {
     fit.add_cautions(
         "a site runs Parley 0.5 or earlier, so all sites will predict with "
         "their mean intercept");
@@ -277,7 +277,7 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
     DropAliases(design_, at, unpenalized);
     MarkPenalized(OriginalUnits(design_, solution.used), unpenalized.aliases(),
                   kCollinearTerm, fit);
-    if (design_.shape.family != Family::kLinear && sites_are_current)
+    if (design_.shape.family != Family::kLinear && has_site_effects)
       add(v1::FitJob::WITHOUT_PENALTY, 1);
   }
   if (newton.hazards_test() != 0) {
@@ -419,6 +419,10 @@ absl::StatusOr<bool> FitAnalyses::TakeSum(const Derivatives& at,
   if (job.kind() == v1::FitJob::INTERCEPTS) {
     for (const std::string& entry : TextsIn(at, InterceptChunks(fit)))
       fit.add_sealed_intercepts(entry);
+    if (fit.sealed_intercepts_size() != fit.sites_size())
+      fit.add_cautions(
+          "some sites' intercepts are missing from their answers, so those "
+          "sites will predict with the mean intercept");
     return true;
   }
   if (job.kind() == v1::FitJob::WITHOUT_PENALTY)

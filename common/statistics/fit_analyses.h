@@ -28,9 +28,9 @@ class FitAnalyses {
   }
 
   // Sets state.progress for a fit that has just converged. It leaves out the
-  // requests that Parley 0.5 lacks unless `sites_are_current`.
+  // requests that Parley 0.5 lacks unless `has_site_effects`.
   void Start(v1::Fit fit, const Derivatives& at, const NewtonSolution& solution,
-             bool sites_are_current, v1::NewtonState& state) const;
+             bool has_site_effects, v1::NewtonState& state) const;
 
   // Returns whether the arrays of state.progress have the design's size. The
   // methods below require that.

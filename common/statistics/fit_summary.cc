@@ -180,6 +180,11 @@ std::vector<std::string> InferenceCautions(const v1::Fit& fit) {
         "the tests of proportional hazards take the rows to be independent and "
         "any weights to be frequencies, so their p-values are not valid");
   }
+  if (!fit.baselines().empty() && !fit.baselines(0).has_at_risk() &&
+      fit.baselines(0).cautions().empty())
+    cautions.emplace_back(
+        "Parley 0.5 has computed the baseline hazard, without a check for few "
+        "rows at risk or for sites that differ");
   for (const v1::BaselineHazard& one : fit.baselines())
     cautions.insert(cautions.end(), one.cautions().begin(),
                     one.cautions().end());

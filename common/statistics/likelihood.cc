@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
@@ -439,13 +440,14 @@ double Likelihood::OwnIntercept(absl::Span<const double> coefficients) {
 
 // The cumulative hazard is that of R's survfit.coxph for Efron's ties.
 std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
-    absl::Span<const double> coefficients, int64_t min_rows) {
+    absl::Span<const double> coefficients, int64_t min_rows,
+    int64_t min_risk_set) {
   using enum BaselineSums::Sum;
   const std::vector<double> scores = Scores(coefficients);
   risk_sets_->SetScores(scores);
   const double at_origin = std::exp(KernelsFor<double>().dot(
       shape_.terms(), origin_.data(), coefficients.data()));
-  const std::vector<double> steps = risk_sets_->HazardSteps();
+  std::vector<double> steps = risk_sets_->HazardSteps();
   const auto sums_of = [&](const std::vector<int64_t>& stratum,
                            double horizon) {
     BaselineSums sums;
@@ -486,7 +488,20 @@ std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
   const std::vector<double> keys =
       shape_.stratum ? strata_ : std::vector<double>(rows_.rows);
   std::map<double, std::vector<BaselineSums>> baselines;
-  for (const std::vector<int64_t>& stratum : RowsByValue(keys)) {
+  for (std::vector<int64_t>& stratum : RowsByValue(keys)) {
+    // The step at the last row's event would reveal that row's score.
+    if (const int64_t last = std::min(min_risk_set, std::ssize(stratum));
+        last > 1) {
+      std::ranges::sort(stratum, {}, [&](int64_t i) {
+        return std::tuple(-times_[i], rows_.target[i], scores[i]);
+      });
+      double mean = 0;
+      for (int64_t k = 0; k < last; ++k)
+        mean += std::exp(scores[stratum[k]]) / static_cast<double>(last);
+      for (int64_t k = 1; k < last; ++k)
+        steps[stratum[k - 1]] =
+            rows_.target[stratum[k - 1]] / (static_cast<double>(k) * mean);
+    }
     double weight = 0, squares = 0;
     for (const int64_t i : stratum) {
       weight += Weight(i);

@@ -38,10 +38,12 @@ class Likelihood {
   // alike, the intercept is finite, but predicts them almost with certainty.
   double OwnIntercept(absl::Span<const double> coefficients);
   // Returns a Cox model's sums for each horizon, by the value of the stratum's
-  // column or else by 0. It omits strata of fewer than `min_rows` effective
-  // rows.
+  // column or else by 0. Of several strata, it omits those of fewer than
+  // `min_rows` effective rows. A stratum's last `min_risk_set` rows count as
+  // alike.
   std::map<double, std::vector<BaselineSums>> Baselines(
-      absl::Span<const double> coefficients, int64_t min_rows);
+      absl::Span<const double> coefficients, int64_t min_rows,
+      int64_t min_risk_set);
 
   // Of a Poisson model that fits each row exactly.
   double saturated_log_likelihood() const {

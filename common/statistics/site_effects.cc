@@ -91,6 +91,7 @@ WeightsOrigin WeightsOriginOf(const v1::RunConfig& config,
             [&](const auto& name) { return inputs.contains(name); }))
       origin.treatment = j;
   }
+  origin.reads_treatment = origin.treatment.has_value();
   // By custom, the treatment is a formula's first term.
   if (!origin.treatment &&
       (origin.predicted ||
@@ -160,10 +161,12 @@ void CheckSiteEffects(const v1::RunConfig& config, const FitDesign& design,
   const bool fractional = at.fractional.empty()
                               ? std::fmod(at.sums().weights, 1) != 0
                               : at.fractional[0] > 0;
-  // A linear regression's weights may be inverse variances.
+  const bool by_group = origin.reads_treatment && !at.treatment.empty() &&
+                        at.treatment[kCells] > 0;
+  // Other weights of a linear regression may be inverse variances.
   fit.set_sampling_weights(
       origin.predicted ||
-      (fractional && design.shape.family != Family::kLinear));
+      (fractional && (by_group || design.shape.family != Family::kLinear)));
   if (at.uniform_sites > 0) {
     fit.add_cautions(
         absl::StrCat("at ", at.uniform_sites,
@@ -176,12 +179,13 @@ void CheckSiteEffects(const v1::RunConfig& config, const FitDesign& design,
       !names.empty()) {
     fit.add_cautions(
         absl::StrCat("the sites' outcomes differ by more than the terms "
-                     "explain, which confounds the estimates for ",
+                     "explain, which may confound the estimates for ",
                      SiteNames(names),
-                     ". To compare rows within each site, set "
-                     "local.newton.intercept_per_site"));
+                     ". To compare rows within each site, add --set "
+                     "local.newton.intercept_per_site=true, or the argument "
+                     "intercept_per_site in R and Python"));
   }
-  if (!origin.treatment) return;
+  if (!origin.treatment || !(fractional || origin.predicted)) return;
   const std::string& treatment = design.terms[*origin.treatment].group;
   if (TreatedSharesDiffer(at.treatment)) {
     fit.add_cautions(absl::StrCat("after weighting, the share of ", treatment,

@@ -22,6 +22,7 @@ struct WeightsOrigin {
   bool predicted = false;  // They depend on an earlier model.
   // The feature whose groups they may be meant to balance.
   std::optional<int> treatment;
+  bool reads_treatment = false;  // Otherwise, that feature is a guess.
 };
 
 WeightsOrigin WeightsOriginOf(const v1::RunConfig& config,

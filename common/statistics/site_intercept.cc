@@ -102,7 +102,8 @@ absl::StatusOr<double> UnsealIntercept(absl::string_view entry,
   return absl::FailedPreconditionError(
       "the model's intercept for this site cannot be read: only the client "
       "that computed it can read it, and "
-      "needs its --state to do so after a restart; fit the model again");
+      "needs its --state to do so after a restart. Elsewhere, predict without "
+      "naming the site; if the site has lost its state, fit the model again");
 }
 
 }  // namespace parley

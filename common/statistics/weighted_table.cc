@@ -331,8 +331,8 @@ class WeightedTableWriter {
         "Caution: within the sites, the weights do not balance ",
         SiteNames(unbalanced_), " (SMD above ", kBalanced,
         " on average, or at single sites). Adjust the outcome model for these "
-        "columns, or improve the propensity model; without a secure sum, it "
-        "can have their interactions with site()."));
+        "columns, or improve the propensity model; if no step has a secure "
+        "sum, it can have terms such as x + x:site()."));
   }
 
   std::vector<std::string> Notes(int64_t zeros) const {

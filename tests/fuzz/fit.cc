@@ -68,7 +68,7 @@ PARLEY_FUZZ(fit) {
     } else if (*step) {
       const absl::StatusOr<v1::Fit> fit = FitOf(config, state, *at, **step);
       if (fit.ok())
-        analyses.Start(*fit, *at, **step, /*sites_are_current=*/true, state);
+        analyses.Start(*fit, *at, **step, /*has_site_effects=*/true, state);
     }
     PARLEY_CHECK(IsStateOf(design, state) && analyses.IsValid(state));
   }

@@ -181,7 +181,7 @@ class DescribeReferenceTest(unittest.TestCase):
                     self.assertAlmostEqual(variable["test"]["p_value"] / expected["p_value"], 1)
         self.assertGreater(min(methods.count("anova"), methods.count("chi_squared")), 10)
 
-    def test_quartiles_are_close_or_absent(self):
+    def test_quartiles_are_close_or_marked(self):
         age, = [v for v in self.found["lung", "by site"]["variables"] if v["name"] == "age"]
         self.assertIn("median", age["cells"][0]["bounds"])
         for (name, way), description in self.found.items():
@@ -196,7 +196,7 @@ class DescribeReferenceTest(unittest.TestCase):
                         with self.subTest(name=name, way=way, column=variable["name"], key=key):
                             low, high = cell["bounds"].get(key, (exact, exact))
                             self.assertTrue(low - 1e-9 <= exact <= high + 1e-9, cell)
-                            if cell[key] or way == "pooled":
+                            if (cell[key] and not cell[key]["uncertain"]) or way == "pooled":
                                 self.assertLessEqual(abs(cell[key]["value"] - exact),
                                                      cell["sd"] / (4000 if way == "pooled" else 19))
 

@@ -226,7 +226,8 @@ class DescribeTest(unittest.TestCase):
         self.assertEqual(lines[0][2:], ["Overall", "size = small", "size = big", "a", "p", "SMD"])
         for name, labels in (("sign", ["'+", "'-"]), ("visit", ["2021-01-01", "2021-02-01"]),
                              ("band", ["(-1,19]", "(19,59]", "(59,100]"]),
-                             ("marker", ["mean (SD)", "median [Q1, Q3]", "(not a number)"])):
+                             ("marker", ["mean (SD)", "median [Q1, Q3]", "(bounds of *)",
+                                         "(not a number)"])):
             self.assertEqual([line[1] for line in lines if line[0] == name], labels)
         self.assertIn(["seen", "mean (SD)", "2020-01-13 (7.25 days)"], [x[:3] for x in lines])
         text = self.parley(*words)

@@ -257,7 +257,10 @@ class FitAnalysesTest(unittest.TestCase):
             self.assert_close(fit["log_likelihood"] - fit["null_log_likelihood"],
                               expected["gain"] * scale)
         if fit["term_tests"] and scale == 1:
-            self.assert_tests(fit["term_tests"], expected["term_tests"])
+            if fit["robust"] or fit["sampling_weights"]:
+                self.assertTrue(all(test["failure"] for test in fit["term_tests"]))
+            else:
+                self.assert_tests(fit["term_tests"], expected["term_tests"])
             self.assert_tests(fit["hazards_tests"], expected["hazards_tests"])
 
     def test_everything_agrees_with_r(self) -> None:
@@ -271,6 +274,9 @@ class FitAnalysesTest(unittest.TestCase):
                     fit = self.simulate(case, "robust: true")
                     self.assertTrue(fit["robust"])
                     self.assert_fit(fit, name)
+                elif case.model == "linear_regression":
+                    self.assert_tests(self.simulate(case, "term_tests: true")["term_tests"],
+                                      self.expected[name]["term_tests"])
 
     def test_secure_sums_and_replay(self) -> None:
         for name, newton, rest in (("weighted cox", "", SECURE), ("weighted logistic", "", SECURE),

@@ -83,7 +83,9 @@ risk <- with(whole, w * exp(cbind(age, nodes) %*% coef(cox) + w / 5))
 curves <- survfit(cox, data.frame(age = 0, nodes = 0, w = 0, group = sort(unique(whole$group))))
 baseline <- function(t) {{
   at <- summary(curves, times = t, extend = TRUE)
-  weighted.mean(at$cumhaz, tapply(risk, whole$group, sum) * (at$n.risk > 0))
+  hazard <- at$cumhaz[factor(whole$group)]
+  events <- tapply(whole$w * (1 - exp(-hazard * risk / whole$w)), whole$group, sum)
+  weighted.mean(at$cumhaz, events / at$cumhaz * (at$n.risk > 0))
 }}
 visits <- coxph({VISITS}, subset(cgd, site == "east"), control = exact_cox)
 

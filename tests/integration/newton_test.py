@@ -186,8 +186,7 @@ class NewtonTest(unittest.TestCase):
                 ("cox", "", "beds", '"beds" is constant within every site')):
             with self.subTest(model=model, column=column):
                 columns = [*COLUMNS, column]
-                self.assertRegex(self.simulate(run_file(model, newton, columns), code=1),
-                                 words + ".*ridge")
+                self.assertRegex(self.simulate(run_file(model, newton, columns), code=1), words)
                 self.simulate(run_file(model, newton + " ridge: 0.01", columns))
 
     def test_hard_data_converges(self):

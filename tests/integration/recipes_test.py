@@ -66,7 +66,7 @@ class Recipes(unittest.TestCase):
         logistic = recipe("fits", "parley fit")
         for seed in SEEDS:
             self.use(sites := patients(seed))
-            self.note("odds ratio", self.parley(logistic)["terms"][1], LOG_ODDS_RATIO, "confounds")
+            self.note("odds ratio", self.parley(logistic)["terms"][1], LOG_ODDS_RATIO, "confound")
             fit = self.parley(logistic + " --set local.newton.intercept_per_site=true")
             self.note("odds ratio, as advised", fit["terms"][0], LOG_ODDS_RATIO)
             self.assertEqual(self.warnings, "")

@@ -48,7 +48,8 @@ class Released05Test(ReleasedCase):
         self.parley("report", "validation")
         self.assertIn("calibration", (self.folder / "validation/report.html").read_text())
         self.check_table("validation.table.csv", "validate", "fit", "north.csv", "south.csv",
-                         "west.csv", "--threshold", "0.3,0.5", "--csv")
+                         "west.csv", "--threshold", "0.3,0.5", "--csv",
+                         emptied=("prediction_low", "prediction_high"))  # These need four sites.
 
     def test_fit_with_a_prediction_is_read_and_predicts_without_the_earlier_run(self):
         (self.folder / "fit").rename(self.folder / "elsewhere")

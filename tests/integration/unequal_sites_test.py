@@ -57,7 +57,7 @@ class UnequalSites(QuerySitesCase):
 
     def test_weights_are_checked_within_the_sites(self):
         self.result(f"fit hormon~age --family binomial {FILES} --secure-sum --dir pooled")
-        self.assertIn("confounds the estimates for age", self.warnings)
+        self.assertIn("confound the estimates for age", self.warnings)
         expected = self.r("""
             ps <- fitted(glm(hormon ~ age, binomial, d, control = exact_glm))
             within <- function(x, variance) coef(lm(x ~ hormon + site, d,
@@ -86,6 +86,8 @@ class UnequalSites(QuerySitesCase):
         # These weights have a whole sum, but are no frequencies.
         fit = self.result("fit t~x --family binomial a.csv --weights w --term-tests")
         self.assertIsNone(fit["term_tests"][0]["p_value"])
+        self.result("fit x~t a.csv --derive v=ifelse(t==1,1/0.3,1/0.7) --weights v")
+        self.assertIn("--robust", self.warnings)
 
     def test_follow_up_that_depends_on_the_risk(self):
         for name, step in (("a", 0.1), ("b", 1)):
@@ -98,6 +100,17 @@ class UnequalSites(QuerySitesCase):
                     "--derive end=ifelse(rate>0.015&age%%3>0,1,999) --horizon 50")
         self.assertIn("censoring depends", self.warnings)
 
+    def test_the_last_patient_is_not_revealed(self):
+        self.write("a.csv", "x,t,e\n" + "".join(f"{i * 5 % 17},{i},1\n" for i in range(1, 41)))
+        (self.cwd / "a/data").mkdir(parents=True)
+        self.write("a/data/a.csv", self.read("a.csv"))
+        self.site("a", "min_rows: 10", f"--data csv:{self.cwd}/a/data/a.csv")
+        for place, revealed in (("a.csv", True), (self.address, False)):
+            fit = self.result(f"fit Surv(t,e)~x {place} --horizon 39.5,50")
+            before, after = (math.exp(one["log_hazard"]) for one in fit["baselines"])
+            x = -math.log(after - before) / fit["terms"][0]["coefficient"]
+            self.assertEqual(abs(x - 13) < 1, revealed)
+
     def test_only_a_site_reads_its_intercept(self):
         clients = {name: self.connect(name) for name in SITES}
         at = f"{self.address} --dataset cohort --secure-sum"
@@ -107,7 +120,8 @@ class UnequalSites(QuerySitesCase):
             list(west = unname(ps[d$site == "west"]), effect = coef(coxph(
               Surv(dtime, death) ~ hormon + strata(site), d, control = exact_cox,
               weights = ifelse(hormon == 1, 1, ps / (1 - ps)))))""")
-        effect = f"fit Surv(dtime,death)~hormon --robust {at} --derive ps=predict('fit-1') {WEIGHTS}"
+        effect = (f"fit Surv(dtime,death)~hormon --robust {at} --derive ps=predict('fit-1') "
+                  + WEIGHTS)
         clients["west"].terminate()
         clients["west"].wait()
         self.connect("west")
@@ -123,8 +137,15 @@ class UnequalSites(QuerySitesCase):
         self.close(self.predict(f"own {west}"), r["west"])
         for words in ("predict own west.csv", "predict own west.csv --type link",
                       "evaluate own/model.safetensors west.csv",
-                      "validate own csv:west.csv,site=new", "validate own/model.safetensors west.csv"):
+                      "validate own csv:west.csv,site=new",
+                      "validate own/model.safetensors west.csv"):
             self.assertIn("mean intercept", self.parley(words), words)
+        self.assertIn("name its run", self.parley(
+            "describe west.csv --derive p=predict('own/model.safetensors')", 2))
+        self.result(f"fit hormon~age csv:east.csv,site=site-1 west.csv {PER_SITE} --folds site "
+                    "--dir unnamed")
+        self.assertIn("mean intercept", self.warnings)
+        self.assertIn("their position", self.parley("validate unnamed csv:west.csv,site=site-1"))
 
     def test_a_risk_follows_the_stratum(self):
         fit = "fit Surv(months,died)~age+strata(smoker,hospital) --derive hospital=site()"
@@ -210,8 +231,8 @@ class UnequalSites(QuerySitesCase):
         self.parley("fit Surv(months,factor(smoker,levels=c('yes','no'))=='yes')~age north.csv "
                     "--dir cox")
         self.assertIn("daily", self.parley("validate cox a.csv", 1))
-        self.assertEqual(self.result("validate cox west.csv")["validation"]["measures"][1]["estimate"],
-                         self.read("west.csv").count("yes"))
+        events = self.result("validate cox west.csv")["validation"]["measures"][1]
+        self.assertEqual(events["estimate"], self.read("west.csv").count("yes"))
         self.write("a.csv", self.read("west.csv").replace("new", "novel"))
         self.result("validate m north.csv a.csv")
         self.assertIn("rows at a are not validated", self.warnings)
@@ -245,6 +266,11 @@ class UnequalSites(QuerySitesCase):
             self.assertTrue(cells[0][key]["low"] <= x <= cells[0][key]["high"])
         self.assertTrue(cells[-1]["median"]["uncertain"])
         self.assertTrue(found["table"][3][-3].startswith(f"{cells[-1]['median']['value']:.2f}*"))
+
+        # R and pandas write a frame of one column like this.
+        self.write("one.csv", ",x\n" + "".join(f"{i},{i + 0.5}\n" for i in range(50)))
+        self.assertEqual([one["name"] for one in self.result("describe one.csv")["variables"]],
+                         ["x"])
 
         draw = random.Random(1)
         for name in ("a", "b", "c"):

@@ -194,11 +194,6 @@ class Validation(QuerySitesCase):
         self.assertIn("derives male differently", self.parley(
             "fit p~age --derive male=sex==0 --derive p=predict('m') va.csv", 2))
 
-        self.parley(f"fit sex~age --family binomial {FILES} --dir sites "
-                    "--set local.newton.intercept_per_site=true")
-        self.assertIn("intercept_per_site", self.parley(
-            "fit p~age --derive p=predict('sites') va.csv", 2))
-        self.assertIn("mean intercept", self.parley("validate sites va.csv"))
         self.parley(f"fit sex~age+site() --family binomial {FILES} --dir named")
         shutil.copy(self.cwd / "va.csv", self.cwd / "new.csv")
         self.check(self.validate("named csv:new.csv,site=va")["measures"], {"intercept": 0})

@@ -119,7 +119,8 @@ class ReleasedCase(unittest.TestCase):
             with self.subTest(key=key):
                 self.check_values(now[key], value)
 
-    def check_table(self, name: str, *words: str) -> None:
-        """Allows for columns that later releases add."""
+    def check_table(self, name: str, *words: str, emptied: tuple[str, ...] = ()) -> None:
+        """Allows for columns that later releases add, and expects no values in `emptied`."""
         then, now = rows_of((self.released / name).read_text()), rows_of(self.parley(*words))
+        then = [row | dict.fromkeys(emptied, "") for row in then]
         self.assertEqual([{key: row[key] for key in then[0]} for row in now], then)

@@ -50,7 +50,8 @@ bool IsAnnounced(const v1::FitRequest& request, const FitShape& shape) {
     case v1::FitRequest::BASELINES:
     case v1::FitRequest::STRATUM_BASELINES:
     case v1::FitRequest::STRATUM_LABELS:
-      return !shape.horizons.empty();
+      return !shape.horizons.empty() &&
+             request.capacity() <= kStratumLabelChunks;
     case v1::FitRequest::INTERCEPT:
       return shape.intercept == FitShape::Intercept::kPerSite;
     default:
@@ -68,7 +69,9 @@ class FitSumTrainer final : public SumTrainer {
         effective_rows_(effective_rows),
         likelihood_(shape, rows_.All()) {}
 
-  void SetMinGroupRows(int64_t rows) override { min_group_rows_ = rows; }
+  void SetMinGroupRows(int64_t rows) override {
+    min_group_rows_ = min_risk_set_ = rows;
+  }
 
   double rows() const override { return effective_rows_; }
 
@@ -142,7 +145,6 @@ class FitSumTrainer final : public SumTrainer {
  private:
   bool MayAnswer(const v1::FitQuestion& question) const {
     return question.requests_size() <= shape_.requests &&
-
            (!question.has_treatment() ||
             treatment_ == static_cast<int>(question.treatment())) &&
            std::ranges::all_of(question.requests(), [this](const auto& one) {
@@ -199,7 +201,7 @@ class FitSumTrainer final : public SumTrainer {
       absl::Span<const double> coefficients) {
     std::map<std::string, std::vector<BaselineSums>> baselines;
     for (auto& [key, sums] :
-         likelihood_.Baselines(coefficients, min_group_rows_)) {
+         likelihood_.Baselines(coefficients, min_group_rows_, min_risk_set_)) {
       const auto label = rows_.stratum_labels().find(key);
       if (label != rows_.stratum_labels().end())
         baselines[label->second] = std::move(sums);
@@ -234,6 +236,7 @@ class FitSumTrainer final : public SumTrainer {
   const double effective_rows_;
   Likelihood likelihood_;
   int64_t min_group_rows_ = kDefaultSiteMinRows;
+  int64_t min_risk_set_ = 1;
 };
 
 // Returns InvalidArgument if an entry does not precede its time.

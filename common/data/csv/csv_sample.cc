@@ -77,7 +77,14 @@ size_t GuessCsvHeader(const std::vector<CsvRow>& rows) {
   }
   // An index may have no name.
   for (size_t i = 0; i < end; ++i) {
-    if (CountFilled(rows[i]) + (widest > 2 ? 1 : 0) >= widest) return i;
+    // With two columns, only the row numbers tell such a header from a title.
+    double number = 0;
+    const bool indexed =
+        widest > 2 || (rows[i].fields.size() == 2 &&
+                       CountFilled(rows[i]) == 1 && rows[i].fields[0].empty() &&
+                       i + 1 < rows.size() && !rows[i + 1].fields.empty() &&
+                       IsNumberText(rows[i + 1].fields[0], number));
+    if (CountFilled(rows[i]) + (indexed ? 1 : 0) >= widest) return i;
   }
   return 0;
 }

@@ -157,8 +157,8 @@ std::string FollowUpCaution(const ValidationSums& sums) {
   if (thinly_followed > 0) {
     return absl::StrFormat(
         "%s, but some sites, with %.0f of the rows, have very few, so their "
-        "part in "
-        "the measures is unreliable; choose an earlier horizon, or leave those "
+        "part in the measures is unreliable; choose an earlier horizon, or "
+        "leave those "
         "sites out.",
         count, thinly_followed);
   }

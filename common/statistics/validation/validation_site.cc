@@ -85,8 +85,7 @@ absl::StatusOr<ValidationSite> ValidationSite::Create(
     if (end.at_risk == 0 && end.survivors > 0) {
       return absl::InvalidArgumentError(
           "this site's follow-up ends before the horizon; choose an earlier "
-          "one, "
-          "or leave the site out");
+          "one, or leave the site out");
     }
     const auto count = static_cast<double>(site.rows_.size());
     site.sums_.totals[ValidationSums::kObservedVariance] = end.variance;

@@ -168,7 +168,9 @@ class SumProgram final : public TrainingProgram, private SumHost {
     return std::ranges::all_of(
         context().pool.Sorted(), [&](const std::string& site) {
           const Client* const client = context().registry.Find(site);
-          return client != nullptr && client->*capability;
+          const bool is_late =
+              IsBound() && !std::ranges::binary_search(sites(), site);
+          return is_late || (client != nullptr && client->*capability);
         });
   }
 

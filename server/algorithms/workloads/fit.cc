@@ -60,7 +60,7 @@ class FitProtocol final : public ModelProtocol {
     // The answers in a secure sum must all have the same entries.
     common.set_saturated(design_.shape.family == Family::kPoisson &&
                          host_.AllHave(&Client::sends_deviance));
-    if (common.requests().empty() && SitesAreCurrent()) {
+    if (common.requests().empty() && AllSendSiteEffects()) {
       common.set_site_effects(true);
       if (const auto feature = WeightsOriginOf(config_, design_).treatment)
         common.set_treatment(*feature);
@@ -96,7 +96,7 @@ class FitProtocol final : public ModelProtocol {
   }
 
  private:
-  bool SitesAreCurrent() const {
+  bool AllSendSiteEffects() const {
     return host_.AllHave(&Client::sends_site_effects);
   }
 
@@ -196,7 +196,7 @@ class FitProtocol final : public ModelProtocol {
     }
     PARLEY_ASSIGN_OR_RETURN(v1::Fit fit, FitOf(config_, state, at, *solution));
     fit.set_rounds(static_cast<uint32_t>(round));
-    analyses_.Start(std::move(fit), at, *solution, SitesAreCurrent(), state);
+    analyses_.Start(std::move(fit), at, *solution, AllSendSiteEffects(), state);
     return absl::OkStatus();
   }
 
@@ -215,14 +215,13 @@ class FitProtocol final : public ModelProtocol {
 
   absl::Status NotConverged(const v1::NewtonState& state) const {
     const std::string moving = MovingTerms(design_, state);
-    return WithCause(
-        absl::FailedPreconditionError(absl::StrCat(
-            "the fit has not converged within stop.rounds",
-            moving.empty() ? "" : "; still moving: ", moving,
-            ". Raise stop.rounds if it is below 30. Otherwise, look for "
-            "extreme "
-            "values and for columns that predict the outcome perfectly")),
-        v1::Cause::NO_SOLUTION);
+    return WithCause(absl::FailedPreconditionError(absl::StrCat(
+                         "the fit has not converged within stop.rounds",
+                         moving.empty() ? "" : "; still moving: ", moving,
+                         ". Raise stop.rounds if it is below 30. Otherwise, "
+                         "look for extreme values and for columns that predict "
+                         "the outcome perfectly")),
+                     v1::Cause::NO_SOLUTION);
   }
 
   void WarnOfRows(const Derivatives& at) {

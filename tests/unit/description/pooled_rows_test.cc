@@ -158,6 +158,7 @@ class PooledRowsTest : public testing::TestWithParam<bool> {
     };
     const double with_kind = Count(rows) - of_kind("");
     const double without_x = Count(rows) - Count(WithX(rows));
+    std::vector<double> uncertain;  // The true values of the marked quartiles.
     for (const Json& line : Items(description, "table")) {
       const std::string& name = *line.items()[0].AsString();
       const std::string& level = *line.items()[1].AsString();
@@ -169,10 +170,21 @@ class PooledRowsTest : public testing::TestWithParam<bool> {
                            Count(rows));
       } else if (absl::StartsWith(level, "kind")) {
         CheckCountAndShare(text, of_kind(level), with_kind);
+      } else if (level == "(bounds of *)") {
+        const std::vector<std::string> bounds =
+            absl::StrSplit(text, "; ", absl::SkipEmpty());
+        ASSERT_EQ(bounds.size(), uncertain.size());
+        for (size_t i = 0; i < bounds.size(); ++i)
+          CheckText(bounds[i], uncertain[i], 0, 0);
+        uncertain.clear();
       } else if (name == "x" && level != "(withheld)") {
         size_t next = level == "mean (SD)" ? 0 : 2;
         for (const std::string& part : Parts(text)) {
-          CheckText(part, truth[next++], error, 0.005);
+          if (absl::StrContains(part, '*')) {
+            uncertain.push_back(truth[next++]);
+          } else {
+            CheckText(part, truth[next++], error, 0.005);
+          }
         }
       }
     }
@@ -184,7 +196,8 @@ class PooledRowsTest : public testing::TestWithParam<bool> {
       const Json& found = *x.Find(key);
       const auto value =
           found.is_object() ? Number(found, "value") : found.AsDouble();
-      if (value) {
+      if (value && !(found.is_object() &&
+                     found.Find("uncertain")->ToString() == "true")) {
         EXPECT_NEAR(*value, exact, std::fmax(error, 1e-9)) << key;
       }
       CheckBounds(x.Find("bounds")->Find(key), exact);

@@ -133,7 +133,7 @@ absl::StatusOr<RunPlace> AnalysisSites::RunAt(
   some.files_.clear();
   // Programs take the last run that is submitted for the result.
   some.events_.names_runs = !events_.json;
-  config.clear_tags();
+  config.clear_tags();  // They are for finding the result.
   config.add_tags(kNoReportTag);
   if (are_files()) {
     PARLEY_ASSIGN_OR_RETURN(const FileSites sites, NameFileSites(files_));

@@ -191,6 +191,7 @@ class FoldRunner {
       : sites_(sites), names_(std::move(names)) {}
 
   absl::Status Score(const Fold& fold, GridPoint& point) {
+    // The fold is trained again, because the data may change before the probe.
     if (!probe_) {
       PARLEY_ASSIGN_OR_RETURN(probe_,
                               Train(fold, point.config, /*test_rows=*/""));
@@ -281,6 +282,12 @@ Json CrossValidationResult(const CrossValidationOptions& options,
         "Rows that were not scored, because they lack a value or have a "
         "category that their fold's model has not seen: ",
         best.incomplete, "."));
+  }
+  if (options.folds == "site" &&
+      best.config.local().newton().intercept_per_site()) {
+    notes.emplace_back(
+        "Caution: a site that is left out is scored with the other sites' mean "
+        "intercept, as a new site would be.");
   }
   if (points.size() > 1) {
     notes.push_back(absl::StrCat("Chosen by ", criterion, ": ", best.label(),

@@ -35,7 +35,9 @@ absl::StatusOr<v1::RowFlow> RowCountCheck::Add(const RunPlace& run,
       ProvenanceFromJson(MemberOrNull(
           description.is_null() ? report : description, "provenance")));
   if (!provenance.omitted_sites().empty())
-    return FoldRowsChanged(ProvenanceCautions(provenance)[0]);
+    return absl::FailedPreconditionError(
+        "a cross-validation needs every site in each of its runs. " +
+        ProvenanceCautions(provenance)[0]);
 
   std::map<std::string, int64_t> counts;
   std::vector<std::string> summed;  // A secure sum has only their total.

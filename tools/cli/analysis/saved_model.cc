@@ -22,6 +22,7 @@
 #include "common/expressions/formula.h"
 #include "common/expressions/functions.h"
 #include "common/features/plan/run_needs.h"
+#include "common/features/rules/formula_rules.h"
 #include "common/report/description_file.h"
 #include "common/report/sections.h"
 #include "common/setup/column_predictor.h"
@@ -88,6 +89,13 @@ absl::StatusOr<v1::DerivedColumn> PredictionOfCall(const Syntax& call,
   PARLEY_ASSIGN_OR_RETURN(
       const SavedModel model,
       SavedModel::Read(RunPlace::Named(args["run"]->text, queue)));
+  if (model.lacks_intercepts() && !kind.link) {
+    return BadExpression(
+        call, absl::StrCat(
+                  kMeanIntercept,
+                  "; name its run instead of a model's file, or fit it again "
+                  "when no site or coordinator runs Parley 0.5 or earlier"));
+  }
   return model.Prediction(kind, config);
 }
 
@@ -144,15 +152,21 @@ absl::Status SavedModel::ReadResults() {
       warnings_.push_back(
           "only the ridge penalty determines the coefficients of " +
           SiteNames(penalized));
-    if (fit_->intercept_per_site() && fit_->sealed_intercepts().empty())
-      warnings_.push_back(absl::StrCat(
-          kMeanIntercept,
-          "; fit it again when no site runs Parley 0.5 or earlier"));
+    lacks_intercepts_ =
+        fit_->intercept_per_site() && fit_->sealed_intercepts().empty();
+    // R and Python give such names to a list of data frames.
+    if (place_.run.empty() && absl::c_linear_search(fit_->sites(), "site-1") &&
+        (fit_->intercept_per_site() ||
+         !FieldThatCallsSite(part_.data()).empty())) {
+      warnings_.emplace_back(
+          "the sites are named by their position, such as site-1, so the "
+          "predictions are right only for the same sites in the same order; "
+          "give the data frames names");
+    }
     return absl::OkStatus();
   }
   fit_ = found.status();
-  if (source_.limits.contains(kMeanInterceptNote))
-    warnings_.emplace_back(kMeanIntercept);
+  lacks_intercepts_ = source_.limits.contains(kMeanInterceptNote);
   if (!absl::IsNotFound(found.status())) {
     // An outage must not pass for a model without a fit.
     return place_.run.empty() || absl::IsPermissionDenied(found.status())
@@ -317,6 +331,7 @@ absl::StatusOr<v1::DerivedColumn> SavedModel::Prediction(
   PARLEY_ASSIGN_OR_RETURN(const size_t output, OutputOf(kind));
   model.set_output(static_cast<uint32_t>(output));
   model.mutable_warnings()->Assign(warnings_.begin(), warnings_.end());
+  if (lacks_intercepts_) model.add_warnings(kMeanIntercept);
   if (fit_.ok()) *model.mutable_sealed_intercepts() = fit_->sealed_intercepts();
   Syntax inputs = InputsOfModel(part_);
   if (kind.horizon) {

@@ -42,6 +42,10 @@ class SavedModel {
   std::vector<std::string> Labels() const;
   absl::StatusOr<size_t> OutputOf(const PredictionKind& kind) const;
 
+  // Returns whether the sites had intercepts of their own, which are not
+  // stored.
+  bool lacks_intercepts() const { return lacks_intercepts_; }
+
   // Translates an expression of the earlier run for `config`. The earlier
   // derived columns are replaced by their definitions, unless `config` or its
   // plan has the same, or sets them to a constant. Those that have models
@@ -80,6 +84,7 @@ class SavedModel {
   SourcedModel source_;
   v1::RunConfig part_;
   absl::StatusOr<v1::Fit> fit_;
+  bool lacks_intercepts_ = false;
   std::vector<std::string> warnings_;  // As ColumnModel.warnings.
 };
 

@@ -7,6 +7,8 @@
 #include "absl/status/statusor.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
+#include "common/report/sections.h"
+#include "common/statistics/provenance.h"
 #include "tools/cli/analysis/analysis_sites.h"
 #include "tools/cli/analysis/ask_sites.h"
 #include "tools/cli/analysis/description_output.h"
@@ -22,9 +24,9 @@ struct ValidateFlags {
   std::string family, target, label;
 };
 
-absl::StatusOr<RunPlace> Validate(const std::string& model,
-                                  const ValidateFlags& what,
-                                  AnalysisSites& sites, v1::RunConfig config) {
+absl::StatusOr<Json> Validate(const std::string& model,
+                              const ValidateFlags& what, AnalysisSites& sites,
+                              v1::RunConfig config) {
   config.set_name("validate");
   config.mutable_data()->set_outcome(what.target);
   // The files are the user's own, so no rows need be merged.
@@ -54,7 +56,16 @@ absl::StatusOr<RunPlace> Validate(const std::string& model,
         SavedModel::Read(RunPlace::Named(model, sites.queue())));
     PARLEY_RETURN_IF_ERROR(ValidateSavedModel(saved, what.label, config));
   }
-  return sites.Run(std::move(config));
+  PARLEY_ASSIGN_OR_RETURN(const RunPlace place, sites.Run(config));
+  PARLEY_ASSIGN_OR_RETURN(Json result, FetchDescription(place));
+  // A coordinator of Parley 0.5 leaves the model's warnings out of the result.
+  if (MemberOrNull(result, "provenance").Find("intercept_sites") == nullptr) {
+    const v1::Provenance own = ProvenanceOf(config);
+    for (const std::string& warning : own.warnings())
+      sites.events().Warning(warning);
+  }
+  SendCautions(result, sites.events());
+  return result;
 }
 
 }  // namespace
@@ -115,11 +126,9 @@ int ValidateCommand(int argc, const char* const* argv) {
         absl::InvalidArgumentError("--json and --csv cannot be used together");
   if (usable.ok()) usable = sites.Open(flags, config);
   if (!usable.ok()) return flags.UsageError(usable);
-  const auto place =
+  const auto result =
       Validate(flags.arguments()[0], what, sites, std::move(config));
-  if (!place.ok()) return ComplainOfRun(place.status());
-  const absl::StatusOr<Json> result = FetchDescription(*place);
-  if (result.ok()) SendCautions(*result, sites.events());
+  if (!result.ok()) return ComplainOfRun(result.status());
   return PrintDescription(result, json, csv);
 }
 
