@@ -1,11 +1,15 @@
 #include "common/setup/question.h"
 
 #include <algorithm>
+#include <set>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/weights_column.h"
 #include "common/config/workloads/workload.h"
 #include "common/expressions/formula.h"
 #include "common/expressions/syntax.h"
@@ -23,6 +27,26 @@ CsvLeniency LeniencyOf(const v1::RunConfig& config) {
   std::ranges::sort(leniency.class_names);
   leniency.classes = kind == TargetKind::kSign ? 2 : config.model().classes();
   return leniency;
+}
+
+// Makes a row incomplete if it lacks the prediction that the weights come from.
+// A weight such as ifelse(treated, 1, ps / (1 - ps)) would otherwise keep those
+// rows in one group only. A definition with is.na() or several models decides
+// itself.
+void RequirePredictionOfWeights(const std::string& weights, CsvOptions& csv) {
+  std::set<std::string> inputs = {weights};
+  std::vector<std::string> predictions;
+  for (size_t i = csv.derived.size(); i-- > 0;) {
+    const auto& [name, definition] = csv.derived[i];
+    if (!inputs.contains(name)) continue;
+    if (csv.models.contains(name)) {
+      predictions.push_back(name);
+      continue;
+    }
+    if (FindCall(definition, "is.na") != nullptr) return;
+    for (const std::string& input : ColumnsOf(definition)) inputs.insert(input);
+  }
+  if (predictions.size() == 1) csv.required.push_back(predictions[0]);
 }
 
 }  // namespace
@@ -65,6 +89,9 @@ absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv) {
   // As in a fit, a row without a weight is incomplete.
   if (!config.describe().weights().empty() && !HasModel(config))
     csv.required.push_back(config.describe().weights());
+  RequirePredictionOfWeights(
+      HasModel(config) ? WeightsColumnOf(config) : config.describe().weights(),
+      csv);
   if (Validates(config)) {
     csv.required.assign(data.columns().begin(), data.columns().end());
     const std::string& outcome =

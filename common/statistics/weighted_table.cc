@@ -301,6 +301,9 @@ class WeightedTableWriter {
     if (sites_ > 1) {
       const double smd = ungrouped_ > 0 ? NAN : DifferenceWithinSites(groups);
       named.Set("within", smd);
+      if (std::isnan(smd) && PooledDeviation(groups) != 0 &&
+          !absl::c_linear_search(unchecked_, shown.name))
+        unchecked_.push_back(shown.name);
       lines_.back().push_back(DecimalsOrDash(smd, 3));
       if ((std::abs(smd) > kBalanced ||
            IsUnbalancedAtSomeSite(groups, sites_)) &&
@@ -325,6 +328,12 @@ class WeightedTableWriter {
       notes.push_back(absl::StrCat(
           "Caution: after weighting, the share of ", columns_[by_].name,
           " still differs between the sites. ", kUnbalancedSites, "."));
+    }
+    if (!unchecked_.empty()) {
+      notes.push_back(
+          absl::StrCat("Caution: the balance of ", SiteNames(unchecked_),
+                       " within the sites is not fully checked, because "
+                       "numbers are withheld or no site has two groups."));
     }
     if (unbalanced_.empty()) return;
     notes.push_back(absl::StrCat(
@@ -373,7 +382,8 @@ class WeightedTableWriter {
   const int by_;
   int64_t ungrouped_;  // Rows whose class is withheld.
   std::vector<Group> groups_;
-  std::vector<std::string> unbalanced_;  // Columns, within the sites.
+  std::vector<std::string> unbalanced_,
+      unchecked_;  // Columns, within the sites.
   std::vector<std::vector<std::string>> lines_;
   Json strata_ = Json::Array(), variables_ = Json::Array(),
        balance_ = Json::Array();

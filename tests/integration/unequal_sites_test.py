@@ -76,6 +76,14 @@ class UnequalSites(QuerySitesCase):
             self.assertIn("--robust", self.warnings)
             self.assertEqual([test["p_value"] for test in fit["term_tests"]], [None, None])
 
+    def test_a_row_without_a_propensity_score_has_no_weight(self):
+        self.result(f"fit hormon~ifelse(died==1,NA,age) --family binomial {FILES} --dir m")
+        complete = sum(1 - row["died"] for rows in self.sites.values() for row in rows)
+        for words in ("fit Surv(dtime,death)~hormon", "describe --by hormon --column smoker"):
+            found = self.result(f"{words} {FILES} --derive ps=predict('m') {WEIGHTS}")
+            self.assertEqual(found["provenance"]["flow"]["used"], complete)
+        self.assertIn("smoker within the sites is not fully checked", self.warnings)
+
     def test_opposite_imbalances_do_not_cancel(self):
         for name, sign in (("a", 1), ("b", -1)):
             self.write(f"{name}.csv", "x,t,w\n" + "".join(
@@ -161,6 +169,8 @@ class UnequalSites(QuerySitesCase):
             score = at_zero + row["age"] * found["terms"][0]["coefficient"]
             self.close([1 - survival**math.exp(link), -math.expm1(-math.exp(score))], [risk] * 2,
                        1e-5)
+        self.assertIn("ignore the strata", self.parley("validate m west.csv"))
+        self.assertIn("or baseline", self.parley(f"{fit} {FILES} --horizon 40 --folds site", 2))
         self.assertIn("NA in 120 rows", self.parley("predict m csv:west.csv,site=new --horizon 40"))
 
         fit = f"fit Surv(months,died)~age+strata(site(),hormon) {FILES} --horizon 40,170"

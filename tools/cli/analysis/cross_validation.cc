@@ -26,6 +26,7 @@
 #include "common/features/plan/run_needs.h"
 #include "common/features/rules/formula_rules.h"
 #include "common/report/sections.h"
+#include "common/statistics/baselines.h"
 #include "common/statistics/message_json.h"
 #include "common/statistics/validation/validation_result.h"
 #include "common/wire/failure.h"
@@ -289,6 +290,9 @@ Json CrossValidationResult(const CrossValidationOptions& options,
         "Caution: a site that is left out is scored with the other sites' mean "
         "intercept, as a new site would be.");
   }
+  if (best.config.local().newton().horizons().empty() &&
+      !StrataWithinSites(best.config.data().formula()).empty())
+    notes.push_back(absl::StrCat("Caution: ", kStrataIgnored, "."));
   if (points.size() > 1) {
     notes.push_back(absl::StrCat("Chosen by ", criterion, ": ", best.label(),
                                  ". Its measures are slightly optimistic, "
@@ -344,11 +348,16 @@ absl::StatusOr<RunPlace> CrossValidate(const CrossValidationOptions& options,
         "--folds cannot be combined with privacy.dp or --lacking: a validation "
         "is exact, and needs every column at every site");
   }
+  const std::string calls_site = FieldThatCallsSite(config.data());
+  const bool has_baselines =
+      !config.local().newton().horizons().empty() &&
+      !StrataWithinSites(config.data().formula()).empty();
   if (options.folds == "site" &&
-      FieldThatCallsSite(config.data()) == "data.formula") {
+      (calls_site == "data.formula" ||
+       (has_baselines && calls_site.starts_with("data.derive")))) {
     return absl::InvalidArgumentError(
         "--folds site cannot score a formula with site(), because the model "
-        "has no term for the site that is left out");
+        "has no term or baseline for the site that is left out");
   }
   PARLEY_ASSIGN_OR_RETURN(std::vector<GridPoint> points,
                           ExpandGrid(options.grid, config));

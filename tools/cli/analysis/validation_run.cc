@@ -12,6 +12,8 @@
 #include "common/expressions/formula.h"
 #include "common/expressions/functions.h"
 #include "common/features/plan/run_needs.h"
+#include "common/statistics/baselines.h"
+#include "common/statistics/column_model.h"
 
 namespace parley {
 namespace {
@@ -120,6 +122,12 @@ absl::Status ValidateSavedModel(const SavedModel& model,
     settings.mutable_classes()->Assign(labels.begin(), labels.end());
   PARLEY_ASSIGN_OR_RETURN(v1::DerivedColumn column,
                           model.Prediction(kind, config));
+  if (kind.link && !StrataWithinSites(part.data().formula()).empty()) {
+    PARLEY_ASSIGN_OR_RETURN(v1::ColumnModel sent,
+                            DecodeColumnModel(column.model()));
+    sent.add_warnings(kStrataIgnored);
+    column.set_model(EncodeColumnModel(sent));
+  }
   SetPrediction(std::move(column), config);
   return absl::OkStatus();
 }

@@ -10,6 +10,12 @@
 
 namespace parley {
 
+// What a validation without a horizon means for a Cox model with strata().
+inline constexpr char kStrataIgnored[] =
+    "the concordance and the calibration slope ignore the strata, so they "
+    "differ from those of coxph; use --horizon to validate risks that follow "
+    "the strata";
+
 // Returns the name of a column with that value, which it derives unless the
 // value is a name.
 std::string ColumnWithValue(const Syntax& value, v1::RunConfig& config);
