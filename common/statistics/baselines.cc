@@ -12,8 +12,8 @@
 #include "absl/strings/strip.h"
 #include "common/data/spelling.h"
 #include "common/expressions/formula.h"
-#include "common/statistics/distributions.h"
 #include "common/statistics/provenance.h"
+#include "common/statistics/site_rates.h"
 
 namespace parley {
 namespace {
@@ -93,10 +93,7 @@ class BaselineBuilder {
               "(all have ",
               result_.at_risk(), " together); choose an earlier horizon");
     }
-    // The hazards' coefficient of variation must also exceed 0.1.
-    if (degrees_ >= 1 && degrees_ <= fit_.rows() &&
-        dispersion_ > 0.01 * total_[kEvents] &&
-        ChiSquaredTail(dispersion_, degrees_) < 0.002) {
+    if (RatesDiffer(dispersion_, total_[kEvents], degrees_)) {
       Caution("the sites' baseline hazards differ at time ", horizon_,
               ", so a predicted risk lies between theirs and may be far from a "
               "site's own; for those, add "

@@ -22,6 +22,11 @@ enum RateSum {
 
 }  // namespace
 
+bool RatesDiffer(double statistic, double count, double degrees) {
+  return degrees >= 1 && degrees < 1e9 && statistic > 0.01 * count &&
+         ChiSquaredTail(statistic, degrees) < 0.002;
+}
+
 size_t NumberOfRateSums(const v1::DescribeQuestion& question) {
   return question.revision() >= 2 && !question.groups().empty() ? kRateSums : 0;
 }
@@ -55,16 +60,11 @@ std::string SiteRatesCaution(const std::vector<ExactSum>& sums, bool weighted) {
   const auto sum = [&](int place) {
     return sums[sums.size() - kRateSums + place].ToDouble();
   };
-  // Pearson's test for equal rates, whose coefficient of variation must exceed
-  // 0.1.
   const auto differs = [&](RateSum rate) {
-    const double variation =
-        sum(rate + 2) * sum(rate + 1) / (sum(rate) * sum(rate)) - 1;
-    return variation > 0.01 &&
-           ChiSquaredTail(variation * sum(rate), sum(kRatedSites) - 1) < 0.002;
+    return RatesDiffer(sum(rate + 2) * sum(rate + 1) / sum(rate) - sum(rate),
+                       sum(rate), sum(kRatedSites) - 1);
   };
-  if (sum(kRatedSites) < 2 || sum(kRatedSites) > 1e9 || !differs(kEventRate))
-    return "";
+  if (!differs(kEventRate)) return "";
   const bool follow_up = differs(kCensoringRate);
   if (!follow_up && (weighted || !differs(kFirstGroupRate))) return "";
   return absl::StrCat(

@@ -10,6 +10,10 @@
 
 namespace parley {
 
+// Returns whether the sites' rates differ, given Pearson's statistic for
+// `count` events. Their coefficient of variation must also exceed 0.1.
+bool RatesDiffer(double statistic, double count, double degrees);
+
 // Returns the number of these sums, which end an answer to TABLE.
 size_t NumberOfRateSums(const v1::DescribeQuestion& question);
 

@@ -25,6 +25,7 @@
 #include "common/expressions/expression.h"
 #include "common/features/plan/run_needs.h"
 #include "common/features/rules/formula_rules.h"
+#include "common/report/description_file.h"
 #include "common/report/sections.h"
 #include "common/statistics/baselines.h"
 #include "common/statistics/message_json.h"
@@ -33,6 +34,7 @@
 #include "tools/cli/analysis/description_output.h"
 #include "tools/cli/analysis/same_rows.h"
 #include "tools/cli/analysis/validation_run.h"
+#include "tools/cli/queue/run_files.h"
 
 namespace parley {
 namespace {
@@ -216,7 +218,7 @@ class FoldRunner {
     }
     PARLEY_ASSIGN_OR_RETURN(const RunPlace result,
                             sites_.Run(std::move(config)));
-    PARLEY_RETURN_IF_ERROR(counts_.Add(result).status());
+    PARLEY_RETURN_IF_ERROR(CountRows(result));
     v1::SiteValidation measures;
     PARLEY_RETURN_IF_ERROR(
         Validate(names_, probe_.value_or(v1::RunConfig()), "", measures)
@@ -226,6 +228,13 @@ class FoldRunner {
   }
 
  private:
+  absl::Status CountRows(const RunPlace& trained) {
+    PARLEY_ASSIGN_OR_RETURN(const std::string page,
+                            FetchReportPage(trained.target, trained.run));
+    PARLEY_ASSIGN_OR_RETURN(const Json run, RunInReport(page));
+    return counts_.Add(run).status();
+  }
+
   // Trains without the fold, and returns a run that validates that model.
   absl::StatusOr<v1::RunConfig> Train(const Fold& fold,
                                       const v1::RunConfig& config,
@@ -234,7 +243,7 @@ class FoldRunner {
         const RunPlace trained,
         sites_.RunAt(fold.training_sites,
                      ForFold(config, "fold-fit", fold.training_rows)));
-    PARLEY_RETURN_IF_ERROR(counts_.Add(trained).status());
+    PARLEY_RETURN_IF_ERROR(CountRows(trained));
     PARLEY_ASSIGN_OR_RETURN(const SavedModel model, SavedModel::Read(trained));
     if (model.Labels().size() > 2)
       return absl::InvalidArgumentError(
@@ -254,7 +263,7 @@ class FoldRunner {
     PARLEY_ASSIGN_OR_RETURN(const Json result, FetchDescription(validated));
     if (!MessageOfJson(MemberOrNull(result, "validation"), &measures))
       return absl::DataLossError("the validation's result is damaged");
-    return counts_.Add(validated, selection);
+    return counts_.Add(result, selection);
   }
 
   const AnalysisSites& sites_;

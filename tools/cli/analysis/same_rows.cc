@@ -8,10 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/report/description_file.h"
 #include "common/report/sections.h"
 #include "common/statistics/provenance.h"
-#include "tools/cli/queue/run_files.h"
 
 namespace parley {
 namespace {
@@ -24,16 +22,11 @@ absl::Status FoldRowsChanged(absl::string_view evidence) {
 
 }  // namespace
 
-absl::StatusOr<v1::RowFlow> RowCountCheck::Add(const RunPlace& run,
+absl::StatusOr<v1::RowFlow> RowCountCheck::Add(const Json& result,
                                                const std::string& selection) {
-  PARLEY_ASSIGN_OR_RETURN(const std::string page,
-                          FetchReportPage(run.target, run.run));
-  PARLEY_ASSIGN_OR_RETURN(const Json report, RunInReport(page));
-  const Json& description = MemberOrNull(report, "description");
   PARLEY_ASSIGN_OR_RETURN(
       const v1::Provenance provenance,
-      ProvenanceFromJson(MemberOrNull(
-          description.is_null() ? report : description, "provenance")));
+      ProvenanceFromJson(MemberOrNull(result, "provenance")));
   if (!provenance.omitted_sites().empty())
     return absl::FailedPreconditionError(
         "a cross-validation needs every site in each of its runs. " +

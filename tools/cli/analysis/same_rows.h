@@ -8,19 +8,20 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/base/json.h"
 #include "parley/v1/summary.pb.h"
 #include "parley/v1/validation.pb.h"
-#include "tools/cli/analysis/run_place.h"
 
 namespace parley {
 
 // Compares the numbers of rows in a series of runs. Thread-compatible.
 class RowCountCheck {
  public:
-  // Returns the rows of a finished run. Returns FailedPrecondition if it has
-  // left out a site, if a site has offered another number of rows before, or if
-  // an earlier run with the same non-empty `selection` has used another number.
-  absl::StatusOr<v1::RowFlow> Add(const RunPlace& run,
+  // Returns the rows in a result's provenance. Returns FailedPrecondition if it
+  // has left out a site, if a site has offered another number of rows before,
+  // or if an earlier run with the same non-empty `selection` has used another
+  // number.
+  absl::StatusOr<v1::RowFlow> Add(const Json& result,
                                   const std::string& selection = "");
 
  private:
