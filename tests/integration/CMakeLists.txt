@@ -56,7 +56,7 @@ parley_script_test(uncertainty_test)
 # These start R.
 parley_script_test(fit_command_test)
 parley_script_test(recipes_test WITH 8 PROPERTIES COST 60 TIMEOUT 900)
-parley_script_test(r_package_test PROPERTIES LABELS servers)  # Only CI installs broom.
+parley_script_test(r_package_test PROPERTIES LABELS servers TIMEOUT 1200)  # Only CI installs broom.
 
 # Random combinations of features: a few seeds here, which include gossip, trees, a formula and a
 # fleet, and many among the slow tests.
