@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/dp_plan.h"
 #include "common/privacy/accountant.h"
 #include "common/privacy/crypto.h"

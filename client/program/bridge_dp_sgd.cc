@@ -13,7 +13,7 @@
 #include "common/features/dp_plan.h"
 #include "common/features/rules/validate.h"
 #include "common/model/clipped_sum.h"
-#include "common/survey/questionnaire.h"
+#include "modules/tables/survey/questionnaire.h"
 
 namespace parley {
 namespace {

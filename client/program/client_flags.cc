@@ -17,16 +17,16 @@
 #include "absl/strings/strip.h"
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
-#include "client/session/dataset_offers.h"
-#include "client/session/load_datasets.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
-#include "common/statistics/site_intercept.h"
 #include "common/wire/check_in.h"
+#include "modules/tables/client/dataset_offers.h"
+#include "modules/tables/client/load_datasets.h"
+#include "modules/tables/question/site_intercept.h"
 
 namespace parley {
 namespace {

@@ -15,8 +15,8 @@
 #include "client/session/session_driver.h"
 #include "common/base/flags.h"
 #include "common/bridge/bridge.h"
-#include "common/onnx/onnx_session.h"
 #include "common/rpc/channel.h"
+#include "modules/onnx/model/onnx_session.h"
 
 namespace parley {
 

@@ -41,10 +41,10 @@
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/setup/own_data_form.h"
-#include "common/survey/probe_data.h"
-#include "common/survey/survey.h"
+#include "common/setup/probe_data.h"
 #include "common/wire/checksum.h"
 #include "common/wire/spec.h"
+#include "modules/tables/survey/survey.h"
 
 namespace parley {
 namespace {

@@ -10,10 +10,10 @@
 #include "client/gossip/meeting/meeting_driver.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/curvature/average_direction_meter.h"
 #include "common/features/rules/diagnostics_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/files/peer_models.h"
+#include "modules/papers/curvature/average_direction_meter.h"
 
 namespace parley {
 namespace {

@@ -8,11 +8,11 @@
 #include "absl/strings/str_cat.h"
 #include "client/rpc/bandwidth.h"
 #include "client/session/site.h"
-#include "client/state/approvals.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/rpc/tls/kit.h"
+#include "modules/governance/client/approvals.h"
 
 namespace parley {
 namespace {

@@ -9,11 +9,11 @@
 
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
-#include "common/analysis/direction.h"
-#include "common/analysis/exact_prox.h"
 #include "common/data/dataset.h"
+#include "common/model/direction.h"
 #include "common/model/local_solver.h"
 #include "common/model/model.h"
+#include "modules/papers/analysis/exact_prox.h"
 
 namespace parley {
 

@@ -9,14 +9,14 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/analysis/direction.h"
-#include "common/analysis/margin_descent.h"
-#include "common/analysis/signed_rows.h"
-#include "common/analysis/span_steps.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/model/direction.h"
 #include "common/wire/failure.h"
+#include "modules/papers/analysis/margin_descent.h"
+#include "modules/papers/analysis/signed_rows.h"
+#include "modules/papers/analysis/span_steps.h"
 
 namespace parley {
 namespace {

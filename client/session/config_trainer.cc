@@ -6,7 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "client/session/workloads/site_workload.h"
+#include "client/session/site_workload.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -22,10 +22,10 @@
 #include "common/setup/build.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
-#include "common/setup/question.h"
-#include "common/statistics/fit_design.h"
-#include "common/statistics/fit_options.h"
-#include "common/survey/data_warnings.h"
+#include "modules/statistics/fit/fit_design.h"
+#include "modules/statistics/fit/fit_options.h"
+#include "modules/tables/question/question.h"
+#include "modules/tables/survey/data_warnings.h"
 
 namespace parley {
 namespace {

@@ -10,7 +10,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "client/state/identity.h"
@@ -21,6 +20,7 @@
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
 #include "common/config/ranges.h"
+#include "modules/tables/client/load_datasets.h"
 
 namespace parley {
 namespace {

@@ -12,7 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
-#include "common/onnx/exported_file.h"
+#include "modules/onnx/model/exported_file.h"
 
 namespace parley {
 namespace {

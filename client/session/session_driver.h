@@ -26,7 +26,7 @@
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/privacy/identity.h"
-#include "common/survey/dp_counts.h"
+#include "modules/tables/survey/dp_counts.h"
 #include "parley/v1/description.pb.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"

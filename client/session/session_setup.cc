@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/session/datasets.h"
 #include "client/session/model_file.h"
 #include "client/session/personal_setup.h"
 #include "client/session/site.h"
@@ -30,6 +29,7 @@
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
+#include "modules/tables/client/datasets.h"
 
 namespace parley {
 namespace {

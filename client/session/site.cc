@@ -10,7 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "client/sdk/forwarding_trainer.h"
 #include "client/sdk/sum_trainer.h"
-#include "client/session/workloads/site_workload.h"
+#include "client/session/site_workload.h"
 #include "client/tasks/failure_marks.h"
 #include "client/tasks/loop_model.h"
 #include "common/base/name_pattern.h"
@@ -27,12 +27,12 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/validate.h"
 #include "common/model/local_solver.h"
-#include "common/setup/question.h"
-#include "common/setup/workloads/workload_model.h"
-#include "common/statistics/column_model.h"
+#include "common/setup/hooks.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
+#include "modules/tables/question/column_model.h"
+#include "modules/tables/question/question.h"
 
 namespace parley {
 namespace {

@@ -9,7 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
-#include "client/session/gate/disclosure_rules.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/task_job.h"
 #include "client/stages/overlap.h"
 #include "common/base/clock.h"

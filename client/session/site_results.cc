@@ -17,10 +17,10 @@
 #include "common/files/file_io.h"
 #include "common/report/csv_writer.h"
 #include "common/report/description_file.h"
-#include "common/report/description_text.h"
-#include "common/report/fit_report.h"
 #include "common/report/html_report.h"
 #include "common/report/site_report.h"
+#include "modules/statistics/report/description_text.h"
+#include "modules/statistics/report/fit_report.h"
 
 namespace parley {
 namespace {

@@ -15,9 +15,9 @@
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/config/workloads/workload.h"
-#include "common/expressions/formula.h"
-#include "common/prepare/formula_columns.h"
+#include "common/config/workload.h"
+#include "modules/tables/expressions/formula.h"
+#include "modules/tables/prepare/formula_columns.h"
 
 namespace parley {
 namespace {

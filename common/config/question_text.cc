@@ -7,7 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "common/config/complaints.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 
 namespace parley {
 namespace {

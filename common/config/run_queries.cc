@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 
 namespace parley {
 

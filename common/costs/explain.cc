@@ -14,7 +14,6 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/saturating.h"
-#include "common/config/workloads/trees.h"
 #include "common/costs/compression_costs.h"
 #include "common/costs/gossip_costs.h"
 #include "common/costs/loop_costs.h"
@@ -25,12 +24,13 @@
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/setup/facts.h"
+#include "common/setup/hooks.h"
+#include "common/setup/probe_data.h"
 #include "common/setup/sources.h"
 #include "common/setup/start.h"
-#include "common/setup/workloads/workload_model.h"
-#include "common/survey/probe_data.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
+#include "modules/trees/rules/trees.h"
 
 namespace parley {
 namespace {

@@ -14,7 +14,6 @@
 
 #include "absl/status/statusor.h"
 #include "common/data/arrays.h"
-#include "common/data/csv/csv.h"
 #include "common/data/dataset.h"
 #include "common/data/generators.h"
 #include "common/data/images/cifar10.h"
@@ -25,6 +24,7 @@
 #include "common/data/row_filter.h"
 #include "common/data/targets.h"
 #include "common/data/text.h"
+#include "modules/tables/csv/csv.h"
 
 namespace parley {
 

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/features/descriptors/feature.h"
-#include "common/onnx/exported_file.h"
+#include "modules/onnx/model/exported_file.h"
 
 namespace parley {
 namespace {

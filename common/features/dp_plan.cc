@@ -9,7 +9,7 @@
 #include "common/config/local_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/saturating.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/privacy/accountant.h"
 
 namespace parley {

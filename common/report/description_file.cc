@@ -6,7 +6,7 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
-#include "common/statistics/description_counts.h"
+#include "modules/statistics/description/description_counts.h"
 
 namespace parley {
 namespace {

@@ -7,9 +7,9 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/report/direction_facts.h"
+#include "common/report/hooks.h"
 #include "common/report/page.h"
-#include "common/report/workloads/workload_report.h"
-#include "common/statistics/provenance.h"
+#include "modules/tables/survey/provenance.h"
 
 namespace parley {
 

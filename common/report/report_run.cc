@@ -10,18 +10,18 @@
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/measures/class_measures.h"
 #include "common/report/chosen_round.h"
 #include "common/report/description_file.h"
 #include "common/report/direction_facts.h"
+#include "common/report/hooks.h"
 #include "common/report/metrics_log.h"
-#include "common/report/provenance_file.h"
 #include "common/report/run_warnings.h"
-#include "common/report/workloads/workload_report.h"
 #include "common/setup/build.h"
-#include "common/statistics/provenance.h"
 #include "common/wire/checksum.h"
+#include "modules/tables/report/provenance_file.h"
+#include "modules/tables/survey/provenance.h"
 
 namespace parley {
 namespace {

@@ -79,7 +79,7 @@ struct EdgeFlow {
 };
 
 // What diagnostics.average_direction measured of the peers' models after a
-// round. common/curvature/average_direction.h names the numbers.
+// round. modules/papers/curvature/average_direction.h names the numbers.
 struct AverageDirectionReport {
   struct Part {
     std::string name;
@@ -178,7 +178,8 @@ struct RoundReport {
   // Since the run started; one that was resumed goes on from what stood here
   // for the round before.
   double elapsed_seconds = 0;
-  // With privacy.dp: the privacy loss of the run up to and including this round.
+  // With privacy.dp: the privacy loss of the run up to and including this
+  // round.
   std::optional<double> epsilon = {};
   // The clients behind `held_out`, if `evaluations` does not list them all, and
   // their total weight, which is 0 with privacy.dp.

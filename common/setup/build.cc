@@ -8,14 +8,14 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
-#include "common/onnx/exported_model.h"
-#include "common/setup/exported_rules.h"
+#include "common/config/workload.h"
 #include "common/setup/facts.h"
+#include "common/setup/hooks.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
 #include "common/setup/sources.h"
-#include "common/setup/workloads/workload_model.h"
+#include "modules/onnx/model/exported_model.h"
+#include "modules/onnx/rules/exported_rules.h"
 
 namespace parley {
 namespace {

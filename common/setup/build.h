@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/analysis/direction.h"
-#include "common/analysis/exact_prox.h"
 #include "common/config/model_options.h"
 #include "common/data/dataset.h"
 #include "common/data/splits/partition.h"
 #include "common/data/splits/partitioned.h"
+#include "common/model/direction.h"
 #include "common/model/model.h"
+#include "modules/papers/analysis/exact_prox.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -14,7 +14,7 @@
 #include "common/config/run_queries.h"
 #include "common/measures/model_measures.h"
 #include "common/setup/build.h"
-#include "common/setup/workloads/workload_model.h"
+#include "common/setup/hooks.h"
 
 namespace parley {
 namespace {

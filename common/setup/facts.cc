@@ -9,10 +9,10 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/config/workloads/workload.h"
-#include "common/features/rules/newton_rules.h"
+#include "common/config/workload.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/positive_class.h"
+#include "modules/statistics/rules/newton_rules.h"
 
 namespace parley {
 namespace {

@@ -9,11 +9,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/data/csv/csv_rows.h"
 #include "common/data/row_shapes.h"
-#include "common/onnx/exported_file.h"
 #include "common/setup/own_data_form.h"
-#include "common/setup/question.h"
+#include "modules/onnx/model/exported_file.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/question/question.h"
 
 namespace parley {
 namespace {

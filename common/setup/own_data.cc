@@ -20,12 +20,12 @@
 #include "common/data/splits/stable_split.h"
 #include "common/features/rules/image_rules.h"
 #include "common/setup/class_labels.h"
-#include "common/setup/exported_rules.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/positive_class.h"
-#include "common/setup/question.h"
 #include "common/setup/sources.h"
+#include "modules/onnx/rules/exported_rules.h"
+#include "modules/tables/question/question.h"
 
 namespace parley {
 namespace {

@@ -8,8 +8,8 @@
 #include "common/config/model_options.h"
 #include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
-#include "common/expressions/formula.h"
-#include "common/prepare/formula_columns.h"
+#include "modules/tables/expressions/formula.h"
+#include "modules/tables/prepare/formula_columns.h"
 
 namespace parley {
 namespace {

@@ -8,13 +8,13 @@
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/weights_column.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/rules/image_rules.h"
-#include "common/prepare/formula_design.h"
-#include "common/prepare/preparer.h"
-#include "common/setup/lacking_variables.h"
-#include "common/setup/question.h"
-#include "common/statistics/fit_options.h"
+#include "modules/statistics/fit/fit_options.h"
+#include "modules/tables/prepare/formula_design.h"
+#include "modules/tables/prepare/preparer.h"
+#include "modules/tables/question/lacking_variables.h"
+#include "modules/tables/question/question.h"
 
 namespace parley {
 

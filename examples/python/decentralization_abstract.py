@@ -4,7 +4,7 @@
     python3 examples/python/decentralization_abstract.py studies/abstract
 
 Writes table.md and penalty.svg, which docs/decentralization.md shows. If it is interrupted, the
-same command continues. tools/study/decentralization/README.md defines the measurements.
+same command continues. modules/papers/study/decentralization/README.md defines the measurements.
 """
 
 import argparse

@@ -17,7 +17,7 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/config/goals.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/report/round_report.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/round_values.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"

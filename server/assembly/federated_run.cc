@@ -10,7 +10,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/compression.h"
 #include "common/features/personal.h"

@@ -7,11 +7,11 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/report/direction_facts.h"
+#include "common/report/hooks.h"
 #include "common/report/html_report.h"
-#include "common/report/workloads/workload_report.h"
 #include "common/setup/load.h"
-#include "common/statistics/description_counts.h"
-#include "common/statistics/provenance.h"
+#include "modules/statistics/description/description_counts.h"
+#include "modules/tables/survey/provenance.h"
 #include "server/store/run_store.h"
 
 namespace parley {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 
 namespace parley {
 namespace {

@@ -8,8 +8,8 @@
 #include "common/config/measured_rounds.h"
 #include "common/config/privacy_text.h"
 #include "common/report/metrics_log.h"
+#include "modules/papers/server/direction_meter.h"
 #include "server/observers/best_model.h"
-#include "server/observers/direction_meter.h"
 
 namespace parley {
 namespace {

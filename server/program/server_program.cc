@@ -45,7 +45,7 @@
 #include "common/rpc/tls/public_key.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "server/access/access_files.h"
 #include "server/aggregators/script_functions.h"
 #include "server/host/address_file.h"

@@ -9,8 +9,8 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/files/safetensors.h"
-#include "common/onnx/exported_file.h"
 #include "common/setup/start.h"
+#include "modules/onnx/model/exported_file.h"
 
 namespace parley {
 

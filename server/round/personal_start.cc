@@ -10,8 +10,8 @@
 #include "common/config/run_queries.h"
 #include "common/features/personal.h"
 #include "common/files/safetensors.h"
-#include "common/onnx/exported_file.h"
 #include "common/setup/start.h"
+#include "modules/onnx/model/exported_file.h"
 #include "server/round/run_model.h"
 
 namespace parley {

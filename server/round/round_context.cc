@@ -7,7 +7,7 @@
 #include "common/base/shell_word.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/client_state.h"
 #include "common/features/compression.h"
 #include "server/round/round_program.h"
@@ -31,12 +31,11 @@ RoundContext::RoundContext(RoundMachineOptions given,
       options(std::move(given)),
       registry(std::move(registry_options)),
       out(options.run, options.term),
-      transfers(std::max(1, options.config.limits().transfers()), &registry,
-                &out,
-                [this](TransferEffect effect) {
-                  std::visit([this](auto& e) { out.Add(std::move(e)); },
-                             effect);
-                }),
+      transfers(
+          std::max(1, options.config.limits().transfers()), &registry, &out,
+          [this](TransferEffect effect) {
+            std::visit([this](auto& e) { out.Add(std::move(e)); }, effect);
+          }),
       fragments(FragmentsOf(options.config, options.spec)) {
   if (CompressesDownloads(options.config) || options.config.has_loop()) {
     history.emplace(options.committed_rounds,

@@ -7,7 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
 #include "common/setup/model_notes.h"

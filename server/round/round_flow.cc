@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/client_state.h"
 #include "common/wire/failure.h"
 #include "server/round/cohort_phase.h"

@@ -9,7 +9,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/wire/check_in.h"
 #include "server/registry/welcome.h"
 #include "server/round/fleet/check_in_desk.h"

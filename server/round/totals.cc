@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 #include "common/report/round_report.h"
 
 namespace parley {

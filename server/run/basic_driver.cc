@@ -10,13 +10,13 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
 #include "common/report/run_status.h"
-#include "common/setup/describe_data.h"
 #include "common/wire/failure.h"
+#include "modules/statistics/data/describe_data.h"
 #include "server/run/run_files.h"
 
 namespace parley {

@@ -20,9 +20,9 @@
 #include "common/report/report_run.h"
 #include "common/report/run_status.h"
 #include "common/setup/load.h"
-#include "common/statistics/provenance.h"
 #include "common/wire/failure.h"
 #include "google/protobuf/descriptor.h"
+#include "modules/tables/survey/provenance.h"
 #include "server/store/run_store.h"
 
 namespace parley {

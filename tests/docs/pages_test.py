@@ -48,7 +48,7 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
                         "tools/cli/local/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/setup/earlier_model.cc",
-                                        "common/survey/probe_data.cc",
+                                        "common/setup/probe_data.cc",
                                         "common/features/rules/image_rules.cc"},
          "[Cc]ifar10": {"common/setup/facts.cc"},
          "AdamW|adam_w": {"client/sdk/trainer.h", "common/features/rules/personal_rules.cc",
@@ -62,14 +62,14 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          "clip_norm": {str(path.relative_to(TOP)) for pattern in (
              "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc",
              "common/features/rules/privacy_rules.cc", "common/setup/load.cc",
-             "common/features/tree_options.cc", "common/trees/settings.h",
-             "common/trees/random_grower.cc", "common/trees/tree_site.cc",
+             "modules/trees/rules/tree_options.cc", "modules/trees/model/settings.h",
+             "modules/trees/model/random_grower.cc", "modules/trees/model/tree_site.cc",
              "client/program/bridge_dp_sgd.cc")
              for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "common/report/round_ranking.cc",
-                   "common/statistics/validation/validator.cc",
-                   "common/statistics/validation/validation_result.cc",
-                   "tools/cli/analysis/cross_validation.cc"}}
+                   "modules/statistics/validation/validator.cc",
+                   "modules/statistics/validation/validation_result.cc",
+                   "modules/statistics/cli/cross_validation.cc"}}
 
 
 def sentences_of(path: pathlib.Path) -> list[str]:

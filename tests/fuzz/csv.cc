@@ -1,15 +1,15 @@
 // A table, as it looks by itself and with the options that a run may give.
-#include "common/data/csv/csv.h"
+#include "modules/tables/csv/csv.h"
 
 #include <string>
 #include <vector>
 
 #include "common/data/csv/codes.h"
-#include "common/data/csv/csv_layout.h"
 #include "common/data/csv/csv_number.h"
+#include "common/data/csv/dates.h"
 #include "common/data/input/file_kind.h"
 #include "common/data/spelling.h"
-#include "common/expressions/dates.h"
+#include "modules/tables/csv/csv_layout.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 

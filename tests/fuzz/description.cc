@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
-#include "common/statistics/describer.h"
-#include "common/statistics/site_description.h"
+#include "modules/statistics/description/describer.h"
+#include "modules/statistics/description/site_description.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

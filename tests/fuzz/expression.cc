@@ -1,6 +1,6 @@
 // An expression on the first line, as a derived column and as a filter. The
 // other lines are rows of a table with the columns a, b, c and y.
-#include "common/expressions/expression.h"
+#include "modules/tables/expressions/expression.h"
 
 #include <string>
 #include <utility>
@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "common/base/log.h"
-#include "common/data/csv/csv.h"
-#include "common/expressions/syntax.h"
+#include "common/data/csv/syntax.h"
+#include "modules/tables/csv/csv.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 

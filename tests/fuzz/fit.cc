@@ -4,10 +4,10 @@
 #include <vector>
 
 #include "common/base/log.h"
-#include "common/statistics/fit_analyses.h"
-#include "common/statistics/fit_file.h"
-#include "common/statistics/fit_result.h"
-#include "common/statistics/fit_summary.h"
+#include "modules/statistics/fit/fit_analyses.h"
+#include "modules/statistics/fit/fit_file.h"
+#include "modules/statistics/fit/fit_result.h"
+#include "modules/statistics/fit/fit_summary.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

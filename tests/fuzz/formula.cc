@@ -1,12 +1,12 @@
 // A run's formula, and the design that a coordinator's survey gives it.
-#include "common/expressions/formula.h"
+#include "modules/tables/expressions/formula.h"
 
 #include <string>
 #include <vector>
 
 #include "common/base/log.h"
-#include "common/prepare/formula_columns.h"
-#include "common/prepare/formula_design.h"
+#include "modules/tables/prepare/formula_columns.h"
+#include "modules/tables/prepare/formula_design.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {

@@ -1,6 +1,6 @@
 // An exported model as far as we read it ourselves: nothing is run.
-#include "common/onnx/exported_file.h"
-#include "common/onnx/row_check.h"
+#include "modules/onnx/model/exported_file.h"
+#include "modules/onnx/model/row_check.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 

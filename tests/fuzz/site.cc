@@ -1,9 +1,9 @@
 // A site's file with its hours, and a request for approval.
 #include "client/session/site.h"
 
-#include "client/session/offer_review.h"
 #include "client/session/site_hours.h"
 #include "common/base/log.h"
+#include "modules/governance/client/offer_review.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 

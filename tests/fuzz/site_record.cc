@@ -1,9 +1,9 @@
 // An entry of a site's record, and the text of a request.
-#include "client/state/site_record.h"
+#include "modules/governance/client/site_record.h"
 
-#include "client/session/request_text.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
+#include "modules/governance/client/request_text.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {

@@ -2,8 +2,8 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
-#include "common/data/sources/sql_query.h"
-#include "common/data/sources/sql_text.h"
+#include "modules/tables/sources/sql_query.h"
+#include "modules/tables/sources/sql_text.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 

@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "common/base/log.h"
-#include "common/statistics/provenance.h"
-#include "common/survey/data_warnings.h"
-#include "common/survey/survey_provenance.h"
-#include "common/survey/survey_result.h"
+#include "modules/tables/survey/data_warnings.h"
+#include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/survey_provenance.h"
+#include "modules/tables/survey/survey_result.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

@@ -2,9 +2,9 @@
 #include <vector>
 
 #include "common/setup/load.h"
-#include "common/survey/dp_counts.h"
-#include "common/survey/secure_survey.h"
-#include "common/survey/survey.h"
+#include "modules/tables/survey/dp_counts.h"
+#include "modules/tables/survey/secure_survey.h"
+#include "modules/tables/survey/survey.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"

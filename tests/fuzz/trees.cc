@@ -5,10 +5,10 @@
 
 #include "common/base/json.h"
 #include "common/base/log.h"
-#include "common/trees/booster.h"
-#include "common/trees/steps.h"
-#include "common/trees/tree_site.h"
-#include "common/trees/xgboost_json.h"
+#include "modules/trees/model/booster.h"
+#include "modules/trees/model/steps.h"
+#include "modules/trees/model/tree_site.h"
+#include "modules/trees/model/xgboost_json.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

@@ -2,11 +2,11 @@
 #include <vector>
 
 #include "common/base/log.h"
-#include "common/setup/column_predictor.h"
-#include "common/statistics/column_model.h"
-#include "common/statistics/validation/validation_result.h"
-#include "common/statistics/validation/validation_site.h"
 #include "google/protobuf/text_format.h"
+#include "modules/statistics/validation/validation_result.h"
+#include "modules/statistics/validation/validation_site.h"
+#include "modules/tables/question/column_model.h"
+#include "modules/tables/question/column_predictor.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

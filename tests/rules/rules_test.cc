@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/setup/load.h"
 #include "tests/rules/table.h"
 #include "tests/support/status_matchers.h"

@@ -10,8 +10,8 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/report/metrics_log.h"
-#include "common/report/provenance_file.h"
-#include "common/statistics/provenance.h"
+#include "modules/tables/report/provenance_file.h"
+#include "modules/tables/survey/provenance.h"
 #include "server/store/journal.h"
 
 namespace parley::rules {

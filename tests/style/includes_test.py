@@ -53,7 +53,7 @@ COMMON = {
 }
 # Single headers that a folder may include besides. These read no data.
 HEADERS = {"config": {"common/data/encoding.h", "common/data/images/image_shape.h",
-                      "common/prepare/formula_columns.h", "common/statistics/validation/risks.h"}}
+                      "modules/tables/prepare/formula_columns.h", "modules/statistics/validation/risks.h"}}
 # The round knows what server/assembly gives it only by these interfaces.
 ABOVE_ROUND = ("server/aggregators/", "server/algorithms/", "server/assembly/", "server/observers/")
 ROUND_INTERFACES = {f"server/aggregators/{name}.h"

@@ -17,7 +17,6 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
-#include "common/curvature/average_direction_meter.h"
 #include "common/features/run_gossip.h"
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
@@ -30,9 +29,10 @@
 #include "common/report/run_warnings.h"
 #include "common/setup/facts.h"
 #include "common/setup/model_notes.h"
+#include "common/setup/probe_data.h"
 #include "common/setup/start.h"
-#include "common/survey/probe_data.h"
 #include "common/topology/spectrum.h"
+#include "modules/papers/curvature/average_direction_meter.h"
 #include "server/aggregators/held_out_measures.h"
 #include "server/rendezvous/gossip_end.h"
 #include "server/rendezvous/gossip_figures.h"
@@ -211,7 +211,8 @@ class Recorder {
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
     if (last_) {
       last_->traffic.WriteTo(&last_->report);
-      if (average_seconds_) last_->report.seconds.push_back({"average", *average_seconds_});
+      if (average_seconds_)
+        last_->report.seconds.push_back({"average", *average_seconds_});
       last_->report.model_hash = model.Hash();
       if (models_.size() > 1) last_->report.metrics[kModels] = models_.size();
       Evaluate(model, /*on_held_out=*/!robust_, &*last_);
@@ -262,7 +263,8 @@ class Recorder {
 
   // Its traffic counts in the last round, which may still be open.
   void AddFinalAverage(int peer, const GossipRound& told) {
-    average_seconds_ = std::max(average_seconds_.value_or(0), absl::ToDoubleSeconds(told.elapsed));
+    average_seconds_ = std::max(average_seconds_.value_or(0),
+                                absl::ToDoubleSeconds(told.elapsed));
     (last_ ? *last_ : rounds_[last_round_]).traffic.Add(peer, told, InFull());
   }
 
@@ -413,7 +415,7 @@ class Recorder {
   GossipFigures figures_;
   ParameterVector best_;
   std::map<int, int64_t> evaluated_round_;  // The latest, by peer.
-  std::optional<double> average_seconds_;  // Of the final average.
+  std::optional<double> average_seconds_;   // Of the final average.
   std::unique_ptr<MetricsLog> log_;
   std::map<int64_t, OpenRound> rounds_;
   std::optional<OpenRound> last_;  // waits for the run's model

@@ -24,7 +24,7 @@
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
 #include "common/setup/facts.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "server/assembly/federated_run.h"
 #include "server/round/personal_start.h"
 #include "server/round/run_model.h"

@@ -21,8 +21,8 @@
 #include "common/base/log_budget.h"
 #include "common/base/mutex.h"
 #include "common/base/wake_timer.h"
-#include "common/curvature/average_direction.h"
 #include "common/model/parameters.h"
+#include "modules/papers/curvature/average_direction.h"
 
 namespace parley {
 

@@ -9,20 +9,20 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/session/dataset_offers.h"
-#include "client/session/datasets.h"
-#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "client/state/ledger.h"
 #include "common/base/status_macros.h"
 #include "common/data/source.h"
 #include "common/files/output.h"
-#include "common/onnx/onnx_session.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
 #include "common/setup/own_data_form.h"
+#include "modules/onnx/model/onnx_session.h"
+#include "modules/tables/client/dataset_offers.h"
+#include "modules/tables/client/datasets.h"
+#include "modules/tables/client/load_datasets.h"
 
 namespace parley {
 namespace {

@@ -9,7 +9,7 @@
 #include "client/session/machine/same_work.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/pooled_answer.h"
 
 namespace parley::session_internal {

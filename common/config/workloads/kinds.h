@@ -3,7 +3,7 @@
 #ifndef PARLEY_COMMON_CONFIG_WORKLOADS_KINDS_H_
 #define PARLEY_COMMON_CONFIG_WORKLOADS_KINDS_H_
 
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

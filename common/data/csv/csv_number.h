@@ -6,8 +6,8 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "common/data/csv/dates.h"
 #include "common/data/parse_number.h"
-#include "common/expressions/dates.h"
 
 namespace parley {
 

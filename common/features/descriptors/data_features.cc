@@ -5,10 +5,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
 #include "common/config/workloads/kinds.h"
-#include "common/config/workloads/trees.h"
 #include "common/features/descriptors/tables.h"
-#include "common/features/tree_options.h"
 #include "common/wire/protocol.h"
+#include "modules/trees/rules/tree_options.h"
+#include "modules/trees/rules/trees.h"
 
 namespace parley::features {
 namespace {

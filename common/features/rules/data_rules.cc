@@ -11,8 +11,8 @@
 #include "common/data/csv/codes.h"
 #include "common/data/images/cifar10.h"
 #include "common/features/rules/image_rules.h"
-#include "common/prepare/declared.h"
-#include "common/prepare/fit.h"
+#include "modules/tables/prepare/declared.h"
+#include "modules/tables/prepare/fit.h"
 
 namespace parley {
 namespace {

@@ -10,7 +10,7 @@
 #include "common/data/images/image_folder.h"
 #include "common/data/images/image_transform.h"
 #include "common/data/targets.h"
-#include "common/onnx/exported_file.h"
+#include "modules/onnx/model/exported_file.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

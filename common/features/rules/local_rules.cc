@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 
 namespace parley {
 namespace {

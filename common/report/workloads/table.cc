@@ -2,11 +2,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/report/fit_report.h"
-#include "common/report/workloads/workload_report.h"
-#include "common/statistics/fit_file.h"
-#include "common/statistics/fit_summary.h"
-#include "common/statistics/provenance.h"
+#include "common/report/hooks.h"
+#include "modules/statistics/fit/fit_file.h"
+#include "modules/statistics/fit/fit_summary.h"
+#include "modules/statistics/report/fit_report.h"
+#include "modules/tables/survey/provenance.h"
 
 namespace parley {
 namespace {

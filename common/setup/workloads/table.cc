@@ -1,8 +1,8 @@
 #include <array>
 
-#include "common/config/workloads/workload.h"
-#include "common/setup/workloads/workload_model.h"
-#include "common/statistics/fit_design.h"
+#include "common/config/workload.h"
+#include "common/setup/hooks.h"
+#include "modules/statistics/fit/fit_design.h"
 
 namespace parley {
 namespace {

@@ -4,7 +4,7 @@ Accuracy and the other measures need to know which output predicts which target,
 and which targets do not count. This module finds out by calling the loss on
 random outputs and targets and reading its gradient: a loss pulls hardest on the
 score of the target class, and not at all on a position that it ignores. A loss
-that passes none of the tests gets no measure. common/onnx/loss_facts.h reads the
+that passes none of the tests gets no measure. modules/onnx/model/loss_facts.h reads the
 result from the file's metadata.
 """
 

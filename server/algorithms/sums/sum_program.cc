@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/privacy/sum_graph.h"
 #include "common/wire/failure.h"
 #include "server/algorithms/attendance.h"

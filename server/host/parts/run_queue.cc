@@ -16,7 +16,7 @@
 #include "common/features/rules/wanted_clients.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "server/aggregators/script_functions.h"
 #include "server/round/run_model.h"
 

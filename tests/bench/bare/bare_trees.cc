@@ -11,12 +11,12 @@
 #include <vector>
 
 #include "common/base/uninitialized.h"
-#include "common/data/csv/csv.h"
 #include "common/privacy/masks.h"
 #include "common/privacy/packed_numbers.h"
 #include "common/rpc/process.h"
-#include "common/trees/booster.h"
-#include "common/trees/tree_site.h"
+#include "modules/tables/csv/csv.h"
+#include "modules/trees/model/booster.h"
+#include "modules/trees/model/tree_site.h"
 #include "parley/v1/coordinator.pb.h"
 #include "tests/bench/loopback.h"
 

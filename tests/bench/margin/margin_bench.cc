@@ -17,10 +17,10 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "common/analysis/direction.h"
-#include "common/analysis/reference.h"
 #include "common/data/libsvm.h"
 #include "common/data/targets.h"
+#include "common/model/direction.h"
+#include "modules/papers/analysis/reference.h"
 
 namespace parley {
 namespace {

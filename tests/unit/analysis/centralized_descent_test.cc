@@ -1,4 +1,4 @@
-#include "common/analysis/centralized_descent.h"
+#include "modules/papers/analysis/centralized_descent.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <numeric>
 #include <vector>
 
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

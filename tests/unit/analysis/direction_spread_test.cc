@@ -1,4 +1,4 @@
-#include "common/analysis/direction_spread.h"
+#include "modules/papers/analysis/direction_spread.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "common/analysis/exact_prox.h"
+#include "modules/papers/analysis/exact_prox.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,8 +6,8 @@
 #include <Eigen/Dense>
 #include <cmath>
 
-#include "common/analysis/direction.h"
-#include "common/analysis/max_margin.h"
+#include "common/model/direction.h"
+#include "modules/papers/analysis/max_margin.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

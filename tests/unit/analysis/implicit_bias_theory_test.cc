@@ -1,4 +1,4 @@
-#include "common/analysis/implicit_bias_theory.h"
+#include "modules/papers/analysis/implicit_bias_theory.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,8 +7,8 @@
 #include <cmath>
 #include <vector>
 
-#include "common/analysis/direction.h"
-#include "common/analysis/logistic_minimum.h"
+#include "common/model/direction.h"
+#include "modules/papers/analysis/logistic_minimum.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

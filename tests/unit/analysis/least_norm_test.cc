@@ -1,10 +1,10 @@
-#include "common/analysis/least_norm.h"
+#include "modules/papers/analysis/least_norm.h"
 
 #include <gtest/gtest.h>
 
 #include <vector>
 
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

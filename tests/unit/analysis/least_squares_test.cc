@@ -1,4 +1,4 @@
-#include "common/analysis/least_squares.h"
+#include "modules/papers/analysis/least_squares.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -5,10 +5,10 @@
 #include <memory>
 #include <vector>
 
-#include "common/analysis/direction.h"
-#include "common/analysis/logistic_minimum.h"
-#include "common/analysis/max_margin.h"
 #include "common/data/generators.h"
+#include "common/model/direction.h"
+#include "modules/papers/analysis/logistic_minimum.h"
+#include "modules/papers/analysis/max_margin.h"
 #include "tests/unit/analysis/rows.h"
 
 namespace parley {

@@ -1,4 +1,4 @@
-#include "common/analysis/logistic_minimum.h"
+#include "modules/papers/analysis/logistic_minimum.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,8 +6,8 @@
 #include <Eigen/Dense>
 #include <cmath>
 
-#include "common/analysis/max_margin.h"
 #include "common/data/generators.h"
+#include "modules/papers/analysis/max_margin.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

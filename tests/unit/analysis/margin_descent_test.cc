@@ -1,4 +1,4 @@
-#include "common/analysis/margin_descent.h"
+#include "modules/papers/analysis/margin_descent.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 #include <cmath>
 #include <string>
 
-#include "common/analysis/max_margin.h"
+#include "modules/papers/analysis/max_margin.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

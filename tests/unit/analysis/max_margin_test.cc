@@ -1,4 +1,4 @@
-#include "common/analysis/max_margin.h"
+#include "modules/papers/analysis/max_margin.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,9 +7,9 @@
 #include <cmath>
 #include <numeric>
 
-#include "common/analysis/direction.h"
-#include "common/analysis/row_products.h"
 #include "common/data/generators.h"
+#include "common/model/direction.h"
+#include "modules/papers/analysis/row_products.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

@@ -1,12 +1,12 @@
-#include "common/analysis/reference.h"
+#include "modules/papers/analysis/reference.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cmath>
 
-#include "common/analysis/direction.h"
 #include "common/data/generators.h"
+#include "common/model/direction.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/analysis/signed_rows.h"
 #include "common/base/random.h"
+#include "modules/papers/analysis/signed_rows.h"
 
 namespace parley {
 

@@ -1,4 +1,4 @@
-#include "common/analysis/signed_rows.h"
+#include "modules/papers/analysis/signed_rows.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "common/analysis/span_steps.h"
+#include "modules/papers/analysis/span_steps.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tools/cli/analysis/ask_sites.h"
+#include "modules/statistics/cli/ask_sites.h"
 
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "modules/statistics/cli/file_sites.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
-#include "tools/cli/analysis/file_sites.h"
 
 namespace parley {
 namespace {

@@ -14,7 +14,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/setup/own_data.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley::class_labels_test {

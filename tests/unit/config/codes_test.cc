@@ -2,10 +2,10 @@
 #include "common/data/csv/codes.h"
 
 #include "common/data/spelling.h"
-#include "common/prepare/preparer.h"
-#include "common/setup/describe_data.h"
 #include "common/setup/own_data.h"
-#include "common/survey/data_warnings.h"
+#include "modules/statistics/data/describe_data.h"
+#include "modules/tables/prepare/preparer.h"
+#include "modules/tables/survey/data_warnings.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

@@ -1,7 +1,7 @@
-#include "common/prepare/declared_order.h"
+#include "modules/tables/prepare/declared_order.h"
 
-#include "common/setup/describe_data.h"
-#include "common/statistics/site_description.h"
+#include "modules/statistics/data/describe_data.h"
+#include "modules/statistics/description/site_description.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley::declared_order_test {

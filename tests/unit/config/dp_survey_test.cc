@@ -1,4 +1,4 @@
-#include "common/survey/dp_survey.h"
+#include "modules/tables/survey/dp_survey.h"
 
 #include <random>
 
@@ -7,8 +7,8 @@
 #include "common/config/survey_needs.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data.h"
+#include "common/setup/probe_data.h"
 #include "common/setup/start.h"
-#include "common/survey/probe_data.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

@@ -6,9 +6,9 @@
 
 #include "common/config/defaults.h"
 #include "common/features/rules/privacy_rules.h"
-#include "common/prepare/fit.h"
 #include "common/topology/topology.h"
 #include "common/wire/protocol.h"
+#include "modules/tables/prepare/fit.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"

@@ -1,4 +1,4 @@
-#include "common/expressions/formula.h"
+#include "modules/tables/expressions/formula.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -16,12 +16,12 @@
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/features/rules/validate.h"
-#include "common/prepare/level_order.h"
 #include "common/setup/load.h"
 #include "common/setup/own_data.h"
-#include "common/statistics/fit_design.h"
-#include "common/survey/survey.h"
-#include "common/survey/survey_result.h"
+#include "modules/statistics/fit/fit_design.h"
+#include "modules/tables/prepare/level_order.h"
+#include "modules/tables/survey/survey.h"
+#include "modules/tables/survey/survey_result.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

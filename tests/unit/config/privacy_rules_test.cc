@@ -13,7 +13,7 @@
 #include "common/files/safetensors.h"
 #include "common/setup/facts.h"
 #include "common/setup/model_notes.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/privacy_runs.h"
 #include "tests/unit/files/files_testing.h"

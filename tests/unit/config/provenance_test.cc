@@ -1,4 +1,4 @@
-#include "common/statistics/provenance.h"
+#include "modules/tables/survey/provenance.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,8 +10,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "common/statistics/fit_design.h"
-#include "common/survey/data_warnings.h"
+#include "modules/statistics/fit/fit_design.h"
+#include "modules/tables/survey/data_warnings.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

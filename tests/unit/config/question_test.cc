@@ -1,4 +1,4 @@
-#include "common/setup/question.h"
+#include "modules/tables/question/question.h"
 
 #include <filesystem>
 #include <string>
@@ -13,7 +13,7 @@
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/own_data.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

@@ -1,9 +1,9 @@
-#include "common/survey/secure_survey.h"
+#include "modules/tables/survey/secure_survey.h"
 
 #include "common/base/random.h"
 #include "common/config/text_format.h"
-#include "common/prepare/preparer.h"
 #include "common/privacy/set_sketch.h"
+#include "modules/tables/prepare/preparer.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

@@ -1,4 +1,4 @@
-#include "common/survey/survey.h"
+#include "modules/tables/survey/survey.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/setup/own_data.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "google/protobuf/util/message_differencer.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"

@@ -1,4 +1,4 @@
-#include "common/curvature/average_direction.h"
+#include "modules/papers/curvature/average_direction.h"
 
 #include <gtest/gtest.h>
 

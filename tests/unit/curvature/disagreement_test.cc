@@ -1,4 +1,4 @@
-#include "common/curvature/disagreement.h"
+#include "modules/papers/curvature/disagreement.h"
 
 #include <gtest/gtest.h>
 

@@ -8,11 +8,11 @@
 #include <utility>
 #include <vector>
 
-#include "common/curvature/average_direction.h"
-#include "common/curvature/batch_norm.h"
-#include "common/curvature/sharpness.h"
-#include "common/curvature/training_loss.h"
-#include "common/onnx/gradient_difference.h"
+#include "modules/onnx/model/gradient_difference.h"
+#include "modules/papers/curvature/average_direction.h"
+#include "modules/papers/curvature/batch_norm.h"
+#include "modules/papers/curvature/sharpness.h"
+#include "modules/papers/curvature/training_loss.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/curvature/small_problem.h"
 

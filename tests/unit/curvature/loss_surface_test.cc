@@ -1,4 +1,4 @@
-#include "common/curvature/loss_surface.h"
+#include "modules/papers/curvature/loss_surface.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "common/curvature/probe_rows.h"
+#include "modules/papers/curvature/probe_rows.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

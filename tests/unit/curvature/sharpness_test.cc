@@ -1,4 +1,4 @@
-#include "common/curvature/sharpness.h"
+#include "modules/papers/curvature/sharpness.h"
 
 #include <gtest/gtest.h>
 

@@ -12,7 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
-#include "common/curvature/probe_loss.h"
+#include "modules/papers/curvature/probe_loss.h"
 
 namespace parley {
 

@@ -1,5 +1,5 @@
 // Tables as people have them.
-#include "common/data/csv/csv_layout.h"
+#include "modules/tables/csv/csv_layout.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -13,7 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/random.h"
-#include "common/data/csv/csv.h"
+#include "modules/tables/csv/csv.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

@@ -1,4 +1,4 @@
-#include "common/data/csv/csv.h"
+#include "modules/tables/csv/csv.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
-#include "common/data/csv/csv_line.h"
+#include "modules/tables/csv/csv_line.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

@@ -1,4 +1,4 @@
-#include "common/data/sources/sql_query.h"
+#include "modules/tables/sources/sql_query.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/string_view.h"
 #include "common/base/text_mark.h"
-#include "common/data/sources/sql_text.h"
+#include "modules/tables/sources/sql_text.h"
 #include "tests/unit/data/temp_files.h"
 
 namespace parley {

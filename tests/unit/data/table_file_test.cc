@@ -1,5 +1,5 @@
 // Typed CSV and SQLite files. table_files_test.py has the other formats.
-#include "common/data/sources/table_file.h"
+#include "modules/tables/sources/table_file.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 #include "absl/strings/str_replace.h"
 #include "common/base/data_root.h"
 #include "common/base/text_mark.h"
-#include "common/data/csv/csv_rows.h"
+#include "modules/tables/csv/csv_rows.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

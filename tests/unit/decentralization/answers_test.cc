@@ -1,11 +1,11 @@
 // Made-up results, of which the right sentences are known.
-#include "tools/study/decentralization/answers.h"
+#include "modules/papers/study/decentralization/answers.h"
 
 #include <gmock/gmock.h>
 
 #include "absl/strings/str_join.h"
+#include "modules/papers/study/decentralization/claims.h"
 #include "tests/unit/decentralization/small_study.h"
-#include "tools/study/decentralization/claims.h"
 
 namespace parley::decentralization {
 namespace {

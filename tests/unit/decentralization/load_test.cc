@@ -3,9 +3,9 @@
 #include <utility>
 
 #include "common/features/rules/validate.h"
+#include "modules/papers/study/decentralization/plan.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/decentralization/small_study.h"
-#include "tools/study/decentralization/plan.h"
 
 namespace parley::decentralization {
 namespace {

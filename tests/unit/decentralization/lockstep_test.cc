@@ -8,12 +8,12 @@
 #include "common/features/rules/validate.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
+#include "common/setup/probe_data.h"
 #include "common/setup/start.h"
-#include "common/survey/probe_data.h"
+#include "modules/papers/study/decentralization/lockstep_peers.h"
+#include "modules/papers/study/decentralization/twin_noise.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
-#include "tools/study/decentralization/lockstep_peers.h"
-#include "tools/study/decentralization/twin_noise.h"
 
 namespace parley::decentralization {
 namespace {

@@ -2,7 +2,7 @@
 #ifndef PARLEY_TESTS_UNIT_DECENTRALIZATION_SMALL_STUDY_H_
 #define PARLEY_TESTS_UNIT_DECENTRALIZATION_SMALL_STUDY_H_
 
-#include "tools/study/decentralization/load.h"
+#include "modules/papers/study/decentralization/load.h"
 
 namespace parley::decentralization {
 

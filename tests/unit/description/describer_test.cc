@@ -1,4 +1,4 @@
-#include "common/statistics/describer.h"
+#include "modules/statistics/description/describer.h"
 
 #include <algorithm>
 #include <cmath>

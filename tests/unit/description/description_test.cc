@@ -3,12 +3,12 @@
 #include <random>
 #include <vector>
 
-#include "common/statistics/description_counts.h"
-#include "common/statistics/site_description.h"
-#include "common/statistics/small_cells.h"
-#include "common/statistics/value_bins.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "modules/statistics/description/description_counts.h"
+#include "modules/statistics/description/site_description.h"
+#include "modules/statistics/description/small_cells.h"
+#include "modules/statistics/description/value_bins.h"
 
 namespace parley {
 namespace {

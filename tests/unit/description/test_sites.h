@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "common/statistics/describer.h"
-#include "common/statistics/site_description.h"
 #include "gtest/gtest.h"
+#include "modules/statistics/description/describer.h"
+#include "modules/statistics/description/site_description.h"
 
 namespace parley {
 

@@ -5,9 +5,9 @@
 #include <set>
 #include <vector>
 
-#include "common/statistics/validation/validation_result.h"
-#include "common/statistics/validation/validation_site.h"
 #include "gtest/gtest.h"
+#include "modules/statistics/validation/validation_result.h"
+#include "modules/statistics/validation/validation_site.h"
 
 namespace parley {
 namespace {

@@ -4,10 +4,10 @@
 #include <string>
 
 #include "client/session/abandoned_ledgers.h"
-#include "client/session/dataset_offers.h"
-#include "client/session/datasets.h"
-#include "client/session/load_datasets.h"
 #include "client/session/site.h"
+#include "modules/tables/client/dataset_offers.h"
+#include "modules/tables/client/datasets.h"
+#include "modules/tables/client/load_datasets.h"
 #include "tests/unit/dp_client/dp_site.h"
 
 namespace parley::dataset_budget_test {

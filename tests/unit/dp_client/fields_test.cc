@@ -5,11 +5,11 @@
 #include "absl/strings/str_split.h"
 #include "client/privacy/secure_client.h"
 #include "client/session/site.h"
-#include "client/session/survey_job.h"
 #include "client/session/task_job.h"
 #include "client/stages/stage_table.h"
 #include "client/tasks/failure_marks.h"
 #include "common/wire/payload_source.h"
+#include "modules/tables/client/survey_job.h"
 #include "tests/unit/dp_client/dp_site.h"
 #include "tests/unit/session/session_machine_fixture.h"
 

@@ -10,7 +10,7 @@
 #include "common/files/safetensors.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "server/observers/observers.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/driver/driver_bench.h"

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "common/analysis/direction.h"
 #include "common/base/random.h"
+#include "common/model/direction.h"
 
 namespace parley {
 namespace {

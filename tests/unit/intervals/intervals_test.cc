@@ -1,8 +1,8 @@
 #include <cmath>
 
-#include "common/statistics/distributions.h"
-#include "common/statistics/score_intervals.h"
 #include "gtest/gtest.h"
+#include "modules/statistics/math/distributions.h"
+#include "modules/statistics/math/score_intervals.h"
 
 namespace parley {
 namespace {

@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "common/analysis/centralized_descent.h"
-#include "common/analysis/implicit_bias_theory.h"
-#include "common/statistics/interval.h"
+#include "modules/papers/analysis/centralized_descent.h"
+#include "modules/papers/analysis/implicit_bias_theory.h"
+#include "modules/statistics/math/interval.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 

@@ -1,6 +1,6 @@
 // Exported models: what ONNX Runtime computes of them against what PyTorch
 // found (tests/exported), and files that are refused.
-#include "common/onnx/exported_model.h"
+#include "modules/onnx/model/exported_model.h"
 
 #include <google/protobuf/unknown_field_set.h>
 
@@ -13,8 +13,8 @@
 
 #include "common/files/parameter_file.h"
 #include "common/model/batch_ops.h"
-#include "common/onnx/exported_file.h"
-#include "common/onnx/onnx_session.h"
+#include "modules/onnx/model/exported_file.h"
+#include "modules/onnx/model/onnx_session.h"
 #include "onnx/onnx.pb.h"
 #include "tests/unit/files/files_testing.h"
 #include "tests/unit/model/examples.h"

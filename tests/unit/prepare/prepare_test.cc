@@ -9,10 +9,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
-#include "common/prepare/column_summarizer.h"
-#include "common/prepare/fit.h"
-#include "common/prepare/preparer.h"
 #include "google/protobuf/text_format.h"
+#include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/fit.h"
+#include "modules/tables/prepare/preparer.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

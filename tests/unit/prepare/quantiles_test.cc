@@ -1,4 +1,4 @@
-#include "common/prepare/quantiles.h"
+#include "modules/tables/prepare/quantiles.h"
 
 #include <gtest/gtest.h>
 

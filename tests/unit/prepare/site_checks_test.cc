@@ -1,4 +1,4 @@
-#include "common/prepare/site_checks.h"
+#include "modules/tables/prepare/site_checks.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/data/spelling.h"
-#include "common/prepare/column_summarizer.h"
-#include "common/prepare/foreign_values.h"
+#include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/foreign_values.h"
 
 namespace parley {
 namespace {

@@ -1,4 +1,4 @@
-#include "common/statistics/fit_summary.h"
+#include "modules/statistics/fit/fit_summary.h"
 
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>

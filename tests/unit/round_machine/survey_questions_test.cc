@@ -5,9 +5,9 @@
 
 #include "client/session/discretion.h"
 #include "client/session/session_setup.h"
-#include "client/session/survey_job.h"
 #include "common/config/text_format.h"
 #include "common/wire/protocol.h"
+#include "modules/tables/client/survey_job.h"
 #include "server/aggregators/masked_sum.h"
 #include "server/algorithms/secure/secure_program.h"
 #include "server/algorithms/survey.h"

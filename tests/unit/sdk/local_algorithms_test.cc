@@ -8,9 +8,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/config_trainer.h"
-#include "common/analysis/direction.h"
 #include "common/config/defaults.h"
 #include "common/config/local_options.h"
+#include "common/model/direction.h"
 #include "common/setup/load.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"

@@ -1,4 +1,4 @@
-#include "client/session/datasets.h"
+#include "modules/tables/client/datasets.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,12 +8,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/session/dataset_copy.h"
-#include "client/session/dataset_offers.h"
-#include "client/session/load_datasets.h"
 #include "client/session/session_driver.h"
 #include "client/session/site.h"
 #include "common/base/status_macros.h"
+#include "modules/tables/client/dataset_copy.h"
+#include "modules/tables/client/dataset_offers.h"
+#include "modules/tables/client/load_datasets.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 

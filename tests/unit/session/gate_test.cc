@@ -1,4 +1,4 @@
-#include "client/session/gate/gate.h"
+#include "modules/governance/client/gate/gate.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,11 +11,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/discretion.h"
-#include "client/state/approvals.h"
-#include "client/state/row_history.h"
 #include "common/base/random.h"
 #include "common/setup/load.h"
 #include "common/wire/checksum.h"
+#include "modules/governance/client/approvals.h"
+#include "modules/governance/client/row_history.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/session/session_driver_fixture.h"
 #include "tests/unit/store/folder.h"

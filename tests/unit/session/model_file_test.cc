@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "common/onnx/exported_file.h"
+#include "modules/onnx/model/exported_file.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
 

@@ -1,4 +1,4 @@
-#include "client/session/offer_review.h"
+#include "modules/governance/client/offer_review.h"
 
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
@@ -14,12 +14,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "common/config/survey_needs.h"
 #include "common/setup/load.h"
 #include "common/wire/spec.h"
+#include "modules/governance/client/requested_files.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 

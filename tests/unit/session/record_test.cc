@@ -5,11 +5,11 @@
 #include <string>
 
 #include "client/session/abandoned_ledgers.h"
-#include "client/session/offer_review.h"
-#include "client/session/request_text.h"
 #include "client/session/site.h"
 #include "client/state/ledger.h"
-#include "client/state/site_record.h"
+#include "modules/governance/client/offer_review.h"
+#include "modules/governance/client/request_text.h"
+#include "modules/governance/client/site_record.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/session/session_driver_fixture.h"
 #include "tests/unit/store/folder.h"

@@ -1,4 +1,4 @@
-#include "common/features/plan/study_plan.h"
+#include "modules/governance/rules/study_plan.h"
 
 #include <gmock/gmock.h>
 
@@ -8,13 +8,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/session/offer_review.h"
-#include "client/session/request_text.h"
 #include "common/config/defaults.h"
 #include "common/config/overrides.h"
 #include "common/config/text_format.h"
-#include "common/features/plan/field_classes.h"
 #include "common/setup/load.h"
+#include "modules/governance/client/offer_review.h"
+#include "modules/governance/client/request_text.h"
+#include "modules/governance/rules/field_classes.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 

@@ -6,7 +6,7 @@
 #include <cmath>
 #include <fstream>
 
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 #include "tests/unit/sim/runs.h"
 
 namespace parley {

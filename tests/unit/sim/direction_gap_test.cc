@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/analysis/direction.h"
+#include "common/model/direction.h"
 #include "common/report/direction_facts.h"
 #include "common/report/round_report.h"
 #include "common/setup/build.h"

@@ -15,7 +15,7 @@
 #include "common/features/run_gossip.h"
 #include "common/report/conservation.h"
 #include "common/setup/facts.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "server/store/recorded_run.h"
 #include "tests/support/inline_executor.h"
 #include "tests/unit/sim/runs.h"

@@ -14,7 +14,7 @@
 #include "common/report/metrics_log.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/consensus_meter.h"
 #include "tools/sim/part_trainers.h"

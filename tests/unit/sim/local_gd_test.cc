@@ -6,8 +6,8 @@
 #include <cmath>
 #include <numeric>
 
-#include "common/analysis/direction.h"
-#include "common/analysis/margin_descent.h"
+#include "common/model/direction.h"
+#include "modules/papers/analysis/margin_descent.h"
 #include "tests/unit/sim/runs.h"
 
 namespace parley {

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/analysis/direction.h"
 #include "common/base/executor.h"
+#include "common/model/direction.h"
 #include "tests/unit/sim/runs.h"
 
 namespace parley {

@@ -1,7 +1,7 @@
 #include "tools/sim/part_trainers.h"
 
 #include "common/setup/facts.h"
-#include "common/survey/probe_data.h"
+#include "common/setup/probe_data.h"
 #include "tests/unit/sim/runs.h"
 
 namespace parley {

@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/analysis/max_margin.h"
-#include "common/analysis/signed_rows.h"
 #include "common/setup/build.h"
 #include "common/setup/load.h"
+#include "modules/papers/analysis/max_margin.h"
+#include "modules/papers/analysis/signed_rows.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 

@@ -10,9 +10,9 @@
 #include "common/config/ranges.h"
 #include "common/config/run_text.h"
 #include "common/setup/load.h"
+#include "modules/papers/study/implicit_bias/plan.h"
+#include "modules/papers/study/pipeline/study_file.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/implicit_bias/plan.h"
-#include "tools/study/pipeline/study_file.h"
 
 namespace parley::implicit_bias {
 namespace {

@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "tools/study/implicit_bias/findings.h"
-#include "tools/study/implicit_bias/paper_claims.h"
+#include "modules/papers/study/implicit_bias/findings.h"
+#include "modules/papers/study/implicit_bias/paper_claims.h"
 
 namespace parley::implicit_bias {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/study/report/report_page.h"
+#include "modules/papers/study/report/report_page.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "common/files/file_io.h"
+#include "modules/papers/study/report/figure_scale.h"
+#include "modules/papers/study/report/sentence_table.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/report/figure_scale.h"
-#include "tools/study/report/sentence_table.h"
 
 namespace parley {
 namespace {

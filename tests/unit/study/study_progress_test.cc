@@ -1,4 +1,4 @@
-#include "tools/study/pipeline/study_progress.h"
+#include "modules/papers/study/pipeline/study_progress.h"
 
 #include <gtest/gtest.h>
 

@@ -13,12 +13,12 @@
 #include "absl/strings/str_replace.h"
 #include "common/base/random.h"
 #include "common/files/file_io.h"
+#include "modules/papers/study/implicit_bias/findings.h"
+#include "modules/papers/study/implicit_bias/report.h"
+#include "modules/papers/study/implicit_bias/results.h"
+#include "modules/papers/study/pipeline/cell_folder.h"
+#include "modules/papers/study/pipeline/study_runner.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/implicit_bias/findings.h"
-#include "tools/study/implicit_bias/report.h"
-#include "tools/study/implicit_bias/results.h"
-#include "tools/study/pipeline/cell_folder.h"
-#include "tools/study/pipeline/study_runner.h"
 
 namespace parley::implicit_bias {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/study/pipeline/study_runner.h"
+#include "modules/papers/study/pipeline/study_runner.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,12 +10,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/files/file_io.h"
+#include "modules/papers/study/implicit_bias/plan.h"
+#include "modules/papers/study/implicit_bias/report.h"
+#include "modules/papers/study/implicit_bias/results.h"
+#include "modules/papers/study/pipeline/cell_folder.h"
 #include "server/run/run_files.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/implicit_bias/plan.h"
-#include "tools/study/implicit_bias/report.h"
-#include "tools/study/implicit_bias/results.h"
-#include "tools/study/pipeline/cell_folder.h"
 
 namespace parley::implicit_bias {
 namespace {

@@ -5,9 +5,9 @@
 
 #include "common/base/random.h"
 #include "common/data/dataset.h"
-#include "common/trees/binned_rows.h"
-#include "common/trees/grower.h"
 #include "gtest/gtest.h"
+#include "modules/trees/model/binned_rows.h"
+#include "modules/trees/model/grower.h"
 
 namespace parley {
 namespace {

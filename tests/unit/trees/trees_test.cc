@@ -7,11 +7,11 @@
 
 #include "common/base/random.h"
 #include "common/privacy/packed_numbers.h"
-#include "common/trees/booster.h"
-#include "common/trees/steps.h"
-#include "common/trees/tree_site.h"
-#include "common/trees/xgboost_json.h"
 #include "gmock/gmock.h"
+#include "modules/trees/model/booster.h"
+#include "modules/trees/model/steps.h"
+#include "modules/trees/model/tree_site.h"
+#include "modules/trees/model/xgboost_json.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -10,8 +10,8 @@
 #include "absl/strings/str_format.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
-#include "common/curvature/batch_norm.h"
 #include "common/measures/uncertainty_measures.h"
+#include "modules/papers/curvature/batch_norm.h"
 #include "tools/cli/models/batch_prediction.h"
 
 namespace parley {

@@ -11,10 +11,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/flags.h"
-#include "common/curvature/disagreement.h"
 #include "common/data/dataset.h"
 #include "common/measures/pooled_predictions.h"
 #include "common/model/model.h"
+#include "modules/papers/curvature/disagreement.h"
 #include "tools/cli/models/model_source.h"
 
 namespace parley {

@@ -13,16 +13,16 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/config/model_options.h"
-#include "common/data/csv/csv_rows.h"
 #include "common/data/encoding.h"
 #include "common/data/images/picture_files.h"
 #include "common/features/rules/image_rules.h"
-#include "common/prepare/foreign_values.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data.h"
-#include "common/setup/question.h"
 #include "common/setup/sources.h"
-#include "tools/cli/data/csv_argument.h"
+#include "modules/tables/cli/csv_argument.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/prepare/foreign_values.h"
+#include "modules/tables/question/question.h"
 
 namespace parley {
 namespace {

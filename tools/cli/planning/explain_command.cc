@@ -12,7 +12,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/survey_needs.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/costs/explain.h"
 #include "common/costs/explain_privacy.h"
 #include "common/features/rules/ineffective_settings.h"

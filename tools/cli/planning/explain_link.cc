@@ -21,7 +21,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/workload.h"
+#include "common/config/workload.h"
 #include "common/features/descriptors/feature.h"
 #include "common/features/fragments.h"
 #include "common/features/rules/validate.h"

@@ -16,13 +16,13 @@
 #include "absl/time/time.h"
 #include "client/privacy/dp_request.h"
 #include "client/session/abandoned_ledgers.h"
-#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/state/ledger.h"
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "modules/tables/client/load_datasets.h"
 #include "tools/cli/command.h"
 
 namespace parley {

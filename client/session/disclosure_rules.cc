@@ -1,0 +1,63 @@
+#include "client/session/disclosure_rules.h"
+
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
+#include "common/config/weights_column.h"
+#include "common/config/workload.h"
+#include "modules/tables/question/question.h"
+
+namespace parley {
+
+std::string DisclosureRules::TooFew() const {
+  return absl::StrCat("fewer than ", min_persons,
+                      unit_column.empty() ? " rows" : " persons");
+}
+
+std::string UnitColumnOf(const v1::Site& site) {
+  return site.dataset().empty() ||
+                 site.dataset(0).limits().unit_column().empty()
+             ? site.unit_column()
+             : site.dataset(0).limits().unit_column();
+}
+
+DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
+  const v1::Site& of_data =
+      site.dataset().empty() ? site : site.dataset(0).limits();
+  const std::string unit = UnitColumnOf(site);
+  const auto covers_persons = [&unit](const v1::Site& budget) {
+    return budget.has_max_epsilon() && budget.unit_column() == unit;
+  };
+  // A refusal would reveal what the noise hides. Gossip peers add no noise.
+  if (config.privacy().has_dp() && !config.has_gossip() &&
+      (covers_persons(site) || covers_persons(of_data))) {
+    return {.lifted = true};
+  }
+  const v1::Data& data = config.data();
+  DisclosureRules rules = {
+      .complete = site.has_disclosure(),
+      .has_question = HasQuestion(data) || !data.dataset().empty() ||
+                      !data.formula().empty() ||
+                      !config.describe().weights().empty() ||
+                      !WeightsColumnOf(config).empty() || Validates(config) ||
+                      !config.describe().by().empty(),
+      .has_plan = site.has_approval() && config.has_study(),
+      .pools = site.disclosure().pool_with_pinned_sites() &&
+               !site.secure_sum().sites().empty(),
+      .limits_levels = site.has_min_rows(),
+      .min_persons =
+          site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
+      .unit_column = unit,
+      .similar_rows = site.similar_rows()};
+  if (rules.complete || Validates(config) ||
+      (HasModel(config) && WorkloadOf(config).is_exact_analysis)) {
+    rules.max_leverage = site.has_max_leverage() ? site.max_leverage()
+                         : site.min_rows() > 1   ? kDefaultMaxLeverage
+                                                 : 1;
+  }
+
+  return rules;
+}
+
+}  // namespace parley

@@ -1,0 +1,47 @@
+// Decides which of a site's rules against disclosure apply to a run. This
+// depends on no row. docs/disclosure.md explains the rules.
+#ifndef PARLEY_CLIENT_SESSION_DISCLOSURE_RULES_H_
+#define PARLEY_CLIENT_SESSION_DISCLOSURE_RULES_H_
+
+#include <cstdint>
+#include <string>
+
+#include "parley/v1/run.pb.h"
+#include "parley/v1/site.pb.h"
+
+namespace parley {
+
+inline constexpr int64_t kDefaultSiteMinRows = 10;
+inline constexpr double kDefaultMaxLeverage = 0.9;
+
+struct DisclosureRules {
+  // Returns a text such as "fewer than 10 persons".
+  std::string TooFew() const;
+  // Returns whether the run is compared with others, and remembered.
+  bool compares() const { return has_question || complete; }
+
+  // The site's own budget pays for the run's noise, so no rule applies.
+  bool lifted = false;
+  // The rules cover every kind of run and answer, as with Site.disclosure.
+  bool complete = false;
+  // The run chooses rows or columns, which every site checks.
+  bool has_question = false;
+  // The administrator approves the run's filter, in a plan or by itself.
+  bool has_plan = false;
+  // Small counts may enter secure sums; see SiteDisclosure.
+  bool pools = false;
+  // The threshold also applies to each level of a derived factor.
+  bool limits_levels = false;
+  int64_t min_persons = kDefaultSiteMinRows;
+  std::string unit_column = {};  // If it is empty, each row is a person.
+  double max_leverage = 1;
+  v1::Site::SimilarRows similar_rows = v1::Site::RECORD;
+};
+
+// In these two, `site` is the run's, from DataForRun.
+std::string UnitColumnOf(const v1::Site& site);
+DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_SESSION_DISCLOSURE_RULES_H_

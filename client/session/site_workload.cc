@@ -1,0 +1,59 @@
+#include "client/session/site_workload.h"
+
+#include <array>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/session/site.h"
+
+namespace parley {
+namespace {
+
+// Refuses opaque messages if the site has a rule on what they would contain.
+absl::Status AllowsOpaqueMessages(const v1::Site& site,
+                                  const v1::RunConfig& config) {
+  for (const auto& [field, is_set] :
+       {std::pair("secure_sum",
+                  site.has_secure_sum() && !config.privacy().has_secure_sum()),
+        std::pair("max_epsilon", site.has_max_epsilon()),
+        std::pair("unit_column", !site.unit_column().empty()),
+        std::pair("max_parameters", site.has_max_parameters()),
+        std::pair("max_local_steps", site.has_max_local_steps()),
+        std::pair("disclosure", site.has_disclosure())}) {
+    if (!is_set) continue;
+    return RefusedBySite(
+        absl::StrCat("the run's messages are opaque, so this site cannot apply "
+                     "its rule to them; either the site drops that rule, or "
+                     "the coordinator adds ",
+                     field == absl::string_view("secure_sum") ? "--secure-sum"
+                                                              : "--own-round"),
+        field);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+SiteWorkload MessagesAtSite() {
+  return {.allows_settings = AllowsOpaqueMessages,
+          .work = "replies to any number of messages"};
+}
+
+SiteWorkload DescriptionAtSite() {
+  return {.work = "only a description of the data"};
+}
+
+SiteWorkload ValidationAtSite() {
+  return {.work = "only a validation of predictions"};
+}
+
+SiteWorkload TrainingAtSite() { return {}; }
+
+SiteWorkload SiteWorkloadOf(const Workload& workload) {
+#define PARLEY_ROW(name) name##AtSite,
+  static constexpr std::array kRows = {PARLEY_WORKLOADS(PARLEY_ROW)};
+#undef PARLEY_ROW
+  return kRows[workload.index()]();
+}
+
+}  // namespace parley

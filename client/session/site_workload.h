@@ -1,0 +1,44 @@
+// What a workload asks of a site: the limits that apply to it, the settings of
+// its trainer, and the words with which the site's administrator is asked.
+#ifndef PARLEY_CLIENT_SESSION_SITE_WORKLOAD_H_
+#define PARLEY_CLIENT_SESSION_SITE_WORKLOAD_H_
+
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "client/sdk/builtin_trainer.h"
+#include "common/config/workload.h"
+#include "parley/v1/run.pb.h"
+#include "parley/v1/site.pb.h"
+
+namespace parley {
+
+// Makes the trainer of a workload's sums; see BuiltinTrainerOptions. Only the
+// factory for the workload's precision is set.
+struct SumSettings {
+  SumTrainerFactory<float> from_float32 = {};
+  SumTrainerFactory<double> from_float64 = {};
+  int64_t auxiliary = 0;
+};
+
+// A member is null if the workload needs nothing that training does not. The
+// check fails as the Allows functions of site.h do.
+struct SiteWorkload {
+  // Checks what is known before a survey.
+  absl::Status (*allows_settings)(const v1::Site&,
+                                  const v1::RunConfig&) = nullptr;
+  SumSettings (*sum_settings)(const v1::RunConfig&) = nullptr;
+  const char* work = nullptr;  // It replaces "up to N rounds of ...".
+  // It sums rows by bins, instead of summing products of their columns.
+  bool sums_by_bin = false;
+};
+
+SiteWorkload SiteWorkloadOf(const Workload& workload);
+
+#define PARLEY_ROW(name) SiteWorkload name##AtSite();
+PARLEY_WORKLOADS(PARLEY_ROW)
+#undef PARLEY_ROW
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_SESSION_SITE_WORKLOAD_H_

@@ -1,0 +1,297 @@
+#include "modules/governance/client/gate/row_census.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstdint>
+#include <functional>
+#include <numeric>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
+#include "common/config/weights_column.h"
+#include "common/data/spelling.h"
+#include "common/data/splits/stable_split.h"
+#include "common/features/rules/validate.h"
+#include "common/setup/own_data.h"
+#include "common/setup/own_data_form.h"
+#include "common/setup/sources.h"
+#include "common/wire/checksum.h"
+#include "modules/governance/client/gate/rare_values.h"
+#include "modules/governance/client/row_history.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/sources/table_file.h"
+#include "modules/tables/survey/survey.h"
+
+namespace parley {
+namespace {
+
+// Returns a text that changes whenever the file does.
+absl::StatusOr<std::string> StateOfFile(const std::string& path) {
+  struct stat info = {};
+  // If the file is missing, opening it gives the usual error.
+  if (stat(path.c_str(), &info) == 0 && !S_ISREG(info.st_mode)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        path,
+        " must be a regular file, so that the site can check the run's "
+        "rows before it uses them"));
+  }
+  return TableFileVersion(path);
+}
+
+// Leaves out what a survey fills in, so that one pass serves the whole run.
+std::string QuestionKey(const v1::RunConfig& config) {
+  v1::RunConfig asked;
+  asked.set_name(config.name());
+  asked.set_seed(config.seed());
+  v1::Data& data = *asked.mutable_data() = config.data();
+  data.clear_columns();
+  data.clear_by_name();
+  data.clear_prepare();
+  return asked.SerializeAsString();
+}
+
+// Hashes the fields, each followed by a zero byte. `text` is a buffer.
+uint64_t HashOfFields(const std::vector<absl::string_view>& fields,
+                      std::string& text) {
+  size_t size = 0;
+  for (const absl::string_view field : fields) size += field.size() + 1;
+  text.assign(size, '\0');
+  char* out = text.data();
+  for (const absl::string_view field : fields) {
+    out = std::ranges::copy(field, out).out + 1;
+  }
+  return Checksum(text);
+}
+
+// Adds the person of every row in the file to `all`, and returns the index of
+// the column that identifies them.
+absl::StatusOr<size_t> ReadPersons(const std::string& spec,
+                                   const std::string& unit_column,
+                                   v1::RowSet& all) {
+  CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
+  csv.unit = unit_column;
+  csv.without_target = true;
+  csv.skip_missing = false;
+  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
+  if (!rows.ok()) {
+    return absl::FailedPreconditionError(
+        "this site's data lacks the column that identifies persons "
+        "(unit_column in its site file)");
+  }
+  const size_t index = *rows->layout().unit;
+  for (;;) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows->Next());
+    if (!more) return index;
+    AddToRowSet(KeyOfId(rows->fields()[index]), all);
+  }
+}
+
+// Takes the held-out rows out of census.trains, and adds both sets of rows.
+absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
+                         RowCensus& census) {
+  PARLEY_ASSIGN_OR_RETURN(const DataSource source,
+                          SurveyedSource(spec, config));
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
+  if (targets.values.size() != census.persons.size()) return RowsChangedError();
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
+                          SplitOwn(config.data(), targets, config.seed()));
+  for (const int64_t row : split.second) census.trains[row] = false;
+  for (const auto* const rows : {&split.first, &split.second}) {
+    v1::RowSet& set = census.sets.emplace_back(EmptyRowSet());
+    for (const int64_t row : *rows) {
+      if (census.used[row]) AddToRowSet(census.hashes[row], set);
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Sets the two bounds on the rows of persons.
+void CountRowsOfPersons(int64_t min_persons, RowCensus& census) {
+  std::vector<int64_t> rows(census.persons.size());
+  for (const int64_t person : census.persons) ++rows[person];
+  std::ranges::sort(rows, std::greater());
+  if (!rows.empty()) census.most_rows_of_person = rows[0];
+  rows.resize(std::min(min_persons - 1, std::ssize(rows)));
+  census.min_rows = std::accumulate(rows.begin(), rows.end(), int64_t{1});
+}
+
+// Equal rows are different persons, so they need different hashes.
+void SeparateEqualRows(std::vector<uint64_t>& hashes) {
+  absl::flat_hash_map<uint64_t, uint64_t> seen(hashes.size());
+  for (uint64_t& hash : hashes) {
+    const uint64_t copy = seen[hash]++;
+    if (copy > 0) hash = Checksum(absl::StrCat(hash, " ", copy));
+  }
+}
+
+void NameSources(const CsvLayout& layout, RowCensus& census) {
+  const std::vector<std::set<size_t>> sources = SourcesOfColumns(layout);
+  std::vector<size_t> read = layout.features;
+  if (layout.target) read.push_back(*layout.target);
+  census.sources.clear();
+  for (const size_t column : read) {
+    for (const size_t source : sources[column]) {
+      census.sources[NameKey(layout.names[column])].insert(
+          NameKey(layout.names[source]));
+    }
+  }
+}
+
+}  // namespace
+
+absl::Status RowsChangedError() {
+  return absl::FailedPreconditionError(
+      "this site's rows changed while it checked them; submit the run again");
+}
+
+int64_t RowCensus::PersonsIn(const std::vector<bool>& rows) const {
+  std::vector<char> present(persons.size());
+  for (size_t i = 0; i < persons.size(); ++i) {
+    if (rows[i]) present[persons[i]] = 1;
+  }
+  return std::ranges::count(present, 1);
+}
+
+std::vector<bool> RowCensus::HeldOut() const {
+  std::vector<bool> rows(used.size());
+  for (size_t i = 0; i < rows.size(); ++i) rows[i] = used[i] && !trains[i];
+  return rows;
+}
+
+CsvOptions ReaderOptions(const std::string& spec, const v1::RunConfig& config,
+                         RowReader reader) {
+  CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
+  csv.by_name = config.data().by_name();
+  csv.columns = ColumnsToRead(config.data());
+  if (reader == RowReader::kTrainer) csv.maker = MakerOf(config);
+  csv.group = config.data().held_out_by_column();
+  csv.unit = config.privacy().dp().unit_column();
+  ReadOutcomes(config, csv);
+  csv.without_target =
+      !HasModel(config) && csv.target.empty() && csv.outcome_column.empty();
+  const v1::Describe& describe = config.describe();
+  for (const std::string& name :
+       {describe.by(), describe.survival().by(), describe.survival().time(),
+        describe.weights()}) {
+    if (reader == RowReader::kSurvey && !csv.columns.empty() &&
+        std::ranges::count(config.data().derive(), name,
+                           &v1::DerivedColumn::name) > 0 &&
+        std::ranges::count(csv.columns, name) == 0 &&
+        name != csv.outcome_column && name != csv.duration) {
+      csv.columns.push_back(name);
+      csv.may_lack.push_back(name);
+    }
+  }
+  return csv;
+}
+
+absl::StatusOr<bool> UpdateCensus(const std::string& spec,
+                                  const v1::RunConfig& config, RowReader reader,
+                                  const DisclosureRules& rules,
+                                  RowCensus& census) {
+  PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  const CsvOptions csv = ReaderOptions(spec, config, reader);
+  PARLEY_ASSIGN_OR_RETURN(const std::string state, StateOfFile(csv.path));
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
+  const CsvLayout& layout = rows.layout();
+  // Unless its rules are complete, the site has agreed to send the labels of
+  // its own target.
+  const bool own_target =
+      !rules.complete && layout.target &&
+      *layout.target < layout.file_columns &&
+      (csv.outcome_column.empty() || csv.outcome_column == csv.target);
+  RareValues rare(layout,
+                  {.min_persons = rules.min_persons,
+                   .labels = !own_target && HasModel(config) &&
+                             !config.privacy().has_dp() &&
+                             TargetKindOf(config.model()) != TargetKind::kReal,
+                   .levels = HasModel(config) && rules.limits_levels});
+  std::optional<size_t> weights;
+  for (size_t i = 0; i < csv.auxiliary.size(); ++i) {
+    if (reader == RowReader::kTrainer &&
+        csv.auxiliary[i] == WeightsColumnOf(config)) {
+      weights = layout.auxiliary[i];
+    }
+  }
+  // With DP-SGD, only the trainer knows which rows are held out.
+  const bool splits = rules.complete && config.data().held_out() > 0 &&
+                      HasModel(config) && !ProtectsRows(config);
+  RowCensus taken = {
+      .key = absl::StrCat(
+          state, ";", rules.TooFew(), rules.complete, splits, ";", rare.Key(),
+          ";", weights ? absl::StrCat(*weights) : "", ";",
+          absl::StrJoin(layout.required, ","), ";",
+          static_cast<int>(layout.decimal), ";", spec, ";",
+          csv.lenient ? config.SerializeAsString() : QuestionKey(config)),
+      .sets = {EmptyRowSet()},
+      .min_rows = rules.min_persons};
+  NameSources(layout, taken.key == census.key ? census : taken);
+  if (taken.key == census.key) return false;
+
+  std::optional<size_t> unit;
+  v1::RowSet all = EmptyRowSet();
+  if (!rules.unit_column.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(unit, ReadPersons(spec, rules.unit_column, all));
+  }
+  // The largest weight that the trainer rounds to 0.
+  const double zero = DTypeOf(config) == DType::kFloat32 ? 0x1p-150 : 0;
+  absl::flat_hash_map<uint64_t, int64_t> numbers;
+  for (std::string text;;) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
+    if (!more) break;
+    const uint64_t hash = unit ? KeyOfId(rows.fields()[*unit])
+                               : HashOfFields(rows.written(), text);
+    const int64_t person =
+        unit ? numbers.emplace(hash, std::ssize(numbers)).first->second
+             : std::ssize(taken.persons);
+    double weight = 1;
+    const bool used = !weights ||
+                      ReadNumber(rows.fields()[*weights], layout.decimal,
+                                 weight) != nullptr ||
+                      std::abs(weight) > zero;
+    taken.persons.push_back(person);
+    taken.hashes.push_back(hash);
+    taken.used.push_back(used);
+    if (!used) continue;
+    AddToRowSet(hash, taken.sets[0]);
+    rare.Add(rows.fields(), person);
+  }
+  const int64_t persons = taken.PersonsIn(taken.used);
+  taken.trains = taken.used;
+  if (splits && persons >= rules.min_persons) {
+    PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, taken));
+  }
+  taken.left_out =
+      unit ? PersonsApart(all, taken.sets[0]) : rows.counts().offered - persons;
+  if (unit) CountRowsOfPersons(rules.min_persons, taken);
+  if (!unit && rules.complete) SeparateEqualRows(taken.hashes);
+  if (const auto column = rare.Find())
+    taken.rare_column = layout.names[*column];
+  taken.has_rare_label = rare.HasRareLabel();
+  for (v1::RowSet& set : taken.sets) {
+    set.set_run(Printable(config.name()));
+    set.set_dataset(config.data().dataset());
+  }
+  census = std::move(taken);
+  return true;
+}
+
+}  // namespace parley

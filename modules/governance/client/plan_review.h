@@ -1,0 +1,39 @@
+// Decides whether a plan that the site has approved covers a run of a study.
+#ifndef PARLEY_MODULES_GOVERNANCE_CLIENT_PLAN_REVIEW_H_
+#define PARLEY_MODULES_GOVERNANCE_CLIENT_PLAN_REVIEW_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "client/session/session_driver.h"
+#include "modules/governance/client/approvals.h"
+#include "parley/v1/site.pb.h"
+#include "parley/v1/site_record.pb.h"
+
+namespace parley {
+
+struct PlanVerdict {
+  // Set if the plan in force covers the run.
+  std::optional<v1::Approval> approval = {};
+  // Otherwise, set if the site has rejected the plan that the run carries.
+  std::optional<v1::Approval> rejection = {};
+  // Whether that plan has yet to be decided.
+  bool pending = false;
+  // How the run exceeds it or, if it is not pending, the plan in force.
+  std::vector<std::string> differences = {};
+  // Whether the plan in force has the SQL of the run's data set, and lets its
+  // submitter use it today.
+  bool approves_sql = false;
+};
+
+// `run` has a valid study, and its files. Files a request for its plan if the
+// folder has none. Errors are those of the folder.
+absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
+                                       const ApprovalFolder& folder,
+                                       const v1::RunRequest& run);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_GOVERNANCE_CLIENT_PLAN_REVIEW_H_

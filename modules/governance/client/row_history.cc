@@ -1,0 +1,150 @@
+#include "modules/governance/client/row_history.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdlib>
+#include <filesystem>
+#include <set>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+#include "common/files/private_file.h"
+#include "common/wire/checksum.h"
+
+namespace parley {
+namespace {
+
+constexpr int kRowTables = 3;
+constexpr int kRowBuckets = 512;  // In each table.
+constexpr size_t kRowHistoryHeaderBytes = 16;
+constexpr uint64_t kMaxRowHistoryBytes = 64 << 20;
+constexpr size_t kMaxSketchBytes = 32 << 20;
+
+std::string RowHistoryHeader(absl::string_view body) {
+  const uint64_t checksum = Checksum(body);
+  return std::string("PRLYROW1")
+      .append(reinterpret_cast<const char*>(&checksum), sizeof(checksum));
+}
+
+// Repeats of a set go first, so that a sweep does not displace other sets.
+void TrimRowHistory(v1::RowHistory& history) {
+  auto& sets = *history.mutable_sets();
+  while (sets.size() > RowHistory::kMaxEntries) {
+    std::set<std::vector<uint32_t>> seen;
+    const auto repeat = std::ranges::find_if(sets, [&](const v1::RowSet& set) {
+      return !seen.emplace(set.counts().begin(), set.counts().end()).second;
+    });
+    sets.erase(repeat == sets.end() ? sets.begin() : repeat);
+  }
+  int first = history.sketches_size();
+  for (size_t bytes = 0; first > 0; --first) {
+    bytes += history.sketches(first - 1).ByteSizeLong();
+    if (bytes > kMaxSketchBytes) break;
+  }
+  history.mutable_sketches()->DeleteSubrange(0, first);
+  history.mutable_similar()->DeleteSubrange(
+      0, std::max(0, history.similar_size() - RowHistory::kMaxEntries));
+}
+
+}  // namespace
+
+v1::RowSet EmptyRowSet() {
+  v1::RowSet set;
+  set.mutable_counts()->Resize(kRowTables * kRowBuckets, 0);
+  return set;
+}
+
+void AddToRowSet(uint64_t hash, v1::RowSet& set) {
+  for (int table = 0; table < kRowTables; ++table, hash /= kRowBuckets) {
+    const int bucket = static_cast<int>(hash % kRowBuckets);
+    ++(*set.mutable_counts())[table * kRowBuckets + bucket];
+  }
+}
+
+// A row of only `a` and a row of only `b` cancel if they share a bucket.
+int64_t RowsApart(const v1::RowSet& a, const v1::RowSet& b) {
+  int64_t apart[kRowTables] = {};
+  for (int i = 0; i < kRowTables * kRowBuckets; ++i) {
+    apart[i / kRowBuckets] += std::abs(int64_t{a.counts(i)} - b.counts(i));
+  }
+  return std::ranges::max(apart);
+}
+
+int64_t PersonsApart(const v1::RowSet& a, const v1::RowSet& b) {
+  int64_t apart[kRowTables] = {};
+  for (int i = 0; i < kRowTables * kRowBuckets; ++i) {
+    apart[i / kRowBuckets] += a.counts(i) != b.counts(i);
+  }
+  return std::ranges::max(apart);
+}
+
+std::string RowHistoryPath(const std::string& state, const std::string& site) {
+  if (!state.empty()) return state + "/row-history";
+  return site.empty() ? "" : site + ".row-history";
+}
+
+absl::StatusOr<v1::RowHistory> RowHistory::Read() const {
+  if (path_.empty()) {
+    MutexLock lock(mu_);
+    return in_memory_;
+  }
+  v1::RowHistory history;
+  const auto file = FileReader::Open(path_);
+  if (absl::IsNotFound(file.status())) return history;
+  PARLEY_RETURN_IF_ERROR(file.status());
+  PARLEY_ASSIGN_OR_RETURN(
+      std::string body,
+      (*file)->Read(0, std::min((*file)->size(), kMaxRowHistoryBytes)));
+  const std::string header = body.substr(0, kRowHistoryHeaderBytes);
+  body.erase(0, kRowHistoryHeaderBytes);
+  if (header == RowHistoryHeader(body) && history.ParseFromString(body) &&
+      std::ranges::all_of(history.sketches(),
+                          [](const auto& sketch) {
+                            return sketch.basis_size() % kSketchBuckets == 0;
+                          }) &&
+      std::ranges::all_of(history.sets(), [](const v1::RowSet& set) {
+        return set.counts_size() == kRowTables * kRowBuckets;
+      })) {
+    return history;
+  }
+  return absl::DataLossError(
+      absl::StrCat(path_,
+                   " is damaged or from a later version of Parley; restore it, "
+                   "or delete it to forget the rows of earlier runs"));
+}
+
+absl::Status RowHistory::Update(
+    absl::FunctionRef<void(v1::RowHistory&)> change) {
+  if (path_.empty()) {
+    MutexLock lock(mu_);
+    change(in_memory_);
+    TrimRowHistory(in_memory_);
+    return absl::OkStatus();
+  }
+  const std::string folder = std::filesystem::path(path_).parent_path();
+  if (!folder.empty()) PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
+  const std::string lock = path_ + ".lock";
+  const int fd = open(lock.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  if (fd < 0) return FileError("open", lock);
+  const absl::Cleanup unlock = [fd] { close(fd); };
+  while (flock(fd, LOCK_EX) != 0) {
+    if (errno != EINTR) return FileError("lock", lock);
+  }
+  PARLEY_ASSIGN_OR_RETURN(v1::RowHistory history, Read());
+  change(history);
+  TrimRowHistory(history);
+  const std::string body = history.SerializeAsString();
+  // The sketches of a small site are nearly its rows.
+  const auto replace =
+      history.sketches().empty() ? ReplaceFile : ReplacePrivateFile;
+  return replace(path_, RowHistoryHeader(body) + body);
+}
+
+}  // namespace parley

@@ -1,0 +1,324 @@
+#include "modules/statistics/cli/ask_sites.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "absl/time/clock.h"
+#include "common/base/flags.h"
+#include "common/base/status_macros.h"
+#include "common/config/overrides.h"
+#include "common/config/run_queries.h"
+#include "common/config/run_text.h"
+#include "common/config/workload.h"
+#include "common/features/rules/offered_datasets.h"
+#include "common/features/rules/wanted_clients.h"
+#include "common/report/run_status.h"
+#include "common/report/site_status.h"
+#include "common/wire/failure.h"
+#include "modules/governance/rules/study_plan.h"
+#include "tools/cli/command.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
+
+namespace parley {
+namespace {
+
+constexpr size_t kMaxNamedSites = 100;  // The limit of cohort.clients.
+constexpr int64_t kSecondsToReconnect = 15;
+constexpr absl::Duration kSlowRun = absl::Seconds(5);
+// After an outage of the coordinator, its sites retry only now and then.
+constexpr absl::Duration kSitesReturnWithin = absl::Seconds(60);
+
+// A site may be disconnected for a moment between two runs.
+bool IsAvailable(const v1::SiteStatus& site) {
+  return IsSiteUp(site) || site.state() == kSiteDisconnected;
+}
+
+bool OffersData(const v1::SiteStatus& site, const std::string& dataset) {
+  if (dataset.empty()) return !site.only_datasets();
+  if (dataset == kPlannedDataset) return true;
+  return std::ranges::any_of(
+      site.datasets(), [&](const auto& one) { return one.name() == dataset; });
+}
+
+int32_t FewestSites(const v1::RunConfig& config) {
+  return config.privacy().has_secure_sum() ? 3 : 1;
+}
+
+// A description does without the sites that refuse it, and names them.
+bool OmitsRefusingSites(const v1::RunConfig& config) {
+  return Describes(config) && !Validates(config);
+}
+
+std::string DataText(const std::string& dataset) {
+  if (dataset == kPlannedDataset) return "tables for the plan's query";
+  return dataset.empty() ? "data outside a named data set"
+                         : absl::StrCat("the data set ", dataset);
+}
+
+absl::Status NobodyOffers(const v1::ListSitesReply& known,
+                          const std::string& dataset) {
+  std::set<std::string> offers;
+  for (const v1::SiteStatus& site : known.site()) {
+    if (!IsAvailable(site)) continue;
+    for (const auto& one : site.datasets()) {
+      offers.insert("use --dataset " + one.name());
+    }
+    if (!site.only_datasets()) offers.insert("omit --dataset");
+  }
+  if (offers.empty()) {
+    return absl::FailedPreconditionError(
+        "no site is connected; see parley sites, or wait for N sites with "
+        "--min-sites N");
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat("no connected site offers ", DataText(dataset), "; ",
+                   absl::StrJoin(offers, " or ")));
+}
+
+// Returns a message if a site that the run names is gone, or else "".
+std::string WhoIsGone(CoordinatorConnection& coordinator,
+                      const v1::Cohort& cohort) {
+  const auto known = coordinator.Call(&AdminClient::ListSites);
+  if (!known.ok()) return "";  // AwaitRun reports a coordinator that is gone.
+  for (const v1::SiteStatus& site : known->site()) {
+    if (!IsAvailable(site) &&
+        known->now() - site.last_contact() >= kSecondsToReconnect &&
+        std::ranges::count(cohort.clients(), site.name()) > 0) {
+      return absl::StrCat("site ", site.name(), " is no longer connected");
+    }
+  }
+  return "";
+}
+
+// Coordinators report an invalid run file only as text, and released ones
+// cannot be given a code for this error.
+bool RejectsUnknownField(const absl::Status& error) {
+  return absl::IsInvalidArgument(error) &&
+         absl::StrContains(error.message(), "has no field");
+}
+
+// The user has never seen the run file, so its errors should name the flags.
+std::string InTermsOfFlags(absl::string_view errors) {
+  std::vector<std::string> lines = absl::StrSplit(errors, '\n');
+  for (std::string& line : lines) {
+    if (!line.starts_with("/fit:") && !line.starts_with("/describe:")) continue;
+    line =
+        absl::StrReplaceAll(line.substr(line.find(' ') + 1),
+                            {{"cohort.min is", "the number of sites is"},
+                             {"data.formula", "the formula"},
+                             {"data.where", "--where"},
+                             {"describe.validation.horizon", "--horizon"},
+                             {"describe.validation.thresholds", "--threshold"},
+                             {"local.newton.cluster", "--cluster"},
+                             {"local.newton.horizons", "--horizon"},
+                             {"local.newton.lacking", "--lacking"},
+                             {"local.newton.by_site", "--by-site"},
+                             {"local.newton.hazards_test", "--hazards-test"},
+                             {"privacy.secure_sum", "--secure-sum"}});
+  }
+  return absl::StrJoin(lines, "\n");
+}
+
+// Follows the run until it ends, and stops it if it is hopeless.
+absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
+                         const v1::SubmitReply& submitted,
+                         const v1::Cohort& cohort, int64_t spare,
+                         const EventPrinter& events) {
+  const absl::Time slow = absl::Now() + kSlowRun;
+  absl::Time sites_due = slow;
+  // AwaitRun's connection must not be replaced while it is in use.
+  CoordinatorConnection for_sites(coordinator.target());
+  std::string obstacle, shown;
+  const auto on_event = [&](const RunEvent& event) {
+    events.ConnectionChange(event);
+    if (event.kind == RunEvent::kReconnected) {
+      sites_due = absl::Now() + kSitesReturnWithin;
+    }
+    const v1::RunStatus& status = event.status;
+    if (event.kind != RunEvent::kStatus || HasEnded(status.state()))
+      return true;
+    obstacle = WhyHopeless(status, cohort.min(), spare);
+    if (obstacle.empty() && absl::Now() >= sites_due &&
+        status.awaited() > spare) {
+      obstacle = WhoIsGone(for_sites, cohort);
+    }
+    if (!obstacle.empty()) return false;
+    const bool is_queued =
+        status.state() == v1::QUEUED && submitted.position() > 0;
+    if ((absl::Now() >= slow || is_queued || IsHeld(status)) &&
+        !status.detail().empty() && status.detail() != shown) {
+      shown = status.detail();
+      events.Waiting(submitted.run(), shown);
+    }
+    return true;
+  };
+  PARLEY_ASSIGN_OR_RETURN(const v1::RunStatus last,
+                          AwaitRun(coordinator, submitted.run(), on_event));
+  if (HasEnded(last.state())) return OutcomeOf(last);
+  const auto stopped =
+      coordinator.Call(&AdminClient::Stop, submitted.run(), obstacle);
+  return absl::FailedPreconditionError(
+      absl::StrCat("run ", submitted.run(), " cannot finish: ", obstacle,
+                   stopped.ok() ? "" : "\nit could not be stopped: ",
+                   stopped.status().message()));
+}
+
+}  // namespace
+
+absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
+                                    v1::RunConfig& config,
+                                    std::vector<std::string>& warnings) {
+  const std::string dataset = WantedDataset(config);
+  v1::Cohort& cohort = *config.mutable_cohort();
+  const std::set<std::string> named(cohort.clients().begin(),
+                                    cohort.clients().end());
+  std::set<std::string> chosen;
+  for (const v1::SiteStatus& site : known.site()) {
+    if (!OffersData(site, dataset)) continue;
+    if (!named.empty() && !named.contains(site.name())) continue;
+    if (IsAvailable(site)) {
+      chosen.insert(site.name());
+    } else if (!cohort.has_min()) {
+      warnings.push_back(absl::StrCat("site ", site.name(),
+                                      " is left out, because it is not "
+                                      "connected (its state is \"",
+                                      site.state(), "\")"));
+    }
+  }
+  const auto count = static_cast<int32_t>(chosen.size());
+  // If it names no data set, it also waits for a first site, as in Parley 0.3.
+  if (OmitsRefusingSites(config) && !cohort.has_min() && named.empty() &&
+      (count > 0 ||
+       (dataset.empty() && std::ranges::none_of(known.site(), IsAvailable)))) {
+    cohort.set_min(FewestSites(config));
+  }
+  if (cohort.has_min()) {
+    if (!OmitsRefusingSites(config))
+      cohort.set_min(std::max(cohort.min(), count));
+    if (count > cohort.min()) cohort.set_expected(count);
+    return std::max(0, count - cohort.min());
+  }
+  for (const std::string& name : named) {
+    if (chosen.contains(name)) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat("site ", name, " is not connected, or does not offer ",
+                     DataText(dataset), "; see parley sites"));
+  }
+  if (chosen.empty()) return NobodyOffers(known, dataset);
+  cohort.set_min(count);
+  if (chosen.size() <= kMaxNamedSites) {
+    cohort.mutable_clients()->Assign(chosen.begin(), chosen.end());
+  }
+  return 0;
+}
+
+bool IsHeld(const v1::RunStatus& status) {
+  return std::ranges::any_of(status.client(), [](const auto& client) {
+    return client.state() == "waiting";
+  });
+}
+
+std::string WhyHopeless(const v1::RunStatus& status, int64_t needed,
+                        int64_t spare) {
+  std::map<std::string, std::vector<std::string>> by_reason;
+  int64_t failed = 0;
+  for (const v1::ClientStatus& client : status.client()) {
+    if (client.state() != "failed") continue;
+    by_reason[client.reason()].push_back(client.name());
+    ++failed;
+  }
+  if (failed > spare) {
+    return absl::StrJoin(by_reason, "\n", [](std::string* out, const auto& it) {
+      absl::StrAppend(out, absl::StrJoin(it.second, ", "), ": ", it.first);
+    });
+  }
+  // The sites' data contradict each other, or a site has been lost for long.
+  const bool conflict = status.no_client_fits() && status.clients() >= needed;
+  const bool lost = status.blocked() && failed == 0 && !IsHeld(status);
+  return conflict || lost ? status.detail() : "";
+}
+
+absl::Status OutcomeOf(const v1::RunStatus& end) {
+  if (end.state() == v1::FINISHED) return absl::OkStatus();
+  return end.state() == v1::STOPPED
+             ? absl::CancelledError(FormatEnd(end))
+             : WithCause(absl::AbortedError(FormatEnd(end)),
+                         end.cause().code());
+}
+
+absl::StatusOr<std::string> AskSites(const AdminTarget& target,
+                                     v1::RunConfig config,
+                                     const std::vector<std::string>& sets,
+                                     const EventPrinter& events) {
+  CoordinatorConnection coordinator(target);
+  // The overrides may choose sites. The coordinator reports the invalid ones.
+  for (const std::string& set : sets) ApplyOverride(set, &config).IgnoreError();
+  const v1::Cohort& cohort = *config.mutable_cohort();
+  const bool had_min = cohort.has_min();
+  ApplyPlan(config);
+  if (!had_min) config.mutable_cohort()->clear_min();
+  const auto known = coordinator.Call(&AdminClient::ListSites);
+  int64_t spare = 0;
+  if (absl::IsUnimplemented(known.status()) || !cohort.label().empty() ||
+      !std::ranges::all_of(cohort.clients(), IsClientName)) {
+    // Only the coordinator can tell which sites match.
+    if (OmitsRefusingSites(config)) spare = kMaxNamedSites;
+    if (!cohort.has_min()) {
+      config.mutable_cohort()->set_min(
+          std::max(cohort.clients_size(), FewestSites(config)));
+    }
+  } else {
+    PARLEY_RETURN_IF_ERROR(known.status());
+    std::vector<std::string> warnings;
+    PARLEY_ASSIGN_OR_RETURN(spare, ChooseSites(*known, config, warnings));
+    for (const std::string& line : warnings) events.Warning(line);
+  }
+  v1::SubmitRequest request;
+  request.set_text(PrintRun(config));
+  request.set_path(Describes(config) ? "/describe" : "/fit");
+  request.set_folder("/");
+  request.mutable_sets()->Assign(sets.begin(), sets.end());
+  absl::StatusOr<v1::SubmitReply> submitted =
+      coordinator.Call(&AdminClient::Submit, request);
+  if (absl::IsInvalidArgument(submitted.status()) && cohort.expected() > 0) {
+    // A coordinator of Parley 0.3 does not know that field.
+    if (!had_min) {
+      config.mutable_cohort()->set_min(cohort.expected());
+      spare = 0;
+    }
+    config.mutable_cohort()->clear_expected();
+    request.set_text(PrintRun(config));
+    submitted = coordinator.Call(&AdminClient::Submit, request);
+  }
+  // A coordinator of this version knows every field that the flags can set.
+  if (sets.empty() && RejectsUnknownField(submitted.status())) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the coordinator is too old for this request; upgrade parley-server (",
+        submitted.status().message(), ")"));
+  }
+  PARLEY_ASSIGN_OR_RETURN(const v1::SubmitReply reply, std::move(submitted));
+  events.Submitted(reply.run());
+  PARLEY_RETURN_IF_ERROR(
+      AwaitAnswer(coordinator, reply, cohort, spare, events));
+  return reply.run();
+}
+
+int ComplainOfRun(const absl::Status& status) {
+  if (absl::IsInvalidArgument(status)) {
+    return Complain(
+        absl::InvalidArgumentError(InTermsOfFlags(status.message())),
+        kExitUsage);
+  }
+  return Complain(status,
+                  absl::IsCancelled(status) ? kExitStopped : kExitFailed);
+}
+
+}  // namespace parley

@@ -1,0 +1,85 @@
+#include "modules/statistics/description/site_table.h"
+
+#include <set>
+
+#include "common/data/csv/codes.h"
+#include "modules/tables/prepare/column_summarizer.h"
+
+namespace parley {
+
+void SiteColumn::Add(absl::string_view field, FieldForm form) {
+  numbers_.push_back(NAN);
+  text_of_row_.push_back(-1);
+  if (IsMissing(field, form.keeps_none)) return;
+  std::string code = CodeText(field, form);
+  double x = 0;
+  if (!TruthOf(field) && ReadPrepared(field, form, false, x) == nullptr) {
+    numbers_.back() = x + 0.0;  // Not a negative zero.
+    has_dates_ = has_dates_ || !ValueOfCode(code);
+    if (!IsCode(code) && WithoutZeroFraction(code) == code && !IsLongCode(code))
+      return;
+  } else {
+    has_texts_ = true;
+  }
+  const auto [found, added] = index_of_text_.emplace(
+      std::move(code), static_cast<int32_t>(texts_.size()));
+  if (added) texts_.push_back(found->first);
+  text_of_row_.back() = found->second;
+}
+
+bool SiteColumn::HasMoreValuesThan(size_t most) const {
+  std::set<double> seen;
+  for (size_t row = 0; row < numbers_.size(); ++row) {
+    if (text_of_row_[row] < 0 && !std::isnan(numbers_[row]))
+      seen.insert(numbers_[row]);
+    if (seen.size() + texts_.size() > most) return true;
+  }
+  return false;
+}
+
+bool SiteColumn::IsMostlyNumbers(size_t most) const {
+  std::set<double> seen;
+  int64_t numbers = 0, texts = 0;
+  for (int64_t row = 0; row < std::ssize(numbers_); ++row) {
+    texts += text(row) != nullptr;
+    if (std::isnan(numbers_[row])) continue;
+    ++numbers;
+    if (seen.size() <= most) seen.insert(numbers_[row]);
+  }
+  return seen.size() > most && numbers > 4 * texts;
+}
+
+SiteColumn::Levels SiteColumn::ToLevels() const {
+  absl::flat_hash_map<double, std::string> spelled;
+  const auto name_of = [&](int64_t row) -> const std::string& {
+    if (text_of_row_[row] >= 0) return texts_[text_of_row_[row]];
+    std::string& name = spelled[numbers_[row]];
+    if (name.empty()) name = UsualDigits(numbers_[row]);
+    return name;
+  };
+  std::map<std::string, int32_t> indices;
+  std::vector<const int32_t*> of_row;
+  for (int64_t row = 0; row < std::ssize(numbers_); ++row) {
+    of_row.push_back(missing(row) ? nullptr : &indices[name_of(row)]);
+  }
+  // 7.0 is 7, unless the column has both.
+  std::map<absl::string_view, int> spellings;
+  for (const auto& [name, index] : indices)
+    ++spellings[WithoutZeroFraction(name)];
+  std::map<absl::string_view, int32_t*> shown;
+  for (auto& [name, index] : indices) {
+    const absl::string_view whole = WithoutZeroFraction(name);
+    shown[spellings[whole] > 1 ? name : whole] = &index;
+  }
+  Levels levels;
+  for (const auto& [name, index] : shown) {
+    *index = static_cast<int32_t>(levels.names.size());
+    levels.names.emplace_back(name);
+  }
+  for (const int32_t* index : of_row) {
+    levels.of_row.push_back(index == nullptr ? -1 : *index);
+  }
+  return levels;
+}
+
+}  // namespace parley

@@ -1,0 +1,41 @@
+// The leverage of rows and persons: the largest share of the squared norm that
+// they have in any linear combination of some columns. For a row, this is its
+// diagonal element of the hat matrix, as in R's hatvalues(). For a person, it
+// is the largest eigenvalue of that matrix's block for the person's rows.
+#ifndef PARLEY_MODULES_STATISTICS_MATH_LEVERAGE_H_
+#define PARLEY_MODULES_STATISTICS_MATH_LEVERAGE_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "absl/types/span.h"
+
+namespace parley {
+
+// An orthonormal basis of the columns that have been added. Thread-compatible.
+class ColumnSpace {
+ public:
+  explicit ColumnSpace(int64_t rows) : leverages_(rows) {}
+
+  // Takes a number for each row. If one is not finite, all leverages become
+  // infinite. A column that the earlier ones determine to 12 digits changes
+  // nothing.
+  void Add(absl::Span<const double> column);
+
+  // Returns whether a person's leverage exceeds `limit`. `persons` has each
+  // row's person, as a number below that of the rows.
+  bool Isolates(absl::Span<const int64_t> persons, double limit) const;
+
+  const std::vector<double>& leverages() const { return leverages_; }
+  // The vectors, one after the other.
+  const std::vector<double>& basis() const { return basis_; }
+
+ private:
+  int64_t rank_ = 0;
+  std::vector<double> basis_;
+  std::vector<double> leverages_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_STATISTICS_MATH_LEVERAGE_H_

@@ -1,0 +1,105 @@
+// The weights of an exact fit, and the analyses that follow it.
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/features/descriptors/tables.h"
+#include "modules/tables/expressions/formula.h"
+
+namespace parley::features {
+namespace {
+
+std::string FurtherSums(const Request& request) {
+  const v1::Newton& newton = request.run.local().newton();
+  if (!request.trains) return "";
+  std::string text;
+  if (!newton.weights().empty()) {
+    text =
+        "The fit's sums are weighted, and include that of the weights, also by "
+        "treatment. They "
+        "reveal most about the rows with the largest weights.";
+  }
+  if (newton.lacking() != 0) {
+    absl::StrAppend(&text, text.empty() ? "" : " ",
+                    "Which of the formula's variables and categories this site "
+                    "lacks, or that it has too few of the selected rows.");
+  }
+  std::vector<const char*> sums;
+  if (newton.term_tests()) {
+    sums.push_back("the same sums for the model without each of its terms");
+  }
+  if (!newton.horizons().empty()) {
+    sums.push_back(
+        "the cumulative hazard and the numbers of rows, events and rows at "
+        "risk at each horizon, "
+        "by the name of each stratum that has min_rows rows");
+  }
+  if (!newton.cluster().empty()) {
+    sums.push_back(
+        "the number of clusters and the sum of the products of their "
+        "gradients, but none of their identifiers");
+  } else if (newton.robust()) {
+    sums.push_back("a Hessian that is weighted by the squared residuals");
+  }
+  if (newton.hazards_test() != 0) {
+    sums.push_back(
+        "gradients and Hessians that are weighted by the events' times, which "
+        "reveal the time of an event if there are very few");
+  }
+  if (newton.by_site()) {
+    sums.push_back(
+        "the sums for a fit to this site alone, whose estimates the result "
+        "shows under the site's name");
+  }
+  if (sums.empty()) return text;
+  return absl::StrCat(
+      text, text.empty() ? "" : " ",
+      "In further rounds after the fit: ", absl::StrJoin(sums, "; "), ".");
+}
+
+bool HasOnlyIntercept(Run r) {
+  const absl::StatusOr<Formula> formula = ParseFormula(r.data().formula());
+  return formula.ok() && formula->IsInterceptOnly();
+}
+
+Feature FitOption(Setting setting, Claims needs = {}) {
+  return {.setting = std::move(setting),
+          .needs = std::move(needs),
+          .removes = kNone,
+          .capability = Capability{By::kTrainer},
+          .sends = Disclosures{{Topic::kAfterFit, FurtherSums}},
+          .keeps_state = kNone,
+          .cost = kNone};
+}
+
+}  // namespace
+
+static_assert(ReviewedForProperties(31));
+
+std::vector<Feature> FitFeatures() {
+  return {
+      FitOption({"local.newton.weights",
+                 [](Run r) { return !r.local().newton().weights().empty(); }}),
+      FitOption({"local.newton.robust",
+                 [](Run r) { return r.local().newton().robust(); }}),
+      FitOption({"local.newton.by_site",
+                 [](Run r) { return r.local().newton().by_site(); }},
+                {{kIndividualUpdates, "it reveals each site's own estimates"}}),
+      FitOption({"local.newton.cluster",
+                 [](Run r) { return !r.local().newton().cluster().empty(); }}),
+      FitOption({"local.newton.horizons",
+                 [](Run r) { return !r.local().newton().horizons().empty(); }}),
+      FitOption({"local.newton.lacking",
+                 [](Run r) { return r.local().newton().lacking() != 0; }}),
+      ClientOption({"y ~ 1", HasOnlyIntercept},
+                   {.by = By::kTrainer, .name = "data.formula.intercept_only"}),
+      FitOption({"local.newton.term_tests",
+                 [](Run r) { return r.local().newton().term_tests(); }}),
+      FitOption({"local.newton.hazards_test", [](Run r) {
+                   return r.local().newton().hazards_test() != 0;
+                 }})};
+}
+
+}  // namespace parley::features

@@ -1,0 +1,67 @@
+// The coordinator's side of a validation: its questions, and the measures that
+// follow from the answers.
+#ifndef PARLEY_MODULES_STATISTICS_VALIDATION_VALIDATOR_H_
+#define PARLEY_MODULES_STATISTICS_VALIDATION_VALIDATOR_H_
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "modules/statistics/validation/prediction_histogram.h"
+#include "parley/v1/fit.pb.h"
+
+namespace parley {
+
+// Each question depends only on the settings and the earlier sums.
+// Thread-compatible.
+class Validator {
+ public:
+  // `settings` must be valid. See PredictionHistogram for `min_rows`.
+  // `follow_up` says whether the sites know ValidationQuestion.follow_up.
+  Validator(const v1::Validation& settings, int64_t min_rows,
+            bool follow_up = true);
+
+  bool done() const;
+  const v1::ValidationQuestion& question() const { return question_; }
+  // Takes the sum of the answers. Returns FailedPrecondition if it has too few
+  // rows, or others than the first sum had.
+  absl::Status Take(const ValidationSums& sums);
+
+  // The remaining methods require that it is done.
+
+  // Leaves out the measures that the rows do not determine.
+  v1::SiteValidation Measures() const;
+  const v1::Validation& settings() const { return settings_; }
+  double total(ValidationSums::Total which) const {
+    return sums_.totals[which];
+  }
+  const ValidationSums& sums() const { return sums_; }  // Without the bins.
+  // Empty if the predictions are relative hazards.
+  const std::optional<PredictionHistogram>& histogram() const {
+    return histogram_;
+  }
+
+ private:
+  struct CalibrationFit {
+    v1::NewtonState state;
+    std::vector<std::pair<double, double>>
+        terms;  // With their standard errors.
+  };
+
+  // Takes a Newton step, and sets the next point, or none if the fit has
+  // converged or failed.
+  void Step(bool slope, const Derivatives& at);
+
+  v1::Validation settings_;
+  int64_t min_rows_;
+  v1::ValidationQuestion question_;
+  ValidationSums sums_;
+  std::optional<PredictionHistogram> histogram_;
+  CalibrationFit slope_, intercept_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_STATISTICS_VALIDATION_VALIDATOR_H_

@@ -1,0 +1,288 @@
+#include "modules/tables/client/survey_job.h"
+
+#include <algorithm>
+#include <array>
+#include <filesystem>
+#include <memory>
+#include <utility>
+
+#include "client/session/discretion.h"
+#include "client/session/session_setup.h"
+#include "client/session/site.h"
+#include "client/tasks/failure_marks.h"
+#include "common/base/mutex.h"
+#include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/config/workload.h"
+#include "common/features/client_features.h"
+#include "common/setup/own_data_form.h"
+#include "common/wire/failure.h"
+#include "modules/statistics/data/describe_data.h"
+#include "modules/statistics/data/validate_data.h"
+#include "modules/tables/client/datasets.h"
+#include "modules/tables/sources/table_file.h"
+#include "modules/tables/survey/rare_categories.h"
+#include "modules/tables/survey/secure_survey.h"
+#include "modules/tables/survey/survey.h"
+#include "modules/trees/rules/trees.h"
+
+namespace parley {
+namespace {
+
+// Answers the questions of a secure survey from one reading of the table, as
+// long as its file does not change. Thread-safe.
+class SummaryCache {
+ public:
+  absl::StatusOr<v1::DataSummary> Get(const std::string& spec,
+                                      const v1::RunConfig& config) {
+    const auto form = ReadOwnDataForm(spec);
+    const auto* const csv =
+        form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+    std::error_code ignored;
+    if (!config.privacy().has_secure_sum() || csv == nullptr ||
+        !std::filesystem::is_regular_file(csv->path, ignored)) {
+      return SummarizeOwn(spec, config);
+    }
+    Key key = {spec, TableFileVersion(csv->path), config.SerializeAsString()};
+    if (MutexLock lock(mu_); key == key_) return summary_;
+    PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
+                            SummarizeOwn(spec, config));
+    MutexLock lock(mu_);
+    key_ = std::move(key);
+    return summary_ = std::move(summary);
+  }
+
+ private:
+  using Key = std::array<std::string, 3>;
+
+  Mutex mu_;
+  Key key_ GUARDED_BY(mu_);
+  v1::DataSummary summary_ GUARDED_BY(mu_);
+};
+
+absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
+                                          const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold) {
+  if (config.data().has_prepare()) {
+    v1::Prepare& prepare = *config.mutable_data()->mutable_prepare();
+    prepare.set_min_rows(std::max(prepare.min_rows(), threshold.min_rows));
+  }
+  if (options.survey) return options.survey(config);
+  // This client can only count. If it refuses the run, it does so now, before
+  // any site has spent its budget.
+  v1::SurveyQuestion question;
+  question.mutable_magnitudes();
+  question.set_share(1);
+  PARLEY_RETURN_IF_ERROR(options.count(config, question).status());
+  v1::DataSummary summary;
+  summary.set_features(config.model().features());
+  return summary;
+}
+
+absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
+                                    const SessionDriverOptions& options,
+                                    const SiteThreshold& threshold,
+                                    DpClient* dp, const NoiseSharing& sharing) {
+  const v1::RunConfig& config = survey.config();
+  const std::string& asked = survey.task().question();
+  v1::SurveyQuestion question;
+  if (survey.task().kind() != v1::SURVEY || !question.ParseFromString(asked)) {
+    return InvalidSurveyQuestion();
+  }
+  if (dp == nullptr) {
+    if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
+    // Without columns, nothing is withheld, so the cached summary serves too.
+    const bool pools = question.rare() != v1::SurveyQuestion::WITHHOLD ||
+                       (question.columns().empty() && PoolsCategories(config));
+    if (pools && options.survey) {
+      return TallyRareCategories(question, config, threshold, options.survey);
+    }
+    PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
+                            SummaryOf(config, options, threshold));
+    return TallySummary(question, summary);
+  }
+  if (options.count == nullptr) {
+    return Marked(
+        absl::FailedPreconditionError(
+            "this client cannot count its rows or measure its columns for "
+            "privacy.dp: set privacy.dp.rows and declare the columns"),
+        kPublicMark);
+  }
+  PARLEY_ASSIGN_OR_RETURN(ExactCounts exact, options.count(config, question));
+  return dp->Release(
+      {asked, std::move(exact.counts), exact.clip_norm, question.share()},
+      sharing);
+}
+
+absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
+                                          const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold,
+                                          DpClient* dp,
+                                          const NoiseSharing& sharing) {
+  PARLEY_ASSIGN_OR_RETURN(
+      const Tally tally,
+      TallyQuestion(survey, options, threshold, dp, sharing));
+  TaskOutput output;
+  output.answer.set_weight(1);
+  *output.answer.mutable_tally() = tally.ToProto();
+  return output;
+}
+
+absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
+                                          const v1::DescribeQuestion& question,
+                                          const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold) {
+  if (options.describe == nullptr) {
+    return absl::FailedPreconditionError(
+        "the run uses describe, which needs a client that reads a CSV file");
+  }
+  TaskOutput output;
+  // These only plan the table.
+  const bool plans = question.step() == v1::DescribeQuestion::KINDS ||
+                     question.step() == v1::DescribeQuestion::LEVELS ||
+                     question.step() == v1::DescribeQuestion::SIZE;
+  if (config.privacy().has_secure_sum() && !plans) {
+    output.series = "description";
+  }
+  PARLEY_ASSIGN_OR_RETURN(
+      output.answer,
+      options.describe(config, threshold, question,
+                       output.series.empty() ? nullptr : &output.rows_hash));
+  return output;
+}
+
+absl::StatusOr<TaskOutput> AnswerValidation(
+    const v1::RunConfig& config, const v1::ValidationQuestion& question,
+    const SessionDriverOptions& options, const SiteThreshold& threshold) {
+  if (options.validate == nullptr)
+    return absl::FailedPreconditionError(
+        "a validation needs a client that reads a table");
+  TaskOutput output;
+  if (config.privacy().has_secure_sum()) output.series = "validation";
+  PARLEY_ASSIGN_OR_RETURN(
+      output.answer,
+      options.validate(config, threshold, question, &output.rows_hash));
+  return output;
+}
+
+}  // namespace
+
+void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
+  const auto data_of = [spec, site = options.site,
+                        name = options.name](const v1::RunConfig& config) {
+    return DataForRun(site, spec, config, name);
+  };
+  options.survey =
+      [data_of, cache = std::make_shared<SummaryCache>()](
+          const v1::RunConfig& config) -> absl::StatusOr<v1::DataSummary> {
+    if (config.model().has_custom() && ProtectsRows(config)) {
+      return Marked(absl::FailedPreconditionError(
+                        "privacy.dp protects the rows of a custom model only "
+                        "in clients from parley.torch.client"),
+                    kPublicMark);
+    }
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return cache->Get(data.spec, config);
+  };
+  options.count =
+      [data_of](
+          const v1::RunConfig& config,
+          const v1::SurveyQuestion& question) -> absl::StatusOr<ExactCounts> {
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return CountOwn(data.spec, config, question);
+  };
+  options.describe =
+      [data_of](const v1::RunConfig& config, const SiteThreshold& threshold,
+                const v1::DescribeQuestion& question,
+                uint64_t* rows_hash) -> absl::StatusOr<v1::UpdateReady> {
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return DescribeOwn(data.spec, config, threshold, question, rows_hash);
+  };
+  options.validate =
+      [data_of](const v1::RunConfig& config, const SiteThreshold& threshold,
+                const v1::ValidationQuestion& question,
+                uint64_t* rows_hash) -> absl::StatusOr<v1::UpdateReady> {
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return ValidateOwn(data.spec, config, threshold, question, rows_hash);
+  };
+}
+
+absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
+                                          const SessionDriverOptions& options,
+                                          const SiteThreshold& threshold,
+                                          RunPrivacy& privacy) {
+  const v1::RunConfig& config = survey.config();
+  PARLEY_RETURN_IF_ERROR(Marked(CheckKnownFields(config), kPublicMark));
+  PARLEY_RETURN_IF_ERROR(AllowsModel(options.site, config.model()));
+  PARLEY_RETURN_IF_ERROR(AllowsPrivacy(options.site, config));
+  PrivacySetup setup =
+      PrivacySetupOf(options, config, survey.run_id(), survey.submitted_by());
+  setup.surveys = true;
+  PARLEY_ASSIGN_OR_RETURN(const PrivacyStages stages,
+                          privacy.StagesFor(config, setup));
+  if (stages.dp) {
+    PARLEY_RETURN_IF_ERROR(survey.composes()
+                               ? stages.dp->ConfigureComposedSurvey(config)
+                               : stages.dp->Configure(config, nullptr));
+  }
+  v1::SurveyQuestion asked;
+  const bool describes = asked.ParseFromString(survey.task().question()) &&
+                         asked.has_describe() && !Validates(config);
+  v1::ValidationQuestion validation;
+  const bool validates = asked.has_validation() && Validates(config) &&
+                         validation.ParseFromString(asked.validation());
+  // Leaving out the model must not get a survey past the site's `models`.
+  if (!HasModel(config) && !describes && !validates &&
+      !(stages.secure && survey.task().kind() == v1::SECURE_SUM)) {
+    return InvalidSurveyQuestion();
+  }
+  v1::Surveyed surveyed;
+  if (!survey.has_task()) {
+    v1::DataSummary& summary = *surveyed.mutable_summary();
+    // Only the names are sent, so this can be the summary that the sums need.
+    const bool pools = PoolsCategories(config) && options.survey;
+    PARLEY_ASSIGN_OR_RETURN(summary,
+                            pools ? options.survey(WithRareValues(config))
+                                  : SummaryOf(config, options, threshold));
+    if (config.has_privacy()) summary = WithoutStatistics(summary);
+    if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
+    return surveyed;
+  }
+
+  absl::Status own_error;
+  const auto compute = [&](const NoiseSharing& sharing) {
+    auto output =
+        describes ? AnswerDescribe(config, asked.describe(), options, threshold)
+
+        : validates ? AnswerValidation(config, validation, options, threshold)
+                    : AnswerQuestion(survey, options, threshold,
+                                     stages.dp.get(), sharing);
+    own_error = output.status();
+    return output;
+  };
+  if (stages.secure) stages.secure->Configure(config, ParameterSpec());
+  // Column names are not summed.
+  const bool names = validates ? validation.step() == 0
+                               : describes && asked.describe().step() ==
+                                                  v1::DescribeQuestion::NAMES;
+  absl::StatusOr<TaskOutput> output =
+      stages.secure && !names
+          ? stages.secure->Answer(survey.task(), {}, compute)
+          : compute({});
+  if (!own_error.ok() || IsOverLimit(output.status())) return output.status();
+  if (output.ok()) {
+    v1::UpdateReady& answer = *surveyed.mutable_answer();
+    answer = std::move(output->answer);
+    *answer.mutable_task() = survey.task().task();
+    answer.set_contributors(1);
+  } else {
+    v1::TaskFailed& failed = *surveyed.mutable_failed();
+    *failed.mutable_task() = survey.task().task();
+    failed.set_reason(WithoutValues(output.status().message()));
+    *failed.mutable_cause() = CauseOf(output.status());
+    failed.set_keys_lost(HasMark(output.status(), kKeysLostMark));
+  }
+  return surveyed;
+}
+
+}  // namespace parley

@@ -1,0 +1,485 @@
+#include "modules/tables/csv/csv_layout.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
+#include "common/base/utf8.h"
+#include "common/data/csv/codes.h"
+#include "common/data/encoding.h"
+#include "modules/tables/csv/csv_columns.h"
+#include "modules/tables/csv/csv_edits.h"
+#include "modules/tables/csv/csv_records.h"
+#include "modules/tables/csv/csv_sample.h"
+
+namespace parley {
+namespace {
+
+constexpr struct {
+  char separator;
+  const char* name;
+} kSeparators[] = {{',', "commas"},
+                   {';', "semicolons"},
+                   {'\t', "tabs"},
+                   {'|', "vertical bars"}};
+
+// Returns how many columns a header has. Decimal commas split the rows of a
+// file with another separator into more fields, which then contain that one.
+size_t CountNames(const CsvRow& header) {
+  const bool split_wrongly =
+      std::ranges::any_of(header.fields, [](const std::string& name) {
+        return name.find_first_of(";\t|") != name.npos;
+      });
+  return split_wrongly ? 1 : header.fields.size();
+}
+
+class Finder {
+ public:
+  explicit Finder(const CsvOptions& options) : options_(options) {}
+
+  absl::StatusOr<CsvLayout> Find() && {
+    PARLEY_RETURN_IF_ERROR(options_.status);
+    PARLEY_RETURN_IF_ERROR(CheckDialect());
+    PARLEY_RETURN_IF_ERROR(options_.header.value_or(true) ? FindNames()
+                                                          : CountColumns());
+    PARLEY_RETURN_IF_ERROR(FitRows());
+    NoteUnnamedColumns();
+    PARLEY_ASSIGN_OR_RETURN(const std::set<size_t> inputs,
+                            AssignCsvColumns(options_, layout_));
+    PARLEY_RETURN_IF_ERROR(FindDecimal(inputs));
+    LookForNone();
+    if (!layout_.declared.empty()) {
+      DoubtDeclared(inputs);
+      PARLEY_ASSIGN_OR_RETURN(CsvEdits edits,
+                              CsvEdits::Create(options_, layout_));
+      std::move(edits).ApplyToLevels(layout_.declared);
+    }
+    if (layout_.separator != ',') {
+      for (const auto& [separator, name] : kSeparators) {
+        if (separator == layout_.separator) {
+          Note("fields are separated by ", name);
+        }
+      }
+    }
+    if (sample_.utf16) Note("the file is encoded in UTF-16");
+    return std::move(layout_);
+  }
+
+ private:
+  template <typename... Args>
+  void Note(const Args&... args) {
+    layout_.notes.push_back(absl::StrCat(args...));
+  }
+  absl::Status Error(int64_t line, absl::string_view what) const {
+    return absl::InvalidArgumentError(absl::StrCat(
+        options_.path, ":", std::max<int64_t>(line, 1), ": ", what));
+  }
+
+  // Refuses the options that contradict a file with declared columns.
+  absl::Status CheckDialect() const {
+    const char* const option =
+        options_.separator.value_or(',') != ',' ? "separator"
+        : options_.decimal_comma == true        ? "decimal_comma"
+        : options_.header == false              ? "header"
+                                                : nullptr;
+    if (option == nullptr) return absl::OkStatus();
+    PARLEY_ASSIGN_OR_RETURN(
+        CsvRecords records,
+        CsvRecords::Open(options_.path, ',', options_.table));
+    if (!records.Next().ok() || records.declared().empty())
+      return absl::OkStatus();
+    return absl::InvalidArgumentError(absl::StrCat(
+        options_.path, ": the ", option, " option applies only to CSV files"));
+  }
+
+  // Warns of the declared columns that are read. `used` are expressions'
+  // inputs.
+  void DoubtDeclared(std::set<size_t> used) {
+    used.insert(layout_.features.begin(), layout_.features.end());
+    used.insert(layout_.auxiliary.begin(), layout_.auxiliary.end());
+    if (layout_.target) used.insert(*layout_.target);
+    if (layout_.duration) used.insert(*layout_.duration);
+    for (const size_t i : used) {
+      if (i >= layout_.declared.size()) continue;
+      std::string warning = layout_.declared[i].warning;
+      if (warning.empty() && HasNumbersAsText(i)) {
+        warning =
+            "has numbers that are stored as text, so they are read as "
+            "categories; use as.numeric() if they are quantities";
+      }
+      if (warning.empty()) continue;
+      layout_.doubts.push_back(absl::StrCat("column ", layout_.names[i], " ",
+                                            warning, kDeclaredWarningEnd));
+    }
+  }
+
+  bool HasNumbersAsText(size_t column) const {
+    return layout_.declared[column].type == ColumnType::kText &&
+           std::ranges::count(layout_.features, column) > 0 &&
+           FindValue(column, IsMarkedText) != nullptr &&
+           FindValue(column, [](absl::string_view field) {
+             field = Unmarked(field);
+             return !IsMissing(field) && (MarksOf(field) == Marks::kNoNumber ||
+                                          IsClearlyCode(field));
+           }) == nullptr;
+  }
+
+  // The samples with each separator that there may be.
+  absl::StatusOr<std::vector<CsvSample>> ReadSamples() const {
+    std::vector<CsvSample> samples;
+    for (const auto& [separator, name] : kSeparators) {
+      if (options_.separator.value_or(separator) != separator) continue;
+      PARLEY_ASSIGN_OR_RETURN(
+          CsvSample sample,
+          ReadCsvSample(options_.path, separator, options_.table));
+      samples.push_back(std::move(sample));
+    }
+    return samples;
+  }
+
+  absl::Status FindNames() {
+    const std::string anchor = AnchorColumn(options_);
+    // Most files show it with the first.
+    PARLEY_ASSIGN_OR_RETURN(
+        sample_, ReadCsvSample(options_.path, options_.separator.value_or(','),
+                               options_.table));
+    size_t at = 0;
+    const bool typed = !sample_.rows.empty() &&
+                       sample_.declared.size() == sample_.rows[0].fields.size();
+    if (typed) {
+      layout_.declared = std::move(sample_.declared);
+      layout_.notes = std::move(sample_.notes);
+    } else if (anchor.empty()) {
+      PARLEY_ASSIGN_OR_RETURN(at, GuessNames());
+    } else {
+      at = FindCsvHeader(sample_.rows, anchor, true);
+    }
+    if (at == sample_.rows.size()) {
+      PARLEY_ASSIGN_OR_RETURN(std::vector<CsvSample> samples, ReadSamples());
+      for (const bool exactly : {true, false}) {
+        for (CsvSample& sample : samples) {
+          if (at < sample_.rows.size()) break;
+          const size_t found = FindCsvHeader(sample.rows, anchor, exactly);
+          if (found == sample.rows.size()) continue;
+          at = found;
+          sample_ = std::move(sample);
+        }
+      }
+      if (at == sample_.rows.size()) return NoTarget(std::move(samples));
+    }
+    const CsvRow& header = sample_.rows[at];
+    const CsvRowSeems seems = options_.header || typed
+                                  ? CsvRowSeems::kNames
+                                  : LookAtCsvRow(sample_.rows, at);
+    if (seems == CsvRowSeems::kData) return Error(header.line, IsData(header));
+    if (seems == CsvRowSeems::kPerhaps) {
+      layout_.doubts.push_back(absl::StrCat(
+          "using line ", header.line, " (", First(header),
+          ") as the header, but it could be data; set the header option to "
+          "true if it holds column names, or to false if not"));
+    }
+    if (at > 0) {
+      Note("using line ", header.line,
+           " as the header and skipping the lines above it");
+    }
+    layout_.header = header.line;
+    for (const std::string& name : header.fields) {
+      layout_.names.push_back(AsUtf8(name));
+      if (!IsUtf8(name) && !latin_) {
+        latin_ = true;
+        Note(
+            "the file is not valid UTF-8; reading it as Windows-1252 "
+            "(Latin-1)");
+      }
+    }
+    sample_.rows.erase(sample_.rows.begin(),
+                       sample_.rows.begin() + static_cast<int64_t>(at) + 1);
+    return absl::OkStatus();
+  }
+
+  // Where nobody says what a column is called: the separator that makes most
+  // columns.
+  absl::StatusOr<size_t> GuessNames() {
+    PARLEY_ASSIGN_OR_RETURN(std::vector<CsvSample> samples, ReadSamples());
+    size_t most = 0, at = 0;
+    for (CsvSample& sample : samples) {
+      if (sample.rows.empty()) continue;
+      const size_t header = GuessCsvHeader(sample.rows);
+      const size_t columns = CountNames(sample.rows[header]);
+      if (columns <= most) continue;
+      most = columns;
+      at = header;
+      sample_ = std::move(sample);
+    }
+    if (most == 0) return NoTarget(std::move(samples));
+    return at;
+  }
+
+  static std::string First(const CsvRow& row) {
+    return absl::StrJoin(
+        row.fields.begin(),
+        row.fields.begin() +
+            static_cast<int64_t>(std::min<size_t>(row.fields.size(), 3)),
+        ", ");
+  }
+  static std::string IsData(const CsvRow& row) {
+    return absl::StrCat(
+        "expected a header, got a line that looks like data (",
+        QuoteValue(First(row)),
+        ", ...); set header to false if the file has none (the columns are "
+        "then named 1, 2, ...), or to true if this line is the header");
+  }
+
+  // No row has the target's name. Says it of the separator that finds most.
+  absl::Status NoTarget(std::vector<CsvSample> samples) const {
+    const CsvSample* best = nullptr;
+    size_t at = 0, most = 0;
+    for (const CsvSample& sample : samples) {
+      if (sample.rows.empty()) continue;
+      const size_t header = GuessCsvHeader(sample.rows);
+      if (CountNames(sample.rows[header]) <= most) continue;
+      best = &sample;
+      at = header;
+      most = CountNames(sample.rows[header]);
+    }
+    // Quotes look misplaced with any separator but the file's own.
+    if (most <= 1) {
+      for (const CsvSample& sample : samples) {
+        PARLEY_RETURN_IF_ERROR(sample.wrong);
+      }
+    }
+    if (best == nullptr) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          options_.path,
+          ": expected a header with column names, got an empty file"));
+    }
+    const CsvRow& first = best->rows[at];
+    const std::string anchor = AnchorColumn(options_);
+    if (!options_.header &&
+        LookAtCsvRow(best->rows, at) != CsvRowSeems::kNames) {
+      return Error(first.line, absl::StrCat("cannot find column ", anchor, ": ",
+                                            IsData(first)));
+    }
+    std::vector<std::string> names;
+    for (const std::string& name : first.fields) names.push_back(AsUtf8(name));
+    return Error(first.line,
+                 NoSuchColumn(options_, "the header", anchor, names));
+  }
+
+  // Without a header: the separator that splits all rows alike, and most.
+  absl::Status CountColumns() {
+    PARLEY_ASSIGN_OR_RETURN(std::vector<CsvSample> samples, ReadSamples());
+    size_t most = 0;
+    for (CsvSample& sample : samples) {
+      if (sample.rows.empty()) continue;
+      const size_t width = sample.rows[0].fields.size();
+      if (width > most && std::all_of(sample.rows.begin(), sample.rows.end(),
+                                      [&](const CsvRow& row) {
+                                        return row.fields.size() == width;
+                                      })) {
+        most = width;
+        sample_ = std::move(sample);
+      }
+    }
+    if (most == 0) {
+      for (const CsvSample& sample : samples) {
+        PARLEY_RETURN_IF_ERROR(sample.wrong);
+      }
+      return absl::InvalidArgumentError(absl::StrCat(
+          options_.path,
+          ": the file is empty, or its rows have different numbers of fields"));
+    }
+    for (size_t i = 1; i <= most; ++i) {
+      layout_.names.push_back(absl::StrCat(i));
+    }
+    return absl::OkStatus();
+  }
+
+  // Rows may have a field more than the header: R leaves out the name of its
+  // row names, and other programs end each row with a separator.
+  absl::Status FitRows() {
+    layout_.separator = sample_.separator;
+    layout_.dates = options_.dates;
+    if (sample_.rows.empty()) return absl::OkStatus();
+    const std::vector<std::string>& fields = sample_.rows[0].fields;
+    if (fields.size() != layout_.names.size() + 1) return absl::OkStatus();
+    const bool every = std::all_of(
+        sample_.rows.begin(), sample_.rows.end(),
+        [&](const CsvRow& row) { return row.fields.size() == fields.size(); });
+    if (fields.back().empty()) {
+      layout_.names.emplace_back();
+    } else if (every) {
+      layout_.names.emplace(layout_.names.begin());
+      row_names_ = true;
+      Note(
+          "skipping the first field of each row: it has no column in the "
+          "header, so it is taken to be a row name");
+    }
+    return absl::OkStatus();
+  }
+
+  // Whether the sample has anything in this column.
+  bool HoldsAny(size_t column) const {
+    return std::any_of(
+        sample_.rows.begin(), sample_.rows.end(), [&](const CsvRow& row) {
+          return column < row.fields.size() && !row.fields[column].empty();
+        });
+  }
+
+  void NoteUnnamedColumns() {
+    for (size_t i = 0; i < layout_.names.size(); ++i) {
+      const std::string& name = layout_.names[i];
+      if (name.empty() && !row_names_ && HoldsAny(i)) {
+        Note("skipping column ", i + 1, ", which has no name");
+      }
+      if (absl::StartsWith(name, "Unnamed: ")) {
+        layout_.doubts.push_back(
+            absl::StrCat("column ", name,
+                         " is used as a feature, but looks like a pandas "
+                         "index; add it to the ignore option to exclude it"));
+      }
+    }
+  }
+
+  struct Seen {
+    int64_t line = 0;  // 0: not seen
+    std::string text;
+  };
+
+  absl::Status FindDecimal(const std::set<size_t>& inputs) {
+    if (!layout_.declared.empty()) return absl::OkStatus();
+    const bool commas = layout_.separator == ',';
+    if (options_.decimal_comma) {
+      layout_.decimal =
+          *options_.decimal_comma ? Decimal::kComma : Decimal::kPoint;
+      return absl::OkStatus();
+    }
+    std::vector<size_t> columns = layout_.features;
+    columns.insert(columns.end(), inputs.begin(), inputs.end());
+    columns.insert(columns.end(), layout_.auxiliary.begin(),
+                   layout_.auxiliary.end());
+    if (!commas && layout_.target) columns.push_back(*layout_.target);
+    if (layout_.duration) columns.push_back(*layout_.duration);
+    std::erase_if(columns, [&](size_t i) { return i >= layout_.file_columns; });
+    Seen point, comma, either;
+    for (const CsvRow& row : sample_.rows) {
+      if (row.fields.size() != layout_.file_columns) continue;
+      for (const size_t column : columns) {
+        const std::string& text = row.fields[column];
+        // More of the same says nothing new, and there is much of it.
+        if (point.line > 0 && !absl::StrContains(text, ',')) continue;
+        if (comma.line > 0 && !absl::StrContains(text, '.')) continue;
+        if (text.find_first_of(".,") == text.npos) continue;
+        const Marks marks = MarksOf(text);
+        Seen* const seen = marks == Marks::kPoint    ? &point
+                           : marks == Marks::kComma  ? &comma
+                           : marks == Marks::kEither ? &either
+                                                     : nullptr;
+        // Where commas separate fields, points stand before decimals.
+        if (seen == nullptr || seen->line > 0 ||
+            (seen == &either && commas && !absl::StrContains(text, ','))) {
+          continue;
+        }
+        *seen = {row.line, text};
+      }
+    }
+    if (point.line > 0 && comma.line > 0) {
+      return Error(
+          std::max(point.line, comma.line),
+          absl::StrCat("expected one kind of decimal separator, got both ",
+                       QuoteValue(point.text), " (line ", point.line, ") and ",
+                       QuoteValue(comma.text), " (line ", comma.line,
+                       "); set decimal_comma to true or false"));
+    }
+    if (comma.line > 0) {
+      layout_.decimal = Decimal::kComma;
+      Note("numbers use a decimal comma, as in ", comma.text);
+    } else if (point.line > 0) {
+      layout_.decimal = Decimal::kPoint;
+    } else if (either.line > 0) {
+      return Error(
+          either.line,
+          absl::StrCat("'", either.text,
+                       "' is ambiguous (decimal or thousands separator); set "
+                       "decimal_comma to true or false"));
+    } else {
+      layout_.decimal = commas ? Decimal::kPerhapsPoint : Decimal::kUnknown;
+    }
+    return absl::OkStatus();
+  }
+
+  // Returns a sampled value of the column for which `is` holds, or null.
+  template <typename Predicate>
+  const std::string* FindValue(size_t column, Predicate is) const {
+    for (const CsvRow& row : sample_.rows) {
+      if (column < row.fields.size() && is(row.fields[column])) {
+        return &row.fields[column];
+      }
+    }
+    return nullptr;
+  }
+
+  // None means "missing" among numbers, but among words it is usually a word.
+  void LookForNone() {
+    const auto is_number = [this](const std::string& text) {
+      double x = 0;
+      return ReadNumber(text, layout_.decimal, x) == nullptr ||
+             ReadDate(text, layout_.dates, x) != DateKind::kNone;
+    };
+    const auto is_word = [&is_number](const std::string& text) {
+      return !IsMissing(text) && !is_number(text);
+    };
+    layout_.keeps_none = options_.keeps_none;
+    layout_.has_words.assign(layout_.names.size(), options_.keeps_none);
+    for (size_t i = 0; i < layout_.file_columns; ++i) {
+      // With differential privacy, no row may decide how another is read.
+      const bool keeps = options_.keeps_none && !options_.lenient;
+      layout_.has_words[i] = (keeps && FindValue(i, is_word) != nullptr) ||
+                             ((keeps || i == layout_.target) &&
+                              FindValue(i, is_number) == nullptr);
+    }
+    if (options_.keeps_none) return;
+    for (const size_t column : layout_.features) {
+      const std::string& name = layout_.names[column];
+      if (FindValue(column, is_number) != nullptr) continue;
+      const std::string* const none = FindValue(column, IsNone);
+      if (none == nullptr ||
+          std::ranges::any_of(options_.replaced, [&](const auto& replaced) {
+            return absl::StrReplaceAll(
+                       absl::StrCat(replaced.column, ":", replaced.from),
+                       {{" ", ""}}) ==
+                   absl::StrReplaceAll(absl::StrCat(name, ":", *none),
+                                       {{" ", ""}});
+          })) {
+        continue;
+      }
+      layout_.doubts.push_back(absl::StrCat(
+          "column ", name, ": ", *none,
+          " counts as a missing value; if it is a category, rename it in the "
+          "file or with csv:FILE,replace=",
+          name, ":", *none, "=absent"));
+    }
+  }
+
+  const CsvOptions& options_;
+  CsvSample sample_ = {};  // without the header and what is above it
+  CsvLayout layout_ = {};
+  bool latin_ = false;
+  bool row_names_ = false;  // before the first column that the header names
+};
+
+}  // namespace
+
+absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options) {
+  return Finder(options).Find();
+}
+
+}  // namespace parley

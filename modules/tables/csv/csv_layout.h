@@ -1,0 +1,71 @@
+// Detects a CSV file's dialect and columns from its first rows.
+#ifndef PARLEY_MODULES_TABLES_CSV_CSV_LAYOUT_H_
+#define PARLEY_MODULES_TABLES_CSV_CSV_LAYOUT_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "common/data/csv/csv_number.h"
+#include "modules/tables/csv/csv.h"
+#include "modules/tables/csv/typed_csv.h"
+#include "modules/tables/expressions/expression.h"
+
+namespace parley {
+
+struct CsvLayout {
+  char separator = ',';
+  Decimal decimal = Decimal::kPoint;
+  DateOrder dates = DateOrder::kUnknown;
+  bool keeps_none = false;
+  FieldForm form() const {
+    FieldForm form(decimal, dates);
+    form.keeps_none = keeps_none;
+    return form;
+  }
+  int64_t header = 0;  // The header's line number, or 0 without a header.
+  // One name per field, and then one per derived column. A column with an empty
+  // name is skipped.
+  std::vector<std::string> names = {};
+  size_t file_columns = 0;
+  // What the file declares: one for each of its columns, or none.
+  std::vector<ColumnInfo> declared = {};
+  // For each name, whether the site hides it or a derived column replaces it.
+  std::vector<bool> hidden = {};
+  // A derived column that nothing needs has no name, and is always missing.
+  std::vector<DerivedColumn> derived = {};
+  std::optional<Expression> filter = {};
+  // The columns without which a row is incomplete, also by skip_missing.
+  std::vector<size_t> required = {};
+  std::vector<size_t> auxiliary = {};
+  std::optional<size_t> target = {};  // May be unset with without_target.
+  std::optional<size_t> group = {};
+  std::optional<size_t> unit = {};
+  std::optional<size_t> duration = {};
+  std::vector<size_t> features = {};
+  // For each column, whether None is a category or a class like any other.
+  std::vector<bool> has_words = {};
+  bool IsMissingIn(size_t column, absl::string_view field) const {
+    return IsMissing(field) && !(has_words[column] && IsNone(field));
+  }
+  bool IsMissingTarget(absl::string_view field) const {
+    return IsMissing(field, target && has_words[*target]);
+  }
+  // Messages for the caller to log: what was detected, and warnings.
+  std::vector<std::string> notes = {};
+  std::vector<std::string> doubts = {};
+};
+
+// The header is the first row that contains the target's name and has more
+// fields than the rows above it; the separator is the one that yields such a
+// row. Names without an exact match are matched ignoring case. Returns
+// InvalidArgument, with the line and the option to set, if the header is
+// missing or looks like data, a column is missing or duplicated, or the decimal
+// separator is ambiguous. Passes on InputFile's errors.
+absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_CSV_CSV_LAYOUT_H_

@@ -1,0 +1,86 @@
+// Reads a CSV file's data rows, applying the site's renames and replacements,
+// and then the run's row filter and derived columns.
+#ifndef PARLEY_MODULES_TABLES_CSV_CSV_ROWS_H_
+#define PARLEY_MODULES_TABLES_CSV_CSV_ROWS_H_
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "modules/tables/csv/csv.h"
+#include "modules/tables/csv/csv_edits.h"
+#include "modules/tables/csv/csv_evaluator.h"
+#include "modules/tables/csv/csv_layout.h"
+#include "modules/tables/csv/csv_records.h"
+
+namespace parley {
+
+// Thread-compatible.
+class CsvRows {
+ public:
+  // Fails like FindCsvLayout and CsvEdits::Create.
+  static absl::StatusOr<CsvRows> Open(const CsvOptions& options);
+
+  const CsvLayout& layout() const { return layout_; }
+  std::vector<std::string> FeatureColumns() const;
+
+  // Advances to the next data row that passes the filter and is complete, or
+  // returns false at the end. Rows of empty fields do not count. Returns
+  // InvalidArgument if a row has malformed quotes or the wrong number of
+  // fields, and the errors of CsvEvaluator.
+  absl::StatusOr<bool> Next();
+  // Returns one field per layout().names, after replacements. Trailing unnamed
+  // columns may be absent. Valid until the next call of Next().
+  const std::vector<absl::string_view>& fields() const {
+    return copies_ ? replaced_ : records_.fields();
+  }
+  // As that of CsvEvaluator, for one of layout().names.
+  std::string StratumLabel(size_t column) {
+    return evaluator_->StratumLabel(column - layout_.file_columns);
+  }
+  // Counts the rows up to the current one.
+  const RowCounts& counts() const { return counts_; }
+  // Returns the fields before replacements.
+  const std::vector<absl::string_view>& written() const {
+    return records_.fields();
+  }
+  // Returns a warning for each replace or scale option that has changed no row,
+  // and for each text in an expression that seems to be misspelled.
+  std::vector<std::string> UnusedEdits() const;
+  int64_t line() const { return records_.line(); }
+  double share() const { return records_.share(); }  // See LineReader.
+  // Returns InvalidArgument with the message "path:line: what".
+  absl::Status Error(absl::string_view what) const {
+    return records_.Error(what);
+  }
+
+ private:
+  CsvRows(const CsvOptions& options, CsvLayout layout, CsvRecords records,
+          CsvEdits edits);
+
+  absl::StatusOr<bool> NextOffered();
+  bool IsComplete();
+  bool SuitsTraining();
+  bool SuitsAsTarget(absl::string_view& field);
+
+  CsvLayout layout_;
+  CsvRecords records_;
+  CsvEdits edits_;
+  std::optional<CsvEvaluator> evaluator_;
+  std::function<uint64_t(const CsvRows&)> fold_key_;  // May be null.
+  std::optional<CsvLeniency> lenient_;
+  CsvOptions::Outcome outcome_;
+  bool copies_;  // Whether the fields are in `replaced_`.
+  std::vector<absl::string_view> replaced_;
+  std::string class_number_;
+  RowCounts counts_;
+  std::vector<std::string> warnings_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_CSV_CSV_ROWS_H_

@@ -1,0 +1,34 @@
+// Hashes that identify the rows of a CSV file wherever they stand in it.
+#ifndef PARLEY_MODULES_TABLES_CSV_ROW_KEYS_H_
+#define PARLEY_MODULES_TABLES_CSV_ROW_KEYS_H_
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "modules/tables/csv/csv_rows.h"
+
+namespace parley {
+
+// A row's key depends on its group, if there is a group column, and otherwise
+// on its values in all named columns that the site does not exclude. It does
+// not depend on the features that a run chooses, on the order of the columns,
+// or on how a value that is numeric or missing is written. Runs resume with
+// these keys, so they must never change. Immutable.
+class CsvRowKeys {
+ public:
+  CsvRowKeys(const CsvOptions& options, const CsvLayout& layout);
+
+  // Returns the key of the current row.
+  uint64_t KeyOf(const CsvRows& rows) const;
+  // The same, as if there were no group column.
+  uint64_t KeyOfValues(const CsvRows& rows) const;
+
+ private:
+  // The index of each column that counts, and the hash of its name.
+  std::vector<std::pair<size_t, uint64_t>> columns_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_CSV_ROW_KEYS_H_

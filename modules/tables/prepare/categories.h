@@ -1,0 +1,42 @@
+// Matches CSV fields to the categories of a prepared text column.
+#ifndef PARLEY_MODULES_TABLES_PREPARE_CATEGORIES_H_
+#define PARLEY_MODULES_TABLES_PREPARE_CATEGORIES_H_
+
+#include <optional>
+#include <string>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/string_view.h"
+#include "common/data/csv/csv_number.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Returns a category for display. If numbers match by value, 100000 is stored
+// in its shortest form, 1e+05, which is not how files usually write it.
+std::string ShownCategory(const std::string& category);
+
+// Immutable and thread-safe.
+class Categories {
+ public:
+  static constexpr int kReference = -1;
+
+  explicit Categories(const v1::PreparedText& as = {});
+
+  // Returns the index of the field's category in as.text(), or kReference, or
+  // nullopt if it has none.
+  std::optional<int> Find(absl::string_view field, FieldForm form) const;
+
+  // Like Find, for a formula's factor. If its only levels are no and yes, or
+  // false and true, it takes all such words in any case, and 0 and 1.
+  std::optional<int> FindLevel(absl::string_view field, FieldForm form) const;
+
+ private:
+  bool as_written_;
+  std::optional<bool> reference_truth_;  // Only of such a logical factor.
+  absl::flat_hash_map<std::string, int> indices_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_PREPARE_CATEGORIES_H_

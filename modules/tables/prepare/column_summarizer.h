@@ -1,0 +1,96 @@
+// Computes the statistics of one column that a client reports in the survey.
+#ifndef PARLEY_MODULES_TABLES_PREPARE_COLUMN_SUMMARIZER_H_
+#define PARLEY_MODULES_TABLES_PREPARE_COLUMN_SUMMARIZER_H_
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <queue>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "common/data/csv/csv_number.h"
+#include "common/measures/exact_sum.h"
+#include "modules/tables/prepare/quantiles.h"
+#include "parley/v1/run.pb.h"
+#include "parley/v1/summary.pb.h"
+
+namespace parley {
+
+// Returns a CSV field's category if numbers match by value: 1, 01, 1.0 and 1,0
+// all yield "1". If they match as written, it is CodeText.
+std::string FieldText(absl::string_view field, FieldForm form);
+
+// Returns the category of a reported value.
+const std::string& TextOf(const v1::TextCount& value, bool as_written);
+
+// Parses a number or date into `x`, applying log1p if `log` is set. Returns
+// null on success, or else a static description of the error.
+const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
+                         double& x);
+
+// Not thread-safe.
+class ColumnSummarizer {
+ public:
+  // The maximum numbers of distinct values that are reported (most frequent
+  // first) and that are counted.
+  static constexpr size_t kMostTold = 2000;
+  static constexpr size_t kMostTexts = 100'000;
+
+  // `as` specifies the preparation, and `min_rows` is Prepare.min_rows.
+  ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows);
+
+  void Add(absl::string_view field, FieldForm form);
+
+  // Returns the first non-numeric value, if any. It must not leave the site.
+  const std::string& first_text() const { return first_text_; }
+
+  // Returns InvalidArgument if a value cannot be prepared as `as` specifies.
+  absl::StatusOr<v1::ColumnSummary> Finish() &&;
+
+ private:
+  void AddNumber(double x);
+  void AddText(absl::string_view field, FieldForm form);
+  void DeferText(absl::string_view field, FieldForm form, double x);
+  void StopDeferring();
+  void TellTexts(v1::ColumnSummary* summary) const;
+
+  const v1::PrepareColumn as_;
+  const int64_t min_rows_;
+  const bool quantiles_wanted_;
+  bool texts_wanted_;
+
+  int64_t numbers_ = 0, others_ = 0, missing_ = 0;
+  ExactSum sum_, square_sum_;
+  // The min_rows_ lowest and the min_rows_ highest values.
+  std::priority_queue<double> low_;
+  std::priority_queue<double, std::vector<double>, std::greater<>> high_;
+  Quantiles quantiles_;
+  struct Value {
+    std::string text;  // The FieldText of its first row.
+    int64_t rows = 0;
+  };
+  absl::flat_hash_map<std::string, Value> texts_;  // by CodeText
+  bool marked_ = false;         // Whether a field is marked as text.
+  bool decomposed_ = false;     // A text was not in Unicode's form NFC.
+  int64_t texts_left_out_ = 0;  // rows
+  // Fields wait here as long as they look like measurements, whose
+  // spellings are slow to count and are never reported.
+  struct Deferred {
+    std::string text;  // All fields, one after another.
+    std::vector<std::pair<uint32_t, FieldForm>> fields;  // With their sizes.
+    std::vector<bool> hashes;                            // Of their values.
+    size_t distinct = 0;  // The bits that are set.
+  };
+  std::optional<Deferred> deferred_;
+  std::string wrong_;
+  std::string first_text_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_PREPARE_COLUMN_SUMMARIZER_H_

@@ -1,0 +1,57 @@
+// Fits a column's preparation to the statistics that the clients report.
+#ifndef PARLEY_MODULES_TABLES_PREPARE_FIT_H_
+#define PARLEY_MODULES_TABLES_PREPARE_FIT_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "modules/tables/prepare/declared_order.h"
+#include "modules/tables/prepare/quantiles.h"
+#include "parley/v1/run.pb.h"
+#include "parley/v1/summary.pb.h"
+
+namespace parley {
+
+// One client's summary of a column. The client's name is used in messages, and
+// is empty if the summary is a sum over clients.
+struct ClientColumn {
+  std::string client;
+  const v1::ColumnSummary* summary = nullptr;
+};
+
+// Default of PrepareText.most.
+inline constexpr int kMostTexts = 50;
+
+struct FittedColumn {
+  // Has neither `number` nor `text` if the column is dropped.
+  v1::PreparedColumn prepared;
+  std::string note;  // a warning for the user, or empty
+  // Of a text column that was measured.
+  std::string most_frequent = {};
+  bool has_missing = false;
+  bool is_text = false;  // Even if it is dropped.
+  // Of a numeric column that was measured: its trimmed range and histogram, if
+  // the clients report them, and one of its words if it has only yes and no, or
+  // true and false.
+  double low = 0, high = 0;
+  Quantiles quantiles = {};
+  std::string truth = {};
+  DeclaredOrder order = {};
+
+  // Sorts `levels` by `order`, and adds any warning to `note`.
+  void SortAsDeclared(std::vector<std::string>& levels);
+};
+
+// Fits one column. The result is bit-identical for any order of `told`. Returns
+// InvalidArgument if a summary is malformed or conflicts with another or `as`.
+absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
+                                       const std::vector<ClientColumn>& told);
+
+// Returns "'0420' and '420'" if the clients report two such codes for one
+// number that are unlikely to be measurements, or else "".
+std::string FindTwoCodes(const std::vector<ClientColumn>& told);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_PREPARE_FIT_H_

@@ -1,0 +1,79 @@
+#include "modules/tables/prepare/preparer.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/reference.h"
+
+namespace parley {
+namespace {
+
+double Scaled(const v1::PreparedNumber& as, double x) {
+  x = (x - as.offset()) / as.scale();
+  if (as.has_low()) x = std::max(x, as.low());
+  if (as.has_high()) x = std::min(x, as.high());
+  return x;
+}
+
+}  // namespace
+
+Preparer::Preparer(
+    const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
+    bool lenient)
+    : lenient_(lenient) {
+  for (const v1::PreparedColumn& as : columns) {
+    columns_.push_back({as, features_, Categories(as.text())});
+    names_.push_back(as.name());
+    if (as.has_number()) {
+      features_ += as.number().indicator() ? 2 : 1;
+      continue;
+    }
+    features_ += as.text().text_size();
+    if (as.text().others()) ++features_;
+  }
+}
+
+const char* Preparer::Make(size_t column, absl::string_view field,
+                           FieldForm form, double* row) const {
+  const Column& at = columns_[column];
+  double* const out = row + at.first;
+  if (at.as.has_number()) {
+    const v1::PreparedNumber& as = at.as.number();
+    double x = 0;
+    bool missing = IsMissing(field);
+    if (!missing) {
+      const char* const wrong = ReadPrepared(field, form, as.log(), x);
+      if (wrong != nullptr && !lenient_) return wrong;
+      missing = wrong != nullptr;
+    }
+    out[0] = as.keep_missing() ? (missing ? NAN : x)
+                               : Scaled(as, missing ? as.fill() : x);
+    if (as.indicator()) out[1] = missing ? 1 : 0;
+    return nullptr;
+  }
+  const v1::PreparedText& as = at.as.text();
+  const size_t width = as.text().size() + (as.others() ? 1 : 0);
+  std::fill(out, out + width, 0.0);
+  const bool missing = IsMissing(field);
+  if (missing && as.reference().empty()) return nullptr;
+  const std::optional<int> index =
+      at.categories.Find(missing ? kMissingCategory : field, form);
+  if (index) {
+    if (*index != Categories::kReference) out[*index] = 1;
+  } else if (as.others()) {
+    out[width - 1] = 1;
+  }
+  return nullptr;
+}
+
+bool Preparer::Imputes(size_t column, absl::string_view field,
+                       FieldForm form) const {
+  if (IsMissing(field)) return true;
+  const Column& at = columns_[column];
+  const v1::PreparedText& as = at.as.text();
+  if (as.reference().empty() || as.others()) return false;
+  return !at.categories.Find(field, form);
+}
+
+}  // namespace parley

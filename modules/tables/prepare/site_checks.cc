@@ -1,0 +1,235 @@
+#include "modules/tables/prepare/site_checks.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <map>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/base/printable.h"
+#include "common/data/spelling.h"
+#include "modules/tables/prepare/categories.h"
+#include "modules/tables/prepare/column_summarizer.h"
+
+namespace parley {
+namespace {
+
+// Longer lists, such as wards or towns, may well differ between sites.
+constexpr size_t kFewCategories = 4;
+constexpr size_t kMostReplacements = 5;
+
+using RowsByText = std::map<std::string, double>;
+
+RowsByText FrequentTexts(const ClientColumn& site) {
+  RowsByText rows;
+  for (const v1::TextCount& value : site.summary->text()) {
+    rows[TextOf(value, site.summary->has_as_written())] +=
+        static_cast<double>(value.rows());
+  }
+  return rows;
+}
+
+double FilledRows(const ClientColumn& site) {
+  return static_cast<double>(site.summary->numbers()) +
+         static_cast<double>(site.summary->texts());
+}
+
+std::string QuotedTexts(const std::vector<std::string>& texts) {
+  return absl::StrJoin(texts, ", ", [](std::string* out, const auto& text) {
+    absl::StrAppend(out, QuoteValue(Printable(text, 40)));
+  });
+}
+
+std::string ReplaceRemedy(const ClientColumn& site,
+                          const ColumnOrigins& origins,
+                          std::vector<std::string> from,
+                          const std::vector<std::string>& to) {
+  for (size_t i = 0; i < from.size(); ++i)
+    absl::StrAppend(&from[i], "=", to[i]);
+  return SiteRemedy(site, origins, "replace", std::move(from));
+}
+
+struct UsualSpelling {
+  std::string text;
+  double rows = 0;
+};
+
+// Returns the usual spelling of each SpellingKey. A site votes for the one that
+// it uses most, with all of its rows, so that the same sites win for all keys.
+std::map<std::string, UsualSpelling> UsualSpellings(
+    const std::vector<ClientColumn>& sites) {
+  RowsByText votes;
+  std::map<std::string, UsualSpelling> usual;
+  for (const ClientColumn& site : sites) {
+    std::map<std::string, UsualSpelling> own;
+    for (const auto& [text, rows] : FrequentTexts(site)) {
+      UsualSpelling& best = own[SpellingKey(text)];
+      if (rows > best.rows) best = {text, rows};
+    }
+    for (const auto& [key, spelling] : own) {
+      const double rows = votes[spelling.text] += FilledRows(site);
+      if (rows > usual[key].rows) usual[key] = {spelling.text, rows};
+    }
+  }
+  return usual;
+}
+
+std::string CheckSpellings(const ClientColumn& site,
+                           const std::map<std::string, UsualSpelling>& usual,
+                           const v1::PreparedText& as,
+                           const ColumnOrigins& origins) {
+  const Categories model(as);
+  const RowsByText own = FrequentTexts(site);
+  std::vector<std::string> from, to;
+  for (const auto& [text, rows] : own) {
+    const auto best = usual.find(SpellingKey(text));
+    if (best == usual.end() || best->second.text == text) continue;
+    // A column that is not fitted yet has no categories to ask.
+    if (!as.text().empty() &&
+        model.FindLevel(text, {}) == model.FindLevel(best->second.text, {})) {
+      continue;
+    }
+    // A site that uses both a lot means both, like the genotypes AA and Aa.
+    const auto both = own.find(best->second.text);
+    if (both != own.end() && rows > both->second / 5) continue;
+    if (from.size() == kMostReplacements) break;
+    from.push_back(text);
+    to.push_back(best->second.text);
+  }
+  if (from.empty()) return "";
+  return absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts(from),
+                      " where other rows have ", QuotedTexts(to),
+                      ", and the model takes them for different categories",
+                      ReplaceRemedy(site, origins, from, to));
+}
+
+// Returns the categories of `site` that `other` lacks in any spelling, or none
+// if that could be chance.
+std::vector<std::string> CategoriesOnlyAt(const ClientColumn& site,
+                                          const ClientColumn& other) {
+  const RowsByText own = FrequentTexts(site);
+  RowsByText others;
+  for (const auto& [text, rows] : FrequentTexts(other)) {
+    others[SpellingKey(text)] = rows;
+  }
+  std::vector<std::string> only;
+  double share = 0;
+  for (const auto& [text, rows] : own) {
+    if (others.contains(SpellingKey(text))) continue;
+    only.push_back(text);
+    share += rows / FilledRows(site);
+  }
+  // The other site's unreported values may be the ones that it seems to lack.
+  const bool hidden = static_cast<double>(other.summary->other_texts()) >
+                      0.02 * FilledRows(other);
+  if (own.size() < 2 || own.size() > kFewCategories || share < 0.2 || hidden) {
+    only.clear();
+  }
+  return only;
+}
+
+// Finds different words or codes, such as F and Female, or 0/1 and 1/2.
+std::string CheckVocabulary(const ClientColumn& site,
+                            const ClientColumn& largest,
+                            const ColumnOrigins& origins) {
+  const std::vector<std::string> from = CategoriesOnlyAt(site, largest);
+  const std::vector<std::string> theirs = CategoriesOnlyAt(largest, site);
+  if (from.empty() || theirs.empty()) return "";
+  std::vector<std::string> to;
+  for (const std::string& text : from) {
+    const std::string key = SpellingKey(text);
+    const auto abbreviates = [&key](const std::string& other) {
+      const std::string other_key = SpellingKey(other);
+      return absl::StartsWith(key, other_key) ||
+             absl::StartsWith(other_key, key);
+    };
+    to.push_back(std::ranges::count_if(theirs, abbreviates) == 1
+                     ? *std::ranges::find_if(theirs, abbreviates)
+                     : "NEW");
+  }
+  return absl::StrCat(
+      ColumnAtSite(site), " has ", QuotedTexts(from), ", but ",
+      Printable(largest.client), " has ", QuotedTexts(theirs),
+      " instead, so they may code the same categories differently",
+      ReplaceRemedy(site, origins, from, to));
+}
+
+// Returns the warnings of CheckVocabulary for the sites that `applies` to.
+template <typename Predicate>
+std::vector<std::string> CheckVocabularies(std::vector<ClientColumn> sites,
+                                           const ColumnOrigins& origins,
+                                           Predicate applies) {
+  std::erase_if(sites,
+                [&](const ClientColumn& site) { return !applies(site); });
+  std::vector<std::string> warnings;
+  const auto largest = std::ranges::max_element(sites, {}, FilledRows);
+  for (const ClientColumn& site : sites) {
+    warnings.push_back(CheckVocabulary(site, *largest, origins));
+  }
+  return warnings;
+}
+
+}  // namespace
+
+std::string ColumnAtSite(const ClientColumn& site) {
+  return absl::StrCat("column ", Printable(site.summary->name()), " at ",
+                      Printable(site.client));
+}
+
+std::string SiteRemedy(const ClientColumn& site, const ColumnOrigins& origins,
+                       const char* option, std::vector<std::string> values) {
+  const std::string& name = site.summary->name();
+  for (std::string& value : values) {
+    value = absl::StrCat(option, "=", origins.FileColumn(name), ":",
+                         Printable(value));
+  }
+  return absl::StrCat("; if that is a mistake, ",
+                      origins.Remedy(name, absl::StrJoin(values, ",")));
+}
+
+std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
+                                         const ColumnOrigins& origins) {
+  std::vector<std::string> warnings = CheckVocabularies(
+      sites, origins, [](const ClientColumn&) { return true; });
+  std::erase(warnings, "");
+  return warnings;
+}
+
+std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
+                                    const std::vector<ClientColumn>& told,
+                                    const ColumnOrigins& origins) {
+  // If one client reports numbers by value, all are compared in that way.
+  std::vector<ClientColumn> sites = told;
+  std::deque<v1::ColumnSummary> by_value;
+  if (!std::ranges::all_of(told, &v1::ColumnSummary::has_as_written,
+                           &ClientColumn::summary)) {
+    for (ClientColumn& site : sites) {
+      by_value.emplace_back(*site.summary).clear_as_written();
+      site.summary = &by_value.back();
+    }
+  }
+  std::vector<std::string> warnings =
+      CheckVocabularies(sites, origins, [&as](const ClientColumn& site) {
+        const auto& values = site.summary->text();
+        // Numbers are compared like this only if they are a pair of codes.
+        return as.has_text() ||
+               (values.size() == 2 && site.summary->other_texts() == 0);
+      });
+  if (as.has_text()) {
+    const auto usual = UsualSpellings(sites);
+    for (const ClientColumn& site : sites) {
+      warnings.push_back(CheckSpellings(site, usual, as.text(), origins));
+    }
+  } else {
+    for (std::string& found :
+         CheckSiteNumbers(sites, as.number().log(), origins)) {
+      warnings.push_back(std::move(found));
+    }
+  }
+  std::erase(warnings, "");
+  return warnings;
+}
+
+}  // namespace parley

@@ -1,0 +1,65 @@
+#include "modules/tables/report/provenance_file.h"
+
+#include <filesystem>
+#include <system_error>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/json.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+#include "common/setup/load.h"
+#include "modules/tables/survey/data_warnings.h"
+#include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/survey_provenance.h"
+
+namespace parley {
+namespace {
+
+// Returns NotFound if the folder has no provenance.json.
+absl::StatusOr<v1::Provenance> ReadRecordedProvenance(
+    const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(absl::StrCat(
+                                               folder, "/", kProvenanceFile)));
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, file->Read(0, file->size()));
+  const absl::StatusOr<Json> json = Json::Parse(text);
+  absl::StatusOr<v1::Provenance> provenance =
+      json.ok() ? ProvenanceFromJson(*json) : json.status();
+  return provenance.ok() ? provenance
+                         : file->Invalid(provenance.status().message());
+}
+
+// A time in the future says nothing about the order of events.
+bool HasChangedSince(const std::string& file, const std::string& other) {
+  std::error_code error;
+  if (!std::filesystem::is_regular_file(file, error)) return false;
+  const auto changed = std::filesystem::last_write_time(file, error);
+  return changed > std::filesystem::last_write_time(other, error) &&
+         changed <= std::filesystem::file_time_type::clock::now();
+}
+
+}  // namespace
+
+absl::StatusOr<v1::Provenance> ReadProvenance(const std::string& folder) {
+  absl::StatusOr<v1::Provenance> recorded = ReadRecordedProvenance(folder);
+  if (!absl::IsNotFound(recorded.status())) return recorded;
+  const std::string run_file = folder + "/run.textproto";
+  const absl::StatusOr<v1::RunConfig> config = LoadRunFile(run_file);
+  // The run's data may be gone, and a fit.json may have left its folder.
+  const v1::RunConfig stated =
+      ReadWrittenRun(run_file).value_or(WrittenRun()).written;
+  v1::Provenance provenance = UnrecordedProvenance(stated);
+  if (HasChangedSince(stated.data().train().csv().path(), run_file)) {
+    provenance.set_flow_unknown("data.train has changed since the run began");
+  } else if (config.ok() && config->data().has_train()) {
+    const auto written =
+        ReadWrittenRun(absl::StrCat(folder, "/", kWrittenFile));
+    return TrainProvenance(
+        *config, written.ok() ? written->written.data() : config->data());
+  }
+  for (const std::string& warning : ReadDataWarnings(folder)) {
+    provenance.add_warnings(warning);
+  }
+  return provenance;
+}
+
+}  // namespace parley

@@ -1,0 +1,223 @@
+#include "server/algorithms/survey.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
+#include "common/config/workload.h"
+#include "common/wire/protocol.h"
+#include "modules/tables/survey/data_warnings.h"
+#include "modules/tables/survey/fit_gaps.h"
+#include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/questionnaire.h"
+#include "modules/tables/survey/survey.h"
+#include "modules/tables/survey/survey_provenance.h"
+#include "server/algorithms/cohort_selector.h"
+#include "server/algorithms/hooks.h"
+#include "server/algorithms/sums/inquiry.h"
+#include "server/round/survey_machine.h"
+
+namespace parley {
+namespace {
+
+bool ParseSummary(const v1::UpdateReady& answer, v1::DataSummary& summary) {
+  const auto blob = answer.blobs().find(kSummaryBlob);
+  return blob != answer.blobs().end() && summary.ParseFromString(blob->second);
+}
+
+// With local.newton.lacking, a summary does not have the variables that its
+// site lacks. This adds them as columns without values.
+absl::Status AddLackingColumns(const v1::Data& data,
+                               std::vector<ClientSummary>& summaries) {
+  google::protobuf::RepeatedPtrField<v1::SiteGap> gaps;
+  for (auto& [client, summary] : summaries) {
+    v1::SiteGap& gap = *gaps.Add();
+    gap.set_site(client);
+    for (const std::string& name : ColumnsToRead(data)) {
+      if (std::ranges::count(summary.column(), name, &v1::ColumnSummary::name) >
+          0)
+        continue;
+      gap.add_variables(name);
+      v1::ColumnSummary& column = *summary.add_column();
+      column.set_name(name);
+      column.set_as_written(false);
+    }
+    gap.set_left_out(summary.rows() == 0);
+    gap.set_rows(gap.left_out() && gap.variables().empty());
+  }
+  return CheckAnyIsPooled(gaps, std::ssize(summaries));
+}
+
+// The summaries are kept by client, because an error has to name those that
+// disagree. A run with `privacy` has only column names in them, and asks for
+// the statistics as sums.
+class Survey final : public Inquiry {
+ public:
+  Survey(const v1::RunConfig& config, Outbox* out)
+      : config_(config), out_(*out), names_only_(ComparesColumns(config)) {}
+
+  Terms terms() const override {
+    return {.title = "survey",
+            .calling = "collecting column names and statistics",
+            .asking = "collecting column statistics",
+            .unanswered = "the clients do not answer the survey",
+            .min_clients = std::max(1, SurveyedClients(config_)),
+            .patient = true};
+  }
+
+  absl::Status Admits(const v1::Register& client) const override {
+    if (!absl::c_linear_search(client.kinds(), v1::TRAIN)) {
+      return config_.has_gossip()
+                 ? absl::FailedPreconditionError(
+                       "a gossip run does not accept peers that only evaluate")
+                 : absl::OkStatus();
+    }
+    if (names_only_ || absl::c_linear_search(client.kinds(), v1::SURVEY)) {
+      return absl::OkStatus();
+    }
+    return absl::FailedPreconditionError(
+        "this run starts by collecting column names and statistics, which this "
+        "client does not support; use parley-client 0.2 or later");
+  }
+
+  absl::Status CheckColumns(const v1::UpdateReady& answer) const override {
+    v1::DataSummary summary;
+    if (ParseSummary(answer, summary)) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        "invalid response from the client: its data summary (column names "
+        "and statistics) is missing or unreadable");
+  }
+
+  // A client without column names does not wait for a comparison of names.
+  bool IsSettled(const RollCall::Answers& answers) const override {
+    return names_only_ && absl::c_any_of(answers, [](const auto& answer) {
+             v1::DataSummary summary;
+             return !ParseSummary(answer.second, summary) ||
+                    summary.column().empty();
+           });
+  }
+
+  absl::Status Start(const RollCall::Answers& answers) override {
+    summaries_.clear();
+    for (const auto& [name, answer] : answers) {
+      summaries_.push_back({name, {}});
+      ParseSummary(answer, summaries_.back().summary);
+    }
+    answered_ = 0;
+    if (config_.local().newton().lacking() != 0) {
+      PARLEY_RETURN_IF_ERROR(AddLackingColumns(config_.data(), summaries_));
+    }
+    if (!config_.has_privacy() || names_only_) return absl::OkStatus();
+    PARLEY_ASSIGN_OR_RETURN(questions_, MakeQuestionnaire(summaries_, config_));
+    return absl::OkStatus();
+  }
+
+  bool done() const override { return !questions_ || !questions_->Question(); }
+
+  SumQuestion Question() const override {
+    return {questions_->Question()
+                .value_or(v1::SurveyQuestion())
+                .SerializeAsString(),
+            "survey" + std::string(1, static_cast<char>('a' + answered_))};
+  }
+
+  bool NeedsSameSites() const override {
+    return answered_ > 0 && !config_.privacy().has_dp();
+  }
+
+  // The questionnaire checks the sum.
+  absl::Status Check(const v1::UpdateReady&) const override {
+    return absl::OkStatus();
+  }
+
+  absl::Status Take(SiteSum sum) override {
+    ++answered_;
+    return questions_->Take(sum.tally, static_cast<int32_t>(sum.sites.size()));
+  }
+
+  absl::Status Finish(const std::vector<std::string>& sites,
+                      const RollCall::Absences& absent,
+                      v1::RunConfig& config) override {
+    PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> notes,
+                            ApplySurvey(summaries_, &config, questions_.get()));
+    if (config_.model().has_custom()) {  // The survey has only counted rows.
+      out_.Say(absl::StrCat(
+          "starting the run: the noisy count gives privacy.dp.rows ",
+          config.privacy().dp().rows()));
+      return absl::OkStatus();
+    }
+    std::erase_if(summaries_, [&sites](const ClientSummary& one) {
+      return !absl::c_binary_search(sites, one.client);
+    });
+    Record(absent, config, notes);
+    out_.Say(ComparesColumns(config)
+                 ? "starting the run without comparing column names, because a "
+                   "client's data has no column names (set data.columns to "
+                   "require them)"
+                 : absl::StrCat("starting the run: the clients' data has ",
+                                config.model().features(), " features"));
+    return absl::OkStatus();
+  }
+
+ private:
+  // Logs what the survey has found, and writes it to the run's folder.
+  void Record(const RollCall::Absences& absent, const v1::RunConfig& completed,
+              const std::vector<std::string>& notes) {
+    v1::Provenance provenance = SurveyProvenance(
+        {summaries_, questions_.get(), config_, completed, notes});
+    for (const auto& [name, refusal] : absent) {
+      Omit(name, refusal.value_or("it did not complete the survey"),
+           provenance.add_omitted_sites());
+    }
+    for (const std::string& note : notes) out_.Warn(note);
+    std::vector<std::string> warnings = SurveyWarnings(summaries_, completed);
+    for (const std::string& warning : warnings) {
+      provenance.add_warnings(warning);
+    }
+    if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
+      warnings.insert(warnings.begin(), Printable(warning, 2000));
+    }
+    for (const std::string& warning : warnings) out_.Warn(warning);
+    if (!warnings.empty()) {
+      out_.Add(effect::WriteResult{kDataWarningsFile,
+                                   absl::StrJoin(warnings, "\n") + "\n"});
+    }
+    out_.Add(
+        effect::WriteResult{kProvenanceFile, ProvenanceFileText(provenance)});
+  }
+
+  const v1::RunConfig& config_;
+  Outbox& out_;
+  const bool names_only_;
+  std::vector<ClientSummary> summaries_;
+  std::unique_ptr<Questionnaire> questions_;  // It may be null.
+  int answered_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
+                                                RoundContext* context) {
+  context->requirements = RequirementsOf(config);
+  std::vector<std::unique_ptr<Inquiry>> inquiries;
+  const bool describes = ClientsDescribe(config);
+  if (describes) {
+    const auto make = Validates(config) ? MakeValidation : MakeDescription;
+    inquiries.push_back(make(config, &context->out));
+  }
+  if (HasModel(config) &&
+      (!describes || NeedsSurvey(config) || ComparesColumns(config))) {
+    inquiries.push_back(std::make_unique<Survey>(config, &context->out));
+  }
+  return MakeInquiryProgram(std::move(inquiries), config, context);
+}
+
+}  // namespace parley

@@ -1,0 +1,63 @@
+// Decides the type of a column from its declaration or else its values.
+#ifndef PARLEY_MODULES_TABLES_SOURCES_COLUMN_TYPES_H_
+#define PARLEY_MODULES_TABLES_SOURCES_COLUMN_TYPES_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/csv/typed_csv.h"
+#include "modules/tables/sources/sql_text.h"
+
+namespace parley {
+
+// Opens a table for its values alone, without an outcome. The layout's features
+// are `columns` or, if there are none, all that runs may use; then only the
+// header is reliable.
+absl::StatusOr<CsvRows> OpenColumns(CsvOptions csv,
+                                    std::vector<std::string> columns = {});
+
+// Parses an integer that is written in its usual way, so neither 007 nor +7.
+std::optional<int64_t> PlainInteger(absl::string_view field);
+
+// Like TruthOf, but also for psql's t and f.
+std::optional<bool> SqlTruthOf(absl::string_view field);
+
+// Thread-compatible.
+class ColumnTyper {
+ public:
+  // Borrows `layout`.
+  ColumnTyper(const CsvLayout& layout, size_t column);
+
+  void Add(absl::string_view field);
+
+  // The type is unknown if it is not declared and all values were missing.
+  ColumnInfo info() const;
+  // Of a number: whether all values were integers.
+  bool whole() const { return whole_; }
+  // Returns the type for a query, so that it means the same at every site.
+  // The message of an error continues "column NAME ".
+  absl::StatusOr<ColumnType> TypeFor(const SqlColumnUses& uses) const;
+
+ private:
+  const CsvLayout* layout_;
+  size_t column_;
+  ColumnInfo declared_;
+  bool is_text_ = false;  // No further value can change that.
+  bool whole_ = true;
+  bool has_codes_ = false;  // Numbers such as 0420.
+  int64_t truths_ = 0;      // Also yes, no, t and f.
+  int64_t values_ = 0, numbers_ = 0, booleans_ = 0, dates_ = 0,
+          unclear_dates_ = 0;
+};
+
+// Returns one for each of the layout's features.
+std::vector<ColumnTyper> TypersOf(const CsvLayout& layout);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_SOURCES_COLUMN_TYPES_H_

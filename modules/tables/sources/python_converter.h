@@ -1,0 +1,21 @@
+// Runs convert_table.py, which reads Parquet, Excel, SPSS, Stata and SAS files.
+#ifndef PARLEY_MODULES_TABLES_SOURCES_PYTHON_CONVERTER_H_
+#define PARLEY_MODULES_TABLES_SOURCES_PYTHON_CONVERTER_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "common/base/child_process.h"
+
+namespace parley {
+
+// Writes the open `file` as typed CSV. `format` is a TableFormat::id, and
+// `catalog` is the absolute path of a SAS catalog, or empty. After an error,
+// the output is incomplete. Messages quote whatever may come from the file.
+absl::Status ConvertWithPython(int file, const std::string& format,
+                               const std::string& table,
+                               const std::string& catalog, ByteSink output);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_SOURCES_PYTHON_CONVERTER_H_

@@ -1,0 +1,225 @@
+#include "modules/tables/survey/data_warnings.h"
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "common/base/status_macros.h"
+#include "common/data/csv/codes.h"
+#include "common/data/encoding.h"
+#include "common/data/spelling.h"
+#include "common/files/file_io.h"
+#include "common/setup/own_data_form.h"
+#include "common/setup/sources.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/foreign_values.h"
+#include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/survey/response.h"
+
+namespace parley {
+namespace {
+
+using Warnings = std::vector<std::string>;
+
+constexpr size_t kMostDataWarnings = 20;
+// A file's check reads the first rows of its first sites, so that it is quick.
+constexpr int64_t kRowsCheckedPerSite = 10'000;
+constexpr size_t kSitesChecked = 50;
+
+Warnings Shortened(Warnings warnings) {
+  if (warnings.size() <= kMostDataWarnings) return warnings;
+  const size_t more = warnings.size() - kMostDataWarnings;
+  warnings.resize(kMostDataWarnings);
+  warnings.push_back(
+      absl::StrCat(more, " more warnings about columns are not shown"));
+  return warnings;
+}
+
+// Summarizes a file by the values of its group column, or else as one site.
+absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
+    const CsvOptions& csv, const std::string& name,
+    const v1::RunConfig& config) {
+  const int64_t min_rows = config.data().prepare().min_rows();
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
+  const CsvLayout& layout = rows.layout();
+  struct Site {
+    int64_t rows = 0;
+    std::deque<ColumnSummarizer> columns;
+    std::optional<ResponseSummarizer> response;
+  };
+  std::map<std::string, Site> sites;
+  while (true) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
+    if (!more) break;
+    const std::string key =
+        layout.group ? ComposedText(AsUtf8(rows.fields()[*layout.group]))
+                     : name;
+    if (sites.size() == kSitesChecked && !sites.contains(key)) continue;
+    Site& site = sites[key];
+    if (++site.rows > kRowsCheckedPerSite) {
+      if (layout.group) continue;
+      break;
+    }
+    if (!site.response) site.response.emplace(config, layout);
+    site.response->Add(rows);
+    for (size_t i = 0; i < layout.features.size(); ++i) {
+      if (site.rows == 1) {
+        v1::PrepareColumn as;
+        as.set_name(layout.names[layout.features[i]]);
+        site.columns.emplace_back(std::move(as), min_rows);
+      }
+      site.columns[i].Add(rows.fields()[layout.features[i]], layout.form());
+    }
+  }
+  std::vector<ClientSummary> summaries;
+  for (auto& [key, site] : sites) {
+    summaries.push_back({key, {}});
+    std::move(*site.response).Finish(&summaries.back().summary);
+    for (ColumnSummarizer& column : site.columns) {
+      PARLEY_ASSIGN_OR_RETURN(*summaries.back().summary.add_column(),
+                              std::move(column).Finish());
+    }
+  }
+  return summaries;
+}
+
+Warnings CheckFile(const CsvOptions& csv, const std::string& name,
+                   const v1::RunConfig& config, bool takes_options) {
+  const ColumnOrigins origins(config.data(), takes_options);
+  const v1::Prepare& prepare = config.data().prepare();
+  const auto sites = SummarizeSites(csv, name, config);
+  if (!sites.ok() || sites->empty()) return {};
+  Warnings warnings = CheckResponses(*sites, config.model(), origins);
+  for (int i = 0; i < sites->front().summary.column_size(); ++i) {
+    std::vector<ClientColumn> columns;
+    bool text = false;
+    for (const ClientSummary& site : *sites) {
+      columns.push_back({site.client, &site.summary.column(i)});
+      text = text || site.summary.column(i).texts() > 0;
+    }
+    const auto way = WayOf(prepare, columns[0].summary->name());
+    if (!way) continue;
+    v1::PreparedColumn as;
+    if (text || way->has_text()) as.mutable_text();
+    for (std::string& warning : CheckSites(as, columns, origins)) {
+      warnings.push_back(std::move(warning));
+    }
+  }
+  return Shortened(std::move(warnings));
+}
+
+// Returns how the run reads the data, if it is a CSV file that it prepares.
+std::optional<CsvOptions> PreparedCsv(const std::string& spec,
+                                      const v1::RunConfig& config) {
+  const auto form = ReadOwnDataForm(spec);
+  if (config.data().prepare().prepared().empty() || !form.ok() ||
+      !std::holds_alternative<CsvOptions>(*form)) {
+    return std::nullopt;
+  }
+  CsvOptions csv = std::get<CsvOptions>(*form);
+  csv.maker = MakerOf(config);
+  ReadOutcomes(config, csv);
+  return csv;
+}
+
+// Returns what it has found if the file cannot be read to its end.
+ForeignValues FindForeignValues(const CsvOptions& csv, const v1::Data& data,
+                                bool takes_options) {
+  ForeignValues foreign(data, takes_options);
+  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
+  if (!rows.ok()) return foreign;
+  const CsvLayout& layout = rows->layout();
+  while (rows->Next().value_or(false)) {
+    for (size_t i = 0; i < layout.features.size(); ++i) {
+      foreign.Add(i, rows->fields()[layout.features[i]], layout.form());
+    }
+  }
+  return foreign;
+}
+
+// No survey shows how a file spells the numbers among declared categories.
+Warnings DeclaredCodeWarnings(const CsvOptions& csv, const v1::Data& data,
+                              bool takes_options) {
+  const v1::Prepare& prepare = data.prepare();
+  const bool declares =
+      std::ranges::any_of(prepare.column(), [](const auto& way) {
+        return std::ranges::any_of(
+            way.text().categories(),
+            [](const auto& text) { return ValueOfCode(text).has_value(); });
+      });
+  if (!declares || prepare.prepared().empty()) return {};
+  return Shortened(FindForeignValues(csv, data, takes_options).CodeWarnings());
+}
+
+}  // namespace
+
+Warnings ReadDataWarnings(const std::string& folder) {
+  const auto text = ReadWhole(absl::StrCat(folder, "/", kDataWarningsFile));
+  if (!text.ok()) return {};
+  return absl::StrSplit(*text, '\n', absl::SkipEmpty());
+}
+
+Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
+                        const v1::RunConfig& config) {
+  std::map<absl::string_view, std::vector<ClientColumn>> columns;
+  for (const ClientSummary& client : clients) {
+    for (const v1::ColumnSummary& column : client.summary.column()) {
+      columns[column.name()].push_back({client.client, &column});
+    }
+  }
+  const ColumnOrigins origins(config.data());
+  Warnings warnings = CheckResponses(clients, config.model(), origins);
+  for (const v1::PreparedColumn& as : config.data().prepare().prepared()) {
+    for (std::string& warning : CheckSites(as, columns[as.name()], origins)) {
+      warnings.push_back(std::move(warning));
+    }
+  }
+  return Shortened(std::move(warnings));
+}
+
+Warnings TrainWarnings(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  if (!data.train().has_csv() || !data.has_prepare()) return {};
+  CsvOptions csv =
+      std::get<CsvOptions>(SourceOf(config, data.train(), "train").kind);
+  csv.group = data.partition().by_column().column();
+  Warnings warnings = DeclaredCodeWarnings(csv, data, /*takes_options=*/false);
+  if (config.privacy().has_dp()) return warnings;
+  for (std::string& warning :
+       CheckFile(csv, "data.train", config, /*takes_options=*/false))
+    warnings.push_back(std::move(warning));
+  return warnings;
+}
+
+Warnings ForeignValueWarnings(const std::string& spec,
+                              const v1::RunConfig& config) {
+  const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
+  if (!csv) return {};
+  return Shortened(
+      FindForeignValues(*csv, config.data(), /*takes_options=*/true)
+          .Warnings());
+}
+
+Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
+  const bool unsurveyed = config.has_privacy() || config.start().has_run() ||
+                          config.start().has_file() ||
+                          config.data().has_train();
+  const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
+  if (!csv) return {};
+  if (!unsurveyed)
+    return DeclaredCodeWarnings(*csv, config.data(), /*takes_options=*/true);
+  Warnings warnings =
+      CheckFile(*csv, "this site", config, /*takes_options=*/true);
+  for (std::string& warning : ForeignValueWarnings(spec, config)) {
+    warnings.push_back(std::move(warning));
+  }
+  return warnings;
+}
+
+}  // namespace parley

@@ -1,0 +1,64 @@
+// The questions that a run with `privacy` asks after the column names. Only the
+// sum of the clients' answers is used.
+#ifndef PARLEY_MODULES_TABLES_SURVEY_QUESTIONNAIRE_H_
+#define PARLEY_MODULES_TABLES_SURVEY_QUESTIONNAIRE_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "common/privacy/tally.h"
+#include "modules/tables/prepare/fit.h"
+#include "parley/v1/run.pb.h"
+#include "parley/v1/summary.pb.h"
+#include "parley/v1/survey.pb.h"
+
+namespace parley {
+
+// Each question depends only on the run's settings, the column names and the
+// earlier sums, so a resumed coordinator asks the same. Thread-compatible.
+class Questionnaire {
+ public:
+  virtual ~Questionnaire() = default;
+
+  // Returns the open question, or nothing once all are answered.
+  virtual std::optional<v1::SurveyQuestion> Question() const = 0;
+  // Takes the sum of that many clients' answers to the open question. Returns
+  // InvalidArgument if it is malformed or the survey cannot continue.
+  virtual absl::Status Take(const Tally& sum, int32_t clients) = 0;
+
+  // The methods below require that all questions are answered.
+
+  // As FitColumn, for a column that is not declared.
+  virtual absl::StatusOr<FittedColumn> Fit(
+      const v1::PrepareColumn& column) const = 0;
+  // Returns the labels of all clients, or null if they were not asked for.
+  virtual const v1::DataSummary* Labels() const = 0;
+  // Returns the order that the clients' files declare for those labels.
+  virtual DeclaredOrder LabelOrder() const { return {}; }
+  // Returns the sum of the clients' flows, or null if it was not asked for.
+  virtual const v1::RowFlow* Flow() const { return nullptr; }
+  // Adds any other results to `config`, and returns warnings about them.
+  virtual std::vector<std::string> Complete(v1::RunConfig&) const { return {}; }
+};
+
+// The largest answer for so many columns takes 3.6 MB.
+inline constexpr int kMaxSurveyedColumns = 6000;
+
+inline absl::Status MalformedSurveySum() {
+  return absl::InvalidArgumentError(
+      "protocol error (a bug or a Parley version mismatch): the sum of the "
+      "clients' answers to the survey is malformed");
+}
+
+inline absl::Status InvalidSurveyQuestion() {
+  return absl::InvalidArgumentError(
+      "protocol error (a bug or a Parley version mismatch): the survey's "
+      "question is malformed, or does not match the run's settings");
+}
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_SURVEY_QUESTIONNAIRE_H_

@@ -1,0 +1,105 @@
+#include "modules/tables/survey/response.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "common/config/model_options.h"
+#include "common/data/csv/csv_number.h"
+#include "common/data/spelling.h"
+#include "modules/tables/expressions/formula.h"
+#include "modules/tables/prepare/site_checks.h"
+
+namespace parley {
+namespace {
+
+// Returns the columns that a formula's entry time and offsets are computed
+// from. In log(days), another unit would only be a shift, which is easy to
+// miss.
+std::vector<std::string> TimesInFormula(const std::string& text) {
+  const absl::StatusOr<Formula> formula = ParseFormula(text);
+  if (!formula.ok()) return {};
+  std::vector<Syntax> parts = formula->offsets;
+  if (formula->entry) parts.push_back(*formula->entry);
+  std::vector<std::string> columns;
+  for (const Syntax& part : parts) {
+    for (const std::string& name : ColumnsOf(part)) columns.push_back(name);
+  }
+  return columns;
+}
+
+}  // namespace
+
+ResponseSummarizer::ResponseSummarizer(const v1::RunConfig& config,
+                                       const CsvLayout& layout) {
+  const auto add = [&](size_t field) {
+    if (std::ranges::count(fields_, field) > 0) return;
+    v1::PrepareColumn as;
+    as.set_name(layout.names[field]);
+    fields_.push_back(field);
+    // It is 0 for a data.train without data.prepare.
+    const int64_t min_rows = config.data().prepare().min_rows();
+    columns_.emplace_back(std::move(as), std::max<int64_t>(min_rows, 1));
+  };
+  if (!layout.target || !config.data().has_prepare()) return;
+  add(*layout.target);
+  if (layout.duration && !layout.hidden[*layout.duration]) {
+    add(*layout.duration);
+  }
+  for (const std::string& name : TimesInFormula(config.data().formula())) {
+    for (size_t field = 0; field < layout.names.size(); ++field) {
+      // A feature is compared anyway.
+      if (!layout.hidden[field] &&
+          NameKey(layout.names[field]) == NameKey(name) &&
+          std::ranges::count(layout.features, field) == 0) {
+        add(field);
+      }
+    }
+  }
+}
+
+void ResponseSummarizer::Add(const CsvRows& rows) {
+  for (size_t i = 0; i < fields_.size(); ++i) {
+    absl::string_view field = rows.fields()[fields_[i]];
+    // One site's yes is another site's 1.
+    if (const std::optional<bool> truth = TruthOf(field)) {
+      field = *truth ? "1" : "0";
+    }
+    columns_[i].Add(field, rows.layout().form());
+  }
+}
+
+void ResponseSummarizer::Finish(v1::DataSummary* summary) && {
+  for (ColumnSummarizer& column : columns_) {
+    // Labels that look like unclear dates are valid, but have no statistics.
+    *summary->add_response() =
+        std::move(column).Finish().value_or(v1::ColumnSummary());
+  }
+}
+
+std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
+                                        const v1::Model& model,
+                                        const ColumnOrigins& origins) {
+  // The outcome is under "", because the sites may name it differently.
+  std::map<std::string, std::vector<ClientColumn>> columns;
+  for (const ClientSummary& site : sites) {
+    for (int i = 0; i < site.summary.response_size(); ++i) {
+      const v1::ColumnSummary& column = site.summary.response(i);
+      columns[i == 0 ? "" : NameKey(column.name())].push_back(
+          {site.client, &column});
+    }
+  }
+  std::vector<std::string> warnings = CheckSiteEvents(columns[""]);
+  for (const auto& [name, column] : columns) {
+    const bool labels =
+        name.empty() && TargetKindOf(model) != TargetKind::kReal;
+    for (std::string& warning : labels ? CheckSiteLabels(column, origins)
+                                       : CheckSites({}, column, origins)) {
+      warnings.push_back(std::move(warning));
+    }
+  }
+  return warnings;
+}
+
+}  // namespace parley

@@ -1,0 +1,419 @@
+#include "modules/tables/survey/survey.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/config/model_options.h"
+#include "common/config/survey_needs.h"
+#include "common/config/workload.h"
+#include "common/data/csv/csv_number.h"
+#include "common/data/spelling.h"
+#include "common/data/splits/stable_split.h"
+#include "common/features/dp_plan.h"
+#include "common/features/rules/image_rules.h"
+#include "common/features/rules/validate.h"
+#include "common/privacy/noise.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data.h"
+#include "common/setup/sources.h"
+#include "common/wire/protocol.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/declared_order.h"
+#include "modules/tables/survey/dp_counts.h"
+#include "modules/tables/survey/response.h"
+
+namespace parley {
+namespace {
+
+// What else stands in the message.
+constexpr size_t kEnvelope = 4096;
+// More names may not fit into a client's answer.
+constexpr int64_t kMostComparedColumns = 100'000;
+
+// Returns the one of `names` that a file's column matches, or else `column`.
+std::string SpelledAs(const std::vector<std::string>& names,
+                      const std::string& column) {
+  if (std::find(names.begin(), names.end(), column) != names.end()) {
+    return column;
+  }
+  for (const std::string& name : names) {
+    if (NameKey(name) == NameKey(column)) return name;
+  }
+  return column;
+}
+
+class Summarizer final : public CsvListener {
+ public:
+  // `asked` is CsvOptions::columns, which a file may spell in another case.
+  Summarizer(const v1::RunConfig& config, std::vector<std::string> asked)
+      : config_(config),
+        prepare_(config.data().prepare()),
+        asked_(std::move(asked)) {}
+
+  void Begin(const std::vector<std::string>& columns, FieldForm form) override {
+    form_ = form;
+    for (const std::string& column : asked_.empty() ? columns : asked_) {
+      std::optional<v1::PrepareColumn> way = WayOf(prepare_, column);
+      columns_.push_back(way ? std::make_unique<ColumnSummarizer>(
+                                   *std::move(way), prepare_.min_rows())
+                             : nullptr);
+    }
+  }
+  void Take(absl::Span<const absl::string_view> fields) override {
+    ++rows_;
+    for (size_t i = 0; i < fields.size(); ++i) {
+      if (columns_[i]) columns_[i]->Add(fields[i], form_);
+    }
+  }
+
+  void See(const CsvRows& rows) override {
+    if (!response_) response_.emplace(config_, rows.layout());
+    response_->Add(rows);
+  }
+
+  absl::StatusOr<v1::DataSummary> Finish() && {
+    std::map<std::string, v1::ColumnSummary> by_name;
+    for (const auto& column : columns_) {
+      if (column == nullptr) continue;
+      PARLEY_ASSIGN_OR_RETURN(v1::ColumnSummary summary,
+                              std::move(*column).Finish());
+      const std::string name = summary.name();
+      by_name.emplace(name, std::move(summary));
+    }
+    v1::DataSummary summary;
+    summary.set_rows(rows_);
+    if (response_) std::move(*response_).Finish(&summary);
+    for (auto& [name, column] : by_name) {
+      *summary.add_column() = std::move(column);
+    }
+    return summary;
+  }
+
+ private:
+  const v1::RunConfig& config_;
+  const v1::Prepare& prepare_;
+  const std::vector<std::string> asked_;
+  FieldForm form_;
+  std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null: not asked
+  std::optional<ResponseSummarizer> response_;
+  int64_t rows_ = 0;
+};
+
+void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
+  if (!targets.labels.empty()) {
+    summary->mutable_label_text()->Assign(targets.labels.begin(),
+                                          targets.labels.end());
+    return;
+  }
+  const std::set<double> labels(targets.values.begin(), targets.values.end());
+  summary->mutable_label()->Assign(labels.begin(), labels.end());
+  summary->mutable_label_written()->Assign(targets.spellings.begin(),
+                                           targets.spellings.end());
+  summary->set_classes(targets.classes);
+}
+
+// Adds the labels, and the flow of the rows of which `used` are training rows.
+void TellTargets(const SourceTargets& targets, int64_t used,
+                 const v1::Model& model, v1::DataSummary* summary) {
+  if (TargetKindOf(model) != TargetKind::kReal) TellLabels(targets, summary);
+  v1::RowFlow& flow = *summary->mutable_flow();
+  flow.set_filtered_out(targets.counts.filtered_out);
+  flow.set_incomplete(targets.counts.incomplete);
+  flow.set_held_out(std::ssize(targets.values) - used);
+  flow.set_used(used);
+  flow.set_offered(flow.filtered_out() + flow.incomplete() +
+                   std::ssize(targets.values));
+}
+
+// Reads only the beginning of the file.
+absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
+  PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
+  v1::DataSummary summary;
+  for (const std::string& column :
+       csv.columns.empty() ? rows.FeatureColumns() : csv.columns) {
+    summary.add_column()->set_name(column);
+  }
+  const CsvLayout& layout = rows.layout();
+  if (layout.target) summary.set_outcome(layout.names[*layout.target]);
+  return summary;
+}
+
+// Adds the declared positions of the values and labels that `summary` reports.
+absl::Status PlaceLevels(const CsvOptions& csv, v1::DataSummary& summary) {
+  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
+  if (layout.declared.empty()) return absl::OkStatus();
+  const auto dictionaries = LevelDictionary::OfColumns(layout);
+  const auto add = [&](size_t field, const std::string& level, auto* levels) {
+    std::string placed = dictionaries[field].Place(level);
+    if (!placed.empty()) levels->Add(std::move(placed));
+  };
+  std::map<std::string, size_t> fields;
+  for (size_t i = 0; i < layout.features.size(); ++i) {
+    const size_t field = layout.features[i];
+    fields[i < csv.columns.size() ? csv.columns[i] : layout.names[field]] =
+        field;
+  }
+  for (v1::ColumnSummary& column : *summary.mutable_column()) {
+    for (const v1::TextCount& value : column.text()) {
+      add(fields[column.name()], TextOf(value, true), column.mutable_levels());
+    }
+  }
+  if (!layout.target) return absl::OkStatus();
+  std::vector<std::string> labels = WrittenLabels(summary);
+  labels.insert(labels.end(), summary.label_text().begin(),
+                summary.label_text().end());
+  for (const std::string& label : labels) {
+    add(*layout.target, label, summary.mutable_label_levels());
+  }
+  return absl::OkStatus();
+}
+
+// Summarizes the `training` rows for data.prepare, or all if that is empty.
+absl::StatusOr<v1::DataSummary> SummarizeRows(
+    const CsvOptions& csv, const v1::RunConfig& config,
+    const std::vector<int64_t>& training) {
+  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary names, NamesIn(csv));
+  Summarizer summarizer(config, csv.columns);
+  PARLEY_ASSIGN_OR_RETURN(
+      const SourceTargets targets,
+      ListenToCsv(csv, training.empty() ? RowFilter() : RowFilter(training),
+                  summarizer));
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
+                          std::move(summarizer).Finish());
+  summary.set_outcome(names.outcome());
+  TellTargets(targets, summary.rows(), config.model(), &summary);
+  PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
+  return summary;
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
+                                             const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  if (config.privacy().has_dp()) return NamesIn(csv);
+  if (data.has_prepare() && data.held_out() == 0) {
+    return SummarizeRows(csv, config, {});
+  }
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadCsvTargets(csv));
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
+                          SplitOwn(data, targets, config.seed()));
+  if (data.has_prepare()) return SummarizeRows(csv, config, split.first);
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
+  summary.set_rows(std::ssize(split.first));
+  TellTargets(targets, summary.rows(), config.model(), &summary);
+  PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
+  return summary;
+}
+
+// The answer to a run that ComparesColumns: empty unless the data is CSV.
+absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
+                                            const v1::RunConfig& config) {
+  if (!std::holds_alternative<CsvOptions>(source.kind)) {
+    return v1::DataSummary();
+  }
+  CsvOptions csv = std::get<CsvOptions>(source.kind);
+  // An exported model takes its inputs by position, so they are not sorted.
+  csv.by_name = !config.model().has_exported();
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  PARLEY_RETURN_IF_ERROR(CheckFacts(config, names.column_size(), 0));
+  return names;
+}
+
+// Summarizes data that has no named columns.
+absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
+                                                 const v1::RunConfig& config) {
+  if (config.data().has_prepare()) {
+    return absl::InvalidArgumentError(
+        WorkloadOf(config).prepares_columns
+            ? absl::StrCat("the run expects CSV data, as ",
+                           WorkloadOf(config).setting,
+                           " does unless the run file sets model.features and "
+                           "no data.prepare")
+            : "the run sets data.prepare, which requires CSV data");
+  }
+  const bool dp = config.privacy().has_dp();
+  if (std::holds_alternative<TextOptions>(source.kind)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the run file must set ",
+        NeedsRowCount(config) ? "privacy.dp.rows, " : "",
+        "model.features and model.classes if clients use their own text data"));
+  }
+  v1::DataSummary summary;
+  // One row could decide the highest index.
+  if (dp && std::holds_alternative<LibsvmOptions>(source.kind)) {
+    summary.set_features(config.model().features());
+    return summary;
+  }
+  PARLEY_ASSIGN_OR_RETURN(SourceTargets targets, LoadTargets(source));
+  summary.set_features(targets.features);
+  if (dp) return summary;
+  if (SplitsByContent(config.data())) {
+    PARLEY_ASSIGN_OR_RETURN(const Examples<float> rows,
+                            LoadRows<float>(source));
+    targets.row_keys = KeysOfRows(rows);
+  }
+  summary.set_rows(static_cast<int64_t>(targets.values.size()));
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
+                          SplitOwn(config.data(), targets, config.seed()));
+  TellTargets(targets, std::ssize(split.first), config.model(), &summary);
+  return summary;
+}
+
+// Runs the survey of privacy.dp as if one client had all of data.train.
+absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
+    const CsvOptions& csv, v1::RunConfig* config) {
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  names.set_renyi_order(0);
+  const std::vector<ClientSummary> all = {{"data.train", std::move(names)}};
+  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Questionnaire> questionnaire,
+                          MakeQuestionnaire(all, *config));
+  KeyStream random(RandomKey(), "survey");
+  while (const auto question = questionnaire->Question()) {
+    const double multiplier = SurveyBudgetOf(*config).noise_multiplier;
+    if (!(multiplier > 0 && std::isfinite(multiplier))) {
+      return absl::InvalidArgumentError(
+          "privacy.dp.survey_share is too small to measure the columns of "
+          "data.train: raise it, or declare them in data.prepare.column");
+    }
+    PARLEY_ASSIGN_OR_RETURN(const ExactCounts exact,
+                            CountCsv(csv, *config, *question));
+    const GaussianMechanism mechanism = {
+        exact.clip_norm, multiplier / std::sqrt(question->share())};
+    Tally noised;
+    for (const auto& [name, entry] : exact.counts.entries()) {
+      std::vector<int64_t> counts = exact.counts.Counts(name);
+      NoiseCounts(mechanism, random, absl::MakeSpan(counts));
+      noised.SetCounts(name, counts);
+    }
+    PARLEY_RETURN_IF_ERROR(questionnaire->Take(noised, 1));
+  }
+  PARLEY_ASSIGN_OR_RETURN(std::vector<std::string> notes,
+                          StateColumns(all, config, questionnaire.get()));
+  const std::vector<std::string> more = questionnaire->Complete(*config);
+  notes.insert(notes.end(), more.begin(), more.end());
+  return notes;
+}
+
+}  // namespace
+
+bool ComparesColumns(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return data.by_name() && data.columns().empty() && !data.has_train() &&
+         !data.has_prepare() && !data.test().has_text() && !data.has_images() &&
+         !config.model().has_custom() && !NeedsSurvey(config) &&
+         config.model().features() <= kMostComparedColumns;
+}
+
+int SurveyedClients(const v1::RunConfig& config) {
+  return config.has_gossip() ? config.data().partition().parts()
+                             : config.cohort().min();
+}
+
+absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
+                                          const v1::RunConfig& config) {
+  PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  DataSource source;
+  source.seed = config.seed();
+  PARLEY_ASSIGN_OR_RETURN(source.kind, ReadOwnDataForm(spec));
+  if (auto* const folder = std::get_if<ImageFolderOptions>(&source.kind)) {
+    PARLEY_ASSIGN_OR_RETURN(*folder, OwnFolderOptions(config.data(), *folder));
+  } else if (auto* const csv = std::get_if<CsvOptions>(&source.kind)) {
+    csv->columns = ColumnsToRead(config.data());
+    csv->by_name = true;
+    csv->group = config.data().held_out_by_column();
+    csv->keys_rows = SplitsByContent(config.data());
+    csv->unit = config.privacy().dp().unit_column();
+    csv->maker = NoFeatures();
+    ReadOutcomes(config, *csv);
+  } else if (!config.privacy().dp().unit_column().empty()) {
+    return absl::InvalidArgumentError(
+        "the run sets privacy.dp.unit_column, which requires CSV data");
+  }
+  return source;
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
+                                             const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(const DataSource source,
+                          SurveyedSource(spec, config));
+  v1::DataSummary summary;
+  if (ComparesColumns(config)) {
+    PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));
+  } else if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
+    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config));
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeUnnamed(source, config));
+  }
+  const size_t sent = config.has_privacy()
+                          ? WithoutStatistics(summary).ByteSizeLong()
+                          : summary.ByteSizeLong();
+  if (sent > kMaxControlBytes - kEnvelope) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the column statistics are too large to send to the coordinator: they "
+        "take ",
+        sent, " bytes, but the maximum is ", kMaxControlBytes - kEnvelope,
+        ": exclude columns with many distinct values with "
+        "csv:FILE,ignore=COLUMN, or list the columns to use in data.columns"));
+  }
+  return summary;
+}
+
+v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
+  v1::DataSummary names;
+  names.set_features(summary.features());
+  names.set_outcome(summary.outcome());
+  // This says only that the client can add its flow to a sum.
+  if (summary.has_flow()) names.mutable_flow();
+  names.set_image_channels(summary.image_channels());
+  names.set_image_height(summary.image_height());
+  names.set_image_width(summary.image_width());
+  for (const v1::ColumnSummary& column : summary.column()) {
+    v1::ColumnSummary& named = *names.add_column();
+    named.set_name(column.name());
+    // This says only that the client can report codes.
+    if (column.has_as_written()) named.set_as_written(false);
+  }
+  return names;
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config) {
+  const DataSource source = SourceOf(config, config.data().train(), "train");
+  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
+  if (config.privacy().has_dp()) return NamesIn(csv);
+  std::vector<int64_t> rows;
+  if (config.data().held_out() > 0) {
+    PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(config));
+  }
+  return SummarizeRows(csv, config, rows);
+}
+
+absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
+  const DataSource source = SourceOf(*config, config->data().train(), "train");
+  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
+  // This comes first, because it reads the columns that the run file lists.
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, SummarizeTrain(*config));
+  // In the order of the file.
+  if (config->data().columns().empty()) {
+    CsvOptions whole = csv;
+    whole.columns.clear();
+    PARLEY_ASSIGN_OR_RETURN(const CsvRows file, CsvRows::Open(whole));
+    for (const std::string& column : file.FeatureColumns()) {
+      config->mutable_data()->add_columns(SpelledAs(csv.columns, column));
+    }
+  }
+  if (config->privacy().has_dp()) return PrepareTrainWithNoise(csv, config);
+  std::vector<ClientSummary> all;
+  all.push_back({"data.train", std::move(summary)});
+  return StateColumns(all, config, nullptr);
+}
+
+}  // namespace parley
