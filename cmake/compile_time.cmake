@@ -1,13 +1,20 @@
 # Options that shorten the build. Numeric code and state machines keep their optimization level.
 
+# parley_add_options(OPTIONS LIBRARY...). A core build lacks the modules' libraries.
+function(parley_add_options options)
+  foreach(library IN LISTS ARGN)
+    if(TARGET ${library} OR NOT PARLEY_CORE)
+      target_compile_options(${library} PRIVATE ${options})
+    endif()
+  endforeach()
+endfunction()
+
 # Parley reports errors as statuses, so it is compiled without exceptions, which takes less time.
 # These libraries keep them, because gRPC, cpp-httplib or a user's program calls them directly
 # and may catch what the standard library throws.
-foreach(target parley_precompiled_rpc parley_proto_grpc parley_rpc parley_http parley_server_rpc
-    parley_server_http parley_server_program parley_client_rpc parley_client_page
-    parley_client_program parley_cli_run parley_cli)
-  target_compile_options(${target} PRIVATE -fexceptions)
-endforeach()
+parley_add_options(-fexceptions parley_precompiled_rpc parley_proto_grpc parley_rpc parley_http
+  parley_server_rpc parley_server_http parley_server_program parley_client_rpc
+  parley_modules_program parley_client_program parley_cli_run parley_cli)
 
 # parley_compile_together(HOST LIBRARY...): in a unity build, compiles the libraries' sources
 # in one unit of HOST, with its options. Each unit spends about four seconds on templates that
@@ -43,12 +50,10 @@ function(parley_compile_together host)
   endforeach()
 endfunction()
 
-parley_compile_together(parley_onnx parley_files parley_expressions)
-parley_compile_together(parley_analysis parley_topology)
-parley_compile_together(parley_privacy parley_measures parley_wire parley_trees parley_bridge
-  parley_metrics parley_prepare)
+parley_compile_together(parley_files parley_topology)
+parley_compile_together(parley_privacy parley_measures parley_wire parley_bridge parley_metrics)
 parley_compile_together(parley_setup parley_config parley_features)
-parley_compile_together(parley_report parley_survey parley_costs)
+parley_compile_together(parley_report parley_costs)
 parley_compile_together(parley_http parley_certs)
 parley_compile_together(parley_server_run parley_server_strategies parley_server_selection
   parley_server_registry parley_server_store parley_server_aggregators)
@@ -59,9 +64,10 @@ parley_compile_together(parley_server_rpc parley_server_access)
 parley_compile_together(parley_server_program parley_server_http)
 parley_compile_together(parley_client_stages parley_client_sdk parley_client_state
   parley_client_tasks parley_client_privacy)
-parley_compile_together(parley_client_program parley_client_page)
-parley_compile_together(parley_study_compare parley_study_cross_site parley_study_decentralization
-  parley_study_implicit_bias)
+if(NOT PARLEY_CORE)
+  parley_compile_together(parley_tables parley_expressions)
+  parley_compile_together(parley_prepare parley_trees)
+endif()
 
 if(PARLEY_SANITIZE)  # These builds set one level for everything.
   return()
@@ -69,17 +75,12 @@ endif()
 
 # No round spends its time in these libraries, but they do some work in each round or for each
 # row. They get -O1.
-foreach(library parley_report parley_survey parley_server_host parley_client_program parley_cli
-    parley_study parley_study_compare parley_study_cross_site parley_study_decentralization
-    parley_study_implicit_bias)
-  target_compile_options(${library} PRIVATE ${PARLEY_WARM_OPTIONS})
-endforeach()
+parley_add_options("${PARLEY_WARM_OPTIONS}" parley_report parley_survey parley_server_host
+  parley_client_program parley_cli parley_modules parley_study parley_studies)
 
 # These read and check settings, or serve pages. They get -Og, which compiles in about two thirds
 # of -O2's time. The linker keeps one copy of each template instance, and it may be this slower
 # one, so code that uses Eigen does not belong here.
-foreach(library parley_proto_grpc parley_onnx_proto parley_http parley_certs parley_config
-    parley_features parley_setup parley_costs parley_server_access parley_server_http
-    parley_server_program parley_client_page parley_cli_run)
-  target_compile_options(${library} PRIVATE ${PARLEY_COLD_OPTIONS})
-endforeach()
+parley_add_options("${PARLEY_COLD_OPTIONS}" parley_proto_grpc parley_onnx_proto parley_http
+  parley_certs parley_config parley_features parley_setup parley_costs parley_server_access
+  parley_server_http parley_server_program parley_modules_program parley_no_modules parley_cli_run)

@@ -4,6 +4,7 @@ foreach(folder strategies aggregators selection registry store run transfer roun
   add_subdirectory(${folder})
 endforeach()
 
-add_executable(parley-server main.cc)
-target_link_libraries(parley-server PRIVATE parley_server_program)
-target_precompile_headers(parley-server REUSE_FROM parley_precompiled_messages)
+# tools/modules links the programs.
+add_library(parley_server_main OBJECT main.cc)
+target_link_libraries(parley_server_main PUBLIC parley_server_program)
+target_precompile_headers(parley_server_main REUSE_FROM parley_precompiled_messages)

@@ -48,7 +48,7 @@ add_library(parley_client_gossip STATIC
   vectors.cc
 )
 target_link_libraries(parley_client_gossip PUBLIC
-  parley_client_sdk parley_curvature parley_setup parley_topology parley_wire parley_model parley_metrics parley_kernels parley_base parley_proto)
+  parley_client_sdk parley_setup parley_topology parley_wire parley_model parley_metrics parley_kernels parley_base parley_proto)
 target_precompile_headers(parley_client_gossip REUSE_FROM parley_precompiled_messages)
 # Its loops go over whole models, and are vectorised only so.
 set_source_files_properties(vectors.cc PROPERTIES COMPILE_OPTIONS -O3 SKIP_PRECOMPILE_HEADERS ON)

@@ -6,14 +6,15 @@
 #include <vector>
 
 #include "client/sdk/dp_sgd.h"
+#include "client/session/hooks.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
 #include "common/config/local_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/features/dp_plan.h"
 #include "common/features/rules/validate.h"
 #include "common/model/clipped_sum.h"
-#include "modules/tables/survey/questionnaire.h"
 
 namespace parley {
 namespace {
@@ -198,7 +199,8 @@ absl::StatusOr<ExactCounts> CountScriptsUnits(
   if (!ProtectsRows(config)) return InvalidSurveyQuestion();
   PARLEY_ASSIGN_OR_RETURN(const v1::BridgeResult counts,
                           AskForUnits(*bridge, config));
-  return CountOnlyUnits(counts.training_units(), config, question);
+  return HooksOf<SessionHooks>().tables.count_units(counts.training_units(),
+                                                    config, question);
 }
 
 }  // namespace parley

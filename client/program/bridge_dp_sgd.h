@@ -9,7 +9,7 @@
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
 #include "common/bridge/bridge.h"
-#include "modules/tables/survey/dp_counts.h"
+#include "common/privacy/tally.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/survey.pb.h"
 

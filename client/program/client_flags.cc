@@ -15,8 +15,10 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "client/program/hooks.h"
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
+#include "client/session/hooks.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
@@ -24,9 +26,6 @@
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
 #include "common/wire/check_in.h"
-#include "modules/tables/client/dataset_offers.h"
-#include "modules/tables/client/load_datasets.h"
-#include "modules/tables/question/site_intercept.h"
 
 namespace parley {
 namespace {
@@ -212,7 +211,7 @@ absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
     }
     settings->session.max_offline = absl::Seconds(*max_offline);
   }
-  if (settings->onnx.threads < 1) {
+  if (settings->onnx_threads < 1) {
     return absl::InvalidArgumentError("--onnx-threads must be >= 1");
   }
   if (settings->session.max_model_bytes < 1) {
@@ -275,8 +274,9 @@ struct BridgeFlags {
 
 std::vector<std::string> DatasetWarnings(const ClientSettings& settings) {
   const v1::Site& site = settings.session.site;
-  std::vector<std::string> warnings = {SeparateBudgetsWarning(
-      site, settings.session.wants_part || !settings.own_data.empty())};
+  std::vector<std::string> warnings = {
+      HooksOf<SessionHooks>().datasets.budgets_warning(
+          site, settings.session.wants_part || !settings.own_data.empty())};
   if (settings.session.wants_part && !site.dataset().empty()) {
     warnings.emplace_back(
         "with --data part:..., a run may name the file of a data set in "
@@ -351,11 +351,11 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "Default: a quarter of the memory that this process\n"
              "may use.");
   flags->Section("Exported models");
-  flags->Add("onnxruntime", &settings->onnx.library, "PATH",
+  flags->Add("onnxruntime", &settings->onnx_library, "PATH",
              "The ONNX Runtime library, or its folder. Default:\n"
              "$PARLEY_ONNXRUNTIME, or else an installed copy, such\n"
              "as one that pip put next to this program.");
-  flags->Add("onnx-threads", &settings->onnx.threads, "N",
+  flags->Add("onnx-threads", &settings->onnx_threads, "N",
              "Number of threads that run an exported model.\n"
              "Changing it can change results by rounding errors.\n"
              "Default: 1.");
@@ -425,8 +425,8 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "Write the log to this file instead of standard\n"
              "error. SIGHUP reopens it.");
   // parley fit sets this for the clients that it starts on a user's own files.
-  bool public_intercepts = false;
-  flags->Add("public-intercepts", &public_intercepts, "", /*help=*/"");
+  flags->Add("public-intercepts", &settings->public_intercepts, "",
+             /*help=*/"");
   if (std::optional<int> code = flags->ParseMain(argc, argv)) return *code;
   absl::Status status = script.Open(settings);
   status.Update(flags->CheckNotEmpty({"site-file", "data-root", "tls-crl"}));
@@ -452,7 +452,8 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   if (status.ok()) {
     status = ReadSettings(program, data, labels, max_offline, settings);
   }
-  if (!public_intercepts) UseSecretInterceptKey(settings->state);
+  for (const auto configure : HooksOf<ProgramHooks>().configure)
+    status.Update(configure(*settings));
   if (session.site.copies().empty() && !settings->state.empty()) {
     std::error_code ignored;
     session.site.set_copies(
@@ -461,7 +462,8 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
             .string());
   }
   if (status.ok() && !settings->check) {
-    status = OpenDatasets(site.site, session.site);
+    status =
+        HooksOf<SessionHooks>().datasets.open(site.site, session.site, nullptr);
   }
   if (status.ok()) {
     status = site.PrepareApprovals(settings->state, session.name, &session.site,

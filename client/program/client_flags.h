@@ -16,7 +16,6 @@
 #include "common/base/flags.h"
 #include "common/bridge/bridge.h"
 #include "common/rpc/channel.h"
-#include "modules/onnx/model/onnx_session.h"
 
 namespace parley {
 
@@ -33,7 +32,9 @@ struct ClientSettings {
   std::string http;       // --http
   bool check = false;
   std::string log;
-  OnnxRuntimeOptions onnx;
+  std::string onnx_library;
+  int64_t onnx_threads = 1;
+  bool public_intercepts = false;
   std::shared_ptr<Bridge> bridge;  // to the script that trains; may be null
 };
 

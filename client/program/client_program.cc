@@ -2,21 +2,17 @@
 
 #include <atomic>
 #include <csignal>
-#include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/clock.h"
 #include "client/program/bridge_dp_sgd.h"
@@ -25,6 +21,7 @@
 #include "client/program/check/checks.h"
 #include "client/program/client_flags.h"
 #include "client/program/gossip_peer.h"
+#include "client/program/hooks.h"
 #include "client/program/last_said.h"
 #include "client/program/next_check_in.h"
 #include "client/program/outcome.h"
@@ -32,7 +29,8 @@
 #include "client/rpc/coordinator_client.h"
 #include "client/session/client_runs.h"
 #include "client/session/config_trainer.h"
-#include "client/session/session_board.h"
+#include "client/session/hooks.h"
+#include "client/session/run_data.h"
 #include "client/state/identity.h"
 #include "common/base/clock.h"
 #include "common/base/data_root.h"
@@ -40,7 +38,6 @@
 #include "common/base/flags.h"
 #include "common/base/log.h"
 #include "common/base/service_manager.h"
-#include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
@@ -52,73 +49,11 @@
 #include "common/rpc/tls/certificate_watch.h"
 #include "common/rpc/tls/tls_identity.h"
 #include "common/setup/own_data_form.h"
-#include "modules/governance/client/gate/gate.h"
-#include "modules/governance/client/offer_review.h"
-#include "modules/governance/client/requested_files.h"
-#include "modules/governance/client/row_history.h"
-#include "modules/governance/client/run_recorder.h"
-#include "modules/governance/client/site_record.h"
-#include "modules/governance/program/request_notifier.h"
-#include "modules/governance/program/site_page.h"
-#include "modules/onnx/model/onnx_session.h"
-#include "modules/tables/client/dataset_copy.h"
-#include "modules/tables/client/datasets.h"
-#include "modules/tables/client/survey_job.h"
 
 namespace parley {
 namespace {
 
 constexpr char kBuiltinName[] = "parley-client";
-
-std::shared_ptr<RowHistory> RowHistoryOf(const ClientSettings& settings) {
-  return std::make_shared<RowHistory>(
-      RowHistoryPath(settings.state, settings.site_file));
-}
-
-absl::Status PrepareRecord(const ClientSettings& settings) {
-  if (settings.state.empty()) {
-    if (settings.site_file.empty()) return absl::OkStatus();
-    LogInfo(
-        "this client keeps no record of what it sends, because it has no "
-        "--state");
-    return absl::OkStatus();
-  }
-  const absl::Status made = MakeFolders(RecordFolder(settings.state));
-  // There may be room by the time that it has something to send.
-  return IsDiskFull(made) ? absl::OkStatus() : made;
-}
-
-// Both return null if the site does not ask for it.
-std::unique_ptr<RequestNotifier> StartNotifier(ClientSettings& settings) {
-  const v1::Site& site = settings.session.site;
-  if (site.notify().empty()) return nullptr;
-  const auto flag = [](const char* name, const std::string& path) {
-    std::error_code ignored;
-    return path.empty()
-               ? ""
-               : name + ShellWord(
-                            std::filesystem::absolute(path, ignored).string());
-  };
-  auto notifier = std::make_unique<RequestNotifier>(
-      std::vector(site.notify().begin(), site.notify().end()),
-      "parley approve" + flag(" --site-file ", settings.site_file) +
-          flag(" --dir ", settings.state));
-  settings.session.on_request =
-      std::bind_front(&RequestNotifier::Notify, notifier.get());
-  return notifier;
-}
-absl::StatusOr<std::unique_ptr<SitePage>> StartPage(ClientSettings& settings) {
-  if (settings.http.empty()) return nullptr;
-  settings.session.board = std::make_shared<SessionBoard>();
-  PARLEY_ASSIGN_OR_RETURN(auto page,
-                          SitePage::Start(settings.http, settings.session));
-  // The token stays out of the log, which others may read.
-  LogInfo("serving the site's page; its link is in ", settings.state, "/",
-          kPageLinkFile);
-  absl::PrintF("The site's page: %s\n", page->link());
-  std::fflush(stdout);
-  return page;
-}
 
 // Returns false if the coordinator has told the device to return later.
 bool PrepareCheckIn(ClientSettings& settings) {
@@ -168,13 +103,10 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
       !settings.peer.save_model.empty() ||
       !(state.empty() || settings.peer.no_results);
   settings.session.own_data = settings.own_data;
-  settings.session.row_history = RowHistoryOf(settings);
   settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);
   settings.session.trains_on_any_thread = program.trains_on_any_thread;
-  settings.session.keeps_record = !state.empty();
-  PARLEY_RETURN_IF_ERROR(PrepareRecord(settings));
-  PARLEY_ASSIGN_OR_RETURN(const auto page, StartPage(settings));
-  const std::unique_ptr<RequestNotifier> notifier = StartNotifier(settings);
+  ProgramHooks::Services services;
+  PARLEY_RETURN_IF_ERROR(HooksOf<ProgramHooks>().start(settings, services));
   LastSaid said;
   settings.session.log = said.log();
   const std::unique_ptr<Clock> clock = MakeRealClock();
@@ -280,40 +212,15 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
   if (!data.ok()) return flags.UsageError(data.status());
   part->site = data->site;
   part->own_data = data->spec;
-  std::optional<DatasetCopy> copy;
-  if (!data->copy_folder.empty()) {
-    const absl::Status made = copy.emplace(*data).Make();
-    if (!made.ok()) return Finish(made, settings.bridge.get());
-  }
-  const auto factory = [&, make = program.factory(settings)](
-                           const v1::RunConfig& config,
-                           std::optional<int32_t> data_part)
-      -> absl::StatusOr<std::unique_ptr<Trainer>> {
-    Gate gate(RowHistoryOf(settings));
-    PARLEY_RETURN_IF_ERROR(
-        gate.Admit(*data, config, RowReader::kTrainer, "").status());
-    return gate.Guard(make(config, data_part));
-  };
-  SessionDriverOptions peer = settings.session;
-  peer.name = part->membership.peers[part->index].name;
-  peer.own_data = settings.own_data;
-  peer.state_folder = settings.state;
-  peer.keeps_record = !settings.state.empty();
-  RunRecorder recorder(&peer);
-  part->record_start = [&](const v1::Registered& run) {
-    v1::RunRequest request = RequestFor(peer, run);
-    if (peer.keeps_record) DescribeFiles(request);
-    recorder.Serve(std::move(request));
-    return recorder.RecordGossip(0);
-  };
-  part->record_round = [&recorder](uint64_t bytes) {
-    recorder.RecordGossip(bytes).IgnoreError();
-  };
+  TrainerFactory factory = program.factory(settings);
+  ProgramHooks::Services services;
+  const absl::Status overseen = HooksOf<ProgramHooks>().oversee_peer(
+      settings, *data, *part, factory, services);
+  if (!overseen.ok()) return Finish(overseen, settings.bridge.get());
   StopSignals signals;     // before there are threads
   ServiceManager manager;  // likewise
   absl::Status status =
       settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
-  if (status.ok()) status = PrepareRecord(settings);
   const TlsFiles& tls = settings.dial.security.tls;
   const CertificateWatch certificates(
       tls, [&](const std::atomic<bool>* stopping) {
@@ -333,7 +240,6 @@ int Main(int argc, char** argv, const ClientProgram& program) {
           ParseClientFlags(argc, argv, program, &flags, &settings)) {
     return *code;
   }
-  SetOnnxRuntimeOptions(settings.onnx);
   if (settings.check) return RunChecks(program, settings);
   if (settings.gossip.any()) return GossipMain(program, settings, flags);
   const std::shared_ptr<Bridge> bridge = settings.bridge;
@@ -407,7 +313,7 @@ int BuiltinClientMain(int argc, char** argv) {
            return MakeConfigTrainer(config, part, data.spec, only, name);
          };
        },
-       .survey = AnswerSurveysFrom,
+       .survey = HooksOf<SessionHooks>().tables.answer_surveys_from,
        .has_bridge = true,
        .trains_on_any_thread = true});
 }

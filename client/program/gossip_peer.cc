@@ -20,6 +20,7 @@
 #include "client/program/unreachable_text.h"
 #include "client/rpc/peer_service.h"
 #include "client/rpc/peer_transport.h"
+#include "client/session/hooks.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "common/base/executor.h"
@@ -31,6 +32,7 @@
 #include "common/config/goals.h"
 #include "common/config/model_options.h"
 #include "common/config/run_text.h"
+#include "common/config/survey_needs.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/features/run_gossip.h"
@@ -44,7 +46,6 @@
 #include "common/setup/probe_data.h"
 #include "common/wire/checksum.h"
 #include "common/wire/spec.h"
-#include "modules/tables/survey/survey.h"
 
 namespace parley {
 namespace {
@@ -98,11 +99,14 @@ absl::Status CheckPeers(const Membership& membership, const std::string& path) {
 // columns, each peer takes those of its file, and its neighbours compare their
 // hash.
 absl::Status NameOwnColumns(GossipPart* part, v1::PeerHello* hello) {
-  if (!ComparesColumns(part->config) || !CheckOwnData(part->own_data).ok()) {
+  // Only tables have column names.
+  if (!HooksOf<SessionHooks>().tables.summarize ||
+      !ComparesColumns(part->config) || !CheckOwnData(part->own_data).ok()) {
     return absl::OkStatus();
   }
-  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary named,
-                          SummarizeOwn(part->own_data, part->config));
+  PARLEY_ASSIGN_OR_RETURN(
+      const v1::DataSummary named,
+      HooksOf<SessionHooks>().tables.summarize(part->own_data, part->config));
   if (named.column().empty()) return absl::OkStatus();
   hello->set_columns_hash(Checksum(named.SerializeAsString()));
   for (const v1::ColumnSummary& column : named.column()) {
@@ -268,7 +272,7 @@ class ListedPeer {
   }
   void OnRound(const GossipRound& round, const PeerState& state) {
     if (round.lost_edges > 0) WarnOfTracking();
-    part_.record_round(round.bytes_sent);
+    if (part_.record_round) part_.record_round(round.bytes_sent);
     metrics_->OnRound(round, state, Averaged(), *evaluator_);
   }
   void OnMet(const v1::PeerHello& hello) {
@@ -465,7 +469,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   *recorded.mutable_config() = part.config;
   *recorded.mutable_spec() = SpecToProto(run.spec);
   recorded.set_run_id(folder->run_id());
-  PARLEY_RETURN_IF_ERROR(part.record_start(recorded));
+  if (part.record_start) PARLEY_RETURN_IF_ERROR(part.record_start(recorded));
   v1::PeerHello hello = run.node.machine.hello;
   hello.set_index(part.index);
   hello.set_name(name);

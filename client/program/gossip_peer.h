@@ -47,8 +47,8 @@ struct GossipPart {
   DialOptions dial;
   int64_t max_model_bytes = 0;
   v1::Site site;
-  // Each is called on one thread at a time. The peer sends nothing before
-  // `record_start` has succeeded for the run with its columns.
+  // Each may be null, and is called on one thread at a time. The peer sends
+  // nothing before `record_start` has succeeded for the run with its columns.
   std::function<absl::Status(const v1::Registered&)> record_start;
   std::function<void(uint64_t bytes_sent)> record_round;
 };

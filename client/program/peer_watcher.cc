@@ -10,10 +10,11 @@
 #include "client/gossip/meeting/meeting_driver.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/measured_rounds.h"
 #include "common/features/rules/diagnostics_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/files/peer_models.h"
-#include "modules/papers/curvature/average_direction_meter.h"
+#include "common/report/hooks.h"
 
 namespace parley {
 namespace {
@@ -45,7 +46,7 @@ class PeerWatcher final : public RoundWatcher {
   }
 
   absl::Status LoadRows() {
-    if (!meter_) meter_ = AverageDirectionMeter::Create(options_.config);
+    if (!meter_) meter_ = HooksOf<ReportHooks>().make_meter(options_.config);
     return meter_->status();
   }
 
@@ -107,7 +108,7 @@ class PeerWatcher final : public RoundWatcher {
         site.has_max_task_minutes()
             ? clock_.Now() + absl::Minutes(site.max_task_minutes())
             : absl::InfiniteFuture();
-    absl::StatusOr<AverageDirectionReport> measured = (*meter_)->Measure(
+    absl::StatusOr<AverageDirectionReport> measured = (**meter_)(
         round, peers, [&] { return clock_.Now() < end && keep_going(); });
     if (measured.ok()) {
       *found = *std::move(measured);
@@ -136,7 +137,7 @@ class PeerWatcher final : public RoundWatcher {
   const ParameterSpec spec_;
   Clock& clock_;
   const Ensemble ensemble_;
-  std::optional<absl::StatusOr<AverageDirectionMeter>> meter_;  // once tried
+  std::optional<absl::StatusOr<PeersMeter>> meter_;  // once tried
   MeetingDriver meetings_;
 };
 

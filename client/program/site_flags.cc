@@ -12,7 +12,6 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/rpc/tls/kit.h"
-#include "modules/governance/client/approvals.h"
 
 namespace parley {
 namespace {

@@ -5,7 +5,7 @@ add_library(parley_client_sdk STATIC
   units.cc
 )
 target_link_libraries(parley_client_sdk PUBLIC
-  parley_analysis parley_data parley_model parley_privacy parley_statistics parley_base
+  parley_data parley_model parley_privacy parley_base
   absl::status absl::statusor absl::strings
   PRIVATE parley_kernels parley_measures parley_wire)
 target_precompile_headers(parley_client_sdk REUSE_FROM parley_precompiled_messages)

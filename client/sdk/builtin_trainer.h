@@ -13,7 +13,6 @@
 #include "common/model/direction.h"
 #include "common/model/local_solver.h"
 #include "common/model/model.h"
-#include "modules/papers/analysis/exact_prox.h"
 
 namespace parley {
 

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "client/sdk/builtin_trainer.h"
+#include "common/base/hooks.h"
 
 namespace parley {
 
@@ -48,6 +49,20 @@ absl::StatusOr<double> TaskStepSize(const BuiltinTrainerOptions<T>& options,
 
 // Says how far the task is; false where it is wanted no more.
 bool GoesOn(const TrainTask& task, int64_t done, int64_t of);
+
+// Returns the result of steps that have led to `w`, or an error if they
+// diverged.
+template <typename T>
+absl::StatusOr<TrainResult> ResultOfSteps(const LocalResult& local,
+                                          int64_t rows, double step_size,
+                                          absl::Span<const T> w);
+
+struct TrainerHooks {
+  // As MakeLocalMethod, for a linear model without a bias.
+  Hook<absl::StatusOr<std::unique_ptr<LocalMethod<double>>>(
+      const BuiltinTrainerOptions<double>&)>
+      make_linear_method;
+};
 
 }  // namespace parley
 

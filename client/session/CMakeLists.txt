@@ -2,18 +2,9 @@ add_library(parley_client_session STATIC
   abandoned_ledgers.cc
   client_runs.cc
   config_trainer.cc
-  datasets.cc
+  disclosure_rules.cc
   discretion.cc
   final_model.cc
-  gate/column_checks.cc
-  gate/disclosure_rules.cc
-  gate/gate.cc
-  gate/rare_values.cc
-  gate/row_census.cc
-  gate/similar_runs.cc
-  gate/site_gap.cc
-  record_csv.cc
-  load_datasets.cc
   load_site.cc
   machine/check_in.cc
   machine/coordinator_link.cc
@@ -30,26 +21,17 @@ add_library(parley_client_session STATIC
   machine/task_runner.cc
   machine/task_transfers.cc
   machine/wait_reporter.cc
-  dataset_copy.cc
-  dataset_offers.cc
   model_file.cc
-  offer_review.cc
   personal_setup.cc
-  plan_review.cc
-  plan_text.cc
+  run_data.cc
   session_driver.cc
-  request_text.cc
-  requested_files.cc
-  run_query.cc
-  run_recorder.cc
   session_setup.cc
   site.cc
   site_hours.cc
   site_results.cc
-  survey_job.cc
+  site_workload.cc
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC
   absl::cleanup parley_client_sdk parley_client_stages parley_costs parley_report parley_wire parley_model parley_base parley_proto)
 target_precompile_headers(parley_client_session REUSE_FROM parley_precompiled_messages)
-parley_add_workloads(parley_client_session)

@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/session/hooks.h"
 #include "client/session/site_workload.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -22,10 +23,6 @@
 #include "common/setup/build.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
-#include "modules/statistics/fit/fit_design.h"
-#include "modules/statistics/fit/fit_options.h"
-#include "modules/tables/question/question.h"
-#include "modules/tables/survey/data_warnings.h"
 
 namespace parley {
 namespace {
@@ -130,10 +127,12 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
     return absl::Status(data.status().code(),
                         absl::StrCat(label, data.status().message()));
   }
-  const absl::Status order = CheckOwnColumnOrder(config, own_data);
+  const absl::Status order =
+      HooksOf<SessionHooks>().tables.check_column_order(config, own_data);
   // Only a warning: a run that Parley 0.2 began must continue in this order.
   if (!order.ok()) LogWarning(label, order.message());
-  for (const std::string& warning : OwnDataWarnings(own_data, config)) {
+  for (const std::string& warning :
+       HooksOf<SessionHooks>().tables.warnings(own_data, config)) {
     LogWarning(label, warning);
   }
   return MakeFor<T>(config, *std::move(data), /*own=*/true);
@@ -181,7 +180,9 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
     options.weighted = !WeightsColumnOf(config).empty();
   }
   options.exact_prox = ExactProxOptionsOf(config.local());
-  if (!options.make_sums) PARLEY_RETURN_IF_ERROR(CheckEvaluable(config));
+  if (!options.make_sums)
+    PARLEY_RETURN_IF_ERROR(
+        HooksOf<SessionHooks>().tables.check_evaluable(config));
   options.margin_loss = MarginLossOf(config);
   options.loss_normalised = config.local().step_size().has_loss_normalised();
   options.solver = SolverOptionsOf(config.local());

@@ -6,7 +6,6 @@
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
-#include "modules/tables/question/question.h"
 
 namespace parley {
 
@@ -37,11 +36,11 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   DisclosureRules rules = {
       .complete = site.has_disclosure(),
-      .has_question = HasQuestion(data) || !data.dataset().empty() ||
-                      !data.formula().empty() ||
-                      !config.describe().weights().empty() ||
-                      !WeightsColumnOf(config).empty() || Validates(config) ||
-                      !config.describe().by().empty(),
+      .has_question =
+          HasQuestion(data) || !data.dataset().empty() ||
+          !data.formula().empty() || !config.describe().weights().empty() ||
+          !WeightsColumnOf(config).empty() ||
+          WorkloadOf(config).selects_columns || !config.describe().by().empty(),
       .has_plan = site.has_approval() && config.has_study(),
       .pools = site.disclosure().pool_with_pinned_sites() &&
                !site.secure_sum().sites().empty(),
@@ -50,7 +49,7 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
           site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
       .unit_column = unit,
       .similar_rows = site.similar_rows()};
-  if (rules.complete || Validates(config) ||
+  if (rules.complete || WorkloadOf(config).selects_columns ||
       (HasModel(config) && WorkloadOf(config).is_exact_analysis)) {
     rules.max_leverage = site.has_max_leverage() ? site.max_leverage()
                          : site.min_rows() > 1   ? kDefaultMaxLeverage

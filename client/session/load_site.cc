@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/session/hooks.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "client/state/identity.h"
@@ -19,8 +20,8 @@
 #include "common/config/complaints.h"
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
+#include "common/config/hooks.h"
 #include "common/config/ranges.h"
-#include "modules/tables/client/load_datasets.h"
 
 namespace parley {
 namespace {
@@ -208,7 +209,7 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
   const TrainingHours hours(site, &complaints);
   CheckSiteSecureSum(site.secure_sum(), complaints);
   CheckSiteBudget(site, complaints);
-  CheckSiteDatasets(site, complaints);
+  HooksOf<SessionHooks>().datasets.check(site, complaints);
   for (int i = 0; i < site.dataset_size(); ++i) {
     for (Problem problem : CheckSite(site.dataset(i).limits())) {
       problem.path.insert(0, absl::StrCat("dataset[", i, "].limits."));
@@ -231,7 +232,8 @@ absl::Status ResolveDatasets(const std::string& path, v1::Site& site) {
   std::map<std::string, const v1::Site*> users;  // By their ledger.
   if (!site.ledger().empty()) users[normal(site.ledger())] = &site;
   for (v1::SiteDataset& dataset : *site.mutable_dataset()) {
-    PARLEY_RETURN_IF_ERROR(ResolveSource(folder, dataset));
+    PARLEY_RETURN_IF_ERROR(
+        HooksOf<SessionHooks>().datasets.resolve(folder, dataset));
     v1::Site& limits = *dataset.mutable_limits();
     PARLEY_RETURN_IF_ERROR(ResolveBudget(path + "." + dataset.name(), &limits));
     if (limits.ledger().empty()) continue;
@@ -261,6 +263,8 @@ absl::StatusOr<v1::Site> LoadSite(const std::string& path) {
   v1::Site site;
   site.CopyFrom(parsed.message());
   ConfigErrors errors(path, parsed);
+  for (const Problem& problem : HooksOf<RunHooks>().find_unavailable(site))
+    errors.AddProblem(problem);
   for (const Problem& problem : CheckSite(site)) errors.AddProblem(problem);
   PARLEY_RETURN_IF_ERROR(errors.ToStatus());
   PARLEY_RETURN_IF_ERROR(ResolveBudget(path, &site));

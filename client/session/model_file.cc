@@ -11,8 +11,8 @@
 #include "absl/time/time.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/files/file_hash.h"
 #include "common/files/file_io.h"
-#include "modules/onnx/model/exported_file.h"
 
 namespace parley {
 namespace {

@@ -7,11 +7,15 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "client/privacy/run_privacy.h"
 #include "client/sdk/loop_trainer.h"
 #include "client/session/counted_chunks.h"
 #include "client/session/final_model.h"
+#include "client/session/hooks.h"
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
+#include "client/session/oversight.h"
+#include "client/session/run_data.h"
 #include "client/session/session_board.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
@@ -29,15 +33,6 @@
 #include "common/report/html_report.h"
 #include "common/wire/query_hold.h"
 #include "common/wire/spec.h"
-#include "modules/governance/client/gate/gate.h"
-#include "modules/governance/client/gate/site_gap.h"
-#include "modules/governance/client/offer_review.h"
-#include "modules/governance/client/requested_files.h"
-#include "modules/governance/client/run_recorder.h"
-#include "modules/tables/client/datasets.h"
-#include "modules/tables/client/run_query.h"
-#include "modules/tables/client/survey_job.h"
-#include "modules/tables/survey/fit_gaps.h"
 
 namespace parley {
 namespace {
@@ -63,20 +58,23 @@ absl::Status CheckMessageSize(const v1::Task& task, int64_t max_bytes) {
 
 // All but Start, Stop, Leave and the destructor runs on the sequence, or on
 // `work` where it says so.
-class SessionDriver::Impl {
+class SessionDriver::Impl final : private Oversight::Session {
  public:
   Impl(SessionDriverOptions&& options, SessionDriverSeams seams,
        TrainerFactory factory)
       : options_(std::move(options)),
         seams_(seams),
         factory_(std::move(factory)),
-        gate_(options_.row_history),
         machine_(MachineOptions(options_, seams.peer != nullptr),
                  Rng(options_.incarnation, options_.name, 0, "jitter")),
         timer_(seams.clock, &sequence_, [this] { Wake(); }),
-        sequence_(seams.control) {}
+        sequence_(seams.control) {
+    oversight_ =
+        HooksOf<SessionHooks>().make_oversight(&options_, this, &sequence_);
+    if (oversight_ == nullptr) oversight_ = std::make_unique<Oversight>();
+  }
 
-  ~Impl() {
+  ~Impl() override {
     lifetime_.AwaitEnd([this] { Stop("the client is shutting down"); });
   }
 
@@ -173,13 +171,13 @@ class SessionDriver::Impl {
     absl::AnyInvocable<Closure() &&> run;
   };
 
-  void Post(SessionEvent event) {
+  void Post(SessionEvent event) override {
     sequence_.Post([this, event = std::move(event)]() mutable {
       Handle(std::move(event));
     });
   }
 
-  void Step(SessionEvent event) {
+  void Step(SessionEvent event) override {
     if (connection_ == nullptr && options_.current_servers) {
       machine_.SetServers(options_.current_servers());
     }
@@ -188,10 +186,9 @@ class SessionDriver::Impl {
       std::visit([this](auto& e) { Perform(e); }, effect);
     }
   }
-  void Handle(SessionEvent event) {
-    if (const auto* received = std::get_if<session_event::Received>(&event);
-        received != nullptr && !review_)
-      RemoveCopiesIfIdle(options_.site, received->message);
+  void Handle(SessionEvent event) override {
+    if (const auto* received = std::get_if<session_event::Received>(&event))
+      oversight_->OnMessage(received->message);
     Step(std::move(event));
     if (options_.board && exit_) options_.board->Remove(this);
     if (options_.board && !exit_) options_.board->Set(this, machine_.Status());
@@ -220,7 +217,7 @@ class SessionDriver::Impl {
         announces && job_
             ? job_->TakeAttachments(e.message.update_ready(), !e.without_chunks)
             : Attachments();
-    const bool recorded = recorder_.Record(e.message, attached.tally);
+    const bool recorded = oversight_->Record(e.message, attached.tally);
     if (announces) may_upload_ = recorded;
     ClientSession& session = *connection_->session;
     if (!announces || !recorded) return session.Send(std::move(e.message));
@@ -268,7 +265,7 @@ class SessionDriver::Impl {
   void Perform(session_effect::Exit& e) {
     exit_ = std::move(e.status);
     ends_ = true;
-    query_.Cancel();
+    oversight_->Stop();
     for (const WorkItem& item : backlog_) {
       if (item.kind == Kind::kPeer) peer_ = Peer::kNone;
     }
@@ -302,106 +299,17 @@ class SessionDriver::Impl {
 
   void Perform(session_effect::Review& e) {
     if (e.registered) {
-      offered_ = *std::move(e.registered);
-      // This precedes the next session, which would delete the copy as unused.
-      query_.Follow(options_, offered_);
-      if (options_.on_joined) options_.on_joined(offered_);
-      review_.emplace(options_, offered_);
-      recorder_.Expect(review_->request());
-      reviewed_offer_ = e.offer;
+      // This precedes the next session, which would delete a query's copy as
+      // unused.
+      oversight_->OnOffer(e.offer, *e.registered);
+      if (options_.on_joined) options_.on_joined(*e.registered);
     }
-    ContinueReview();
+    oversight_->Review();
   }
 
-  // The data set's query runs first, then the rows are previewed, and then the
-  // run is checked.
-  void ContinueReview() {
-    if (exit_) return FinishIfQuiet();
-    if (query_.running() || !query_.ready()) {
-      auto awaits = query_.running() || query_.error().ok()
-                        ? review_->CheckQuery()
-                        : query_.error();
-      if (awaits.ok() && awaits->empty()) {
-        awaits = kQueryHold;
-        if (!query_.running())
-          query_.Start(&sequence_, [this] { ContinueReview(); });
-      } else {
-        query_.Cancel();
-      }
-      recorder_.SetRejection(review_->rejection());
-      return Post(session_event::Reviewed{reviewed_offer_, std::move(awaits),
-                                          options_.wall_clock()});
-    }
-    if (review_->awaits_holds()) return PreviewRows(offered_);
-    // The check reads the header, which must not delay the heartbeats.
-    if (const std::string version = review_->needs_approval()
-                                        ? VersionToConvert(review_->request())
-                                        : "";
-        version != converted_) {
-      return RunWork(
-          Kind::kRows,
-          [this, version, request = review_->request()]() mutable -> Closure {
-            DescribeFiles(request);
-            return [this, version] {
-              converted_ = version;
-              ContinueReview();
-            };
-          });
-    }
-    Post(CheckOffer(reviewed_offer_));
-  }
-  session_event::Reviewed CheckOffer(uint64_t offer) {
-    absl::StatusOr<std::string> awaits = review_->Check();
-    recorder_.SetRejection(review_->rejection());
-    if (awaits.ok() && awaits->empty())
-      recorder_.SetApproved(review_->approved());
-    return {offer, std::move(awaits), options_.wall_clock()};
-  }
-  void Perform(session_effect::CancelReview&) {
-    review_->Cancel();
-    run_is_over_ = true;
-  }
-  void PreviewRows(const v1::Registered& registered) {
-    const RowReader reader =
-        registered.has_spec() ? RowReader::kTrainer : RowReader::kSurvey;
-    RunWork(Kind::kRows,
-            [this, reader, config = registered.config(),
-             offer = reviewed_offer_]() -> Closure {
-              const auto data = DataForRun(options_.site, options_.own_data,
-                                           config, options_.name);
-              Holds holds =
-                  data.ok() ? gate_.Preview(*data, config, reader) : Holds();
-              return [this, offer, holds = std::move(holds)] {
-                if (offer != reviewed_offer_ || exit_) return FinishIfQuiet();
-                review_->SetHolds(holds);
-                Handle(CheckOffer(offer));
-              };
-            });
-  }
-  // Between the last review and the reading of the data, the data may have got
-  // a new column, or another run may have used similar rows.
-  void ReviewAfterReading(uint64_t offer, const absl::StatusOr<Holds>& holds) {
-    if (!review_ || review_->awaits_holds()) return;
-    if (offer == reviewed_offer_ && holds.ok()) review_->SetHolds(*holds);
-    if (!review_->needs_approval()) return;
-    Step(CheckOffer(reviewed_offer_));
-  }
-
-  // Tells the recorder of a run whose data is about to be read. Pass the result
-  // to DescribeFilesRead, and then to RunRecorder::Serve.
-  v1::RunRequest BeginRecord(const v1::Registered& run) {
-    if (!options_.keeps_record) return {};
-    v1::RunRequest request =
-        review_ ? review_->request() : RequestFor(options_, run);
-    recorder_.Expect(request);
-    return request;
-  }
-  // On `work`.
-  v1::RunRequest DescribeFilesRead(v1::RunRequest request) const {
-    if (!options_.keeps_record) return request;
-    DescribeFiles(request);
-    DescribeBudget(options_, request);
-    return request;
+  void Perform(session_effect::CancelReview&) { oversight_->CancelReview(); }
+  void ReadRows(absl::AnyInvocable<Closure() &&> work) override {
+    RunWork(Kind::kRows, std::move(work));
   }
 
   // ---------------------------------------------------------- effects: work
@@ -413,7 +321,8 @@ class SessionDriver::Impl {
                       !e.registered.config().personal().has_ditto();
     if (options_.on_joined) options_.on_joined(e.registered);
     const uint64_t trainer = e.trainer;
-    v1::RunRequest request = BeginRecord(e.registered);
+    std::unique_ptr<Admission> admission =
+        oversight_->BeginReading(e.registered);
     absl::StatusOr<ParameterSpec> spec =
         ReadSpec(e.registered, options_.max_model_bytes);
     const v1::RunConfig& config = e.registered.config();
@@ -435,24 +344,15 @@ class SessionDriver::Impl {
     site_ = std::make_shared<const v1::Site>(options->site);
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_, options = *std::move(options),
-             offer = reviewed_offer_, request = std::move(request),
+             admission = std::move(admission),
              registered = std::move(e.registered)]() -> Closure {
-              const absl::Status readable = CheckReadable(options.site);
-              const absl::StatusOr<Holds> holds =
-                  !readable.ok()
-                      ? readable
-                      : gate_.Admit({options.own_data, options.site},
-                                    registered.config(), RowReader::kTrainer,
-                                    registered.submitted_by());
-              const auto factory = [this](const v1::RunConfig& config,
-                                          std::optional<int32_t> part) {
-                return gate_.Guard(factory_(config, part));
-              };
-              auto bench = holds.ok()
-                               ? MakeBench(registered, spec, options, factory,
+              const auto factory =
+                  admission->AdmitTrainer(options, registered, factory_);
+              auto bench = factory.ok()
+                               ? MakeBench(registered, spec, options, *factory,
                                            *seams_.transport, privacy_,
                                            [this] { return !ends_; })
-                               : holds.status();
+                               : factory.status();
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
                 trainer =
@@ -461,10 +361,8 @@ class SessionDriver::Impl {
                   bench = std::move(opened);
                 }
               }
-              return [this, trainer, offer, holds,
-                      served = DescribeFilesRead(request),
+              return [this, trainer, finish = admission->Finish(),
                       bench = std::move(bench)]() mutable {
-                recorder_.Serve(std::move(served));
                 const absl::Status status = bench.status();
                 if (bench.ok()) {
                   bench_ = *std::move(bench);
@@ -474,7 +372,7 @@ class SessionDriver::Impl {
                     Say(note->first, note->second);
                   }
                 }
-                ReviewAfterReading(offer, holds);
+                std::move(finish)();
                 Handle(session_event::TrainerMade{trainer, status});
               };
             });
@@ -486,7 +384,7 @@ class SessionDriver::Impl {
     *run.mutable_config() = e.request.config();
     run.set_run_id(e.request.run_id());
     run.set_submitted_by(e.request.submitted_by());
-    v1::RunRequest request = BeginRecord(run);
+    std::unique_ptr<Admission> admission = oversight_->BeginReading(run);
     if (!options_.survey && !options_.count) {
       return Post(session_event::Surveyed{
           e.survey, Marked(absl::FailedPreconditionError(
@@ -495,39 +393,15 @@ class SessionDriver::Impl {
                            kPublicMark)});
     }
     RunWork(Kind::kSurvey,
-            [this, offer = reviewed_offer_, request = std::move(request),
+            [this, admission = std::move(admission),
              e = std::move(e)]() -> Closure {
-              Holds holds;
-              auto answer = AnswerWithinLimits(e.request, holds);
-              return [this, offer, holds, survey = e.survey,
-                      served = DescribeFilesRead(request),
+              auto answer = admission->Answer(e.request, privacy_);
+              return [this, survey = e.survey, finish = admission->Finish(),
                       answer = std::move(answer)]() mutable {
-                recorder_.Serve(std::move(served));
-                ReviewAfterReading(offer, holds);
+                std::move(finish)();
                 Handle(session_event::Surveyed{survey, std::move(answer)});
               };
             });
-  }
-
-  // On `work`.
-  absl::StatusOr<v1::Surveyed> AnswerWithinLimits(const v1::Survey& survey,
-                                                  Holds& holds) {
-    const v1::RunConfig& config = survey.config();
-    PARLEY_ASSIGN_OR_RETURN(const SessionDriverOptions options,
-                            OptionsForRun(options_, config));
-    PARLEY_RETURN_IF_ERROR(CheckReadable(options.site));
-    PARLEY_ASSIGN_OR_RETURN(
-        holds, gate_.Admit({options.own_data, options.site}, config,
-                           RowReader::kSurvey, survey.submitted_by()));
-    v1::Surveyed answer;
-    const v1::SiteGap& gap = gate_.gap();
-    if (!gap.left_out()) {
-      PARLEY_ASSIGN_OR_RETURN(
-          answer, AnswerSurvey(survey, options, gate_.threshold(), privacy_));
-    }
-    if (!IsInPooledFit(gap))
-      ApplyGap(gap, config.data(), *answer.mutable_summary());
-    return answer;
   }
 
   void Perform(session_effect::OpenJob& e) {
@@ -597,7 +471,7 @@ class SessionDriver::Impl {
   }
 
   void Perform(session_effect::StartPeer& e) {
-    if (const absl::Status status = recorder_.RecordGossip(0); !status.ok()) {
+    if (const absl::Status status = oversight_->RecordGossip(0); !status.ok()) {
       return Post(session_event::PeerEnded{status});
     }
     next_peer_ = std::move(e);  // an earlier one is to end first
@@ -627,7 +501,7 @@ class SessionDriver::Impl {
     setup.trainer = bench_->trainer.get();
     setup.on_report = [this, number](v1::PeerReport report) {
       sequence_.Post([this, number, report = std::move(report)]() mutable {
-        recorder_.RecordGossip(report.bytes_sent()).IgnoreError();
+        oversight_->RecordGossip(report.bytes_sent()).IgnoreError();
         if (number != peer_number_) return;
         Handle(session_event::PeerReported{std::move(report)});
       });
@@ -839,15 +713,12 @@ class SessionDriver::Impl {
     Handle(session_event::TimerFired{fraction});
   }
 
-  void FinishIfQuiet() {
-    if (!exit_ || working_ || query_.running() || peer_ != Peer::kNone ||
-        !done_)
-      return;
+  void FinishIfQuiet() override {
+    if (!exit_ || working_ || peer_ != Peer::kNone || !done_) return;
+    if (!oversight_->TryEnd(exit_->ok() || absl::IsUnavailable(*exit_))) return;
     if (has_loop_ && bench_) bench_->trainer->AsLoop()->End(*exit_);
     bench_.reset();
     spares_.reset();
-    const bool may_return = exit_->ok() || absl::IsUnavailable(*exit_);
-    query_.End(/*keeps_copy=*/may_return && !run_is_over_);
     Done done = std::exchange(done_, nullptr);
     lifetime_.End();
     std::move(done)(*exit_);
@@ -859,7 +730,6 @@ class SessionDriver::Impl {
   const TrainerFactory factory_;
 
   RunPrivacy privacy_;  // Of the work.
-  Gate gate_;           // Of the work.
 
   // Of the sequence.
   SessionMachine machine_;
@@ -871,13 +741,7 @@ class SessionDriver::Impl {
   std::optional<v1::RunConfig> served_;   // Likewise, but also of a survey.
   bool fetches_model_ = false;  // Of a fleet's run that it has not joined.
   std::unique_ptr<Connection> connection_;
-  std::optional<OfferReview> review_;  // Of the latest offer.
-  uint64_t reviewed_offer_ = 0;
-  v1::Registered offered_;
-  RunQuery query_;
-  std::string converted_;     // The last result of VersionToConvert.
-  bool run_is_over_ = false;  // For this client.
-  RunRecorder recorder_{&options_};
+  std::unique_ptr<Oversight> oversight_;
   bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;
   bool has_loop_ = false;                 // The joined run has `loop`.

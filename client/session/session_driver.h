@@ -26,18 +26,16 @@
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/privacy/identity.h"
-#include "modules/tables/survey/dp_counts.h"
-#include "parley/v1/description.pb.h"
+#include "common/privacy/tally.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
 #include "parley/v1/summary.pb.h"
-#include "parley/v1/validation.pb.h"
+#include "parley/v1/survey.pb.h"
 
 namespace parley {
 
 class RowHistory;
 class SessionBoard;
-struct SiteThreshold;
 
 struct SessionDriverOptions {
   std::vector<std::string> servers;  // addresses; the first to respond wins
@@ -107,17 +105,9 @@ struct SessionDriverOptions {
   std::function<absl::StatusOr<ExactCounts>(const v1::RunConfig&,
                                             const v1::SurveyQuestion&)>
       count;
-  // Answers a question of a run's `describe`, as DescribeOwn does. If null, the
-  // client leaves a run that asks one. Called on `work`.
-  std::function<absl::StatusOr<v1::UpdateReady>(
-      const v1::RunConfig&, const SiteThreshold&, const v1::DescribeQuestion&,
-      uint64_t* rows_hash)>
-      describe;
-  // The same for a validation, as ValidateOwn does.
-  std::function<absl::StatusOr<v1::UpdateReady>(
-      const v1::RunConfig&, const SiteThreshold&, const v1::ValidationQuestion&,
-      uint64_t* rows_hash)>
-      validate;
+  // Returns the --data value with which a run reads this client's table. If
+  // null, the client leaves a run that has `describe`. Called on `work`.
+  std::function<absl::StatusOr<std::string>(const v1::RunConfig&)> table;
 
   // The session fails if no coordinator is reachable for this long.
   absl::Duration max_offline = absl::InfiniteDuration();

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/model_file.h"
 #include "client/session/personal_setup.h"
+#include "client/session/run_data.h"
 #include "client/session/site.h"
 #include "client/stages/stage_table.h"
 #include "client/state/local_tensors.h"
@@ -29,7 +30,6 @@
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "modules/tables/client/datasets.h"
 
 namespace parley {
 namespace {

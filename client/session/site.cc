@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "client/sdk/forwarding_trainer.h"
 #include "client/sdk/sum_trainer.h"
+#include "client/session/hooks.h"
 #include "client/session/site_workload.h"
 #include "client/tasks/failure_marks.h"
 #include "client/tasks/loop_model.h"
@@ -31,8 +32,6 @@
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "modules/tables/question/column_model.h"
-#include "modules/tables/question/question.h"
 
 namespace parley {
 namespace {
@@ -204,14 +203,6 @@ absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
 
 namespace {
 
-absl::Status AllowsParameters(const v1::Site& site, int64_t parameters) {
-  if (!site.has_max_parameters() || parameters <= site.max_parameters())
-    return absl::OkStatus();
-  return OverLimit(
-      absl::StrCat("the run's model has ", parameters, " parameters"),
-      "max_parameters", absl::StrCat(site.max_parameters()));
-}
-
 // `site` may also be the limits of a data set.
 absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Privacy& privacy = config.privacy();
@@ -300,10 +291,8 @@ absl::Status AllowsSettings(const v1::Site& site, const v1::RunConfig& config) {
     if (column.model().empty() ||
         (site.models().empty() && !site.has_max_parameters()))
       continue;
-    PARLEY_ASSIGN_OR_RETURN(const v1::ColumnModel model,
-                            DecodeColumnModel(column.model()));
-    PARLEY_RETURN_IF_ERROR(AllowsModel(site, model.run().model()));
-    PARLEY_RETURN_IF_ERROR(AllowsParameters(site, model.parameters_size()));
+    PARLEY_RETURN_IF_ERROR(
+        HooksOf<SessionHooks>().tables.allows_model(site, column));
   }
   return AllowsModel(site, config.model());
 }
@@ -421,6 +410,14 @@ std::unique_ptr<Trainer> TrainWithin(v1::Site site, Clock* clock,
                                      std::unique_ptr<Trainer> trainer) {
   return std::make_unique<LimitedTrainer>(std::move(site), clock,
                                           std::move(trainer));
+}
+
+absl::Status AllowsParameters(const v1::Site& site, int64_t parameters) {
+  if (!site.has_max_parameters() || parameters <= site.max_parameters())
+    return absl::OkStatus();
+  return OverLimit(
+      absl::StrCat("the run's model has ", parameters, " parameters"),
+      "max_parameters", absl::StrCat(site.max_parameters()));
 }
 
 }  // namespace parley

@@ -20,6 +20,9 @@
 
 namespace parley {
 
+// The default folder, within the client's --state.
+inline constexpr char kApprovalsFolder[] = "approvals";
+
 // Returns InvalidArgument with one line per problem in the file, in line order,
 // or a file system error if it cannot be read. Makes `ledger` an absolute path,
 // and resolves `approval.folder` and `notify`. If `max_epsilon` is set, fills
@@ -81,6 +84,9 @@ void TrainAheadWithin(const v1::Site& site, Clock* clock, AheadJob& job,
 // cancel. Borrows the clock.
 std::unique_ptr<Trainer> TrainWithin(v1::Site site, Clock* clock,
                                      std::unique_ptr<Trainer> trainer);
+
+// Checks max_parameters.
+absl::Status AllowsParameters(const v1::Site& site, int64_t parameters);
 
 }  // namespace parley
 

@@ -10,17 +10,14 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "client/session/hooks.h"
 #include "common/base/json.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/question_text.h"
 #include "common/files/file_io.h"
-#include "common/report/csv_writer.h"
-#include "common/report/description_file.h"
 #include "common/report/html_report.h"
 #include "common/report/site_report.h"
-#include "modules/statistics/report/description_text.h"
-#include "modules/statistics/report/fit_report.h"
 
 namespace parley {
 namespace {
@@ -32,25 +29,7 @@ absl::StatusOr<std::map<std::string, std::string>> ResultFiles(
   std::map<std::string, std::string> files;
   const std::string& page = files[".report.html"] =
       ReportOfJson(ReportForSites(data).ToString());
-  if (const auto fit = FitInReport(page); fit.ok()) {
-    const FitSummary summary = SummarizeFit(*fit, kUsualLevel);
-    files[".fit.txt"] = FitSummaryText(summary);
-    files[".fit.csv"] = CsvOfRecords(summary.records);
-  } else if (!absl::IsNotFound(fit.status())) {
-    return fit.status();
-  }
-  const absl::StatusOr<Json> table = DescriptionInReport(page);
-  if (absl::IsNotFound(table.status())) return files;
-  PARLEY_RETURN_IF_ERROR(table.status());
-  const std::string kind =
-      table->Find("validation") == nullptr ? ".table1" : ".validation";
-  PARLEY_ASSIGN_OR_RETURN(files[kind + ".txt"], DescriptionText(*table));
-  PARLEY_ASSIGN_OR_RETURN(files[kind + ".csv"],
-                          DescriptionCsv(*table, /*curves=*/false));
-  if (table->Find("survival") != nullptr) {
-    PARLEY_ASSIGN_OR_RETURN(files[".survival.csv"],
-                            DescriptionCsv(*table, /*curves=*/true));
-  }
+  PARLEY_RETURN_IF_ERROR(HooksOf<SessionHooks>().add_result_files(page, files));
   return files;
 }
 
@@ -93,7 +72,7 @@ absl::Status SaveResults(const std::string& state_folder,
   PARLEY_RETURN_IF_ERROR(MakeFolders(ResultsFolder(state_folder)));
   const std::string stem = ResultsStem(state_folder, config.name());
   Json names = Json::Array();
-  for (const char* const ending : kResultEndings) {
+  for (const auto& [ending, title] : HooksOf<SessionHooks>().result_kinds) {
     const std::filesystem::path path = stem + ending;
     const std::string text = files.contains(ending) ? files.at(ending) : "";
     PARLEY_RETURN_IF_ERROR(KeepEarlierResult(path, std::istringstream(text)));

@@ -2,7 +2,6 @@
 #ifndef PARLEY_CLIENT_SESSION_SITE_RESULTS_H_
 #define PARLEY_CLIENT_SESSION_SITE_RESULTS_H_
 
-#include <array>
 #include <istream>
 #include <string>
 
@@ -12,11 +11,8 @@
 
 namespace parley {
 
-// The files of a run are named by ResultsStem and these endings.
-inline constexpr std::array kResultEndings = {
-    ".report.html", ".fit.txt",      ".fit.csv",        ".table1.txt",
-    ".table1.csv",  ".survival.csv", ".validation.txt", ".validation.csv"};
-// This file is written last. It has the run's question and lists the others.
+// A run's files are named by ResultsStem and an ending. This one is written
+// last. It has the run's question and lists the others.
 inline constexpr char kResultIndexEnding[] = ".index.json";
 
 std::string ResultsFolder(const std::string& state_folder);

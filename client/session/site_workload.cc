@@ -1,9 +1,9 @@
 #include "client/session/site_workload.h"
 
-#include <array>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/hooks.h"
 #include "client/session/site.h"
 
 namespace parley {
@@ -34,26 +34,11 @@ absl::Status AllowsOpaqueMessages(const v1::Site& site,
 
 }  // namespace
 
-SiteWorkload MessagesAtSite() {
+SiteWorkload SiteWorkloadOf(const Workload& workload) {
+  if (!workload.has_app)
+    return RowOf(HooksOf<SessionHooks>().workloads, workload);
   return {.allows_settings = AllowsOpaqueMessages,
           .work = "replies to any number of messages"};
-}
-
-SiteWorkload DescriptionAtSite() {
-  return {.work = "only a description of the data"};
-}
-
-SiteWorkload ValidationAtSite() {
-  return {.work = "only a validation of predictions"};
-}
-
-SiteWorkload TrainingAtSite() { return {}; }
-
-SiteWorkload SiteWorkloadOf(const Workload& workload) {
-#define PARLEY_ROW(name) name##AtSite,
-  static constexpr std::array kRows = {PARLEY_WORKLOADS(PARLEY_ROW)};
-#undef PARLEY_ROW
-  return kRows[workload.index()]();
 }
 
 }  // namespace parley

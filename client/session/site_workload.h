@@ -4,12 +4,16 @@
 #define PARLEY_CLIENT_SESSION_SITE_WORKLOAD_H_
 
 #include <cstdint>
+#include <functional>
+#include <optional>
 
 #include "absl/status/status.h"
 #include "client/sdk/builtin_trainer.h"
+#include "client/tasks/task_output.h"
 #include "common/config/workload.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
+#include "parley/v1/survey.pb.h"
 
 namespace parley {
 
@@ -21,6 +25,17 @@ struct SumSettings {
   int64_t auxiliary = 0;
 };
 
+struct SessionDriverOptions;
+struct SiteThreshold;
+
+// A question that a workload asks before the first round.
+struct SiteQuestion {
+  bool is_summed;  // Otherwise it asks for names, which are not masked.
+  std::function<absl::StatusOr<TaskOutput>(
+      const v1::RunConfig&, const SessionDriverOptions&, const SiteThreshold&)>
+      answer;
+};
+
 // A member is null if the workload needs nothing that training does not. The
 // check fails as the Allows functions of site.h do.
 struct SiteWorkload {
@@ -28,16 +43,15 @@ struct SiteWorkload {
   absl::Status (*allows_settings)(const v1::Site&,
                                   const v1::RunConfig&) = nullptr;
   SumSettings (*sum_settings)(const v1::RunConfig&) = nullptr;
+  // Returns nullopt if the question is not one of the workload's.
+  std::optional<SiteQuestion> (*read_question)(const v1::SurveyQuestion&) =
+      nullptr;
   const char* work = nullptr;  // It replaces "up to N rounds of ...".
   // It sums rows by bins, instead of summing products of their columns.
   bool sums_by_bin = false;
 };
 
 SiteWorkload SiteWorkloadOf(const Workload& workload);
-
-#define PARLEY_ROW(name) SiteWorkload name##AtSite();
-PARLEY_WORKLOADS(PARLEY_ROW)
-#undef PARLEY_ROW
 
 }  // namespace parley
 

@@ -1,5 +1,4 @@
 add_library(parley_client_state STATIC
-  approvals.cc
   budget_hold.cc
   identity.cc
   ledger.cc
@@ -7,8 +6,6 @@ add_library(parley_client_state STATIC
   ledger_file.cc
   ledger_history.cc
   local_tensors.cc
-  row_history.cc
-  site_record.cc
   versioned_state.cc
 )
 target_link_libraries(parley_client_state PUBLIC

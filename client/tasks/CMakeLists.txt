@@ -13,5 +13,5 @@ add_library(parley_client_tasks STATIC
   task_stage.cc
   trainer_tasks.cc
 )
-target_link_libraries(parley_client_tasks PUBLIC parley_client_state parley_features parley_kernels parley_privacy parley_statistics parley_wire parley_proto)
+target_link_libraries(parley_client_tasks PUBLIC parley_client_state parley_features parley_kernels parley_privacy parley_wire parley_proto)
 target_precompile_headers(parley_client_tasks REUSE_FROM parley_precompiled_messages)

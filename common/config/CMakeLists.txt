@@ -17,10 +17,10 @@ add_library(parley_config STATIC
   run_text.cc
   suggest.cc
   survey_needs.cc
+  workload.cc
 )
 target_link_libraries(parley_config
   PUBLIC parley_base parley_model parley_proto
          absl::span absl::status absl::statusor absl::str_format absl::strings
-  PRIVATE parley_data parley_prepare)
+  PRIVATE parley_data)
 target_precompile_headers(parley_config REUSE_FROM parley_precompiled_messages)
-parley_add_workloads(parley_config)

@@ -10,14 +10,13 @@
 #include "absl/strings/match.h"
 #include "common/config/default_macros.h"
 #include "common/config/field_notes.h"
+#include "common/config/hooks.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
-#include "modules/tables/expressions/formula.h"
-#include "modules/tables/prepare/formula_columns.h"
 
 namespace parley {
 namespace {
@@ -50,42 +49,6 @@ void AddImpliedMessages(v1::RunConfig* config) {
   } else if (!config->gossip().has_exact_average()) {
     config->mutable_gossip()->mutable_topology();
   }
-}
-
-// Fills in what data.formula implies. An invalid formula implies nothing.
-void DeriveFromFormula(v1::RunConfig* config) {
-  v1::Data* const data = config->mutable_data();
-  const absl::StatusOr<FormulaColumns> columns = FormulaColumns::Create(*data);
-  if (!columns.ok() || !config->has_model()) return;
-  const Formula& formula = columns->formula();
-  if (data->outcome().empty()) data->set_outcome(OutcomeColumn(formula));
-  const bool lists_columns = !data->columns().empty();
-  for (size_t i = 0; i < formula.variables.size(); ++i) {
-    const v1::PrepareColumn implied = columns->Implied(i, config->privacy());
-    if (!lists_columns) data->add_columns(implied.name());
-    if (std::ranges::count(data->prepare().column(), implied.name(),
-                           &v1::PrepareColumn::name) == 0) {
-      *data->mutable_prepare()->add_column() = implied;
-    }
-  }
-  v1::Model* const model = config->mutable_model();
-  if (model->has_cox() && model->cox().time().empty()) {
-    model->mutable_cox()->set_time(TimeColumn(formula));
-  }
-  if (model->class_names().empty() &&
-      TargetKindOf(*model) != TargetKind::kReal) {
-    model->mutable_class_names()->Assign(columns->outcome_levels().begin(),
-                                         columns->outcome_levels().end());
-  }
-  const auto imply_bias = [&formula](auto* kind) {
-    DEFAULT(kind, bias, formula.intercept);
-  };
-  if (model->has_linear_regression()) {
-    imply_bias(model->mutable_linear_regression());
-  }
-  if (model->has_logistic()) imply_bias(model->mutable_logistic());
-  if (model->has_poisson()) imply_bias(model->mutable_poisson());
-  if (model->has_softmax()) imply_bias(model->mutable_softmax());
 }
 
 void OverrideForRounds(v1::RunConfig* config) {
@@ -208,15 +171,6 @@ void DeriveModel(v1::RunConfig* config) {
   }
 }
 
-void DeriveDescribe(v1::RunConfig* config) {
-  v1::Describe* const describe = config->mutable_describe();
-  const v1::Prepare& prepare = config->data().prepare();
-  DEFAULT(describe, min_rows, prepare.has_min_rows() ? prepare.min_rows() : 10);
-  if (describe->has_survival() && describe->survival().time().empty()) {
-    describe->mutable_survival()->set_time(config->model().cox().time());
-  }
-}
-
 // Returns data.partition.parts within its range, so that an invalid number
 // causes no errors in the fields that are derived from it.
 int32_t ValidParts(const v1::RunConfig& config) {
@@ -248,7 +202,7 @@ void DeriveServer(v1::RunConfig* config) {
 // Fills in the defaults that run.proto describes in words.
 void DeriveDefaults(v1::RunConfig* config) {
   if (config->has_model()) DeriveModel(config);
-  if (Describes(*config)) DeriveDescribe(config);
+  HooksOf<RunHooks>().derive_defaults(config);
   const v1::LocalAlgorithm& local = config->local();
   if (local.has_sgd() && local.sgd().length_case() == v1::Sgd::LENGTH_NOT_SET) {
     config->mutable_local()->mutable_sgd()->set_epochs(1);
@@ -279,7 +233,7 @@ void DeriveDefaults(v1::RunConfig* config) {
 void FillDefaults(v1::RunConfig* config) {
   AddImpliedMessages(config);
   // These take the place of the defaults that run.proto states as values.
-  if (!config->data().formula().empty()) DeriveFromFormula(config);
+  HooksOf<RunHooks>().imply_settings(config);
   // An invalid run may select several, and its errors must be about that.
   for (const Workload& workload : AllWorkloads()) {
     if (workload.fill_defaults != nullptr && workload.is_selected(*config)) {

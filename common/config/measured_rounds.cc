@@ -14,4 +14,13 @@ bool IsMeasured(int64_t round, int32_t per_decade) {
   return marks(round) > marks(round - 1);
 }
 
+bool MeasuresAverageDirection(const v1::RunConfig& config, int64_t round,
+                              int64_t last_round) {
+  if (!config.diagnostics().has_average_direction()) return false;
+  if (round >= last_round) return round == last_round;
+  const v1::AverageDirection& asked = config.diagnostics().average_direction();
+  return asked.every() > 0 ? round % asked.every() == 0
+                           : IsMeasured(round, asked.per_decade());
+}
+
 }  // namespace parley

@@ -6,30 +6,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/config/complaints.h"
+#include "common/config/hooks.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 
 namespace parley {
 namespace {
-
-std::string DescriptionQuestion(const v1::RunConfig& config) {
-  const auto after = [](const char* word, const std::string& column) {
-    return column.empty() ? "" : word + column;
-  };
-  const v1::Describe& describe = config.describe();
-  if (Validates(config)) {
-    return "Validation of " + describe.validation().prediction() +
-           after(" over ", describe.validation().time());
-  }
-  const std::string table =
-      "Table 1" + after(" by ", describe.by()) +
-      after(", weighted by ", describe.weights()) +
-      (describe.correlations() ? ", with correlations" : "");
-  if (!describe.has_survival()) return table;
-  return absl::StrCat(table, ", and survival curves",
-                      after(" over ", describe.survival().time()),
-                      after(" by ", describe.survival().by()));
-}
 
 std::string MethodOfRun(const v1::RunConfig& config) {
   const v1::Model& model = config.model();
@@ -49,7 +31,8 @@ std::string MethodOfRun(const v1::RunConfig& config) {
 std::string QuestionOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   std::vector<std::string> parts;
-  if (Describes(config)) parts.push_back(DescriptionQuestion(config));
+  if (Describes(config))
+    parts.push_back(HooksOf<RunHooks>().description_title(config));
   if (HasModel(config)) parts.push_back(MethodOfRun(config));
   const std::string text = absl::StrJoin(parts, ". ");
   if (!data.formula().empty()) return absl::StrCat(text, ": ", data.formula());

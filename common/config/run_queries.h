@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_CONFIG_RUN_QUERIES_H_
 
 #include <cstdint>
+#include <string>
 
 #include "parley/v1/run.pb.h"
 
@@ -63,6 +64,20 @@ struct PlannedCohort {
 
 // `config` must have its defaults filled in.
 PlannedCohort PlanCohort(const v1::RunConfig& config);
+
+// Returns whether the run has an outcome, as one with a formula does, a filter
+// or a derived column.
+inline bool HasQuestion(const v1::Data& data) {
+  return !(data.outcome().empty() && data.where().empty() &&
+           data.derive().empty());
+}
+
+// Returns the SQL by which the plan defines the data set, or "" if it does not.
+std::string PlannedSql(const v1::StudyPlan& plan, const std::string& dataset);
+
+inline std::string PlannedSql(const v1::RunConfig& config) {
+  return PlannedSql(config.study(), config.data().dataset());
+}
 
 }  // namespace parley
 

@@ -7,6 +7,7 @@
 #include "common/config/dp_target.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 
 namespace parley {
 namespace {
@@ -25,6 +26,9 @@ bool HasUndeclaredColumns(const v1::Data& data) {
   };
   return data.columns().empty() || !absl::c_all_of(data.columns(), listed);
 }
+
+// More names may not fit into a client's answer.
+constexpr int64_t kMostComparedColumns = 100'000;
 
 }  // namespace
 
@@ -96,6 +100,25 @@ double DefaultSurveyShare(const v1::RunConfig& config) {
 bool CanMeasureTarget(const v1::RunConfig& config) {
   return ProtectsRows(config) && HasSquaredLoss(config.model()) &&
          NeedsColumnStatistics(config);
+}
+
+bool ComparesColumns(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return data.by_name() && data.columns().empty() && !data.has_train() &&
+         !data.has_prepare() && !data.test().has_text() && !data.has_images() &&
+         !config.model().has_custom() && !NeedsSurvey(config) &&
+         config.model().features() <= kMostComparedColumns;
+}
+
+int64_t RowsToNameCategory(const v1::RunConfig& config) {
+  return RowsToName(
+      config.data().prepare().min_rows(),
+      std::max(config.cohort().min(), config.cohort().expected()));
+}
+
+bool PoolsCategories(const v1::RunConfig& config) {
+  const auto pools = WorkloadOf(config).pools_categories;
+  return pools != nullptr && pools(config);
 }
 
 }  // namespace parley

@@ -2,9 +2,12 @@
 #ifndef PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_
 #define PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_
 
+#include <algorithm>
+#include <cstdint>
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -39,6 +42,30 @@ double DefaultSurveyShare(const v1::RunConfig& config);
 // Returns whether the run is a regression whose survey will measure columns
 // with privacy.dp, and so can measure the target as well.
 bool CanMeasureTarget(const v1::RunConfig& config);
+
+// Returns the result of Workload::pools_categories.
+bool PoolsCategories(const v1::RunConfig& config);
+
+// Returns whether clients use their own data in a run that knows its model size
+// but not its column names. The coordinator then surveys only the names.
+// StateFacts must have been applied to `config`.
+bool ComparesColumns(const v1::RunConfig& config);
+
+// Returns the rows that a category needs at a site to be named in a pooled
+// description. A category with min_rows rows in all has that many at some site.
+inline int64_t RowsToName(int64_t min_rows, int64_t sites) {
+  const int64_t share = (min_rows - 1) / std::max<int64_t>(sites, 1) + 1;
+  return std::min(min_rows, std::max<int64_t>(share, 2));
+}
+
+// If the run PoolsCategories, returns the rows from which a site names one.
+int64_t RowsToNameCategory(const v1::RunConfig& config);
+
+inline absl::Status InvalidSurveyQuestion() {
+  return absl::InvalidArgumentError(
+      "protocol error (a bug or a Parley version mismatch): the survey's "
+      "question is malformed, or does not match the run's settings");
+}
 
 }  // namespace parley
 

@@ -1,14 +1,15 @@
 #include "common/config/workload.h"
 
 #include <algorithm>
+#include <vector>
 
-#include "common/config/workloads/kinds.h"
+#include "common/config/hooks.h"
 
 namespace parley {
+namespace {
 
 Workload MessagesWorkload() {
-  return {.kind = WorkloadKind::kMessages,
-          .setting = "messages",
+  return {.setting = "messages",
           .is_selected =
               [](const v1::RunConfig& run) { return run.has_messages(); },
           .fill_defaults =
@@ -24,24 +25,18 @@ Workload MessagesWorkload() {
           .has_app = true};
 }
 
-Workload DescriptionWorkload() {
-  return {.kind = WorkloadKind::kDescription,
-          .setting = "describe",
-          .is_selected = DescribesOnly,
-          .has_model = false,
-          .is_exact_analysis = true};
-}
-
-Workload TrainingWorkload() {
-  return {.kind = WorkloadKind::kTraining,
-          .is_selected = [](const v1::RunConfig&) { return true; }};
-}
+}  // namespace
 
 absl::Span<const Workload> AllWorkloads() {
-#define PARLEY_ROW(name) name##Workload(),
-  static const Workload kTable[] = {PARLEY_WORKLOADS(PARLEY_ROW)};
-#undef PARLEY_ROW
-  return kTable;
+  static const auto& all = *[] {
+    auto* const table = new std::vector{MessagesWorkload()};
+    const auto& added = HooksOf<RunHooks>().workloads;
+    table->insert(table->end(), added.rbegin(), added.rend());
+    table->push_back(
+        {.is_selected = [](const v1::RunConfig&) { return true; }});
+    return table;
+  }();
+  return all;
 }
 
 const Workload& WorkloadOf(const v1::RunConfig& config) {

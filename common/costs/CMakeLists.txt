@@ -6,5 +6,5 @@ add_library(parley_costs STATIC
   loop_costs.cc
 )
 target_link_libraries(parley_costs
-  PUBLIC parley_survey)
+  PUBLIC parley_setup)
 target_precompile_headers(parley_costs REUSE_FROM parley_precompiled_messages)

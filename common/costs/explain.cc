@@ -14,6 +14,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/saturating.h"
+#include "common/config/survey_needs.h"
 #include "common/costs/compression_costs.h"
 #include "common/costs/gossip_costs.h"
 #include "common/costs/loop_costs.h"
@@ -30,7 +31,6 @@
 #include "common/setup/start.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
-#include "modules/trees/rules/trees.h"
 
 namespace parley {
 namespace {

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/data/hooks.h"
 #include "common/data/index_base.h"
 
 namespace parley {
@@ -28,7 +29,9 @@ absl::StatusOr<SourceTargets> LoadTargets(const DataSource& source) {
       KindVisitor{
           [](const LibsvmOptions& o) { return LoadLibsvmTargets(o); },
           [](const IdxOptions& o) { return LoadIdxTargets(o); },
-          [](const CsvOptions& o) { return LoadCsvTargets(o); },
+          [](const CsvOptions& o) {
+            return HooksOf<DataHooks>().load_targets(o);
+          },
           [](const Cifar10Options& o) { return LoadCifar10Targets(o); },
           [](const TextOptions& o) { return LoadTextTargets(o); },
           [](const ArraysOptions& o) { return LoadArraysTargets(o); },
@@ -63,7 +66,10 @@ absl::StatusOr<Examples<T>> LoadRows(const DataSource& source, RowFilter filter,
       KindVisitor{
           [&](const LibsvmOptions& o) { return LoadLibsvm<T>(o, filter); },
           [&](const IdxOptions& o) { return LoadIdx<T>(o, filter); },
-          [&](const CsvOptions& o) { return LoadCsv<T>(o, filter); },
+          [&](const CsvOptions& o) {
+            return std::get<DataHooks::Rows<T>>(HooksOf<DataHooks>().load)(
+                o, filter);
+          },
           [&](const Cifar10Options& o) { return LoadCifar10<T>(o, filter); },
           [&](const TextOptions& o) { return LoadText<T>(o, filter); },
           [&](const ArraysOptions& o) { return LoadArrays<T>(o, filter); },
@@ -80,7 +86,7 @@ template <typename T>
 absl::StatusOr<std::pair<Examples<T>, SourceTargets>> LoadWhole(
     const DataSource& source) {
   if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
-    return LoadCsvWhole<T>(*csv);
+    return std::get<DataHooks::Whole<T>>(HooksOf<DataHooks>().load)(*csv);
   }
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets, LoadTargets(source));
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,

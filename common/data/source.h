@@ -14,6 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/data/arrays.h"
+#include "common/data/csv/csv_options.h"
 #include "common/data/dataset.h"
 #include "common/data/generators.h"
 #include "common/data/images/cifar10.h"
@@ -24,7 +25,6 @@
 #include "common/data/row_filter.h"
 #include "common/data/targets.h"
 #include "common/data/text.h"
-#include "modules/tables/csv/csv.h"
 
 namespace parley {
 

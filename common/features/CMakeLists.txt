@@ -12,37 +12,25 @@ add_library(parley_features STATIC
   pooled_answer.cc
   run_gossip.cc
   run_topology.cc
-  tree_options.cc
-  tree_summary.cc
   ${descriptors}
-  plan/apply_plan.cc
-  plan/check_plan.cc
-  plan/draft_plan.cc
-  plan/field_classes.cc
-  plan/run_needs.cc
   rules/data_rules.cc
-  rules/describe_rules.cc
   rules/diagnostics_rules.cc
   rules/fault_rules.cc
-  rules/formula_rules.cc
   rules/image_rules.cc
   rules/ineffective_settings.cc
   rules/local_rules.cc
   rules/loop_rules.cc
   rules/message_rules.cc
-  rules/newton_rules.cc
   rules/offered_datasets.cc
   rules/personal_rules.cc
-  rules/plan_rules.cc
   rules/privacy_rules.cc
   rules/program_rules.cc
-  rules/question_rules.cc
   rules/rules.cc
   rules/strategy_rules.cc
   rules/validate.cc
   rules/wanted_clients.cc
 )
 target_link_libraries(parley_features
-  PUBLIC parley_config parley_data parley_measures parley_onnx parley_prepare parley_privacy
-         parley_statistics parley_topology parley_trees parley_wire)
+  PUBLIC parley_config parley_data parley_measures parley_privacy
+         parley_topology parley_wire)
 target_precompile_headers(parley_features REUSE_FROM parley_precompiled_messages)

@@ -7,8 +7,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/hooks.h"
 #include "common/features/descriptors/feature.h"
-#include "modules/onnx/model/exported_file.h"
 
 namespace parley {
 namespace {
@@ -103,17 +103,9 @@ absl::StatusOr<std::vector<ClientFeature>> ModelFileFeatures(
       config.evaluation().federated() ||
       (config.has_gossip() && config.evaluation().central());
   if (!config.model().has_exported() || !clients_evaluate) return required;
-  PARLEY_ASSIGN_OR_RETURN(const auto file,
-                          ExportedFile::Read(config.model().exported().path()));
-  // Clients of Parley 0.2 report all measures and count every target.
-  const LossFacts& loss = file->loss();
-  const bool ignores_a_class = absl::c_any_of(loss.ignored, [&](double target) {
-    return target >= 0 && target < static_cast<double>(file->classes());
-  });
-  if (file->targets().elements > 1 || ignores_a_class ||
-      loss.measures != LossFacts::Measures::kAll) {
-    required.push_back({kLossFactsFeature});
-  }
+  PARLEY_ASSIGN_OR_RETURN(const bool needed,
+                          HooksOf<RunHooks>().needs_loss_facts(config));
+  if (needed) required.push_back({kLossFactsFeature});
   return required;
 }
 
@@ -137,6 +129,11 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
 }
 
 absl::Status CheckKnownFields(const v1::RunConfig& config) {
+  if (const auto lacking = HooksOf<RunHooks>().find_unavailable(config);
+      !lacking.empty()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(lacking[0].path, " ", lacking[0].text));
+  }
   v1::RunConfig for_clients = config;
   for_clients.clear_aggregation();
   for_clients.clear_cohort();

@@ -1,5 +1,6 @@
 add_library(parley_files STATIC
   fence.cc
+  file_hash.cc
   file_io.cc
   npz.cc
   number_type.cc

@@ -9,6 +9,11 @@
 
 namespace parley {
 
+struct NamedModel {
+  std::string peer;
+  const ParameterVector* model = nullptr;  // borrowed; float or double
+};
+
 // gossip.keep_ensemble writes FOLDER/ensemble/WHEN/PEER.safetensors.
 inline constexpr char kEnsembleFolder[] = "ensemble";
 inline constexpr char kBeforeDecay[] = "before_decay";

@@ -2,6 +2,7 @@ add_library(parley_model STATIC
   batch_ops.cc
   clipped_sum.cc
   clipping.cc
+  direction.cc
   local_solver.cc
   model.cc
   models/cnn.cc

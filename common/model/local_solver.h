@@ -130,6 +130,16 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
                                   const T* correction = nullptr,
                                   const SolverContext<T>& context = {});
 
+// The settings of local.exact_prox, which takes the place of the steps.
+struct ExactProxOptions {
+  // ln λ; −1000 is as good as −1: nothing is computed from λ itself.
+  double log_lambda = -100;
+  // Of the margins z·w at the solution, as a share of 1 + |ln λ|. > 0.
+  double tolerance = 1e-12;
+  // Passes over the rows, >= 1. Large data gets fewer.
+  int64_t max_epochs = 100000;
+};
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_MODEL_LOCAL_SOLVER_H_

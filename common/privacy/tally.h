@@ -69,6 +69,14 @@ class Tally {
   Entries entries_;
 };
 
+// An answer to a private survey, before it gets its noise.
+struct ExactCounts {
+  Tally counts;  // In units of 1 / kCountScale.
+  // One protected unit changes all counts together by at most this norm, in
+  // whole counts. It depends only on the question.
+  double clip_norm = 1;
+};
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_PRIVACY_TALLY_H_

@@ -6,7 +6,7 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
-#include "modules/statistics/description/description_counts.h"
+#include "common/report/result_files.h"
 
 namespace parley {
 namespace {

@@ -1,5 +1,5 @@
 # Makes a C++ source of the texts of page/ and of Chart.js:
-#   cmake -DPAGE=FOLDER -DCHART_JS=FILE -DCHART_JS_LICENCE=FILE -DOUT=FILE -P embed.cmake
+#   cmake -DPAGE=FOLDER -DSCRIPTS=FILES -DCHART_JS=FILE -DCHART_JS_LICENCE=FILE -DOUT=FILE -P embed.cmake
 # Text is kept as it is, so nothing here may pass it on as a list.
 
 cmake_policy(VERSION 3.25)
@@ -29,13 +29,12 @@ endfunction()
 foreach(name report live body)
   read_page("${PAGE}/${name}.html" "" ${name}_html)
 endforeach()
-foreach(name data charts description direction disagreement fit gossip matrix measures frame page report sites live)
+foreach(name data charts direction disagreement gossip matrix measures frame page report sites live)
   read_page("${PAGE}/${name}.js" "</script" ${name}_js)
 endforeach()
-file(GLOB workloads "${PAGE}/workloads/*.js")
-foreach(file IN LISTS workloads)
+foreach(file IN LISTS SCRIPTS)
   read_page("${file}" "</script" text)
-  string(APPEND workloads_js "${text}")
+  string(APPEND modules_js "${text}")
 endforeach()
 read_page("${PAGE}/report.css" "</style" css)
 read_page("${CHART_JS}" "</script" chart)
@@ -48,7 +47,7 @@ write_page(kLiveHtml live_html)
 write_page(kBodyHtml body_html)
 write_page(kPageCss css)
 write_page(kChartJs origin licence end_origin chart)
-write_page(kPageJs data_js charts_js description_js direction_js disagreement_js fit_js gossip_js matrix_js measures_js frame_js workloads_js page_js)
+write_page(kPageJs data_js charts_js direction_js disagreement_js gossip_js matrix_js measures_js frame_js modules_js page_js)
 write_page(kReportJs report_js)
 write_page(kLiveJs sites_js live_js)
 file(APPEND "${OUT}" "}  // namespace parley\n")

@@ -9,7 +9,6 @@
 #include "common/report/direction_facts.h"
 #include "common/report/hooks.h"
 #include "common/report/page.h"
-#include "modules/tables/survey/provenance.h"
 
 namespace parley {
 
@@ -74,7 +73,9 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"warnings\":", Json::Array(run.warnings).ToString(),
         ",\"description\":", run.description.ToString(), ResultMembers(run),
         ",\"chosen\":", run.chosen.ToString(), ",\"provenance\":",
-        run.provenance ? ProvenanceToJson(*run.provenance).ToString() : "null",
+        run.provenance
+            ? HooksOf<ReportHooks>().provenance_json(*run.provenance).ToString()
+            : "null",
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
         run.history.ToJsonMembers(), "}");
     separator = ",";

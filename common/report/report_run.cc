@@ -20,8 +20,6 @@
 #include "common/report/run_warnings.h"
 #include "common/setup/build.h"
 #include "common/wire/checksum.h"
-#include "modules/tables/report/provenance_file.h"
-#include "modules/tables/survey/provenance.h"
 
 namespace parley {
 namespace {
@@ -72,33 +70,6 @@ std::vector<std::string> ClassTitles(const v1::Model& model) {
   return titles;
 }
 
-// Completes the provenance of a run whose rounds used `counted`.
-absl::Status AddProvenance(const std::string& folder,
-                           const v1::RunConfig& config,
-                           const CountedClients& counted, ReportRun* run) {
-  if (!run->provenance) {
-    PARLEY_ASSIGN_OR_RETURN(const v1::Provenance found, ReadProvenance(folder));
-    run->provenance = ProvenanceOfSites(found, counted.sites(),
-                                        config.data().partition().parts());
-    if (counted.devices() > 0) {
-      run->provenance->clear_flow();
-      run->provenance->set_flow_unknown(
-          absl::StrCat("the model is from a sample of a fleet: the updates of ",
-                       counted.devices(), " devices"));
-    }
-  }
-  const v1::Provenance& provenance = *run->provenance;
-  if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
-    run->warnings.insert(run->warnings.begin(), std::move(warning));
-  }
-  run->warnings.insert(run->warnings.end(), provenance.warnings().begin(),
-                       provenance.warnings().end());
-  if (provenance.labels_size() == 2) {
-    run->classes = {provenance.labels(0), provenance.labels(1)};
-  }
-  return absl::OkStatus();
-}
-
 }  // namespace
 
 ReportRun DescribeRun(const v1::RunConfig& config) {
@@ -144,7 +115,7 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
     if (found.ok()) run->description = *std::move(found);
   }
   if (!HasModel(config)) return absl::OkStatus();
-  return AddProvenance(folder, config, counted, run);
+  return HooksOf<ReportHooks>().add_provenance(folder, config, counted, run);
 }
 
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,

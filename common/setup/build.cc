@@ -14,8 +14,6 @@
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
 #include "common/setup/sources.h"
-#include "modules/onnx/model/exported_model.h"
-#include "modules/onnx/rules/exported_rules.h"
 
 namespace parley {
 namespace {
@@ -93,7 +91,8 @@ absl::StatusOr<std::unique_ptr<Model<T>>> MakeModelOf(
     const v1::RunConfig& config, const DataFacts& facts) {
   if (config.model().has_exported()) {
     if constexpr (std::is_same_v<T, float>) {
-      return MakeExportedModel(config.model().exported().path());
+      return HooksOf<SetupHooks>().exported.make(
+          config.model().exported().path());
     }
     return absl::InvalidArgumentError(
         "an exported model requires precision: FLOAT32");

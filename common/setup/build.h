@@ -13,8 +13,8 @@
 #include "common/data/splits/partition.h"
 #include "common/data/splits/partitioned.h"
 #include "common/model/direction.h"
+#include "common/model/local_solver.h"
 #include "common/model/model.h"
-#include "modules/papers/analysis/exact_prox.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -10,9 +10,9 @@
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
+#include "common/setup/hooks.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/positive_class.h"
-#include "modules/statistics/rules/newton_rules.h"
 
 namespace parley {
 namespace {
@@ -89,7 +89,8 @@ void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
 absl::Status CheckFacts(const v1::RunConfig& config, int64_t features,
                         int64_t classes) {
   const v1::Model& model = config.model();
-  PARLEY_RETURN_IF_ERROR(CheckFitSize(config, features));
+  PARLEY_RETURN_IF_ERROR(
+      HooksOf<SetupHooks>().check_features(config, features));
   if (model.has_features() && features != model.features()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the data has ", features,

@@ -1,17 +1,22 @@
-// What a workload's model is, what its rounds cost, and how it is exported.
+// What modules add to loading a run and to building its data and its model.
 #ifndef PARLEY_COMMON_SETUP_HOOKS_H_
 #define PARLEY_COMMON_SETUP_HOOKS_H_
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "common/base/hooks.h"
+#include "common/base/json.h"
 #include "common/config/model_options.h"
-#include "common/config/workloads/list.h"
+#include "common/config/workload.h"
 #include "common/data/dataset.h"
+#include "common/data/row_shapes.h"
+#include "common/data/source.h"
 #include "common/files/safetensors.h"
 #include "common/model/model.h"
 #include "common/setup/central_evaluator.h"
@@ -49,11 +54,53 @@ struct WorkloadModel {
   std::vector<std::string> (*feature_names)(Run) = nullptr;
 };
 
-WorkloadModel WorkloadModelOf(const v1::RunConfig& config);
+struct SetupHooks {
+  using Run = const v1::RunConfig&;
+  using Texts = std::vector<std::string>;
 
-#define PARLEY_ROW(name) WorkloadModel name##Model();
-PARLEY_WORKLOADS(PARLEY_ROW)
-#undef PARLEY_ROW
+  WorkloadTable<WorkloadModel> workloads;
+  // Completes a run from its study's plan, before anything else is filled in.
+  Hook<void(v1::RunConfig&)> apply_plan;
+  // Checks the number of features, once the data has determined it.
+  Hook<absl::Status(Run, int64_t features)> check_features;
+  // Returns the result of `describe` for data.train.
+  Hook<absl::StatusOr<Json>(Run)> describe_train;
+
+  // For runs with model.exported.
+  struct {
+    // Checks the file, and copies its hash, sizes and inputs into the run.
+    Hook<absl::Status(v1::RunConfig*)> complete;
+    Hook<absl::StatusOr<std::unique_ptr<Model<float>>>(const std::string& path)>
+        make;
+    // `scaled` says that the source has turned integers into floats.
+    Hook<absl::Status(const std::string& path, const RowShapes&, bool scaled)>
+        check_layout;
+    Hook<absl::Status(const v1::Model&, absl::Span<const std::string> classes,
+                      absl::Span<const double> targets)>
+        check_targets;
+  } exported;
+
+  // For data from tables.
+  struct {
+    // Returns what applies a data.prepare that has been fitted.
+    Hook<std::shared_ptr<const FeatureMaker>(Run)> make_features;
+    // Applies the run's filter, derived columns and formula to a reader.
+    Hook<void(Run, CsvOptions&)> apply_question;
+    // As ProbeData, for a run that has data.prepare. Returns nullopt unless it
+    // fits that now.
+    Hook<absl::StatusOr<std::optional<DataFacts>>(Run)> fit_preparation;
+    // These order the classes as the source and as the formula declare them.
+    Hook<absl::Status(Run, const DataSource&, Texts& classes)> sort_classes;
+    Hook<absl::Status(v1::RunConfig&)> put_reference_first;
+    // These return the warnings about data.train, and those in a run's folder.
+    Hook<Texts(Run)> train_warnings;
+    Hook<Texts(const std::string& folder)> read_warnings;
+  } tables;
+};
+
+inline WorkloadModel WorkloadModelOf(const v1::RunConfig& config) {
+  return RowOf(HooksOf<SetupHooks>().workloads, WorkloadOf(config));
+}
 
 }  // namespace parley
 

@@ -10,10 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/data/row_shapes.h"
-#include "common/setup/own_data_form.h"
-#include "modules/onnx/model/exported_file.h"
-#include "modules/tables/csv/csv_rows.h"
-#include "modules/tables/question/question.h"
+#include "common/setup/hooks.h"
 
 namespace parley {
 namespace {
@@ -59,43 +56,6 @@ bool IsSameLayout(const Extents& first, const Extents& second) {
           std::includes(b.begin(), b.end(), a.begin(), a.end()));
 }
 
-absl::Status CheckShape(const RowShape& given, const Extents& wanted,
-                        absl::string_view wanted_by) {
-  if (IsSameLayout(given.extents, wanted)) return absl::OkStatus();
-  const bool permuted = std::is_permutation(
-      wanted.begin(), wanted.end(), given.extents.begin(), given.extents.end());
-  return absl::InvalidArgumentError(absl::StrCat(
-      given.name, " has the shape ", ShapeText(given.extents), ", but ",
-      wanted_by, " ", ShapeText(wanted),
-      permuted ? ": transpose it to that order before you save it" : ""));
-}
-
-absl::Status CheckExportedLayout(const std::string& path,
-                                 const RowShapes& shapes, bool scaled) {
-  PARLEY_ASSIGN_OR_RETURN(const auto file, ExportedFile::Read(path));
-  const auto check = [](const RowShape& given, const OnnxValue& value) {
-    return CheckShape(given, {value.shape.begin() + 1, value.shape.end()},
-                      absl::StrCat("the model takes ", value.name, " as"));
-  };
-  if (shapes.inputs.size() != file->inputs().size()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the model takes ", file->inputs().size(), " inputs, but the data has ",
-        shapes.inputs.size(), ": supply one array per input"));
-  }
-  for (size_t i = 0; i < shapes.inputs.size(); ++i) {
-    const OnnxValue& input = file->inputs()[i];
-    if (scaled && input.type != OnnxType::kFloat) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "this data format scales pixels to floats from 0 to 1, but the model "
-          "expects "
-          "integers for its input ",
-          input.name, ": supply the images as integer arrays in an .npz file"));
-    }
-    PARLEY_RETURN_IF_ERROR(check(shapes.inputs[i], input));
-  }
-  return check(shapes.targets, file->targets());
-}
-
 absl::Status CheckCnnLayout(const v1::Cnn& cnn, const RowShape& images) {
   const Extents& shape = images.extents;
   if (cnn.height() > 0) {
@@ -135,7 +95,7 @@ absl::Status CheckLayout(const v1::RunConfig& config,
         "pictures, or floats that are already scaled"));
   }
   if (model.has_exported()) {
-    return CheckExportedLayout(
+    return HooksOf<SetupHooks>().exported.check_layout(
         model.exported().path(), shapes,
         /*scaled=*/!std::holds_alternative<ArraysOptions>(source.kind));
   }
@@ -166,28 +126,15 @@ absl::Status CheckSameLayout(const DataSource& train, const DataSource& test) {
   return absl::OkStatus();
 }
 
-absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
-                                 const std::string& own_data) {
-  const v1::Data& data = config.data();
-  if (!config.model().has_exported() || !data.columns().empty() ||
-      !data.by_name() || data.has_train() || data.has_prepare()) {
-    return absl::OkStatus();
-  }
-  PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(own_data));
-  auto* const csv = std::get_if<CsvOptions>(&kind);
-  if (csv == nullptr) return absl::OkStatus();
-  csv->group = data.held_out_by_column();
-  PARLEY_RETURN_IF_ERROR(ApplyQuestion(config, *csv));
-  PARLEY_ASSIGN_OR_RETURN(const CsvRows in_file, CsvRows::Open(*csv));
-  csv->by_name = true;
-  PARLEY_ASSIGN_OR_RETURN(const CsvRows sorted, CsvRows::Open(*csv));
-  if (in_file.FeatureColumns() == sorted.FeatureColumns()) {
-    return absl::OkStatus();
-  }
-  return absl::InvalidArgumentError(
-      "the order in which the exported model takes the CSV columns is unknown "
-      "(by default they would be sorted by name): list them in the model's "
-      "order in the run file, as data { columns: [...] }");
+absl::Status CheckShape(const RowShape& given, const Extents& wanted,
+                        absl::string_view wanted_by) {
+  if (IsSameLayout(given.extents, wanted)) return absl::OkStatus();
+  const bool permuted = std::is_permutation(
+      wanted.begin(), wanted.end(), given.extents.begin(), given.extents.end());
+  return absl::InvalidArgumentError(absl::StrCat(
+      given.name, " has the shape ", ShapeText(given.extents), ", but ",
+      wanted_by, " ", ShapeText(wanted),
+      permuted ? ": transpose it to that order before you save it" : ""));
 }
 
 }  // namespace parley

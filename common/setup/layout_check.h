@@ -4,8 +4,10 @@
 #define PARLEY_COMMON_SETUP_LAYOUT_CHECK_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
+#include "common/data/row_shapes.h"
 #include "common/data/source.h"
 #include "parley/v1/run.pb.h"
 
@@ -19,11 +21,10 @@ absl::Status CheckLayout(const v1::RunConfig& config, const DataSource& source);
 // Returns InvalidArgument if `test` is laid out differently from `train`.
 absl::Status CheckSameLayout(const DataSource& train, const DataSource& test);
 
-// An exported model takes its inputs by position, but a site's columns are
-// sorted by name unless the run lists them. Returns InvalidArgument if that
-// would reorder the CSV file that `own_data` names (own_data_form.h).
-absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
-                                 const std::string& own_data);
+// Returns InvalidArgument unless both shapes have their numbers in one order.
+absl::Status CheckShape(const RowShape& given,
+                        const std::vector<int64_t>& wanted,
+                        absl::string_view wanted_by);
 
 }  // namespace parley
 

@@ -20,6 +20,7 @@
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
 #include "common/config/defaults.h"
+#include "common/config/hooks.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
 #include "common/data/encoding.h"
@@ -33,10 +34,8 @@
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
 #include "common/setup/earlier_model.h"
+#include "common/setup/hooks.h"
 #include "common/setup/sources.h"
-#include "modules/governance/rules/study_plan.h"
-#include "modules/onnx/model/exported_file.h"
-#include "modules/onnx/rules/exported_rules.h"
 
 namespace parley {
 namespace {
@@ -217,62 +216,6 @@ absl::Status TakeSpec(v1::RunConfig* config) {
   return absl::OkStatus();
 }
 
-// Returns whether clients send any of the exported model's running statistics.
-bool SharesBuffers(const v1::RunConfig& config, const ExportedFile& file) {
-  const ParameterSpec spec =
-      MarkPersonalLayers(config.personal(), file.spec()).value_or(file.spec());
-  const ElementRange buffers = SharedBuffersOf(config, spec).front();
-  return buffers.begin < buffers.end;
-}
-
-// Takes from an exported model's file what the run has to know of it. Errors as
-// ExportedFile::Read; InvalidArgument: it is not the one that the run had.
-absl::Status TakeExported(v1::RunConfig* config) {
-  v1::Model* const model = config->mutable_model();
-  v1::Exported* const exported = model->mutable_exported();
-  if (exported->path().empty()) return absl::OkStatus();  // is reported
-  int64_t bytes = 0;
-  PARLEY_ASSIGN_OR_RETURN(const std::string hash,
-                          HashFile(exported->path(), &bytes));
-  if (!exported->hash().empty() && exported->hash() != hash) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        exported->path(), " is not the expected model file: it has the hash ",
-        hash, ", expected ", exported->hash(), " (model.exported.hash)"));
-  }
-  PARLEY_ASSIGN_OR_RETURN(const auto file,
-                          ExportedFile::Read(exported->path()));
-  exported->set_hash(hash);
-  exported->set_bytes(bytes);
-  exported->set_learned(file->learned());
-  exported->clear_inputs();
-  for (const OnnxValue& input : file->inputs()) {
-    exported->add_inputs(input.name);
-  }
-  // Gossip peers mix all tensors, whereas clients may keep some.
-  if (const auto remover =
-          WhatRemoves(*config, features::Property::kRunningStatistics);
-      remover.has_value() &&
-      (config->has_gossip() ? file->learned() < file->spec().elements()
-                            : SharesBuffers(*config, *file))) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        exported->path(), " has running statistics, such as ",
-        file->state().back().name, ", which cannot be combined with ", *remover,
-        config->has_gossip() ? "" : ", or set personal.batch_norm"));
-  }
-  if (!model->has_features()) model->set_features(file->features());
-  if (!model->has_classes() && file->classes() > 0) {
-    model->set_classes(file->classes());
-  }
-  if (model->features() != file->features() ||
-      model->classes() != file->classes()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        exported->path(), " takes ", file->features(), " features and has ",
-        file->classes(), " classes, but model.features and model.classes are ",
-        model->features(), " and ", model->classes()));
-  }
-  return CheckExportedSettings(*config, *file);
-}
-
 // Sets the number of parts where it is the data that tells it.
 void TakeParts(v1::RunConfig* config, std::vector<Problem>* problems) {
   v1::Data* data = config->mutable_data();
@@ -400,8 +343,9 @@ absl::StatusOr<WrittenRun> ReadWrittenRun(
 }
 
 std::vector<Problem> CompleteRun(v1::RunConfig* config) {
-  std::vector<Problem> problems;
-  ApplyPlan(*config);
+  std::vector<Problem> problems = HooksOf<RunHooks>().find_unavailable(*config);
+  if (!problems.empty()) return problems;
+  HooksOf<SetupHooks>().apply_plan(*config);
   // TakeParts must know whether the columns are prepared by default.
   if (WorkloadOf(*config).prepares_columns && !config->data().has_prepare()) {
     v1::RunConfig filled = *config;
@@ -416,7 +360,9 @@ std::vector<Problem> CompleteRun(v1::RunConfig* config) {
                         absl::StrCat("cannot be used: ", status.message())});
   }
   if (config->model().has_exported()) {
-    if (const absl::Status status = TakeExported(config); !status.ok()) {
+    if (const absl::Status status =
+            HooksOf<SetupHooks>().exported.complete(config);
+        !status.ok()) {
       problems.push_back({Problem::Kind::kValue, "model.exported.path",
                           absl::StrCat("cannot be used: ", status.message())});
     }

@@ -24,8 +24,6 @@
 #include "common/setup/own_data_form.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
-#include "modules/onnx/rules/exported_rules.h"
-#include "modules/tables/question/question.h"
 
 namespace parley {
 namespace {

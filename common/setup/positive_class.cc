@@ -8,8 +8,6 @@
 #include "common/config/model_options.h"
 #include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
-#include "modules/tables/expressions/formula.h"
-#include "modules/tables/prepare/formula_columns.h"
 
 namespace parley {
 namespace {
@@ -39,42 +37,6 @@ std::optional<size_t> FindLabel(const std::vector<std::string>& labels,
   }
   if (found == labels.end()) return std::nullopt;
   return found - labels.begin();
-}
-
-absl::Status PutOutcomeReferenceFirst(v1::RunConfig& config) {
-  const v1::Data& data = config.data();
-  if (data.outcome().empty() ||
-      TargetKindOf(config.model()) == TargetKind::kReal)
-    return absl::OkStatus();
-  const absl::StatusOr<Formula> formula = ParseFormula(data.formula());
-  const absl::StatusOr<Expression> outcome = CheckExpression(
-      formula.ok()
-          ? formula->outcome
-          : Syntax{.kind = Syntax::Kind::kName, .text = data.outcome()},
-      ValidDerivedColumns(data));
-  if (!outcome.ok() || outcome->reference.empty()) return absl::OkStatus();
-  std::vector<std::string> names = ClassNamesOf(config.model());
-  if (names.empty()) {
-    while (std::ssize(names) < std::max<int64_t>(config.model().classes(), 2))
-      names.push_back(absl::StrCat(names.size()));
-  }
-  std::optional<size_t> place = FindLabel(names, outcome->reference);
-  if (const auto truth = TruthOf(outcome->reference);
-      !place && truth && names == std::vector<std::string>{"0", "1"}) {
-    names = {"FALSE", "TRUE"};
-    place = *truth ? 1 : 0;
-  }
-  if (!place) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the outcome has no level \"", Printable(outcome->reference),
-        "\" to use as the reference"));
-  }
-  if (*place == 0) return absl::OkStatus();
-  std::rotate(names.begin(), names.begin() + *place,
-              names.begin() + *place + 1);
-  config.mutable_model()->mutable_class_names()->Assign(names.begin(),
-                                                        names.end());
-  return absl::OkStatus();
 }
 
 absl::Status OrderClasses(v1::Model& model) {

@@ -12,11 +12,6 @@
 
 namespace parley {
 
-// If the outcome is relevel() of a factor without listed levels, makes its
-// reference the first class. Call it once the classes are known, and before
-// OrderClasses. Returns InvalidArgument if no class is that reference.
-absl::Status PutOutcomeReferenceFirst(v1::RunConfig& config);
-
 // Makes model.positive_class, if it is set, the second class. Call it once the
 // classes are known. It names numbered classes if their order has to change.
 // Returns InvalidArgument, and changes nothing, if the model does not have two

@@ -16,15 +16,9 @@
 #include "common/setup/build.h"
 #include "common/setup/class_labels.h"
 #include "common/setup/facts.h"
+#include "common/setup/hooks.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
-#include "modules/onnx/rules/exported_rules.h"
-#include "modules/tables/csv/csv_layout.h"
-#include "modules/tables/prepare/declared_order.h"
-#include "modules/tables/prepare/level_order.h"
-#include "modules/tables/survey/data_warnings.h"
-#include "modules/tables/survey/survey.h"
-#include "modules/tables/survey/survey_result.h"
 
 namespace parley {
 namespace {
@@ -49,25 +43,6 @@ void LogTestNotes(const SourceTargets& test,
   if (!doubt.empty()) LogWarning("data.test: ", doubt);
 }
 
-// Sorts the classes as the source declares them. With privacy.dp it does not,
-// because sites do not either.
-absl::Status SortClassesAsDeclared(const v1::RunConfig& config,
-                                   const DataSource& source,
-                                   std::vector<std::string>& names) {
-  const auto* const csv = std::get_if<CsvOptions>(&source.kind);
-  if (csv == nullptr || names.empty() || config.privacy().has_dp())
-    return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(*csv));
-  const auto dictionaries = LevelDictionary::OfColumns(layout);
-  DeclaredOrder order;
-  for (const std::string& name : names) {
-    if (layout.target) order.Add(dictionaries[*layout.target].Place(name));
-  }
-  const std::string doubt = order.Sort("the outcome", names);
-  if (!doubt.empty()) LogWarning(csv->path, ": ", doubt);
-  return absl::OkStatus();
-}
-
 // What data.test tells where clients bring all other data.
 void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   const v1::Data& data = config.data();
@@ -87,7 +62,8 @@ void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   if (config.model().has_exported() && test->labels.empty()) return;
   std::vector<std::string> names =
       ClassNamesOf(TargetKindOf(config.model()), *test, facts->classes);
-  if (!SortClassesAsDeclared(config, source, names).ok()) return;
+  if (!HooksOf<SetupHooks>().tables.sort_classes(config, source, names).ok())
+    return;
   // With fewer it lacks some that clients may have.
   if (Fit(names) && static_cast<int64_t>(names.size()) == facts->classes) {
     facts->class_names = std::move(names);
@@ -115,52 +91,20 @@ absl::Status CheckPositiveClass(const DataFacts& facts,
   v1::RunConfig stated = config;
   StateFacts(facts, &stated);
   if (NeedsSurvey(stated)) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(PutOutcomeReferenceFirst(stated));
-  return OrderClasses(*stated.mutable_model());
-}
-
-// Prepares columns that are all declared, as a survey would.
-absl::Status PrepareWithoutSurvey(v1::RunConfig* config) {
-  v1::DataSummary names;
-  for (const std::string& column : ColumnsToRead(config->data())) {
-    names.add_column()->set_name(column);
-  }
   PARLEY_RETURN_IF_ERROR(
-      StateColumns({{"the run file", names}}, config, nullptr).status());
-  const int64_t features = MakerOf(*config)->features();
-  PARLEY_RETURN_IF_ERROR(CheckFacts(*config, features, 0));
-  config->mutable_model()->set_features(features);
-  return absl::OkStatus();
+      HooksOf<SetupHooks>().tables.put_reference_first(stated));
+  return OrderClasses(*stated.mutable_model());
 }
 
 }  // namespace
 
-absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
-  if (!HasModel(given)) return DataFacts();
-  const v1::Data& stated = given.data();
-  if (stated.has_train() && stated.has_prepare() &&
-      stated.prepare().prepared().empty()) {
-    v1::RunConfig config = given;
-    PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> notes,
-                            PrepareTrain(&config));
-    for (const std::string& note : notes) LogWarning("data.train: ", note);
-    PARLEY_ASSIGN_OR_RETURN(DataFacts facts, ProbeData(config));
-    const auto& prepared = config.data().prepare().prepared();
-    facts.prepared = {prepared.begin(), prepared.end()};
-    if (config.privacy().has_dp()) facts.surveyed_dp = config.privacy().dp();
-    return facts;
+absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& config) {
+  if (!HasModel(config)) return DataFacts();
+  if (config.data().has_prepare()) {
+    PARLEY_ASSIGN_OR_RETURN(
+        auto fitted, HooksOf<SetupHooks>().tables.fit_preparation(config));
+    if (fitted) return *std::move(fitted);
   }
-  if (FitsToSums(given) && !given.model().has_custom() && !NeedsSurvey(given)) {
-    v1::RunConfig config = given;
-    PARLEY_RETURN_IF_ERROR(PrepareWithoutSurvey(&config));
-    PARLEY_ASSIGN_OR_RETURN(DataFacts facts, ProbeData(config));
-    const v1::Data& data = config.data();
-    facts.columns = {data.columns().begin(), data.columns().end()};
-    facts.prepared = {data.prepare().prepared().begin(),
-                      data.prepare().prepared().end()};
-    return facts;
-  }
-  const v1::RunConfig& config = given;
   const v1::Model& model = config.model();
   DataFacts facts = StatedFacts(model);
   if (!config.data().has_train()) {
@@ -185,7 +129,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
-  for (const std::string& warning : TrainWarnings(config)) LogWarning(warning);
+  for (const std::string& warning :
+       HooksOf<SetupHooks>().tables.train_warnings(config))
+    LogWarning(warning);
   PARLEY_ASSIGN_OR_RETURN(const std::string quantity,
                           CheckNumericOutcome(model, targets));
   if (!quantity.empty()) LogWarning("data.train: ", quantity);
@@ -203,7 +149,8 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
         config.data().train().has_csv() && !config.data().has_by_name()) {
       names = SignedClassNames(targets);
     }
-    PARLEY_RETURN_IF_ERROR(SortClassesAsDeclared(config, train, names));
+    PARLEY_RETURN_IF_ERROR(
+        HooksOf<SetupHooks>().tables.sort_classes(config, train, names));
     if (!Fit(names)) {
       if (config.data().train().has_image_folder()) {
         return absl::InvalidArgumentError(
@@ -234,7 +181,8 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   }
   PARLEY_RETURN_IF_ERROR(CheckFacts(config, targets.features, map.classes()));
   if (model.has_exported()) {
-    PARLEY_RETURN_IF_ERROR(CheckExportedTargets(model, names, targets.values));
+    PARLEY_RETURN_IF_ERROR(HooksOf<SetupHooks>().exported.check_targets(
+        model, names, targets.values));
   }
   facts.features = targets.features;
   // The data may lack a class; the model still has an output for it.

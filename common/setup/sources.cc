@@ -10,11 +10,7 @@
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
 #include "common/features/rules/image_rules.h"
-#include "modules/statistics/fit/fit_options.h"
-#include "modules/tables/prepare/formula_design.h"
-#include "modules/tables/prepare/preparer.h"
-#include "modules/tables/question/lacking_variables.h"
-#include "modules/tables/question/question.h"
+#include "common/setup/hooks.h"
 
 namespace parley {
 
@@ -38,13 +34,7 @@ std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
   if (!HasModel(config)) return NoFeatures();
   if (!data.has_prepare()) return nullptr;
   if (data.prepare().prepared().empty()) return NoFeatures();
-  if (!data.formula().empty()) {
-    // Validation reports a failure, and so does the check of model.features.
-    const auto design = FormulaDesign::Create(data, config.privacy().has_dp());
-    return design.ok() ? *design : NoFeatures();
-  }
-  return std::make_shared<Preparer>(data.prepare().prepared(),
-                                    config.privacy().has_dp());
+  return HooksOf<SetupHooks>().tables.make_features(config);
 }
 
 const std::string& IdColumnOf(const v1::RunConfig& config) {
@@ -53,16 +43,10 @@ const std::string& IdColumnOf(const v1::RunConfig& config) {
 }
 
 void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv) {
-  csv.status = ApplyQuestion(config, csv);
   if (config.model().has_cox()) csv.outcome = CsvOptions::Outcome::kEvent;
   if (config.model().has_poisson()) csv.outcome = CsvOptions::Outcome::kCount;
   csv.duration = DurationColumnOf(config.model());
-  AuxiliaryColumns auxiliary = AuxiliaryColumnsOf(config);
-  auxiliary.weights = WeightsColumnOf(config);
-  csv.auxiliary = auxiliary.Names();
-  csv.labels_strata =
-      !auxiliary.stratum.empty() && !config.local().newton().horizons().empty();
-  ReplaceLackingVariables(config, csv);
+  HooksOf<SetupHooks>().tables.apply_question(config, csv);
   if (TargetKindOf(config.model()) != TargetKind::kReal) {
     // A run that has begun has by_name, and gets names only from its survey.
     const bool named = !config.model().class_names().empty() ||
@@ -196,6 +180,12 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
 void LogNotes(absl::string_view file, const SourceTargets& read) {
   for (const std::string& note : read.notes) LogInfo(file, ": ", note);
   for (const std::string& doubt : read.doubts) LogWarning(file, ": ", doubt);
+}
+
+TargetKind LabelKindOf(const v1::Model& model, const DataSource& source) {
+  const bool unchanged = model.has_exported() && model.class_names().empty() &&
+                         !std::holds_alternative<TextOptions>(source.kind);
+  return unchanged ? TargetKind::kReal : TargetKindOf(model);
 }
 
 }  // namespace parley

@@ -36,6 +36,11 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
 // Logs what was recognised about `file`, and what may be wrong about it.
 void LogNotes(absl::string_view file, const SourceTargets& read);
 
+// Returns the kind of TargetMap that reads the labels of `source`. An exported
+// model gets numbers unchanged, which kReal does, unless the run names its
+// classes.
+TargetKind LabelKindOf(const v1::Model& model, const DataSource& source);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_SETUP_SOURCES_H_

@@ -5,9 +5,11 @@ add_library(parley_server_algorithms STATIC
   cohort_selector.cc
   evaluation.cc
   fed_buff.cc
+  messages.cc
   next_values.cc
   privacy_budget.cc
   private_rounds.cc
+  programs.cc
   scaffold.cc
   secure/follow_up_sums.cc
   secure/key_exchange.cc
@@ -19,10 +21,8 @@ add_library(parley_server_algorithms STATIC
   sums/roll_call.cc
   sums/sum_program.cc
   sums/sum_series.cc
-  survey.cc
   training.cc
 )
 target_link_libraries(parley_server_algorithms PUBLIC
-  parley_analysis parley_server_aggregators parley_server_round_machine)
+  parley_server_aggregators parley_server_round_machine)
 target_precompile_headers(parley_server_algorithms REUSE_FROM parley_precompiled_messages)
-parley_add_workloads(parley_server_algorithms)

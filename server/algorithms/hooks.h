@@ -1,30 +1,34 @@
-// The coordinator's side of each workload.
+// What modules add to a coordinator.
 #ifndef PARLEY_SERVER_ALGORITHMS_HOOKS_H_
 #define PARLEY_SERVER_ALGORITHMS_HOOKS_H_
 
 #include <memory>
+#include <vector>
 
-#include "common/config/workloads/list.h"
-#include "parley/v1/run.pb.h"
+#include "common/base/hooks.h"
+#include "common/config/workload.h"
 #include "server/algorithms/sums/inquiry.h"
 #include "server/round/round_context.h"
+#include "server/round/round_observer.h"
 #include "server/round/round_program.h"
 
 namespace parley {
 
-// The rows of the table. Each returns the program for the rounds of a run that
-// does more than evaluate. It borrows `context`.
-#define PARLEY_ROW(name) \
-  std::unique_ptr<RoundProgram> Make##name##Program(RoundContext* context);
-PARLEY_WORKLOADS(PARLEY_ROW)
-#undef PARLEY_ROW
+struct ObserverOptions;
 
-// A description can precede any workload. It borrows both arguments.
-std::unique_ptr<Inquiry> MakeDescription(const v1::RunConfig& config,
-                                         Outbox* out);
-// The same, for a description that is a validation.
-std::unique_ptr<Inquiry> MakeValidation(const v1::RunConfig& config,
-                                        Outbox* out);
+// What these functions return borrows their arguments.
+struct ServerHooks {
+  // The programs for the rounds of runs that do more than evaluate.
+  WorkloadTable<std::unique_ptr<RoundProgram> (*)(RoundContext*)> programs;
+  // What sites are asked before the first round, in this order. Each returns
+  // null if the run does not need it.
+  std::vector<std::unique_ptr<Inquiry> (*)(const v1::RunConfig&, Outbox*)>
+      inquiries;
+  // Returns the observer of the run's diagnostics, or null.
+  Hook<std::unique_ptr<RoundObserver>(const v1::RunConfig&, ObserverOptions&&,
+                                      ObserverHost*)>
+      make_observer;
+};
 
 }  // namespace parley
 

@@ -12,7 +12,7 @@
 #include "common/privacy/sum_graph.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/cohort_selector.h"
-#include "server/algorithms/hooks.h"
+#include "server/algorithms/programs.h"
 #include "server/round/message_phase.h"
 #include "server/round/totals.h"
 

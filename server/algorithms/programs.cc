@@ -1,7 +1,8 @@
 #include "server/algorithms/programs.h"
 
-#include <array>
+#include <utility>
 
+#include "common/base/log.h"
 #include "common/config/workload.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/hooks.h"
@@ -17,29 +18,17 @@ std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
     if (context->options.script.empty()) return MakeEvaluationProgram(context);
     return std::make_unique<TrainingProgram>(context);
   }
-#define PARLEY_ROW(name) Make##name##Program,
-  static constexpr std::array kRows = {PARLEY_WORKLOADS(PARLEY_ROW)};
-#undef PARLEY_ROW
-  return kRows[WorkloadOf(config).index()](context);
-}
-
-}  // namespace
-
-std::unique_ptr<RoundProgram> MakeTrainingProgram(RoundContext* context) {
-  const v1::Aggregation& aggregation = context->options.config.aggregation();
-  if (aggregation.has_scaffold()) return MakeScaffoldProgram(context);
-  if (aggregation.has_fed_buff()) return MakeFedBuffProgram(context);
+  const Workload& workload = WorkloadOf(config);
+  if (workload.has_app) return MakeMessagesProgram(context);
+  if (const auto make = RowOf(HooksOf<ServerHooks>().programs, workload))
+    return make(context);
+  PARLEY_CHECK(workload.answers == Workload::Answers::kUpdates);
+  if (config.aggregation().has_scaffold()) return MakeScaffoldProgram(context);
+  if (config.aggregation().has_fed_buff()) return MakeFedBuffProgram(context);
   return std::make_unique<TrainingProgram>(context);
 }
 
-// These runs end before their first round.
-std::unique_ptr<RoundProgram> MakeValidationProgram(RoundContext* context) {
-  return MakeTrainingProgram(context);
-}
-
-std::unique_ptr<RoundProgram> MakeDescriptionProgram(RoundContext* context) {
-  return MakeTrainingProgram(context);
-}
+}  // namespace
 
 std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
   context->requirements = RequirementsOf(context->options.config);
@@ -49,6 +38,17 @@ std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
 std::vector<std::string> StateTensorsOf(const v1::RunConfig& config) {
   if (config.aggregation().has_scaffold()) return {kControlPayload};
   return {};
+}
+
+std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
+                                                RoundContext* context) {
+  context->requirements = RequirementsOf(config);
+  std::vector<std::unique_ptr<Inquiry>> inquiries;
+  for (const auto make : HooksOf<ServerHooks>().inquiries) {
+    if (auto inquiry = make(config, &context->out))
+      inquiries.push_back(std::move(inquiry));
+  }
+  return MakeInquiryProgram(std::move(inquiries), config, context);
 }
 
 }  // namespace parley

@@ -19,7 +19,14 @@ std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context);
 // update has their payloads in this order, after the model's.
 std::vector<std::string> StateTensorsOf(const v1::RunConfig& config);
 
+// The program has the clients describe their data, if the run asks for that,
+// and then completes `config` from a survey of their columns, if it needs one.
+// It borrows both arguments.
+std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
+                                                RoundContext* context);
+
 // One for each file.
+std::unique_ptr<RoundProgram> MakeMessagesProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeFedBuffProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context);

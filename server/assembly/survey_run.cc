@@ -8,10 +8,10 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workload.h"
+#include "common/report/result_files.h"
 #include "common/wire/checksum.h"
-#include "modules/statistics/description/description_counts.h"
+#include "server/algorithms/programs.h"
 #include "server/algorithms/secure/secure_program.h"
-#include "server/algorithms/survey.h"
 #include "server/assembly/masked_sum_store.h"
 #include "server/store/sealed_sum_file.h"
 

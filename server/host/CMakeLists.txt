@@ -23,7 +23,7 @@ add_library(parley_server_host STATIC
 )
 target_link_libraries(parley_server_host PUBLIC
   absl::any_invocable absl::status absl::statusor absl::strings absl::time
-  parley_base parley_survey parley_files parley_proto parley_report
+  parley_base parley_setup parley_files parley_proto parley_report
   parley_server_assembly parley_server_registry
   parley_server_rendezvous parley_server_store parley_server_strategies)
 target_precompile_headers(parley_server_host REUSE_FROM parley_precompiled_messages)

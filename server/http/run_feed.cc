@@ -9,9 +9,8 @@
 #include "common/report/direction_facts.h"
 #include "common/report/hooks.h"
 #include "common/report/html_report.h"
+#include "common/report/result_files.h"
 #include "common/setup/load.h"
-#include "modules/statistics/description/description_counts.h"
-#include "modules/tables/survey/provenance.h"
 #include "server/store/run_store.h"
 
 namespace parley {

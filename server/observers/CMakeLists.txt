@@ -2,9 +2,8 @@
 add_library(parley_server_observers STATIC
   best_model.cc
   client_drift.cc
-  direction_meter.cc
   observers.cc
 )
 target_link_libraries(parley_server_observers PUBLIC
-  parley_analysis parley_data parley_server_round_machine parley_server_strategies)
+  parley_data parley_server_round_machine parley_server_strategies)
 target_precompile_headers(parley_server_observers REUSE_FROM parley_precompiled_messages)

@@ -8,9 +8,9 @@
 #include "common/base/data_root.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/files/file_hash.h"
 #include "common/files/safetensors.h"
 #include "common/setup/start.h"
-#include "modules/onnx/model/exported_file.h"
 
 namespace parley {
 

@@ -22,7 +22,7 @@ add_library(parley_server_round_machine STATIC
   update_check.cc
 )
 target_link_libraries(parley_server_round_machine PUBLIC
-  parley_analysis parley_privacy parley_report parley_server_selection parley_server_transfer)
+  parley_privacy parley_report parley_server_selection parley_server_transfer)
 
 # As which 0.1 exported it.
 set_target_properties(parley_server_round_machine PROPERTIES EXPORT_NAME parley_server_machine)

@@ -9,9 +9,9 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/features/personal.h"
+#include "common/files/file_hash.h"
 #include "common/files/safetensors.h"
 #include "common/setup/start.h"
-#include "modules/onnx/model/exported_file.h"
 #include "server/round/run_model.h"
 
 namespace parley {

@@ -14,9 +14,10 @@
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
+#include "common/report/result_files.h"
 #include "common/report/run_status.h"
+#include "common/setup/hooks.h"
 #include "common/wire/failure.h"
-#include "modules/statistics/data/describe_data.h"
 #include "server/run/run_files.h"
 
 namespace parley {
@@ -70,8 +71,9 @@ absl::Status BasicDriver::OpenFiles() {
   }
   PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kRunFile), PrintRun(config)));
   if (Describes(config) && config.data().has_train() && rounds_before_ == 0) {
-    PARLEY_ASSIGN_OR_RETURN(const Json description,
-                            DescribeTrain(options_.config));
+    PARLEY_ASSIGN_OR_RETURN(
+        const Json description,
+        HooksOf<SetupHooks>().describe_train(options_.config));
     PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kDescriptionFile),
                                        description.ToString() + "\n"));
   }

@@ -15,14 +15,15 @@
 #include "common/config/privacy_text.h"
 #include "common/config/question_text.h"
 #include "common/files/file_io.h"
+#include "common/report/hooks.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
 #include "common/report/report_run.h"
+#include "common/report/result_files.h"
 #include "common/report/run_status.h"
 #include "common/setup/load.h"
 #include "common/wire/failure.h"
 #include "google/protobuf/descriptor.h"
-#include "modules/tables/survey/provenance.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -113,7 +114,7 @@ absl::Status WriteReport(const v1::RunConfig& config,
   if (run.provenance && status.round() > 0) {
     PARLEY_RETURN_IF_ERROR(
         ReplaceFile(absl::StrCat(folder, "/", kProvenanceFile),
-                    ProvenanceFileText(*run.provenance)));
+                    HooksOf<ReportHooks>().provenance_file(*run.provenance)));
   }
   if (!StoresReport(config)) return absl::OkStatus();
   return WriteHtmlReport({run}, absl::StrCat(folder, "/", kReportFile));

@@ -15,17 +15,17 @@ namespace parley::rules {
 namespace {
 
 TEST(Table, HasARowForEveryWorkload) {
-  std::set<WorkloadKind> covered;
+  std::set<std::string> covered;
   for (const Row& row : AllRows()) {
     // The model that the run would start from does not exist.
     if (row.starts_from != nullptr) continue;
     ASSERT_OK_AND_ASSIGN(
         const v1::RunConfig config,
         LoadRunText(row.run_file, "run.textproto", {"cohort.min=5"}));
-    covered.insert(WorkloadOf(config).kind);
+    covered.insert(WorkloadOf(config).setting);
   }
   for (const Workload& workload : AllWorkloads()) {
-    EXPECT_TRUE(covered.contains(workload.kind))
+    EXPECT_TRUE(covered.contains(workload.setting))
         << "table.cc has no row for the workload of " << workload.setting;
   }
 }

@@ -30,46 +30,31 @@ add_library(parley_cli_run STATIC
 target_link_libraries(parley_cli_run PUBLIC
   parley_sim_names parley_server_host parley_server_store parley_client_rpc parley_costs parley_report)
 target_precompile_headers(parley_cli_run REUSE_FROM parley_precompiled_rpc)
-add_executable(parley-run EXCLUDE_FROM_ALL run_main.cc)
-target_link_libraries(parley-run PRIVATE parley_cli_run)
+add_library(parley_run_main OBJECT run_main.cc)
+target_link_libraries(parley_run_main PUBLIC parley_cli_run)
+if(PARLEY_CORE)  # The other commands combine the framework with its modules.
+  return()
+endif()
 
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
   coordinator/admin_target.cc
-  site/approve_command.cc
-  analysis/ask_sites.cc
   consortium/certs_command.cc
   consortium/certs_kit.cc
   consortium/certs_list.cc
   consortium/certs_request.cc
   consortium/certs_sign.cc
   command.cc
-  data/csv_argument.cc
-  data/data_command.cc
-  data/data_profile.cc
   local/demo_command.cc
-  analysis/describe_command.cc
   models/ensemble_source.cc
   models/evaluate_command.cc
   planning/explain_command.cc
   planning/explain_link.cc
-  analysis/file_sites.cc
-  analysis/fit_command.cc
-  analysis/fit_output.cc
-  analysis/analysis_sites.cc
-  analysis/cross_validation.cc
-  analysis/description_output.cc
-  analysis/fit_flags.cc
-  analysis/same_rows.cc
-  analysis/saved_model.cc
-  analysis/validate_command.cc
-  analysis/validation_run.cc
   queue/dataset_differences.cc
   queue/logs_command.cc
   queue/ls_command.cc
   models/model_command.cc
   models/model_source.cc
-  data/picture_summary.cc
   models/posterior.cc
   models/predict_command.cc
   models/predictor.cc
@@ -84,29 +69,14 @@ add_library(parley_cli STATIC
   queue/show_run.cc
   queue/sites_command.cc
   queue/stop_command.cc
-  study/study_command.cc
-  study/study_compare.cc
-  study/study_decentralization.cc
-  study/study_implicit_bias.cc
-  study/study_pipeline.cc
-  study/study_plan.cc
-  study/study_session.cc
   queue/submit_command.cc
   planning/topology_command.cc
   planning/topology_text.cc
   models/unlabelled_rows.cc
+  study_command.cc
   version_command.cc
   queue/watch_command.cc
   ${demo_source}
-  data/starter_plan.cc
-  data/starter_run.cc
-  data/trial_fit.cc
-  analysis/question_flags.cc
-  analysis/study_flag.cc
-  queue/queued_sites.cc
-  study/study_cross_site.cc
-  analysis/summary_command.cc
-  site/record_command.cc
 )
 target_sources(parley_cli PRIVATE
   consortium/enrol_member.cc
@@ -123,10 +93,10 @@ target_sources(parley_cli PRIVATE
 )
 set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
-  parley_study_implicit_bias
-  parley_cli_run parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology
+  parley_cli_run parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)
 
+target_link_libraries(parley_cli PUBLIC parley_modules_client)
 target_link_libraries(parley_cli PRIVATE parley_server_program parley_server_access parley_http)
 
 add_executable(parley main.cc)

@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/nearest.h"
+#include "modules/statistics/cli/commands.h"
 
 namespace parley {
 namespace {
@@ -30,16 +31,6 @@ constexpr Command kTrainingCommands[] = {
      ExplainCommand},
     {"data", "Summarize CSV files and suggest a run file for them.",
      DataCommand},
-};
-
-constexpr Command kStatisticsCommands[] = {
-    {"describe", "Print Table 1 and survival curves of the sites' data.",
-     DescribeCommand},
-    {"fit", "Fit a regression or trees to the sites' data.", FitCommand},
-    {"summary", "Print an exact fit's coefficients, intervals and p-values.",
-     SummaryCommand},
-    {"validate", "Validate a model's predictions at the sites.",
-     ValidateCommand},
 };
 
 constexpr Command kConsortiumCommands[] = {

@@ -22,7 +22,7 @@ add_library(parley_sim STATIC
   simulator.cc
 )
 target_link_libraries(parley_sim PUBLIC
-  parley_sim_names parley_sim_world parley_sim_gossip parley_server_rendezvous parley_server_assembly parley_server_store parley_report parley_client_session parley_survey
+  parley_sim_names parley_sim_world parley_sim_gossip parley_server_rendezvous parley_server_assembly parley_server_store parley_report parley_client_session parley_setup
   parley_proto)
 target_precompile_headers(parley_sim_world REUSE_FROM parley_precompiled_common)
 target_precompile_headers(parley_sim_gossip REUSE_FROM parley_precompiled_messages)

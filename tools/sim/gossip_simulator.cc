@@ -15,6 +15,7 @@
 #include "client/gossip/peer_report.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
+#include "common/config/measured_rounds.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/features/run_gossip.h"
@@ -24,6 +25,7 @@
 #include "common/report/conservation.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
+#include "common/report/hooks.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "common/report/run_warnings.h"
@@ -32,7 +34,6 @@
 #include "common/setup/probe_data.h"
 #include "common/setup/start.h"
 #include "common/topology/spectrum.h"
-#include "modules/papers/curvature/average_direction_meter.h"
 #include "server/aggregators/held_out_measures.h"
 #include "server/rendezvous/gossip_end.h"
 #include "server/rendezvous/gossip_figures.h"
@@ -120,8 +121,8 @@ class Recorder {
 
   absl::Status Open() {
     if (options_.config.diagnostics().has_average_direction()) {
-      PARLEY_ASSIGN_OR_RETURN(meter_,
-                              AverageDirectionMeter::Create(options_.config));
+      PARLEY_ASSIGN_OR_RETURN(
+          meter_, HooksOf<ReportHooks>().make_meter(options_.config));
     }
     if (options_.folder.empty()) return absl::OkStatus();
     const std::string& folder = options_.folder;
@@ -335,7 +336,7 @@ class Recorder {
     for (const auto& [peer, model] : round.to_measure) {
       peers.push_back({names_[peer], &model});
     }
-    auto found = meter_->Measure(round.report.round, peers);
+    auto found = meter_(round.report.round, peers, nullptr);
     error_.Update(found.status());
     if (found.ok()) round.report.average_direction = *std::move(found);
   }
@@ -419,7 +420,7 @@ class Recorder {
   std::unique_ptr<MetricsLog> log_;
   std::map<int64_t, OpenRound> rounds_;
   std::optional<OpenRound> last_;  // waits for the run's model
-  std::optional<AverageDirectionMeter> meter_;
+  PeersMeter meter_;
   std::optional<Ensemble> ensemble_;
   ParameterVector mean_;       // of a robust algorithm, the first peer's model
   std::set<uint64_t> models_;  // Hashes of a robust algorithm's final models.

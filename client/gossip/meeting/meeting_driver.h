@@ -21,8 +21,9 @@
 #include "common/base/log_budget.h"
 #include "common/base/mutex.h"
 #include "common/base/wake_timer.h"
+#include "common/files/peer_models.h"
 #include "common/model/parameters.h"
-#include "modules/papers/curvature/average_direction.h"
+#include "common/report/round_report.h"
 
 namespace parley {
 

@@ -9,6 +9,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/program/hooks.h"
+#include "client/session/hooks.h"
+#include "client/session/run_data.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "client/state/ledger.h"
@@ -19,10 +22,6 @@
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
 #include "common/setup/own_data_form.h"
-#include "modules/onnx/model/onnx_session.h"
-#include "modules/tables/client/dataset_offers.h"
-#include "modules/tables/client/datasets.h"
-#include "modules/tables/client/load_datasets.h"
 
 namespace parley {
 namespace {
@@ -119,8 +118,8 @@ void CheckDatasetFiles(const ClientSettings& settings, CheckReport& report) {
                          : absl::StrJoin(dataset.columns(), ", ")));
     CheckRows(SpecOf(dataset), origin, report);
   };
-  if (const absl::Status opened =
-          OpenDatasets(settings.site_file, site, inspect);
+  if (const absl::Status opened = HooksOf<SessionHooks>().datasets.open(
+          settings.site_file, site, inspect);
       !opened.ok()) {
     return report.Fail(kDataCheck, opened.message(),
                        "correct the data set or its file");
@@ -181,27 +180,6 @@ void CheckOutputFiles(const ClientSettings& settings, CheckReport& report) {
   }
 }
 
-void CheckOnnxRuntime(const ClientSettings& settings, CheckReport& report) {
-  constexpr char kCheck[] = "ONNX Runtime";
-  const absl::StatusOr<std::string> loaded = LoadOnnxRuntime();
-  if (loaded.ok()) return report.Pass(kCheck, *loaded);
-  const auto& models = settings.session.site.models();
-  const bool is_wanted =
-      !settings.onnx.library.empty() ||
-      !absl::NullSafeStringView(std::getenv("PARLEY_ONNXRUNTIME")).empty() ||
-      std::find(models.begin(), models.end(), "exported") != models.end();
-  if (is_wanted) {
-    report.Fail(kCheck, loaded.status().message(), kHowToGetOnnxRuntime);
-  } else if (!models.empty()) {
-    report.Pass(kCheck, "not needed; --site-file allows no exported models");
-  } else {
-    report.Warn(kCheck,
-                absl::StrCat("exported PyTorch models cannot run here: ",
-                             loaded.status().message()),
-                kHowToGetOnnxRuntime);
-  }
-}
-
 void CheckOwnCertificate(const TlsFiles& files, CheckReport& report) {
   constexpr char kCheck[] = "certificate";
   const auto keys = LoadKeys(files);
@@ -228,7 +206,7 @@ int RunChecks(const ClientProgram& program, const ClientSettings& settings) {
   CheckDataFiles(program, settings, report);
   const std::string name = CheckStateFolder(settings, report);
   CheckOutputFiles(settings, report);
-  CheckOnnxRuntime(settings, report);
+  HooksOf<ProgramHooks>().check_runtime(settings, report);
   CheckOwnCertificate(settings.dial.security.tls, report);
   for (const std::string& address : settings.session.servers) {
     report.Heading(absl::StrCat("Coordinator ", address));

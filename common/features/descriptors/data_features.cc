@@ -4,11 +4,10 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/survey_needs.h"
+#include "common/config/workload.h"
 #include "common/features/descriptors/tables.h"
 #include "common/wire/protocol.h"
-#include "modules/trees/rules/tree_options.h"
-#include "modules/trees/rules/trees.h"
 
 namespace parley::features {
 namespace {

@@ -1,7 +1,10 @@
 #include "common/features/descriptors/feature.h"
 
+#include <algorithm>
 #include <map>
 
+#include "common/base/log.h"
+#include "common/config/hooks.h"
 #include "common/features/descriptors/tables.h"
 
 namespace parley::features {
@@ -12,9 +15,18 @@ const std::vector<Feature>& AllFeatures() {
     for (const auto table : kTables) {
       for (Feature& feature : table()) features->push_back(std::move(feature));
     }
+    for (const auto add : HooksOf<RunHooks>().features) add(*features);
     return features;
   }();
   return all;
+}
+
+void InsertBefore(const std::string& name, const std::vector<Feature>& added,
+                  std::vector<Feature>& all) {
+  const auto place = std::ranges::find(
+      all, name, [](const Feature& one) { return one.setting.Name(); });
+  PARLEY_CHECK(place != all.end());
+  all.insert(place, added.begin(), added.end());
 }
 
 Cost CostOf(Run run) {

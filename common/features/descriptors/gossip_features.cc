@@ -2,7 +2,7 @@
 // the graph, and the state that it keeps, are in its AlgorithmTraits.
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/features/descriptors/tables.h"
 #include "common/features/run_gossip.h"
 #include "common/wire/protocol.h"

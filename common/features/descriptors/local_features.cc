@@ -1,7 +1,7 @@
 // Local methods and optimizers, and personal models.
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/features/client_state.h"
 #include "common/features/descriptors/tables.h"
 #include "common/wire/protocol.h"
@@ -19,12 +19,6 @@ bool TrainsFromSums(Run r) {
 }
 
 constexpr Claim kChangesSteps = {kGradientSteps, "it modifies gradient steps"};
-
-std::string Derivatives(const Request& request) {
-  if (!request.trains) return "";
-  return absl::StrCat("The gradient and the Hessian of the log-likelihood",
-                      UpdateDetails(request));
-}
 
 std::string PersonalModel(const Request& request) {
   if (!request.trains || DescribesOnly(request.run)) return "";
@@ -67,9 +61,6 @@ Feature PersonalLayers(Setting setting) {
 static_assert(ReviewedForProperties(31));
 
 std::vector<Feature> LocalFeatures() {
-  static constexpr char kNoSteps[] = "an exact fit chooses its own steps";
-  static constexpr char kDoubles[] = "an exact fit needs FLOAT64";
-  static constexpr char kEverySite[] = "it needs every site in every round";
   static constexpr char kOwnLoss[] = "it needs each client's own loss";
   static constexpr char kOtherSchedule[] =
       "use another schedule, such as over_steps";
@@ -84,30 +75,6 @@ std::vector<Feature> LocalFeatures() {
                  {{kEqualRows, "it solves the unweighted problem"}},
                  {{kGradientSteps, "exact_prox takes no gradient steps",
                    "use gd or sgd"}}),
-
-      {.setting = {"local.newton", FitsExactly},
-       .needs = Claims{{kCoordinator, "a coordinator must sum the Hessians"},
-                       {kNoiselessReports, "it needs exact derivatives",
-                        "use privacy.secure_sum instead"},
-                       {kEqualRows, "its standard errors assume equal weights"},
-                       {kCurrentModel, kNeedsPreviousRound},
-                       {kAllSelected, kEverySite},
-                       {kAllAnswers, kEverySite}},
-       .removes = Claims{{kGradientSteps, kNoSteps},
-                         {kAdjustableSteps, kNoSteps},
-                         {kModelUpdates,
-                          "an exact fit's clients send derivatives instead"},
-                         {kUploadEncoding, kDoubles},
-                         {kDownloadEncoding, kDoubles},
-                         {kUsableRounds,
-                          "an exact fit's only result is the model that has "
-                          "converged"}},
-       .capability =
-           Capability{.by = By::kTrainer,
-                      .when = [](Run r) { return r.local().has_newton(); }},
-       .sends = Disclosures{{Topic::kEachRound, Derivatives}},
-       .keeps_state = kNone,
-       .cost = kNone},
 
       Constraint(
           {"local.step_size", [](Run r) { return r.local().has_step_size(); }},
@@ -222,7 +189,9 @@ std::vector<Feature> LocalFeatures() {
                {kGradientSteps, "clients train their personal models",
                 "set local.newton.intercept_per_site to give each site "
                 "its own intercept",
-                FitsExactly},
+                [](Run r) {
+                  return !WithoutNewton(r) && !r.evaluation().only();
+                }},
                {kGradientSteps, "clients train their personal models", "",
                 TrainsFromSums},
                {kRawRows, "it trains personal models without noise"}},

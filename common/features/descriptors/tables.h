@@ -1,4 +1,4 @@
-// The tables of descriptors, and what they share. Only this folder includes it.
+// The tables of descriptors, and what they share.
 #ifndef PARLEY_COMMON_FEATURES_DESCRIPTORS_TABLES_H_
 #define PARLEY_COMMON_FEATURES_DESCRIPTORS_TABLES_H_
 
@@ -20,22 +20,20 @@ std::vector<Feature> PrivacyFeatures();
 std::vector<Feature> GossipFeatures();
 std::vector<Feature> LocalFeatures();
 std::vector<Feature> LoopFeatures();
-std::vector<Feature> FitFeatures();
-std::vector<Feature> TreeFeatures();
 std::vector<Feature> AggregationFeatures();
 std::vector<Feature> WireFeatures();
 std::vector<Feature> RoundFeatures();
-std::vector<Feature> DescribeFeatures();
-std::vector<Feature> ValidationFeatures();
 std::vector<Feature> DataFeatures();
-std::vector<Feature> QuestionFeatures();
 
 // In the order of AllFeatures.
 inline constexpr std::array kTables = {
-    PrivacyFeatures, GossipFeatures,   LocalFeatures,       LoopFeatures,
-    FitFeatures,     TreeFeatures,     AggregationFeatures, WireFeatures,
-    RoundFeatures,   DescribeFeatures, ValidationFeatures,  MessageFeatures,
-    DataFeatures,    QuestionFeatures};
+    PrivacyFeatures, GossipFeatures,      LocalFeatures,
+    LoopFeatures,    AggregationFeatures, WireFeatures,
+    RoundFeatures,   MessageFeatures,     DataFeatures};
+
+// Inserts a module's descriptors before the feature with this name.
+void InsertBefore(const std::string& name, const std::vector<Feature>& added,
+                  std::vector<Feature>& all);
 
 // Returns the fields of a oneof of `Message`.
 template <typename Message>

@@ -16,12 +16,6 @@ namespace {
 
 constexpr int64_t kMaxInputSide = 16384;  // As in run.proto.
 
-// False if the height or width is missing or out of range, which is reported.
-bool HasImageSize(const v1::Images& images) {
-  return std::min(images.height(), images.width()) > 0 &&
-         std::max(images.height(), images.width()) <= kMaxInputSide;
-}
-
 int64_t ValuesOf(const ImageShape& shape) {
   return shape.channels * shape.height * shape.width;
 }
@@ -153,33 +147,6 @@ void CheckImageRules(const v1::RunConfig& config, Complaints& complaints) {
   CheckImageModel(config.model(), data.images(), complaints);
 }
 
-absl::Status CheckExportedImages(const v1::Images& images,
-                                 const ExportedFile& file) {
-  if (!HasImageSize(images)) return absl::OkStatus();
-  if (file.inputs().size() != 1 || file.inputs()[0].type != OnnxType::kFloat ||
-      file.targets().elements != 1 || file.classes() == 0) {
-    return absl::InvalidArgumentError(
-        "data.images requires a classifier with one float input and one class "
-        "per row; supply this model's data as arrays");
-  }
-  const OnnxValue& input = file.inputs()[0];
-  const std::vector<int64_t> row(input.shape.begin() + 1, input.shape.end());
-  const ImageShape shape = TransformOf(images).shape;
-  if (row == std::vector{shape.channels, shape.height, shape.width} ||
-      row == std::vector{ValuesOf(shape)} ||
-      (shape.channels == 1 &&
-       (row == std::vector{shape.height, shape.width} ||
-        row == std::vector<int64_t>{shape.height, shape.width, 1}))) {
-    return absl::OkStatus();
-  }
-  const bool channels_last = row.size() == 3 && row[0] > 3 && row[2] == 3;
-  return absl::InvalidArgumentError(absl::StrCat(
-      "the model takes ", input.name, " as [rows, ", absl::StrJoin(row, ", "),
-      "], but data.images gives pictures of ", DescribeShape(shape), "; ",
-      channels_last ? "export a model that takes the channels first"
-                    : "change its height, width or grayscale"));
-}
-
 absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
                                                     ImageFolderOptions folder) {
   if (!data.has_images()) {
@@ -228,6 +195,11 @@ absl::StatusOr<TargetMap> MapOfSubfolders(const v1::Model& model,
                  : "; rename it or move it out of the folder"));
   }
   return map;
+}
+
+bool HasImageSize(const v1::Images& images) {
+  return std::min(images.height(), images.width()) > 0 &&
+         std::max(images.height(), images.width()) <= kMaxInputSide;
 }
 
 }  // namespace parley

@@ -10,7 +10,6 @@
 #include "common/data/images/image_folder.h"
 #include "common/data/images/image_transform.h"
 #include "common/data/targets.h"
-#include "modules/onnx/model/exported_file.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -24,11 +23,6 @@ void TakeImageSizes(v1::RunConfig* config);
 
 void CheckImageRules(const v1::RunConfig& config, Complaints& complaints);
 
-// Returns InvalidArgument unless the exported model takes one picture of the
-// shape of `images`, channels first, and one class per row.
-absl::Status CheckExportedImages(const v1::Images& images,
-                                 const ExportedFile& file);
-
 // Completes the options of a folder that the run file does not name. Returns
 // InvalidArgument if the run has no data.images.
 absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
@@ -39,6 +33,9 @@ absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
 // Returns InvalidArgument if a subfolder is none of the classes.
 absl::StatusOr<TargetMap> MapOfSubfolders(const v1::Model& model,
                                           const SourceTargets& folder);
+
+// Returns false if the height or width is missing or out of range.
+bool HasImageSize(const v1::Images& images);
 
 }  // namespace parley
 

@@ -15,7 +15,7 @@
 #include "common/config/defaults.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/features/rules/privacy_rules.h"
 #include "common/features/rules/strategy_rules.h"
 

@@ -97,8 +97,7 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
     CheckServerSchedule(config.aggregation(), complaints);
   }
   // Such a model has its own way to train, and its own rules.
-  if (WorkloadOf(config).answers == Workload::Answers::kSums &&
-      WorkloadOf(config).kind != WorkloadKind::kFit) {
+  if (!WorkloadOf(config).has_local) {
     return CheckClassWeights(config, complaints);
   }
   if (!config.has_local()) {
@@ -110,7 +109,7 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
     return;
   }
   const v1::LocalAlgorithm& local = config.local();
-  if (local.has_newton()) return;  // See newton_rules.cc.
+  if (local.has_newton()) return;  // Its module has the rules.
   CheckClassWeights(config, complaints);
   if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
     complaints.MissingKind("local", *v1::LocalAlgorithm::descriptor());

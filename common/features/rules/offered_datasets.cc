@@ -8,8 +8,8 @@
 #include "absl/strings/str_join.h"
 #include "common/base/nearest.h"
 #include "common/base/printable.h"
+#include "common/config/run_queries.h"
 #include "common/features/rules/wanted_clients.h"
-#include "modules/governance/rules/study_plan.h"
 
 namespace parley {
 namespace {

@@ -10,10 +10,11 @@
 #include "common/config/complaints.h"
 #include "common/config/defaults.h"
 #include "common/config/goals.h"
+#include "common/config/hooks.h"
 #include "common/config/model_options.h"
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/features/combinations.h"
 #include "common/features/rules/data_rules.h"
 #include "common/features/rules/diagnostics_rules.h"
@@ -29,11 +30,6 @@
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
 #include "common/features/run_topology.h"
-#include "modules/governance/rules/plan_rules.h"
-#include "modules/statistics/rules/describe_rules.h"
-#include "modules/statistics/rules/newton_rules.h"
-#include "modules/tables/rules/formula_rules.h"
-#include "modules/tables/rules/question_rules.h"
 
 namespace parley {
 namespace {
@@ -67,15 +63,15 @@ class Rules : private Complaints {
       : Complaints(problems), config_(config) {}
 
   void CheckAll() {
+    const RunHooks& hooks = HooksOf<RunHooks>();
     CheckName();
     const bool trains = !DescribesOnly(config_);
     if (trains) CheckModel();
     CheckDataRules(config_, *this);
-    CheckFormulaRules(config_, *this);
-    CheckDescribeRules(config_, *this);
+    for (const auto check : hooks.data_rules) check(config_, *this);
     if (trains) CheckLocalRules(config_, *this);
     CheckCombinations(config_, *this);
-    CheckNewtonRules(config_, *this);
+    for (const auto check : hooks.method_rules) check(config_, *this);
     CheckWorkloads();
     CheckAggregation();
     CheckStrategyRules(config_, *this);
@@ -86,8 +82,7 @@ class Rules : private Complaints {
     if (!config_.has_gossip()) CheckCohort();
     CheckWantedRules(config_, *this);
     CheckDatasetRules(config_, *this);
-    CheckQuestionRules(config_, *this);
-    CheckPlanRules(config_, *this);
+    for (const auto check : hooks.question_rules) check(config_, *this);
     CheckEvaluation();
     if (trains && !config_.has_messages()) CheckStop();
     CheckCheckpoints();

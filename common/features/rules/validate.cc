@@ -2,13 +2,15 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/config/hooks.h"
 #include "common/config/ranges.h"
 #include "common/features/rules/rules.h"
 
 namespace parley {
 
 std::vector<Problem> ValidateRun(const v1::RunConfig& config) {
-  std::vector<Problem> problems;
+  std::vector<Problem> problems = HooksOf<RunHooks>().find_unavailable(config);
+  if (!problems.empty()) return problems;
   CheckRanges(config, "", &problems);
   CheckRules(config, &problems);
   return problems;

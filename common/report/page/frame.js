@@ -76,5 +76,8 @@ function start(data) {
 
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => view.redraw());
 
-// Each script in workloads/ adds a function that returns the elements for a run's result.
-const workloadViews = [];
+const noteLines = (notes) => notes.map((textContent) =>
+    element("p", {textContent, className: textContent.startsWith("Caution") ? "caution" : "quiet"}));
+
+// Each script of a module adds a function that shows its part of a run, and may return charts.
+const moduleViews = [];

@@ -356,9 +356,7 @@ function draw(data) {
   byId("against").hidden = byId("log-x").hidden = charts.length === 0;
   charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId(spec.into ?? "run-charts"), spec)));
   if (run.labels.why !== "") byId("run-charts").append(...noteLines([run.labels.why]));
-  charts.push(...showDescription(run.description));
-  showFit(run);
-  byId("workload").replaceChildren(...workloadViews.flatMap((show) => show(run)));
+  charts.push(...moduleViews.flatMap((show) => show(run) ?? []));
 }
 
 // Shows what has come to `data` since it was drawn. Charts stay where they are,

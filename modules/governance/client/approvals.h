@@ -14,13 +14,11 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "client/session/site.h"
 #include "parley/v1/site.pb.h"
 #include "parley/v1/site_record.pb.h"
 
 namespace parley {
-
-// The default folder, within the client's --state.
-inline constexpr char kApprovalsFolder[] = "approvals";
 
 enum class Decision { kPending, kApproved, kRejected };
 

@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/config/text_format.h"
 #include "modules/governance/rules/study_plan.h"
+#include "modules/statistics/rules/workloads.h"
 
 namespace parley {
 namespace {
@@ -134,11 +135,7 @@ std::vector<v1::RunConfig> ExampleRunsOf(const v1::StudyPlan& plan) {
         analyses.contains(v1::StudyPlan::FIT_BY_SITE))
       run.mutable_local()->mutable_newton()->set_by_site(true);
     if (analysis != v1::StudyPlan::EVALUATION) continue;
-    v1::RunConfig validation = run;
-    validation.clear_model();
-    validation.clear_evaluation();
-    validation.mutable_describe()->mutable_validation();
-    runs.push_back(std::move(validation));
+    runs.push_back(EvaluationOfPredictions(run));
   }
   return runs;
 }

@@ -76,11 +76,7 @@ function downloadButtons(files) {
       `Download ${title}`, () => save(name).catch((error) => { failure.textContent = error.message; }))), failure);
 }
 
-const DOWNLOADS = [[".report.html", "the report"], [".fit.csv", "the fit (CSV)"],
-                   [".table1.csv", "Table 1 (CSV)"], [".survival.csv", "the survival table (CSV)"],
-                   [".validation.csv", "the validation (CSV)"]];
-
-function drawResult(result) {
+function drawResult(result, downloads) {
   const named = (ending) => result.files.filter((name) => name.endsWith(ending));
   const tables = node("div");
   const details = node(
@@ -88,7 +84,8 @@ function drawResult(result) {
       node("summary", "", node("b", "", result.question), result.filter && node("span", "", `where ${result.filter}`),
            result.study && node("span", "", `study ${result.study}`),
            node("span", "quiet", `${result.run}, ${localTime(1000 * result.received)}`)),
-      downloadButtons(DOWNLOADS.flatMap(([ending, title]) => named(ending).map((name) => [name, title]))), tables);
+      downloadButtons(Object.entries(downloads).flatMap(
+          ([ending, title]) => named(ending).map((name) => [name, title]))), tables);
   const load = (name) => fetchFile(name).then((file) => file.text())
       .then((text) => node("pre", "", text), (error) => node("p", "bad", error.message));
   details.addEventListener("toggle", async () => {
@@ -163,7 +160,8 @@ function draw(site) {
   showList("datasets", site.datasets, drawDataset);
   byId("approved").hidden = site.studies.length === 0;
   showList("studies", site.studies, drawStudy);
-  showList("results", site.results.runs, drawResult, "No results have arrived yet.");
+  showList("results", site.results.runs, (result) => drawResult(result, site.results.downloads),
+           "No results have arrived yet.");
   byId("results-folder").replaceChildren(
       site.results.omitted ? `Not shown: ${count(site.results.omitted, "older run")}. ` : "",
       "Results are saved in ", node("code", "", site.results.folder));

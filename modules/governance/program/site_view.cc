@@ -13,6 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "client/privacy/dp_request.h"
+#include "client/session/hooks.h"
 #include "client/session/session_board.h"
 #include "client/session/site.h"
 #include "client/session/site_results.h"
@@ -155,8 +156,13 @@ Json ViewResults(const std::string& state, Json& problems) {
       problems.Add(path + " is damaged or cannot be read");
     }
   }
+  Json downloads = Json::Object();
+  for (const auto& [ending, title] : HooksOf<SessionHooks>().result_kinds) {
+    if (title != nullptr) downloads.Set(ending, title);
+  }
   return Json::Object()
       .Set("runs", std::move(runs))
+      .Set("downloads", std::move(downloads))
       .Set("omitted", indexes.size() - shown)
       .Set("folder", fs::absolute(folder, ignored).string());
 }
@@ -325,7 +331,7 @@ absl::StatusOr<std::string> DownloadOnPage(const SessionDriverOptions& client,
         record.problems.front() +
         "; parley record --csv exports the other entries");
   }
-  for (const char* const ending : kResultEndings) {
+  for (const auto& [ending, title] : HooksOf<SessionHooks>().result_kinds) {
     if (name.ends_with(ending)) {
       return ReadWhole(ResultsStem(client.state_folder, name));
     }

@@ -9,8 +9,10 @@
 #include "common/config/survey_needs.h"
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
+#include "common/setup/hooks.h"
 #include "modules/governance/rules/run_needs.h"
 #include "modules/governance/rules/study_plan.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -43,12 +45,6 @@ std::vector<std::string> DatasetsOf(const v1::StudyPlan& plan) {
   return {names.begin(), names.end()};
 }
 
-std::string PlannedSql(const v1::StudyPlan& plan, const std::string& dataset) {
-  const auto query =
-      std::ranges::find(plan.query(), dataset, &v1::PlannedQuery::name);
-  return query == plan.query().end() || dataset.empty() ? "" : query->sql();
-}
-
 void ApplyPlan(v1::RunConfig& config) {
   if (!config.has_study()) return;
   const v1::StudyPlan& plan = config.study();
@@ -66,7 +62,7 @@ void ApplyPlan(v1::RunConfig& config) {
     data.set_dataset(names[0]);
   ApplyFilters(plan, data);
   if (data.formula().empty() && ListedColumns(data).empty() &&
-      !Validates(config)) {
+      !WorkloadOf(config).selects_columns) {
     for (const std::string& name : plan.covariates()) {
       if (name != data.outcome() && name != WeightsColumnOf(config))
         data.add_columns(name);
@@ -82,6 +78,10 @@ void ApplyPlan(v1::RunConfig& config) {
     (i < planned ? derived[i] : derived.emplace_back()) = own;
   }
   data.mutable_derive()->Assign(derived.begin(), derived.end());
+}
+
+void GovernanceModule::AddTo(SetupHooks& hooks) {
+  hooks.apply_plan = ApplyPlan;
 }
 
 }  // namespace parley

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/base/printable.h"
+#include "common/config/hooks.h"
 #include "common/data/spelling.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/rules.h"
@@ -18,6 +19,7 @@
 #include "modules/governance/rules/run_needs.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/tables/expressions/expression.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -190,6 +192,10 @@ void CheckPlanRules(const v1::RunConfig& config, Complaints& complaints) {
                         absl::StrCat("is \"", Printable(name),
                                      "\": must be one of study.sites"));
   }
+}
+
+void GovernanceModule::AddTo(RunHooks& hooks) {
+  hooks.question_rules.push_back(CheckPlanRules);
 }
 
 }  // namespace parley

@@ -15,6 +15,7 @@
 #include "common/config/survey_needs.h"
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/tables/expressions/formula.h"
 #include "modules/tables/rules/formula_rules.h"
 
@@ -67,13 +68,13 @@ std::set<v1::StudyPlan::Analysis> AnalysesOfRun(const v1::RunConfig& config) {
   const bool trains = HasModel(config) && !evaluates;
 
   const std::pair<Plan::Analysis, bool> all[] = {
-      {Plan::DESCRIPTION, Describes(config) && !Validates(config)},
+      {Plan::DESCRIPTION, Describes(config) && own != Plan::EVALUATION},
       {Plan::SURVIVAL_CURVES, config.describe().has_survival()},
       {own, trains},
       {Plan::FIT_BY_SITE,
        config.local().newton().by_site() ||
            (own == Plan::FIT && !FieldThatCallsSite(config.data()).empty())},
-      {Plan::EVALUATION, evaluates || Validates(config) || predicts ||
+      {Plan::EVALUATION, evaluates || own == Plan::EVALUATION || predicts ||
                              config.start().has_file() ||
                              config.start().has_run()}};
   std::set<Plan::Analysis> analyses;
@@ -113,7 +114,7 @@ bool IsUnnamedTerm(const v1::RunConfig& config,
                    const v1::DerivedColumn& column) {
   return column.name() == column.expression() ||
          (column.name() == kPredictionColumn &&
-          column.name() == config.describe().validation().prediction());
+          column.name() == DescribedRolesOf(config).prediction);
 }
 
 RunNeeds NeedsOf(const v1::RunConfig& config) {
@@ -150,13 +151,13 @@ RunNeeds NeedsOf(const v1::RunConfig& config) {
   };
   use_named(kOutcome, data.outcome());
   use_named(kTime, DurationColumnOf(config.model()));
-  use_named(kTime, config.describe().survival().time());
-  use_named(kTime, config.describe().validation().time());
-  if (const std::string& name = config.describe().validation().prediction();
-      !of_formula.contains(name))
-    use_named(kDescribed, name);
+  const DescribedRoles roles = DescribedRolesOf(config);
+  for (const std::string& time : roles.times) use_named(kTime, time);
+  if (!of_formula.contains(roles.prediction))
+    use_named(kDescribed, roles.prediction);
   for (const std::string& name : ListedColumns(data)) {
-    if (name == kPredictionColumn && Validates(config) &&
+    if (name == kPredictionColumn &&
+        WorkloadOf(config).analysis == v1::StudyPlan::EVALUATION &&
         of_formula.contains(name)) {
       // EVALUATION allows any function of these columns.
       for (const std::string& input : ColumnsOf(of_formula[name]))

@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "common/config/run_queries.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -20,12 +21,6 @@ void ApplyPlan(v1::RunConfig& config);
 
 // Returns the data sets that the plan lists or defines.
 std::vector<std::string> DatasetsOf(const v1::StudyPlan& plan);
-
-// Returns the SQL by which the plan defines the data set, or "" if it does not.
-std::string PlannedSql(const v1::StudyPlan& plan, const std::string& dataset);
-inline std::string PlannedSql(const v1::RunConfig& config) {
-  return PlannedSql(config.study(), config.data().dataset());
-}
 
 // What a site knows about a run besides its settings.
 struct RunAtSite {

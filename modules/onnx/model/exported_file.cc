@@ -1,7 +1,6 @@
 #include "modules/onnx/model/exported_file.h"
 
 #include <google/protobuf/unknown_field_set.h>
-#include <xxhash.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -19,6 +18,7 @@
 #include "absl/strings/strip.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
+#include "common/files/file_hash.h"
 #include "modules/onnx/model/allow_list.h"
 #include "modules/onnx/model/graph_index.h"
 #include "onnx/onnx.pb.h"
@@ -33,18 +33,6 @@ constexpr int64_t kMostElements = int64_t{1} << 40;
 
 absl::Status Wrong(absl::string_view what) {
   return absl::InvalidArgumentError(what);
-}
-
-absl::StatusOr<std::ifstream> Open(const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(const DataPath found, DataPath::Find(path));
-  std::ifstream file(found.place(), std::ios::binary);
-  // A folder opens, too, but cannot be read.
-  if (!file || file.peek() == std::ifstream::traits_type::eof()) {
-    const int error = file ? 0 : errno;
-    return absl::ErrnoToStatus(error == 0 ? EINVAL : error,
-                               absl::StrCat("cannot read ", path));
-  }
-  return file;
 }
 
 // A run keeps buffers in float32, which would round larger integers.
@@ -130,7 +118,7 @@ ExportedFile::~ExportedFile() = default;
 
 absl::StatusOr<std::unique_ptr<ExportedFile>> ExportedFile::Read(
     const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(std::ifstream file, Open(path));
+  PARLEY_ASSIGN_OR_RETURN(std::ifstream file, OpenModelFile(path));
   std::unique_ptr<ExportedFile> result(new ExportedFile());
   if (!result->model_->ParseFromIstream(&file)) {
     return Wrong(absl::StrCat(path, " is not an ONNX file, or is corrupt"));
@@ -406,22 +394,5 @@ std::string ExportedFile::Runnable(int step) const {
 }
 
 void ExportedFile::DropNumbers() { model_.reset(); }
-
-absl::StatusOr<std::string> HashFile(const std::string& path, int64_t* bytes) {
-  PARLEY_ASSIGN_OR_RETURN(std::ifstream file, Open(path));
-  const std::unique_ptr<XXH3_state_t, decltype(&XXH3_freeState)> state(
-      XXH3_createState(), &XXH3_freeState);
-  XXH3_128bits_reset(state.get());
-  std::vector<char> piece(1 << 20);
-  *bytes = 0;
-  while (file) {
-    file.read(piece.data(), static_cast<std::streamsize>(piece.size()));
-    XXH3_128bits_update(state.get(), piece.data(), file.gcount());
-    *bytes += file.gcount();
-  }
-  const XXH128_hash_t hash = XXH3_128bits_digest(state.get());
-  return absl::StrCat(absl::Hex(hash.high64, absl::kZeroPad16),
-                      absl::Hex(hash.low64, absl::kZeroPad16));
-}
 
 }  // namespace parley

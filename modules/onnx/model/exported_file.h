@@ -98,10 +98,6 @@ class ExportedFile {
   int64_t fewest_rows_ = 1;
 };
 
-// Returns the file's XXH3-128 hash as 32 hexadecimal digits and sets *bytes to
-// its size. Passes on file system errors.
-absl::StatusOr<std::string> HashFile(const std::string& path, int64_t* bytes);
-
 }  // namespace parley
 
 #endif  // PARLEY_MODULES_ONNX_MODEL_EXPORTED_FILE_H_

@@ -10,19 +10,11 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/types/span.h"
+#include "common/model/local_solver.h"
 #include "modules/papers/analysis/row_products.h"
 #include "modules/papers/analysis/signed_rows.h"
 
 namespace parley {
-
-struct ExactProxOptions {
-  // ln λ; −1000 is as good as −1: nothing is computed from λ itself.
-  double log_lambda = -100;
-  // Of the margins z·w at the solution, as a share of 1 + |ln λ|. > 0.
-  double tolerance = 1e-12;
-  // Passes over the rows, >= 1. Large data gets fewer.
-  int64_t max_epochs = 100000;
-};
 
 // argmin over w of Σ_n exp(−z_n·w) + (λ/2)·‖w − v‖², for one v after another.
 // Each is found from the start, a = 0: what comes out depends on v alone. Where

@@ -29,17 +29,13 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/files/peer_models.h"
 #include "common/model/parameters.h"
 #include "common/report/round_report.h"
 #include "modules/papers/curvature/point.h"
 #include "modules/papers/curvature/probe_loss.h"
 
 namespace parley {
-
-struct NamedModel {
-  std::string peer;
-  const ParameterVector* model = nullptr;  // borrowed; float or double
-};
 
 // See message AverageDirection in run.proto. In addition, each peer costs one
 // evaluation, one gradient and one Hessian-vector product.

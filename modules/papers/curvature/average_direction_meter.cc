@@ -6,10 +6,12 @@
 #include "common/base/status_macros.h"
 #include "common/config/measured_rounds.h"
 #include "common/config/model_options.h"
+#include "common/report/hooks.h"
 #include "common/setup/build.h"
 #include "modules/papers/curvature/batch_norm.h"
 #include "modules/papers/curvature/probe_rows.h"
 #include "modules/papers/curvature/training_loss.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -50,15 +52,6 @@ absl::Status CheckProbeRows(const Model<T>& model, const Batch<T>& rows) {
 }
 
 }  // namespace
-
-bool MeasuresAverageDirection(const v1::RunConfig& config, int64_t round,
-                              int64_t last_round) {
-  if (!config.diagnostics().has_average_direction()) return false;
-  if (round >= last_round) return round == last_round;
-  const v1::AverageDirection& asked = config.diagnostics().average_direction();
-  return asked.every() > 0 ? round % asked.every() == 0
-                           : IsMeasured(round, asked.per_decade());
-}
 
 absl::StatusOr<AverageDirectionMeter> AverageDirectionMeter::Create(
     const v1::RunConfig& config) {
@@ -101,6 +94,14 @@ absl::StatusOr<AverageDirectionReport> AverageDirectionMeter::Measure(
   ProbeLoss loss(model.get(), rows_, std::move(keep_going));
   options_.round = round;
   return MeasureAverageDirection(loss, peers, options_, &path_);
+}
+
+void PapersModule::AddTo(ReportHooks& hooks) {
+  hooks.make_meter =
+      [](const v1::RunConfig& config) -> absl::StatusOr<PeersMeter> {
+    PARLEY_ASSIGN_OR_RETURN(auto meter, AverageDirectionMeter::Create(config));
+    return std::bind_front(&AverageDirectionMeter::Measure, std::move(meter));
+  };
 }
 
 }  // namespace parley

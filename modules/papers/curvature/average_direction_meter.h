@@ -16,10 +16,6 @@
 
 namespace parley {
 
-// Returns true if a run that ends with `last_round` measures after `round`.
-bool MeasuresAverageDirection(const v1::RunConfig& config, int64_t round,
-                              int64_t last_round);
-
 // Use one meter per run, because it remembers the previous measurement.
 // Thread-compatible; copies share the model and the rows.
 class AverageDirectionMeter {

@@ -23,6 +23,7 @@
 #include "common/report/site_status.h"
 #include "common/wire/failure.h"
 #include "modules/governance/rules/study_plan.h"
+#include "modules/statistics/rules/workloads.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/await_run.h"
 #include "tools/cli/coordinator/coordinator_connection.h"

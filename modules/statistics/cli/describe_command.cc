@@ -19,6 +19,7 @@
 #include "common/report/description_file.h"
 #include "common/setup/load.h"
 #include "modules/statistics/cli/ask_sites.h"
+#include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/description_output.h"
 #include "modules/statistics/cli/file_sites.h"
 #include "modules/statistics/cli/question_flags.h"

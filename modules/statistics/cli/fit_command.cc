@@ -13,6 +13,7 @@
 #include "common/setup/load.h"
 #include "modules/statistics/cli/analysis_sites.h"
 #include "modules/statistics/cli/ask_sites.h"
+#include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/cross_validation.h"
 #include "modules/statistics/cli/fit_flags.h"
 #include "modules/statistics/cli/fit_output.h"

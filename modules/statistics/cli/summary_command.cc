@@ -2,6 +2,7 @@
 #include <string>
 
 #include "common/base/flags.h"
+#include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/fit_output.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"

@@ -9,6 +9,7 @@
 #include "common/base/status_macros.h"
 #include "modules/statistics/cli/analysis_sites.h"
 #include "modules/statistics/cli/ask_sites.h"
+#include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/description_output.h"
 #include "modules/statistics/cli/validation_run.h"
 #include "modules/statistics/report/sections.h"

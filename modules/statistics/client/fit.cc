@@ -1,5 +1,7 @@
 // local.newton at a site: the derivatives at the round's model, or the answers
 // to the requests of the analyses that follow the fit.
+#include "modules/statistics/client/fit.h"
+
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
@@ -20,11 +22,12 @@
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
 #include "common/config/ranges.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/privacy/set_sketch.h"
 #include "modules/statistics/fit/fit_design.h"
 #include "modules/statistics/fit/likelihood.h"
 #include "modules/statistics/fit/site_effects.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/tables/question/site_intercept.h"
 #include "parley/v1/fit.pb.h"
 
@@ -261,6 +264,8 @@ absl::StatusOr<std::unique_ptr<SumTrainer>> MakeFitSumTrainer(
                                              : static_cast<double>(all.rows));
 }
 
+}  // namespace
+
 SumSettings FitSumSettings(const v1::RunConfig& config) {
   if (!FitsExactly(config)) return {};
   const FitShape shape = FitShapeOf(config);
@@ -272,9 +277,5 @@ SumSettings FitSumSettings(const v1::RunConfig& config) {
           },
       .auxiliary = shape.auxiliary()};
 }
-
-}  // namespace
-
-SiteWorkload FitAtSite() { return {.sum_settings = FitSumSettings}; }
 
 }  // namespace parley

@@ -22,8 +22,11 @@
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
+#include "modules/statistics/data/validate_data.h"
 #include "modules/statistics/description/describer.h"
 #include "modules/statistics/description/site_description.h"
+#include "modules/statistics/math/leverage.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/expressions/expression.h"
 #include "modules/tables/prepare/formula_columns.h"
@@ -313,6 +316,34 @@ absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config) {
   flow.set_incomplete(counts.incomplete);
   flow.set_offered(counts.filtered_out + counts.incomplete);
   return DescribeTables(options, tables);
+}
+
+// Only a validation has regressions: on the predictions and on their scores.
+absl::StatusOr<std::optional<RevealingSums>> FindRevealingSums(
+    const v1::RunConfig& config, const SiteTable& table,
+    absl::Span<const int64_t> persons, double max_leverage) {
+  if (!Validates(config)) return std::nullopt;
+  const v1::Validation& settings = config.describe().validation();
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<PredictedRow> rows,
+                          PredictedRowsOf(settings, table));
+  for (const bool scores : {false, true}) {
+    std::vector<double> predictions, outcomes;
+    for (const PredictedRow& row : rows) {
+      predictions.push_back(scores ? ScoreOfPrediction(settings, row.prediction)
+                                   : row.prediction);
+      const bool late = settings.has_horizon() && row.time > settings.horizon();
+      outcomes.push_back(late ? 0 : row.outcome);
+    }
+    ColumnSpace space(table.rows);
+    space.Add(std::vector<double>(table.rows, 1));
+    space.Add(std::move(predictions));
+    space.Add(std::move(outcomes));
+    if (!space.Isolates(persons, max_leverage)) continue;
+    return RevealingSums{
+        "the sums of the predictions and outcomes",
+        "validate on more rows and events, truncate extreme predictions"};
+  }
+  return std::nullopt;
 }
 
 }  // namespace parley

@@ -3,9 +3,11 @@
 #define PARLEY_MODULES_STATISTICS_DATA_DESCRIBE_DATA_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "common/base/json.h"
 #include "modules/statistics/description/description_counts.h"
 #include "modules/statistics/description/site_table.h"
@@ -30,6 +32,18 @@ absl::StatusOr<v1::UpdateReady> DescribeOwn(
 
 // Returns the description of data.train, with its partitions as the sites.
 absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config);
+
+struct RevealingSums {
+  const char* what;
+  const char* advice;
+};
+
+// Checks the regressions whose sums the run's `describe` sends for the result
+// of ReadOwnTable. Returns nullopt unless a person's leverage exceeds the
+// limit.
+absl::StatusOr<std::optional<RevealingSums>> FindRevealingSums(
+    const v1::RunConfig& config, const SiteTable& table,
+    absl::Span<const int64_t> persons, double max_leverage);
 
 }  // namespace parley
 

@@ -13,16 +13,18 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "common/config/survey_needs.h"
 #include "common/measures/exact_sum.h"
 #include "common/privacy/set_sketch.h"
+#include "common/report/result_files.h"
 #include "modules/statistics/description/value_bins.h"
+#include "modules/tables/survey/site_threshold.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/description.pb.h"
 #include "parley/v1/provenance.pb.h"
 
 namespace parley {
 
-inline constexpr char kDescriptionFile[] = "description.json";
 inline constexpr char kDescriptionBlob[] = "description";
 
 inline constexpr int kMaxDescribedColumns = 500;
@@ -33,25 +35,6 @@ inline constexpr int kMaxDescribedCells = 400'000;  // They take 3.2 MB.
 inline constexpr size_t kMaxProductSums = 11'000;   // They take 3.1 MB.
 // The latest DescribeAnswer.revision.
 inline constexpr uint32_t kDescriptionRevision = 2;
-
-// The gate's limit for weighted sums and those of pairs of columns.
-struct LeverageLimit {
-  double most = 1;
-  std::vector<int64_t> persons = {};  // Of each row.
-};
-
-// What a site withholds, whatever the run says.
-struct SiteThreshold {
-  int64_t min_rows = 0;
-  // In a pooled description, the site leaves `min_rows` to the coordinator.
-  bool pools = false;
-  // It sends the means of its outer bins, which two descriptions can subtract.
-  bool bin_means = true;
-  std::set<std::string> dominated = {};  // Columns whose sums reveal a person.
-  std::optional<LeverageLimit> leverage = {};
-  // As `pools`, for a survey that PoolsCategories.
-  bool pools_categories = false;
-};
 
 // The settings of v1::Describe, and what else of the run matters.
 struct DescriptionOptions {
@@ -90,13 +73,6 @@ inline bool IsPooled(const DescriptionOptions& options,
 // A column with more categories at a site may hold identifiers or free text, so
 // RowsToName does not apply to it.
 inline constexpr size_t kMostHarmlessLevels = 20;
-
-// Returns the rows that a category needs at a site to be named in a pooled
-// description. A category with min_rows rows in all has that many at some site.
-inline int64_t RowsToName(int64_t min_rows, int64_t sites) {
-  const int64_t share = (min_rows - 1) / std::max<int64_t>(sites, 1) + 1;
-  return std::min(min_rows, std::max<int64_t>(share, 2));
-}
 
 // Returns the index of a column, or that of the target if there is none.
 int IndexOfColumn(const v1::DescribeQuestion& question, absl::string_view name);

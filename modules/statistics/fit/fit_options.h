@@ -7,25 +7,10 @@
 
 #include "absl/status/status.h"
 #include "modules/statistics/fit/derivatives.h"
+#include "modules/tables/question/auxiliary_columns.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
-
-// The CSV columns or derived columns that the likelihood reads besides the
-// features, the outcome, and the time or the exposure. Each may be empty.
-struct AuxiliaryColumns {
-  // Returns those that are not empty, in the order in which they end each row.
-  std::vector<std::string> Names() const;
-
-  std::string weights, offset, entry, cluster, stratum;
-};
-
-// An invalid formula counts as none.
-AuxiliaryColumns AuxiliaryColumnsOf(const v1::RunConfig& config);
-
-// Returns InvalidArgument if the model's loss and measures would depend on an
-// auxiliary column, since only the fit itself takes those into account.
-absl::Status CheckEvaluable(const v1::RunConfig& config);
 
 // Returns whether the null model takes rounds of its own.
 inline bool RefitsNullModel(const FitShape& shape) {

@@ -13,9 +13,6 @@ function textTable(lines, classOf = () => "") {
   return element("div", {className: "scroll"}, table);
 }
 
-const noteLines = (notes) => notes.map((textContent) =>
-    element("p", {textContent, className: textContent.startsWith("Caution") ? "caution" : "quiet"}));
-
 // The overall column of Table 1, and those of one kind. The tests follow the last stratum.
 function tableOneCard(description, kind, title) {
   const columns = description.strata.flatMap((stratum, i) => i === 0 || stratum.kind === kind ? [i + 2] : []);
@@ -157,3 +154,5 @@ function showDescription(description) {
   if (provenance) box.appendChild(provenanceCard(provenance)).firstChild.textContent = "What is described";
   return drawn;
 }
+
+moduleViews.push((run) => showDescription(run.description));

@@ -116,3 +116,5 @@ function showFit({fit, provenance, round}) {
   byId("fit").replaceChildren(
       ...fit ? [fitCard(fit), ...fit.sections.map((section) => sectionCard(fit, section))] : []);
 }
+
+moduleViews.push(showFit);

@@ -7,10 +7,14 @@
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/report/hooks.h"
 #include "common/report/html_report.h"
 #include "common/report/text_table.h"
 #include "modules/statistics/fit/fit_file.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/tables/report/provenance_file.h"
+#include "modules/tables/survey/provenance.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 
@@ -56,6 +60,24 @@ std::string FitSummaryText(const FitSummary& summary) {
                     AlignColumns(section.table), VisibleLines({section.note}));
   }
   return text;
+}
+
+namespace {
+
+absl::Status ReadFit(const std::string& folder, const v1::RunConfig&,
+                     ReportRun* run) {
+  const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
+  if (absl::IsNotFound(fit.status())) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(fit.status());
+  run->result = SummarizeFit(*fit, kUsualLevel).json;
+  run->provenance = ProvenanceOfFit(fit->provenance, fit->fit);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+void StatisticsModule::AddTo(ReportHooks& hooks) {
+  hooks.workloads[kFitSetting] = {.name = "fit", .read = ReadFit};
 }
 
 }  // namespace parley

@@ -7,6 +7,7 @@
 #include "common/config/workload.h"
 #include "common/features/descriptors/tables.h"
 #include "modules/statistics/description/description_counts.h"
+#include "modules/statistics/rules/workloads.h"
 
 namespace parley::features {
 namespace {

@@ -1,6 +1,7 @@
 // local.newton: a regression that is fitted exactly.
 #include "common/config/default_macros.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
+#include "modules/statistics/rules/workloads.h"
 
 namespace parley {
 namespace {
@@ -20,8 +21,7 @@ void FillFitDefaults(v1::RunConfig* config) {
 
 Workload FitWorkload() {
   using Run = const v1::RunConfig&;
-  return {.kind = WorkloadKind::kFit,
-          .setting = "local.newton",
+  return {.setting = kFitSetting,
           .is_selected = [](Run run) { return run.local().has_newton(); },
           .fill_defaults = FillFitDefaults,
           // Without a site, it would fit other data than the study has. Two

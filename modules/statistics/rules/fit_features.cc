@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/features/descriptors/tables.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/tables/expressions/formula.h"
 
 namespace parley::features {
@@ -74,6 +75,12 @@ Feature FitOption(Setting setting, Claims needs = {}) {
           .cost = kNone};
 }
 
+std::string Derivatives(const Request& request) {
+  if (!request.trains) return "";
+  return absl::StrCat("The gradient and the Hessian of the log-likelihood",
+                      UpdateDetails(request));
+}
+
 }  // namespace
 
 static_assert(ReviewedForProperties(31));
@@ -100,6 +107,36 @@ std::vector<Feature> FitFeatures() {
       FitOption({"local.newton.hazards_test", [](Run r) {
                    return r.local().newton().hazards_test() != 0;
                  }})};
+}
+
+Feature NewtonFeature() {
+  static constexpr char kNoSteps[] = "an exact fit chooses its own steps";
+  static constexpr char kDoubles[] = "an exact fit needs FLOAT64";
+  static constexpr char kEverySite[] = "it needs every site in every round";
+  return {
+      .setting = {"local.newton", FitsExactly},
+      .needs = Claims{{kCoordinator, "a coordinator must sum the Hessians"},
+                      {kNoiselessReports, "it needs exact derivatives",
+                       "use privacy.secure_sum instead"},
+                      {kEqualRows, "its standard errors assume equal weights"},
+                      {kCurrentModel, kNeedsPreviousRound},
+                      {kAllSelected, kEverySite},
+                      {kAllAnswers, kEverySite}},
+      .removes = Claims{{kGradientSteps, kNoSteps},
+                        {kAdjustableSteps, kNoSteps},
+                        {kModelUpdates,
+                         "an exact fit's clients send derivatives instead"},
+                        {kUploadEncoding, kDoubles},
+                        {kDownloadEncoding, kDoubles},
+                        {kUsableRounds,
+                         "an exact fit's only result is the model that has "
+                         "converged"}},
+      .capability =
+          Capability{.by = By::kTrainer,
+                     .when = [](Run r) { return r.local().has_newton(); }},
+      .sends = Disclosures{{Topic::kEachRound, Derivatives}},
+      .keeps_state = kNone,
+      .cost = kNone};
 }
 
 }  // namespace parley::features

@@ -7,9 +7,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "modules/statistics/fit/derivatives.h"
 #include "modules/statistics/fit/fit_options.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/tables/expressions/formula.h"
 
 namespace parley {

@@ -7,7 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/config/complaints.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/statistics/validation/risks.h"
 
 namespace parley {
@@ -33,7 +34,7 @@ void FillValidationDefaults(v1::RunConfig* config) {
 }
 
 void CheckValidationRules(const v1::RunConfig& config, Complaints& complaints) {
-  const std::string own = "describe.validation";
+  const std::string own = kValidationSetting;
   const v1::Describe& describe = config.describe();
   const v1::Validation& settings = describe.validation();
   const auto refuse = [&](bool present, const char* path, const char* why) {
@@ -81,17 +82,31 @@ void CheckValidationRules(const v1::RunConfig& config, Complaints& complaints) {
 }  // namespace
 
 Workload ValidationWorkload() {
-  return {.kind = WorkloadKind::kValidation,
-          .setting = "describe.validation",
+  return {.setting = kValidationSetting,
           .is_selected = Validates,
           .fill_defaults = FillValidationDefaults,
           .check = CheckValidationRules,
           .has_model = false,
-          .is_exact_analysis = true};
+          .selects_columns = true,
+          .is_exact_analysis = true,
+          .analysis = v1::StudyPlan::EVALUATION};
 }
 
 bool Validates(const v1::RunConfig& config) {
   return config.describe().has_validation();
+}
+
+DescribedRoles DescribedRolesOf(const v1::RunConfig& config) {
+  const v1::Describe& describe = config.describe();
+  return {{describe.survival().time(), describe.validation().time()},
+          describe.validation().prediction()};
+}
+
+v1::RunConfig EvaluationOfPredictions(v1::RunConfig run) {
+  run.clear_model();
+  run.clear_evaluation();
+  run.mutable_describe()->mutable_validation();
+  return run;
 }
 
 }  // namespace parley

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/workload.h"
 #include "common/features/descriptors/tables.h"
+#include "modules/statistics/rules/workloads.h"
 #include "modules/statistics/validation/risks.h"
 
 namespace parley::features {

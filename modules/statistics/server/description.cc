@@ -11,12 +11,13 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "modules/statistics/data/describe_data.h"
 #include "modules/statistics/description/describer.h"
+#include "modules/statistics/rules/workloads.h"
+#include "modules/statistics/server/inquiries.h"
 #include "parley/v1/survey.pb.h"
 #include "server/algorithms/cohort_selector.h"
-#include "server/algorithms/hooks.h"
 
 namespace parley {
 namespace {
@@ -131,6 +132,7 @@ class Description final : public Inquiry {
 
 std::unique_ptr<Inquiry> MakeDescription(const v1::RunConfig& config,
                                          Outbox* out) {
+  if (!ClientsDescribe(config) || Validates(config)) return nullptr;
   return std::make_unique<Description>(config, out);
 }
 

@@ -15,10 +15,13 @@
 #include "modules/statistics/fit/fit_result.h"
 #include "modules/statistics/fit/newton.h"
 #include "modules/statistics/fit/site_effects.h"
+#include "modules/statistics/rules/workloads.h"
+#include "modules/statistics/server/inquiries.h"
 #include "modules/tables/survey/fit_gaps.h"
 #include "server/aggregators/tally_sum.h"
 #include "server/algorithms/hooks.h"
 #include "server/algorithms/sums/sum_program.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -252,8 +255,11 @@ class FitProtocol final : public ModelProtocol {
 
 }  // namespace
 
-std::unique_ptr<RoundProgram> MakeFitProgram(RoundContext* context) {
-  return MakeSumProgram<FitProtocol>(context);
+void StatisticsModule::AddTo(ServerHooks& hooks) {
+  hooks.programs[kFitSetting] = MakeSumProgram<FitProtocol>;
+  // A description precedes the survey.
+  hooks.inquiries.insert(hooks.inquiries.begin(),
+                         {MakeDescription, MakeValidation});
 }
 
 }  // namespace parley

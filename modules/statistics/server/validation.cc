@@ -14,10 +14,11 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "modules/statistics/description/description_counts.h"
+#include "modules/statistics/rules/workloads.h"
+#include "modules/statistics/server/inquiries.h"
 #include "modules/statistics/validation/validation_result.h"
 #include "modules/tables/survey/provenance.h"
 #include "parley/v1/survey.pb.h"
-#include "server/algorithms/hooks.h"
 
 namespace parley {
 namespace {
@@ -181,6 +182,7 @@ class ValidationInquiry final : public Inquiry {
 
 std::unique_ptr<Inquiry> MakeValidation(const v1::RunConfig& config,
                                         Outbox* out) {
+  if (!Validates(config)) return nullptr;
   return std::make_unique<ValidationInquiry>(config, out);
 }
 

@@ -9,22 +9,31 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/disclosure_rules.h"
+#include "client/session/hooks.h"
 #include "client/session/session_driver.h"
+#include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
 #include "common/wire/checksum.h"
-#include "modules/governance/rules/study_plan.h"
 #include "modules/tables/client/dataset_copy.h"
 #include "modules/tables/client/dataset_offers.h"
 #include "modules/tables/client/load_datasets.h"
+#include "modules/tables/client/survey_job.h"
+#include "modules/tables/question/auxiliary_columns.h"
 #include "modules/tables/question/column_model.h"
+#include "modules/tables/question/question.h"
 #include "modules/tables/rules/formula_rules.h"
 #include "modules/tables/sources/sql_text.h"
+#include "modules/tables/survey/data_warnings.h"
+#include "modules/tables/survey/dp_counts.h"
+#include "modules/tables/survey/survey.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -189,31 +198,6 @@ absl::Status UnreadableDataset(const std::string& name,
       kPublicMark);
 }
 
-bool HasOnlyDatasets(const SessionDriverOptions& options) {
-  return !options.site.dataset().empty() && options.own_data.empty() &&
-         !options.wants_part;
-}
-
-OfferedDatasets OffersOf(const v1::Site& site) {
-  OfferedDatasets offers;
-  for (const v1::SiteDataset& dataset : site.dataset()) {
-    if (dataset.hidden()) continue;
-    v1::OfferedDataset& offer = *offers.Add();
-    offer.set_name(dataset.name());
-    *offer.mutable_columns() = dataset.columns();
-    *offer.mutable_details() = dataset.resolved().details();
-  }
-  return offers;
-}
-
-std::string SpecOf(const v1::SiteDataset& dataset) {
-  std::string spec = dataset.data();
-  for (const std::string& column : dataset.columns()) {
-    absl::StrAppend(&spec, ",use=", column);
-  }
-  return spec;
-}
-
 std::string DefinitionOf(const v1::SiteDataset& dataset) {
   if (dataset.command().empty())
     return IsQuery(dataset) ? dataset.sql() : dataset.data();
@@ -279,9 +263,7 @@ absl::StatusOr<RunData> ChooseData(const v1::Site& site,
   return data;
 }
 
-}  // namespace
-
-absl::StatusOr<RunData> DataForRun(const v1::Site& site,
+absl::StatusOr<RunData> SelectData(const v1::Site& site,
                                    const std::string& own_data,
                                    const v1::RunConfig& config,
                                    const std::string& client) {
@@ -299,22 +281,15 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
   return data;
 }
 
-absl::StatusOr<SessionDriverOptions> OptionsForRun(
-    SessionDriverOptions options, const v1::RunConfig& config) {
-  if (config.data().dataset().empty() && HasOnlyDatasets(options)) {
-    return Marked(absl::FailedPreconditionError(
-                      "the run has no data.dataset, but this site offers only "
-                      "named data sets"),
-                  kPublicMark);
-  }
-  PARLEY_ASSIGN_OR_RETURN(
-      RunData data,
-      DataForRun(options.site, options.own_data, config, options.name));
-
-  options.own_data = std::move(data.spec);
-  options.site = std::move(data.site);
-  return options;
+absl::Status AllowsColumnModel(const v1::Site& site,
+                               const v1::DerivedColumn& column) {
+  PARLEY_ASSIGN_OR_RETURN(const v1::ColumnModel model,
+                          DecodeColumnModel(column.model()));
+  PARLEY_RETURN_IF_ERROR(AllowsModel(site, model.run().model()));
+  return AllowsParameters(site, model.parameters_size());
 }
+
+}  // namespace
 
 absl::Status CheckReadable(const v1::Site& site) {
   if (site.dataset().empty()) return absl::OkStatus();
@@ -325,6 +300,21 @@ absl::Status CheckReadable(const v1::Site& site) {
   if (IsQuery(dataset))
     RemoveFile(OfferCachePath(site, dataset.name())).IgnoreError();
   return UnreadableDataset(dataset.name(), opened);
+}
+
+void TablesModule::AddTo(SessionHooks& hooks) {
+  hooks.datasets.check = CheckSiteDatasets;
+  hooks.datasets.resolve = ResolveSource;
+  hooks.datasets.open = OpenDatasets;
+  hooks.datasets.budgets_warning = SeparateBudgetsWarning;
+  hooks.datasets.select = SelectData;
+  hooks.tables.answer_surveys_from = AnswerSurveysFrom;
+  hooks.tables.count_units = CountOnlyUnits;
+  hooks.tables.summarize = SummarizeOwn;
+  hooks.tables.check_column_order = CheckOwnColumnOrder;
+  hooks.tables.warnings = OwnDataWarnings;
+  hooks.tables.check_evaluable = CheckEvaluable;
+  hooks.tables.allows_model = AllowsColumnModel;
 }
 
 }  // namespace parley

@@ -1,38 +1,16 @@
-// Selects the data and the limits that apply to a run at a site.
+// A site's named data sets, and the limits that a run inherits from them.
 #ifndef PARLEY_MODULES_TABLES_CLIENT_DATASETS_H_
 #define PARLEY_MODULES_TABLES_CLIENT_DATASETS_H_
 
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "client/session/run_data.h"
 #include "common/features/rules/offered_datasets.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
 
 namespace parley {
-
-struct SessionDriverOptions;
-
-struct RunData {
-  // In the form of --data. For a data set, it has only the offered columns.
-  std::string spec;
-  // The stricter of each of the site's and the data set's limits. `submitters`
-  // and the privacy budget cannot be merged, so `dataset` keeps the run's data
-  // set, followed by all that its SQL reads, each before its own inputs.
-  v1::Site site;
-  // If a command or SQL produces the data, the folder of the run's copy of it.
-  std::string copy_folder = {};
-  bool planned = false;  // The SQL comes from the run's plan.
-};
-
-// `site` is from LoadSite, and `own_data` is the client's --data. If the site
-// does not offer config.data.dataset, returns FailedPrecondition with a message
-// that may be sent to the coordinator. To read the rows, give the name of the
-// `client`, so that site() and fold() work.
-absl::StatusOr<RunData> DataForRun(const v1::Site& site,
-                                   const std::string& own_data,
-                                   const v1::RunConfig& config,
-                                   const std::string& client = "");
 
 // Returns the data of one of the site's data sets, even a hidden one, with any
 // copy in `copy_folder`.
@@ -41,17 +19,9 @@ absl::StatusOr<RunData> DataOfDataset(const v1::Site& site, int index,
 
 // The `data` of a data set that a command or SQL produces, without options.
 inline constexpr char kOutputSpec[] = "csv:-";
-inline bool IsQuery(const v1::SiteDataset& dataset) {
-  return !dataset.command().empty() || !dataset.sql().empty();
-}
 
 // Returns the data set's command, SQL or files, for the site's administrator.
 std::string DefinitionOf(const v1::SiteDataset& dataset);
-
-// Returns `options` with `own_data` and `site` from DataForRun. Also refuses a
-// run that names no data set if HasOnlyDatasets holds.
-absl::StatusOr<SessionDriverOptions> OptionsForRun(SessionDriverOptions options,
-                                                   const v1::RunConfig& config);
 
 // Refuses a run whose data set can no longer be opened. `site` is the run's.
 // It may convert the whole file.
@@ -60,15 +30,6 @@ absl::Status CheckReadable(const v1::Site& site);
 // Logs `error`, and returns what the coordinator may know of it.
 absl::Status UnreadableDataset(const std::string& name,
                                const absl::Status& error);
-
-// Returns whether the client has no data for a run that names no data set.
-bool HasOnlyDatasets(const SessionDriverOptions& options);
-
-// Returns the value of Register.datasets.
-OfferedDatasets OffersOf(const v1::Site& site);
-
-// Returns the --data value that reads only the offered columns.
-std::string SpecOf(const v1::SiteDataset& dataset);
 
 }  // namespace parley
 

@@ -7,24 +7,24 @@
 #include <utility>
 
 #include "client/session/discretion.h"
+#include "client/session/hooks.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/config/workload.h"
 #include "common/features/client_features.h"
 #include "common/setup/own_data_form.h"
 #include "common/wire/failure.h"
-#include "modules/statistics/data/describe_data.h"
-#include "modules/statistics/data/validate_data.h"
 #include "modules/tables/client/datasets.h"
 #include "modules/tables/sources/table_file.h"
+#include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/rare_categories.h"
 #include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/survey.h"
-#include "modules/trees/rules/trees.h"
 
 namespace parley {
 namespace {
@@ -128,43 +128,6 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
   return output;
 }
 
-absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
-                                          const v1::DescribeQuestion& question,
-                                          const SessionDriverOptions& options,
-                                          const SiteThreshold& threshold) {
-  if (options.describe == nullptr) {
-    return absl::FailedPreconditionError(
-        "the run uses describe, which needs a client that reads a CSV file");
-  }
-  TaskOutput output;
-  // These only plan the table.
-  const bool plans = question.step() == v1::DescribeQuestion::KINDS ||
-                     question.step() == v1::DescribeQuestion::LEVELS ||
-                     question.step() == v1::DescribeQuestion::SIZE;
-  if (config.privacy().has_secure_sum() && !plans) {
-    output.series = "description";
-  }
-  PARLEY_ASSIGN_OR_RETURN(
-      output.answer,
-      options.describe(config, threshold, question,
-                       output.series.empty() ? nullptr : &output.rows_hash));
-  return output;
-}
-
-absl::StatusOr<TaskOutput> AnswerValidation(
-    const v1::RunConfig& config, const v1::ValidationQuestion& question,
-    const SessionDriverOptions& options, const SiteThreshold& threshold) {
-  if (options.validate == nullptr)
-    return absl::FailedPreconditionError(
-        "a validation needs a client that reads a table");
-  TaskOutput output;
-  if (config.privacy().has_secure_sum()) output.series = "validation";
-  PARLEY_ASSIGN_OR_RETURN(
-      output.answer,
-      options.validate(config, threshold, question, &output.rows_hash));
-  return output;
-}
-
 }  // namespace
 
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
@@ -191,19 +154,10 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
     return CountOwn(data.spec, config, question);
   };
-  options.describe =
-      [data_of](const v1::RunConfig& config, const SiteThreshold& threshold,
-                const v1::DescribeQuestion& question,
-                uint64_t* rows_hash) -> absl::StatusOr<v1::UpdateReady> {
-    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return DescribeOwn(data.spec, config, threshold, question, rows_hash);
-  };
-  options.validate =
-      [data_of](const v1::RunConfig& config, const SiteThreshold& threshold,
-                const v1::ValidationQuestion& question,
-                uint64_t* rows_hash) -> absl::StatusOr<v1::UpdateReady> {
-    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return ValidateOwn(data.spec, config, threshold, question, rows_hash);
+  options.table =
+      [data_of](const v1::RunConfig& config) -> absl::StatusOr<std::string> {
+    PARLEY_ASSIGN_OR_RETURN(RunData data, data_of(config));
+    return std::move(data.spec);
   };
 }
 
@@ -226,13 +180,15 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                : stages.dp->Configure(config, nullptr));
   }
   v1::SurveyQuestion asked;
-  const bool describes = asked.ParseFromString(survey.task().question()) &&
-                         asked.has_describe() && !Validates(config);
-  v1::ValidationQuestion validation;
-  const bool validates = asked.has_validation() && Validates(config) &&
-                         validation.ParseFromString(asked.validation());
+  std::optional<SiteQuestion> own;
+  if (asked.ParseFromString(survey.task().question())) {
+    const auto read = SiteWorkloadOf(WorkloadOf(config)).read_question;
+    own = read != nullptr
+              ? read(asked)
+              : HooksOf<SessionHooks>().read_description_question(asked);
+  }
   // Leaving out the model must not get a survey past the site's `models`.
-  if (!HasModel(config) && !describes && !validates &&
+  if (!HasModel(config) && !own &&
       !(stages.secure && survey.task().kind() == v1::SECURE_SUM)) {
     return InvalidSurveyQuestion();
   }
@@ -251,22 +207,15 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
 
   absl::Status own_error;
   const auto compute = [&](const NoiseSharing& sharing) {
-    auto output =
-        describes ? AnswerDescribe(config, asked.describe(), options, threshold)
-
-        : validates ? AnswerValidation(config, validation, options, threshold)
-                    : AnswerQuestion(survey, options, threshold,
-                                     stages.dp.get(), sharing);
+    auto output = own ? own->answer(config, options, threshold)
+                      : AnswerQuestion(survey, options, threshold,
+                                       stages.dp.get(), sharing);
     own_error = output.status();
     return output;
   };
   if (stages.secure) stages.secure->Configure(config, ParameterSpec());
-  // Column names are not summed.
-  const bool names = validates ? validation.step() == 0
-                               : describes && asked.describe().step() ==
-                                                  v1::DescribeQuestion::NAMES;
   absl::StatusOr<TaskOutput> output =
-      stages.secure && !names
+      stages.secure && (!own || own->is_summed)
           ? stages.secure->Answer(survey.task(), {}, compute)
           : compute({});
   if (!own_error.ok() || IsOverLimit(output.status())) return output.status();

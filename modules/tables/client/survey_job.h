@@ -7,13 +7,13 @@
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
-#include "modules/statistics/description/description_counts.h"
+#include "modules/tables/survey/site_threshold.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
 
-// Sets `options.survey` and `options.count` so that they read the data that
-// `spec` names (own_data_form.h), or the run's data set in `options.site`.
+// Sets `survey`, `count` and `table` of `options` so that they read the data
+// that `spec` names (own_data_form.h), or the run's data set in `options.site`.
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 
 // Returns a summary, an answer, or a failure that the coordinator may retry.

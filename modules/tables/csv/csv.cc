@@ -15,11 +15,13 @@
 #include "common/data/csv/codes.h"
 #include "common/data/csv/csv_number.h"
 #include "common/data/encoding.h"
+#include "common/data/hooks.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/csv/csv_troubles.h"
 #include "modules/tables/csv/row_keys.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -208,19 +210,6 @@ void DoubtValues(const std::string& what,
       doubt, "; if they are one ", meaning,
       ", correct the file or read it as csv:FILE,replace=COLUMN:OLD=NEW"));
 }
-
-class NoFeatureMaker final : public FeatureMaker {
- public:
-  const std::vector<std::string>& columns() const override { return columns_; }
-  int64_t features() const override { return 0; }
-  const char* Make(size_t, absl::string_view, FieldForm,
-                   double*) const override {
-    return nullptr;
-  }
-
- private:
-  const std::vector<std::string> columns_ = {};
-};
 
 template <typename T>
 struct Parsed {
@@ -488,10 +477,6 @@ absl::StatusOr<Parsed<T>> Parse(const CsvOptions& options, RowFilter filter,
 
 }  // namespace
 
-std::shared_ptr<const FeatureMaker> NoFeatures() {
-  return std::make_shared<NoFeatureMaker>();
-}
-
 template <typename T>
 absl::StatusOr<Examples<T>> LoadCsv(const CsvOptions& options,
                                     RowFilter filter) {
@@ -526,5 +511,11 @@ template absl::StatusOr<std::pair<Examples<float>, SourceTargets>> LoadCsvWhole(
     const CsvOptions&);
 template absl::StatusOr<std::pair<Examples<double>, SourceTargets>>
 LoadCsvWhole(const CsvOptions&);
+
+void TablesModule::AddTo(DataHooks& hooks) {
+  hooks.load_targets = LoadCsvTargets;
+  hooks.load = std::tuple(&LoadCsv<float>, &LoadCsv<double>,
+                          &LoadCsvWhole<float>, &LoadCsvWhole<double>);
+}
 
 }  // namespace parley

@@ -6,13 +6,18 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
 #include "common/data/csv/syntax.h"
+#include "common/setup/own_data_form.h"
+#include "common/setup/positive_class.h"
+#include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/expressions/formula.h"
+#include "modules/tables/prepare/formula_columns.h"
 #include "modules/tables/question/column_model.h"
 #include "modules/tables/question/column_predictor.h"
 
@@ -92,7 +97,7 @@ absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv) {
   RequirePredictionOfWeights(
       HasModel(config) ? WeightsColumnOf(config) : config.describe().weights(),
       csv);
-  if (Validates(config)) {
+  if (WorkloadOf(config).selects_columns) {
     csv.required.assign(data.columns().begin(), data.columns().end());
     const std::string& outcome =
         data.outcome().empty() ? csv.target : data.outcome();
@@ -105,6 +110,66 @@ absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv) {
     csv.lenient = LeniencyOf(config);
   }
   return absl::OkStatus();
+}
+
+absl::Status PutOutcomeReferenceFirst(v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  if (data.outcome().empty() ||
+      TargetKindOf(config.model()) == TargetKind::kReal)
+    return absl::OkStatus();
+  const absl::StatusOr<Formula> formula = ParseFormula(data.formula());
+  const absl::StatusOr<Expression> outcome = CheckExpression(
+      formula.ok()
+          ? formula->outcome
+          : Syntax{.kind = Syntax::Kind::kName, .text = data.outcome()},
+      ValidDerivedColumns(data));
+  if (!outcome.ok() || outcome->reference.empty()) return absl::OkStatus();
+  std::vector<std::string> names = ClassNamesOf(config.model());
+  if (names.empty()) {
+    while (std::ssize(names) < std::max<int64_t>(config.model().classes(), 2))
+      names.push_back(absl::StrCat(names.size()));
+  }
+  std::optional<size_t> place = FindLabel(names, outcome->reference);
+  if (const auto truth = TruthOf(outcome->reference);
+      !place && truth && names == std::vector<std::string>{"0", "1"}) {
+    names = {"FALSE", "TRUE"};
+    place = *truth ? 1 : 0;
+  }
+  if (!place) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the outcome has no level \"", Printable(outcome->reference),
+        "\" to use as the reference"));
+  }
+  if (*place == 0) return absl::OkStatus();
+  std::rotate(names.begin(), names.begin() + *place,
+              names.begin() + *place + 1);
+  config.mutable_model()->mutable_class_names()->Assign(names.begin(),
+                                                        names.end());
+  return absl::OkStatus();
+}
+
+absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
+                                 const std::string& own_data) {
+  const v1::Data& data = config.data();
+  if (!config.model().has_exported() || !data.columns().empty() ||
+      !data.by_name() || data.has_train() || data.has_prepare()) {
+    return absl::OkStatus();
+  }
+  PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(own_data));
+  auto* const csv = std::get_if<CsvOptions>(&kind);
+  if (csv == nullptr) return absl::OkStatus();
+  csv->group = data.held_out_by_column();
+  PARLEY_RETURN_IF_ERROR(ApplyQuestion(config, *csv));
+  PARLEY_ASSIGN_OR_RETURN(const CsvRows in_file, CsvRows::Open(*csv));
+  csv->by_name = true;
+  PARLEY_ASSIGN_OR_RETURN(const CsvRows sorted, CsvRows::Open(*csv));
+  if (in_file.FeatureColumns() == sorted.FeatureColumns()) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "the order in which the exported model takes the CSV columns is unknown "
+      "(by default they would be sorted by name): list them in the model's "
+      "order in the run file, as data { columns: [...] }");
 }
 
 }  // namespace parley

@@ -4,6 +4,7 @@
 #define PARLEY_MODULES_TABLES_QUESTION_QUESTION_H_
 
 #include "absl/status/status.h"
+#include "common/config/run_queries.h"
 #include "modules/tables/csv/csv.h"
 #include "parley/v1/run.pb.h"
 
@@ -13,12 +14,16 @@ namespace parley {
 // InvalidArgument for an expression that the run's validation refuses.
 absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv);
 
-// Returns whether the run has an outcome, as one with a formula does, a filter
-// or a derived column.
-inline bool HasQuestion(const v1::Data& data) {
-  return !(data.outcome().empty() && data.where().empty() &&
-           data.derive().empty());
-}
+// If the outcome is relevel() of a factor without listed levels, makes its
+// reference the first class. Call it once the classes are known, and before
+// OrderClasses. Returns InvalidArgument if no class is that reference.
+absl::Status PutOutcomeReferenceFirst(v1::RunConfig& config);
+
+// An exported model takes its inputs by position, but a site's columns are
+// sorted by name unless the run lists them. Returns InvalidArgument if that
+// would reorder the CSV file that `own_data` names (own_data_form.h).
+absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
+                                 const std::string& own_data);
 
 }  // namespace parley
 

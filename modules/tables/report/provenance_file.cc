@@ -7,10 +7,12 @@
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/report/hooks.h"
 #include "common/setup/load.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/survey_provenance.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -37,6 +39,33 @@ bool HasChangedSince(const std::string& file, const std::string& other) {
          changed <= std::filesystem::file_time_type::clock::now();
 }
 
+// Completes the provenance of a run whose rounds used `counted`.
+absl::Status AddProvenance(const std::string& folder,
+                           const v1::RunConfig& config,
+                           const CountedClients& counted, ReportRun* run) {
+  if (!run->provenance) {
+    PARLEY_ASSIGN_OR_RETURN(const v1::Provenance found, ReadProvenance(folder));
+    run->provenance = ProvenanceOfSites(found, counted.sites(),
+                                        config.data().partition().parts());
+    if (counted.devices() > 0) {
+      run->provenance->clear_flow();
+      run->provenance->set_flow_unknown(
+          absl::StrCat("the model is from a sample of a fleet: the updates of ",
+                       counted.devices(), " devices"));
+    }
+  }
+  const v1::Provenance& provenance = *run->provenance;
+  if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
+    run->warnings.insert(run->warnings.begin(), std::move(warning));
+  }
+  run->warnings.insert(run->warnings.end(), provenance.warnings().begin(),
+                       provenance.warnings().end());
+  if (provenance.labels_size() == 2) {
+    run->classes = {provenance.labels(0), provenance.labels(1)};
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<v1::Provenance> ReadProvenance(const std::string& folder) {
@@ -60,6 +89,12 @@ absl::StatusOr<v1::Provenance> ReadProvenance(const std::string& folder) {
     provenance.add_warnings(warning);
   }
   return provenance;
+}
+
+void TablesModule::AddTo(ReportHooks& hooks) {
+  hooks.add_provenance = AddProvenance;
+  hooks.provenance_json = ProvenanceToJson;
+  hooks.provenance_file = ProvenanceFileText;
 }
 
 }  // namespace parley

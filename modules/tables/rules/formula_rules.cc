@@ -7,7 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/data/spelling.h"
 #include "modules/tables/expressions/formula.h"
 #include "modules/tables/prepare/formula_columns.h"

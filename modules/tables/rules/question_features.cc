@@ -7,6 +7,7 @@
 #include "common/features/descriptors/tables.h"
 #include "modules/tables/question/column_model.h"
 #include "modules/tables/rules/formula_rules.h"
+#include "modules/tables/rules/question_rules.h"
 
 namespace parley::features {
 namespace {

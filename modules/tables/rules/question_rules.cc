@@ -13,7 +13,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/data/csv/syntax.h"
 #include "common/data/spelling.h"
 #include "modules/tables/csv/csv_evaluator.h"

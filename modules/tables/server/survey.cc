@@ -1,4 +1,5 @@
-#include "server/algorithms/survey.h"
+// The survey at the coordinator: completes a run from the sites' columns.
+#include "modules/tables/survey/survey.h"
 
 #include <algorithm>
 #include <string>
@@ -18,12 +19,12 @@
 #include "modules/tables/survey/fit_gaps.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/questionnaire.h"
-#include "modules/tables/survey/survey.h"
 #include "modules/tables/survey/survey_provenance.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/hooks.h"
 #include "server/algorithms/sums/inquiry.h"
 #include "server/round/survey_machine.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -202,22 +203,17 @@ class Survey final : public Inquiry {
   int answered_ = 0;
 };
 
+std::unique_ptr<Inquiry> MakeSurvey(const v1::RunConfig& config, Outbox* out) {
+  const bool needed =
+      HasModel(config) && (!ClientsDescribe(config) || NeedsSurvey(config) ||
+                           ComparesColumns(config));
+  return needed ? std::make_unique<Survey>(config, out) : nullptr;
+}
+
 }  // namespace
 
-std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
-                                                RoundContext* context) {
-  context->requirements = RequirementsOf(config);
-  std::vector<std::unique_ptr<Inquiry>> inquiries;
-  const bool describes = ClientsDescribe(config);
-  if (describes) {
-    const auto make = Validates(config) ? MakeValidation : MakeDescription;
-    inquiries.push_back(make(config, &context->out));
-  }
-  if (HasModel(config) &&
-      (!describes || NeedsSurvey(config) || ComparesColumns(config))) {
-    inquiries.push_back(std::make_unique<Survey>(config, &context->out));
-  }
-  return MakeInquiryProgram(std::move(inquiries), config, context);
+void TablesModule::AddTo(ServerHooks& hooks) {
+  hooks.inquiries.push_back(MakeSurvey);
 }
 
 }  // namespace parley

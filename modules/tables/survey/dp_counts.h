@@ -22,13 +22,6 @@ inline int CountedColumns(const v1::SurveyQuestion& question) {
   return question.columns_size() + (question.target() ? 1 : 0);
 }
 
-struct ExactCounts {
-  Tally counts;  // In units of 1 / kCountScale.
-  // One protected unit changes all counts together by at most this norm, in
-  // whole counts. It depends only on the question.
-  double clip_norm = 1;
-};
-
 // Counts over all rows of the file, including those that are held out. A person
 // or client contributes the mean of its rows. A field's content never causes an
 // error. Returns InvalidArgument if the question is invalid or the file is not

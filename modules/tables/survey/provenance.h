@@ -10,14 +10,13 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
+#include "common/report/result_files.h"
 #include "parley/v1/fit.pb.h"
 #include "parley/v1/provenance.pb.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 
 namespace parley {
-
-inline constexpr char kProvenanceFile[] = "provenance.json";
 
 // Returns what the run file says: the data set, the outcome, the filter, the
 // derived columns, the formula and the knots.

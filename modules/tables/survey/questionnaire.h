@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/config/survey_needs.h"
 #include "common/privacy/tally.h"
 #include "modules/tables/prepare/fit.h"
 #include "parley/v1/run.pb.h"
@@ -51,12 +52,6 @@ inline absl::Status MalformedSurveySum() {
   return absl::InvalidArgumentError(
       "protocol error (a bug or a Parley version mismatch): the sum of the "
       "clients' answers to the survey is malformed");
-}
-
-inline absl::Status InvalidSurveyQuestion() {
-  return absl::InvalidArgumentError(
-      "protocol error (a bug or a Parley version mismatch): the survey's "
-      "question is malformed, or does not match the run's settings");
 }
 
 }  // namespace parley

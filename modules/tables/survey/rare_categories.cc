@@ -9,12 +9,11 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "common/base/status_macros.h"
+#include "common/config/survey_needs.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/survey/secure_survey.h"
-#include "modules/trees/rules/tree_options.h"
-#include "modules/trees/rules/trees.h"
 
 namespace parley {
 namespace {

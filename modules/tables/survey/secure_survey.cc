@@ -13,13 +13,13 @@
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
 #include "common/config/model_options.h"
+#include "common/config/survey_needs.h"
 #include "common/data/csv/codes.h"
 #include "common/measures/wide.h"
 #include "common/privacy/set_sketch.h"
 #include "common/setup/class_labels.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/prepare/column_summarizer.h"
-#include "modules/trees/rules/trees.h"
 
 namespace parley {
 namespace {

@@ -37,8 +37,6 @@ namespace {
 
 // What else stands in the message.
 constexpr size_t kEnvelope = 4096;
-// More names may not fit into a client's answer.
-constexpr int64_t kMostComparedColumns = 100'000;
 
 // Returns the one of `names` that a file's column matches, or else `column`.
 std::string SpelledAs(const std::vector<std::string>& names,
@@ -304,14 +302,6 @@ absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
 }
 
 }  // namespace
-
-bool ComparesColumns(const v1::RunConfig& config) {
-  const v1::Data& data = config.data();
-  return data.by_name() && data.columns().empty() && !data.has_train() &&
-         !data.has_prepare() && !data.test().has_text() && !data.has_images() &&
-         !config.model().has_custom() && !NeedsSurvey(config) &&
-         config.model().features() <= kMostComparedColumns;
-}
 
 int SurveyedClients(const v1::RunConfig& config) {
   return config.has_gossip() ? config.data().partition().parts()

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/config/survey_needs.h"
 #include "common/data/source.h"
 #include "modules/tables/survey/survey_result.h"
 #include "parley/v1/run.pb.h"
@@ -14,10 +15,6 @@
 
 namespace parley {
 
-// Returns whether clients use their own data in a run that knows its model size
-// but not its column names. The coordinator then surveys only the names.
-// StateFacts must have been applied to `config`.
-bool ComparesColumns(const v1::RunConfig& config);
 // Returns the number of clients that the survey waits for.
 int SurveyedClients(const v1::RunConfig& config);
 

@@ -24,6 +24,7 @@
 #include "modules/tables/prepare/formula_design.h"
 #include "modules/tables/prepare/level_order.h"
 #include "modules/tables/prepare/reference.h"
+#include "modules/tables/question/question.h"
 #include "modules/tables/survey/dp_survey.h"
 #include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/survey.h"

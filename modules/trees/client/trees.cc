@@ -1,4 +1,6 @@
 // model.trees at a site.
+#include "modules/trees/rules/trees.h"
+
 #include <algorithm>
 #include <cstdint>
 #include <memory>
@@ -9,17 +11,19 @@
 #include "absl/strings/str_cat.h"
 #include "client/sdk/row_weights.h"
 #include "client/sdk/sum_trainer.h"
+#include "client/session/hooks.h"
 #include "client/session/site.h"
 #include "client/session/site_workload.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/data/csv/syntax.h"
 #include "common/measures/model_measures.h"
 #include "modules/trees/model/grower.h"
 #include "modules/trees/model/tree_site.h"
 #include "modules/trees/rules/tree_options.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -189,10 +193,10 @@ SumSettings TreeSumSettings(const v1::RunConfig& config) {
 
 }  // namespace
 
-SiteWorkload TreesAtSite() {
-  return {.allows_settings = AllowsTreeSettings,
-          .sum_settings = TreeSumSettings,
-          .sums_by_bin = true};
+void TreesModule::AddTo(SessionHooks& hooks) {
+  hooks.workloads[kTreesSetting] = {.allows_settings = AllowsTreeSettings,
+                                    .sum_settings = TreeSumSettings,
+                                    .sums_by_bin = true};
 }
 
 }  // namespace parley

@@ -1,4 +1,6 @@
 // model.trees: the forest, its evaluation on a test set, and its export.
+#include "modules/trees/rules/trees.h"
+
 #include <cmath>
 #include <map>
 #include <memory>
@@ -17,6 +19,7 @@
 #include "modules/trees/model/objective.h"
 #include "modules/trees/model/xgboost_json.h"
 #include "modules/trees/rules/tree_options.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -114,26 +117,27 @@ absl::StatusOr<std::string> TreesToJson(const v1::RunConfig& config,
 
 }  // namespace
 
-WorkloadModel TreesModel() {
+void TreesModule::AddTo(SetupHooks& hooks) {
   using Run = WorkloadModel::Run;
-  return {.traffic = TreeTraffic,
-          .make_model = MakeTrees,
-          .make_evaluator = [](Run run, Dataset<float> test)
-              -> std::unique_ptr<CentralEvaluator> {
-            return std::make_unique<ForestEvaluator>(run, std::move(test));
+  hooks.workloads[kTreesSetting] = {
+      .traffic = TreeTraffic,
+      .make_model = MakeTrees,
+      .make_evaluator = [](Run run, Dataset<float> test)
+          -> std::unique_ptr<CentralEvaluator> {
+        return std::make_unique<ForestEvaluator>(run, std::move(test));
+      },
+      .check_parameters =
+          [](Run run, absl::Span<const float> parameters) {
+            const TreeSettings settings = TreeSettingsOf(run);
+            return Forest(settings, parameters).Check();
           },
-          .check_parameters =
-              [](Run run, absl::Span<const float> parameters) {
-                const TreeSettings settings = TreeSettingsOf(run);
-                return Forest(settings, parameters).Check();
-              },
-          .to_json = TreesToJson,
-          .feature_names =
-              [](Run run) {
-                std::vector<std::string> names = TreeFeatureNames(run);
-                MakeXgboostNames(names);
-                return names;
-              }};
+      .to_json = TreesToJson,
+      .feature_names =
+          [](Run run) {
+            std::vector<std::string> names = TreeFeatureNames(run);
+            MakeXgboostNames(names);
+            return names;
+          }};
 }
 
 }  // namespace parley

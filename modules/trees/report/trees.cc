@@ -1,4 +1,6 @@
 // model.trees: the importance of the columns.
+#include "modules/trees/rules/trees.h"
+
 #include <cstdint>
 #include <string>
 
@@ -12,6 +14,7 @@
 #include "common/setup/model_notes.h"
 #include "common/setup/start.h"
 #include "modules/trees/report/tree_summary.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -63,8 +66,9 @@ absl::Status ReadTrees(const std::string& folder, const v1::RunConfig& config,
 
 }  // namespace
 
-WorkloadReport TreesReport() {
-  return {.name = "trees", .read = ReadTrees, .shows_early = true};
+void TreesModule::AddTo(ReportHooks& hooks) {
+  hooks.workloads[kTreesSetting] = {
+      .name = "trees", .read = ReadTrees, .shows_early = true};
 }
 
 }  // namespace parley

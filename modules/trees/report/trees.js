@@ -33,7 +33,7 @@ function treesOrigin({rounds, trees_per_round: perRound, rows, sites, weights}) 
           `${named.join(", ")}${partly.length > named.length ? " and others" : ""}.`);
 }
 
-workloadViews.push(({trees}) => {
+function treesCards({trees}) {
   if (!trees) return [];
   const columns = trees.importance;
   const total = columns.reduce((sum, {gain}) => sum + Math.max(gain, 0), 0) || 1;
@@ -48,4 +48,6 @@ workloadViews.push(({trees}) => {
       ...rest.length > 0 ?
           [element("details", {}, element("summary", {textContent: `${rest.length} more`}), table(rest))] : [],
       element("p", {textContent: note, className: "quiet"}))];
-});
+}
+
+moduleViews.push((run) => byId("workload").replaceChildren(...treesCards(run)));

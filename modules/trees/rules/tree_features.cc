@@ -3,8 +3,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/workload.h"
 #include "common/features/descriptors/tables.h"
+#include "modules/trees/rules/trees.h"
 
 namespace parley::features {
 namespace {

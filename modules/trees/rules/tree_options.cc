@@ -6,7 +6,6 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "modules/statistics/description/description_counts.h"
 
 namespace parley {
 namespace {
@@ -93,12 +92,6 @@ TreeSettings TreeSettingsOf(const v1::RunConfig& config) {
 absl::Status CheckMonotoneColumns(const v1::RunConfig& config) {
   return config.model().has_features() ? MonotoneOf(config).status()
                                        : absl::OkStatus();
-}
-
-int64_t RowsToNameCategory(const v1::RunConfig& config) {
-  return RowsToName(
-      config.data().prepare().min_rows(),
-      std::max(config.cohort().min(), config.cohort().expected()));
 }
 
 std::vector<TreeFeature> TreeFeaturesOf(const v1::RunConfig& config) {

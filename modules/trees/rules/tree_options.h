@@ -21,9 +21,6 @@ TreeSettings TreeSettingsOf(const v1::RunConfig& config);
 // `decreasing` names something other than a numeric one.
 absl::Status CheckMonotoneColumns(const v1::RunConfig& config);
 
-// If the run PoolsCategories, returns the rows from which a site names one.
-int64_t RowsToNameCategory(const v1::RunConfig& config);
-
 struct TreeFeature {
   std::string column;
   std::string name;  // As the column's, or "column=category".

@@ -8,7 +8,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/complaints.h"
 #include "common/config/default_macros.h"
-#include "common/config/workloads/kinds.h"
+#include "common/config/hooks.h"
+#include "common/config/workload.h"
+#include "common/features/descriptors/tables.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -93,38 +96,45 @@ void InheritTrees(const v1::RunConfig& earlier, v1::RunConfig* config) {
   if (!earlier.data().has_prepare()) config->mutable_data()->clear_prepare();
 }
 
-}  // namespace
-
 Workload TreesWorkload() {
   using Run = const v1::RunConfig&;
-  return {.kind = WorkloadKind::kTrees,
-          .setting = "model.trees",
-          .is_selected = [](Run run) { return run.model().has_trees(); },
-          .fill_defaults = FillTreeDefaults,
-          .check = CheckTreeRules,
-          .inherit = InheritTrees,
-          // The difference of two histograms would reveal a lost site's counts.
-          .needs_same_sites =
-              [](Run run) {
-                return run.privacy().has_secure_sum() &&
-                       !run.privacy().has_dp();
-              },
-          .answers = Workload::Answers::kSums,
-          .coding = Workload::Coding::kKeepMissing,
-          .prepares_columns = true,
-          .samples_rows = false,
-          .accepts_start = false,
-          .averages = false,
-          .analysis = v1::StudyPlan::TREES};
+  return {
+      .setting = kTreesSetting,
+      .is_selected = [](Run run) { return run.model().has_trees(); },
+      .fill_defaults = FillTreeDefaults,
+      .check = CheckTreeRules,
+      .inherit = InheritTrees,
+      // The difference of two histograms would reveal a lost site's counts.
+      .needs_same_sites =
+          [](Run run) {
+            return run.privacy().has_secure_sum() && !run.privacy().has_dp();
+          },
+      .pools_categories =
+          [](Run run) {
+            return GrowsTrees(run) && run.data().has_prepare() &&
+                   run.privacy().has_secure_sum() && !run.privacy().has_dp();
+          },
+      .answers = Workload::Answers::kSums,
+      .coding = Workload::Coding::kKeepMissing,
+      .prepares_columns = true,
+      .has_local = false,
+      .samples_rows = false,
+      .accepts_start = false,
+      .averages = false,
+      .analysis = v1::StudyPlan::TREES};
 }
 
-bool PoolsCategories(const v1::RunConfig& config) {
-  return GrowsTrees(config) && config.data().has_prepare() &&
-         config.privacy().has_secure_sum() && !config.privacy().has_dp();
-}
+}  // namespace
 
 bool GrowsTrees(const v1::RunConfig& config) {
   return config.model().has_trees() && !config.evaluation().only();
+}
+
+void TreesModule::AddTo(RunHooks& hooks) {
+  hooks.workloads.push_back(TreesWorkload());
+  hooks.features.push_back([](std::vector<features::Feature>& all) {
+    InsertBefore("aggregation", features::TreeFeatures(), all);
+  });
 }
 
 }  // namespace parley

@@ -1,14 +1,21 @@
-// What the survey needs to know about model.trees.
+// What the rules and the descriptors of model.trees share.
 #ifndef PARLEY_MODULES_TREES_RULES_TREES_H_
 #define PARLEY_MODULES_TREES_RULES_TREES_H_
 
-#include "parley/v1/run.pb.h"
+#include <vector>
+
+#include "common/features/descriptors/feature.h"
 
 namespace parley {
 
-// Returns whether the survey applies data.prepare.min_rows to a category's rows
-// at all sites together, instead of at each site.
-bool PoolsCategories(const v1::RunConfig& config);
+inline constexpr char kTreesSetting[] = "model.trees";
+
+// Returns whether the run trains model.trees.
+bool GrowsTrees(const v1::RunConfig& config);
+
+namespace features {
+std::vector<Feature> TreeFeatures();
+}  // namespace features
 
 }  // namespace parley
 

@@ -1,4 +1,6 @@
 // model.trees: each round grows one tree for each output, from several sums.
+#include "modules/trees/rules/trees.h"
+
 #include <memory>
 #include <string>
 #include <utility>
@@ -11,6 +13,7 @@
 #include "modules/trees/rules/tree_options.h"
 #include "server/algorithms/hooks.h"
 #include "server/algorithms/sums/sum_program.h"
+#include "tools/modules/table.h"
 
 namespace parley {
 namespace {
@@ -95,8 +98,8 @@ class TreesProtocol final : public ModelProtocol, private SumHistory {
 
 }  // namespace
 
-std::unique_ptr<RoundProgram> MakeTreesProgram(RoundContext* context) {
-  return MakeSumProgram<TreesProtocol>(context);
+void TreesModule::AddTo(ServerHooks& hooks) {
+  hooks.programs[kTreesSetting] = MakeSumProgram<TreesProtocol>;
 }
 
 }  // namespace parley

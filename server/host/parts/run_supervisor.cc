@@ -10,8 +10,8 @@
 #include "common/config/survey_needs.h"
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
-#include "modules/tables/survey/data_warnings.h"
-#include "modules/tables/survey/survey.h"
+#include "common/setup/hooks.h"
+#include "server/algorithms/hooks.h"
 #include "server/assembly/federated_run.h"
 #include "server/assembly/survey_run.h"
 #include "server/host/run_times.h"
@@ -167,15 +167,18 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunSupervisor::MakeDriver(
     // In a queue, the earlier model may not have existed at submission.
     PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
   } else if (surveyed == nullptr) {
-    for (const std::string& warning : ReadDataWarnings(run->folder)) {
+    for (const std::string& warning :
+         HooksOf<SetupHooks>().tables.read_warnings(run->folder)) {
       LogWarning(prefix, warning);
     }
   }
   Preliminaries preliminaries = PreliminariesOf(config, fresh);
-  if (preliminaries.column_comparison && ChecksIn(config)) {
+  if (preliminaries.column_comparison &&
+      (ChecksIn(config) || HooksOf<ServerHooks>().inquiries.empty())) {
     preliminaries.column_comparison = false;
-    LogWarning(prefix,
-               "the column names of devices are not compared; if they read CSV "
+    LogWarning(prefix, "the column names of ",
+               ChecksIn(config) ? "devices" : "clients",
+               " are not compared; if they read CSV "
                "files, list the columns in data.columns");
   }
   // Reports a bad start or test set before clients come.

@@ -10,6 +10,7 @@
 #include "common/setup/layout_check.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"
+#include "modules/tables/question/question.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

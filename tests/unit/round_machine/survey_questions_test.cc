@@ -9,8 +9,8 @@
 #include "common/wire/protocol.h"
 #include "modules/tables/client/survey_job.h"
 #include "server/aggregators/masked_sum.h"
+#include "server/algorithms/programs.h"
 #include "server/algorithms/secure/secure_program.h"
-#include "server/algorithms/survey.h"
 #include "server/round/survey_machine.h"
 #include "tests/unit/config/surveyed_sites.h"
 

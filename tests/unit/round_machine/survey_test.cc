@@ -1,5 +1,4 @@
 // The survey, as its clients see it on the wire.
-#include "server/algorithms/survey.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/setup/load.h"
 #include "common/wire/protocol.h"
+#include "server/algorithms/programs.h"
 #include "server/round/survey_machine.h"
 
 namespace parley {

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <vector>
 
-#include "modules/onnx/model/exported_file.h"
+#include "common/files/file_hash.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
 

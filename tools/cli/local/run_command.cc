@@ -23,10 +23,10 @@
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
+#include "common/report/result_files.h"
+#include "common/setup/hooks.h"
 #include "common/setup/load.h"
 #include "common/setup/sources.h"
-#include "modules/statistics/description/description_counts.h"
-#include "modules/tables/survey/data_warnings.h"
 #include "server/host/run_names.h"
 #include "server/observers/best_model.h"
 #include "server/store/resumed_run.h"
@@ -226,7 +226,8 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
     absl::FPrintF(stderr, "%s\n", warning);
   }
   // The coordinator finds these too, but writes them only to its log.
-  for (const std::string& warning : TrainWarnings(config)) {
+  for (const std::string& warning :
+       HooksOf<SetupHooks>().tables.train_warnings(config)) {
     absl::FPrintF(stderr, "warning: %s\n", warning);
     options->warned.insert(warning);
   }

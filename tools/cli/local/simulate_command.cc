@@ -22,6 +22,7 @@
 #include "common/files/file_io.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/metrics_log.h"
+#include "common/report/result_files.h"
 #include "common/setup/load.h"
 #include "modules/statistics/data/describe_data.h"
 #include "modules/statistics/report/description_text.h"

@@ -21,11 +21,11 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data.h"
 #include "modules/governance/client/gate/similar_runs.h"
 #include "modules/statistics/data/describe_data.h"
-#include "modules/statistics/data/validate_data.h"
 #include "modules/statistics/description/small_cells.h"
 #include "modules/statistics/fit/fit_design.h"
 #include "modules/statistics/math/leverage.h"
@@ -201,34 +201,6 @@ absl::Status CheckOutcomeSums(const std::string& spec,
   return RevealsPerson("the sums of the outcome", "derive its logarithm");
 }
 
-// A validation sends the sums of regressions on the predictions and their
-// scores.
-absl::Status CheckPredictionSums(const v1::Validation& settings,
-                                 const SiteTable& table,
-                                 const DisclosureRules& rules,
-                                 const RowCensus& census) {
-  PARLEY_ASSIGN_OR_RETURN(const std::vector<PredictedRow> rows,
-                          PredictedRowsOf(settings, table));
-  for (const bool scores : {false, true}) {
-    ColumnSpace space(table.rows);
-    space.Add(ColumnValues(table.rows, 1));
-    space.Add(ValuesOfRows(table.rows, [&](int64_t i) {
-      return scores ? ScoreOfPrediction(settings, rows[i].prediction)
-                    : rows[i].prediction;
-    }));
-    space.Add(ValuesOfRows(table.rows, [&](int64_t i) {
-      return settings.has_horizon() && rows[i].time > settings.horizon()
-                 ? 0
-                 : rows[i].outcome;
-    }));
-    if (!space.Isolates(census.persons, rules.max_leverage)) continue;
-    return RevealsPerson(
-        "the sums of the predictions and outcomes",
-        "validate on more rows and events, truncate extreme predictions");
-  }
-  return absl::OkStatus();
-}
-
 absl::StatusOr<CheckedColumns> CheckSummaries(const std::string& spec,
                                               const v1::RunConfig& config,
                                               const DisclosureRules& rules,
@@ -236,13 +208,14 @@ absl::StatusOr<CheckedColumns> CheckSummaries(const std::string& spec,
   CheckedColumns result;
   const bool describes = ClientsDescribe(config) && rules.complete;
   const bool surveys = HasModel(config) && config.data().has_prepare();
-  if (!describes && !surveys && !Validates(config)) return result;
+  if (!describes && !surveys && !WorkloadOf(config).selects_columns)
+    return result;
   PARLEY_ASSIGN_OR_RETURN(SiteTable table, ReadOwnTable(spec, config));
   if (table.rows != std::ssize(census.persons)) return RowsChangedError();
-  if (Validates(config)) {
-    PARLEY_RETURN_IF_ERROR(CheckPredictionSums(config.describe().validation(),
-                                               table, rules, census));
-  }
+  PARLEY_ASSIGN_OR_RETURN(
+      const auto revealing,
+      FindRevealingSums(config, table, census.persons, rules.max_leverage));
+  if (revealing) return RevealsPerson(revealing->what, revealing->advice);
   if (!table.target_name.empty())
     table.columns[table.target_name] = std::move(table.target);
   const SummaryCheck check(rules, census, result);

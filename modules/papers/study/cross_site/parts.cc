@@ -13,7 +13,6 @@
 #include "common/data/spelling.h"
 #include "common/setup/build.h"
 #include "common/setup/sources.h"
-#include "modules/onnx/rules/exported_rules.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/survey/survey_result.h"

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/measured_rounds.h"
 #include "common/config/model_options.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"

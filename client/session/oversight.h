@@ -1,0 +1,81 @@
+// The one place where a site reviews a session's runs, admits each reading of
+// its data, and records what leaves. The module `governance` implements it. The
+// defaults admit everything; a build that relies on them refuses a site's file
+// with any rule that they would skip.
+#ifndef PARLEY_CLIENT_SESSION_OVERSIGHT_H_
+#define PARLEY_CLIENT_SESSION_OVERSIGHT_H_
+
+#include <memory>
+
+#include "client/session/machine/session_events.h"
+#include "client/session/session_driver.h"
+#include "common/base/executor.h"
+
+namespace parley {
+
+class RunPrivacy;
+
+// One reading of the site's data. Use it on the session's executor for work.
+class Admission {
+ public:
+  virtual ~Admission() = default;
+
+  // Returns what makes the run's trainer with `factory`, which it borrows.
+  // `options` are from OptionsForRun. An error means that the site refuses.
+  virtual absl::StatusOr<TrainerFactory> AdmitTrainer(
+      const SessionDriverOptions& /*options*/, const v1::Registered&,
+      const TrainerFactory& factory) {
+    return std::cref(factory);
+  }
+  virtual absl::StatusOr<v1::Surveyed> Answer(const v1::Survey&, RunPrivacy&) {
+    return absl::FailedPreconditionError("this build cannot answer a survey");
+  }
+  // Returns what must run on the sequence before the result is used.
+  virtual Closure Finish() {
+    return [] {};
+  }
+};
+
+// Use it on the session's sequence.
+class Oversight {
+ public:
+  class Session {
+   public:
+    virtual ~Session() = default;
+    // These give the machine an event later, now, and just before another one.
+    virtual void Post(SessionEvent event) = 0;
+    virtual void Handle(SessionEvent event) = 0;
+    virtual void Step(SessionEvent event) = 0;
+    // Runs `work` on its executor, and then its result on the sequence.
+    virtual void ReadRows(absl::AnyInvocable<Closure() &&> work) = 0;
+    virtual void FinishIfQuiet() = 0;
+  };
+
+  virtual ~Oversight() = default;
+
+  virtual void OnMessage(const v1::ServerMessage&) {}
+  virtual void OnOffer(uint64_t /*offer*/, const v1::Registered&) {}
+  // Gives the session a Reviewed event for the latest offer.
+  virtual void Review() {}
+  virtual void CancelReview() {}
+  virtual std::unique_ptr<Admission> BeginReading(const v1::Registered&) {
+    return std::make_unique<Admission>();
+  }
+
+  // If this returns false, it has replaced an answer with a failure.
+  virtual bool Record(v1::ClientMessage&, const v1::Tally* /*attached*/) {
+    return true;
+  }
+  // Records a peer's start or round. A peer must not start if this fails.
+  virtual absl::Status RecordGossip(uint64_t /*bytes*/) {
+    return absl::OkStatus();
+  }
+
+  // A session that ends calls Stop, and then TryEnd until that returns true.
+  virtual void Stop() {}
+  virtual bool TryEnd(bool /*may_return*/) { return true; }
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_SESSION_OVERSIGHT_H_

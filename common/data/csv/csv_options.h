@@ -1,0 +1,185 @@
+// Says how a table is to be read. The module `tables` reads it.
+#ifndef PARLEY_COMMON_DATA_CSV_CSV_OPTIONS_H_
+#define PARLEY_COMMON_DATA_CSV_CSV_OPTIONS_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "absl/types/span.h"
+#include "common/data/csv/csv_number.h"
+#include "common/data/csv/syntax.h"
+
+namespace parley {
+
+// What is made of columns, where they are no features as they stand. Immutable
+// and thread-safe.
+class FeatureMaker {
+ public:
+  virtual ~FeatureMaker() = default;
+  virtual const std::vector<std::string>& columns() const = 0;  // that it takes
+  virtual int64_t features() const = 0;
+  // Writes those of columns()[column] to their places in `row`. Returns what is
+  // wrong with the field, or null.
+  virtual const char* Make(size_t column, absl::string_view field,
+                           FieldForm form, double* row) const = 0;
+  // Returns whether the field is missing, or is a category that Make takes for
+  // another one.
+  virtual bool Imputes(size_t, absl::string_view, FieldForm) const {
+    return false;
+  }
+};
+
+// The model behind predict() in a derived column. Immutable and thread-safe.
+class RowModel {
+ public:
+  struct Prediction {
+    double value = 0;             // NaN if the model has none for the row.
+    const char* error = nullptr;  // What is wrong with the field `input`.
+    size_t input = 0;
+  };
+
+  virtual ~RowModel() = default;
+
+  // Takes a field for each argument of predict().
+  virtual Prediction Predict(absl::Span<const absl::string_view> fields,
+                             FieldForm form) const = 0;
+};
+
+// Makes none: for who wants to know the targets and the columns alone.
+std::shared_ptr<const FeatureMaker> NoFeatures();
+
+// How to read a file if the rows that a question selects must not decide
+// whether reading fails. A bad value in an expression is missing, a row that
+// training would refuse is incomplete, and no row need remain.
+struct CsvLeniency {
+  bool numeric_features = false;  // Whether features must be numbers.
+  bool checks_target = true;      // Whether the following two apply.
+  // The target must be one of these sorted names if there are any, or else a
+  // whole number below `classes` unless that is 0, or else any number.
+  std::vector<std::string> class_names = {};
+  int64_t classes = 0;
+};
+
+struct CsvOptions {
+  bool HasQuestion() const {
+    return !outcome_column.empty() || where || !derived.empty() ||
+           !auxiliary.empty();
+  }
+
+  std::string path;
+  std::string target;  // the column with the targets
+  // Columns that are no features.
+  std::vector<std::string> ignore = {};
+  // The column for SourceTargets::groups; empty: none.
+  std::string group = {};
+
+  // How it is written. None: as its first rows show (csv_layout.h).
+  std::optional<char> separator = {};
+  std::optional<bool> decimal_comma = {};
+  // Without a header the columns are called 1, 2, ...
+  std::optional<bool> header = {};
+  // Of dates that do not begin with the year; only a FeatureMaker and listeners
+  // take any.
+  DateOrder dates = DateOrder::kUnknown;
+  // Passes over rows that lack a value, which are refused otherwise.
+  bool skip_missing = false;
+  // Of columns: as the file names them, and as the run does. `target`, `ignore`
+  // and `group` may have either.
+  std::vector<std::pair<std::string, std::string>> renamed = {};
+  // Of values, likewise, in the column that the run calls so. A number matches
+  // however it is written.
+  struct Replaced {
+    std::string column, from, to;
+  };
+  std::vector<Replaced> replaced = {};
+  // Factors for the numbers of columns, applied unless a value is replaced.
+  std::vector<std::pair<std::string, double>> scaled = {};
+
+  // Of the set that this one goes with, where it does:
+  // The features, in this order; other columns are not read. Empty: all that
+  // are left are features, in the file's order, or in that of their names.
+  std::vector<std::string> columns = {};
+  bool by_name = false;
+  // What the targets may be: these texts, which rise and stand for 0, 1, ...;
+  // or numbers, where it is empty. None: numbers, or any text.
+  std::optional<std::vector<std::string>> labels = {};
+
+  // Null: the columns are the features. Its columns, where it has any, take the
+  // place of `columns`.
+  std::shared_ptr<const FeatureMaker> maker = {};
+  // Of rows for a model that has been trained: there need be no target, which
+  // then is 0 everywhere.
+  bool without_target = false;
+  // The column that names each row's person, or empty. It is not a feature.
+  // Examples::unit gets a hash of its values.
+  std::string unit = {};
+
+  // What the targets must be: counts are >= 0, and events 0, 1, no or yes.
+  enum class Outcome { kAny, kCount, kEvent };
+  Outcome outcome = Outcome::kAny;
+  // The column with the exposure of each count or the time of each event, or
+  // empty. Its number follows the features in each row of Examples, but is not
+  // among the features or columns of SourceTargets.
+  std::string duration = {};
+  // Whether to fill in Examples::imputed, and to warn of such rows.
+  bool marks_imputed = false;
+  // Whether to fill in SourceTargets::row_keys.
+  bool keys_rows = false;
+
+  // What numeric targets stand for. If they are the names of classes, they
+  // become text when a number cannot tell them apart, as 0420 and 420. If they
+  // are the indices of classes, that only causes a warning.
+  enum class Numerals { kQuantities, kClassIndices, kClassNames };
+  Numerals numerals = Numerals::kQuantities;
+
+  // If not empty, only these columns and `target` exist for a run.
+  std::vector<std::string> use = {};
+  // Whether `ignore` is a site's decision, so that a question cannot reach
+  // those columns either. `group` and `unit` still can.
+  bool hides_ignored = false;
+
+  // The run's question; see ApplyQuestion. Names are those after `renamed`.
+
+  // The column that replaces `target`, or empty. Unless they are listed,
+  // neither `target` nor the columns from which this one is derived are
+  // features.
+  std::string outcome_column = {};
+  // Rows for which it is not true are left out.
+  std::optional<Syntax> where = {};
+  // Each may use those before it, and replaces a column of the same name.
+  std::vector<std::pair<std::string, Syntax>> derived = {};
+  // Rows that lack a value in one of these columns are left out.
+  std::vector<std::string> required = {};
+  // Whether None and nil are categories, except in a column of numbers.
+  bool keeps_none = false;
+  // Columns whose numbers follow the features and any duration in each row of
+  // Examples. They are required, and are features only if they are listed.
+  std::vector<std::string> auxiliary = {};
+  // Features that skip_missing does not look at.
+  std::vector<std::string> may_lack = {};
+  std::optional<CsvLeniency> lenient = {};
+  // The sheet or table to read, if the file has several.
+  std::string table = {};
+  // The models of the derived columns that call predict(), by their names.
+  std::map<std::string, std::shared_ptr<const RowModel>> models = {};
+  // The value of site() in expressions, or empty if it is unknown.
+  std::string site = {};
+  // The column that identifies persons, whose rows fold() keeps together.
+  std::string person = {};
+  // An error from making these options, which reading returns.
+  absl::Status status = {};
+  // Whether to fill in Examples::stratum_labels. The last of `auxiliary` must
+  // then be derived by strata().
+  bool labels_strata = false;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_DATA_CSV_CSV_OPTIONS_H_

@@ -1,0 +1,34 @@
+// The limits that a site applies to summaries of its columns.
+#ifndef PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
+#define PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace parley {
+
+// The gate's limit for weighted sums and those of pairs of columns.
+struct LeverageLimit {
+  double most = 1;
+  std::vector<int64_t> persons = {};  // Of each row.
+};
+
+// What a site withholds, whatever the run says.
+struct SiteThreshold {
+  int64_t min_rows = 0;
+  // In a pooled description, the site leaves `min_rows` to the coordinator.
+  bool pools = false;
+  // It sends the means of its outer bins, which two descriptions can subtract.
+  bool bin_means = true;
+  std::set<std::string> dominated = {};  // Columns whose sums reveal a person.
+  std::optional<LeverageLimit> leverage = {};
+  // As `pools`, for a survey that PoolsCategories.
+  bool pools_categories = false;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
