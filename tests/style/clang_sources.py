@@ -46,10 +46,15 @@ class Unit:
         return self.flags + (["-include-pch", self.header] if self.header else [])
 
 
+def in_tests(path: pathlib.Path) -> bool:
+    """Returns whether the file is below tests or modules/*/tests."""
+    return bool(re.match("(modules/[^/]+/)?tests/", os.path.relpath(path, ROOT)))
+
+
 def read_command(command: str) -> tuple[list[str], str]:
     """Its flags for clang, and the precompiled header."""
     flags, header = [f"-I{ROOT}"], ""
-    words = shlex.split(command)
+    words = [word for word in shlex.split(command) if word != "-Xclang"]
     for word, value in zip(words, words[1:]):
         if word == "-isystem":
             flags += [word, value]

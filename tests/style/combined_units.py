@@ -10,7 +10,7 @@ from __future__ import annotations
 import pathlib
 import re
 
-from clang_sources import ROOT, Unit
+from clang_sources import ROOT, Unit, in_tests
 
 BATCH_SIZE = 16
 USES_GOOGLETEST = "-DGTEST_HAS_PTHREAD=1"  # Its CMake package adds this flag.
@@ -26,7 +26,7 @@ def split_includes(unit: Unit) -> tuple[str, list[str]]:
     for text in texts:
         for line, name in re.findall(r'^(#include [<"](.*)[>"])', text, re.MULTILINE):
             path = ROOT / name
-            if not path.is_relative_to(ROOT / "tests") or name.startswith("tests/support/"):
+            if not in_tests(path) or name.startswith("tests/support/"):
                 others.append(line)
             elif path not in seen:
                 seen.add(path)

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Checks that the sources which use protobuf's reflection, gRPC or cpp-httplib still compile with
 # conda-forge's current versions, whose interfaces differ from Debian's. It generates no code.
+# If PARLEY_LINT_BASE names a commit, it runs only if one of its inputs has changed since then.
 set -eu
 
 # CMake calls the compiler through this, in the build folder. Sources that are not selected
@@ -24,6 +25,11 @@ if [ "${1-}" = --compile ]; then
 fi
 
 cd "$(dirname "$0")/../.."
+sources=$(grep -rlE --include='*.cc' --exclude-dir=tests \
+  '#include .grpc|httplib::|[dD]escriptor\(\)|FieldDescriptor|GetTypeName' \
+  client common server tools $(find . -maxdepth 1 -name modules -printf %P))
+changed=$("${PARLEY_PYTHON-/usr/bin/python3}" tests/style/selection.py $sources)
+[ -n "$changed" ] || { echo "No input has changed, so nothing is compiled."; exit 0; }
 command -v micromamba >/dev/null || { echo "skipped: this needs micromamba"; exit 77; }
 . packaging/dependencies.sh
 use_conda build
@@ -31,8 +37,7 @@ rm -rf build/current
 # CMake has no flags for the build type Check, so nothing is optimized.
 cmake --preset portable -B build/current -DCMAKE_BUILD_TYPE=Check \
   "-DCMAKE_CXX_COMPILER_LAUNCHER=sh;$PWD/tests/style/current_libraries_test.sh;--compile" >/dev/null
-grep -rlE --include='*.cc' '#include .grpc|httplib::|[dD]escriptor\(\)|FieldDescriptor|GetTypeName' \
-  "$PWD/client" "$PWD/common" "$PWD/server" "$PWD/tools" | sort >build/current/selected
+for source in $sources; do echo "$PWD/$source"; done | sort >build/current/selected
 ninja -C build/current --quiet -k 0 parley_cli parley_client_program parley_server_program
 sort build/current/checked | diff build/current/selected -
 echo "$(wc -l <build/current/checked) sources compile."

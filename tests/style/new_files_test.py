@@ -5,7 +5,8 @@ left as they are.
     new_files_test.py clang-format|clang-tidy|clang-analyzer|flake8 BUILD_FOLDER
 
 clang-analyzer runs the slow clang-analyzer-* checks of .clang-tidy, and
-clang-tidy all the others.
+clang-tidy all the others. If PARLEY_LINT_BASE names a commit, both check only
+the files that have changed since then, and those that include them.
 
 Exit code 77, skipped, where the repository's history does not tell which files
 are new: in a source archive, or a shallow clone.
@@ -24,44 +25,11 @@ import tempfile
 
 from clang_sources import ROOT, Source, Unit, at_once, sources_of, units_of
 from combined_units import batches, combine
+from selection import TIDY_INPUTS, affected, in_history, new_files
 
 SINCE = "6d9ac993a7b401bdb2dd13b879d16cdb0ae18388"
 # Earlier versions of clang-tidy also search the system's headers, which takes most of their time.
 TOOLS = {"clang-tidy": "clang-tidy-22", "clang-analyzer": "clang-tidy"}
-
-
-def git(*words: str) -> subprocess.CompletedProcess[str]:
-    # git refuses a folder of another owner, whose settings could run programs;
-    # but we run the programs of this one anyway.
-    return subprocess.run(["git", "-c", "safe.directory=*", "-C", ROOT, *words],
-                          capture_output=True, text=True, check=False)
-
-
-def new_files() -> list[pathlib.Path]:
-    """Those that SINCE does not have, under another name either."""
-    if shutil.which("git") is None or git("cat-file", "-e", f"{SINCE}^{{commit}}").returncode:
-        print(f"skipped: there is no commit {SINCE[:7]} here to tell which files are new")
-        sys.exit(77)
-    names: list[str] = []
-    for listed in (git("diff", "--name-only", "--diff-filter=A", "--find-renames", SINCE),
-                   git("ls-files", "--others", "--exclude-standard")):
-        if listed.returncode:
-            sys.exit(listed.stderr)
-        names += listed.stdout.splitlines()
-    moved = moved_older_files()
-    return [ROOT / name for name in names if (ROOT / name).is_file() and name not in moved]
-
-
-def moved_older_files() -> set[str]:
-    """Files of SINCE that were moved whole, after they had changed too much to be recognized."""
-    older = set(git("ls-tree", "-r", "--name-only", SINCE).stdout.splitlines())
-    moves = git("log", "--reverse", "--format=", "--name-status", "--diff-filter=R",
-                "--find-renames=70%", f"{SINCE}..HEAD").stdout.splitlines()
-    moved: set[str] = set()
-    for _, source, target in (line.split("\t") for line in moves if line):
-        if source in older | moved and os.path.basename(source) == os.path.basename(target):
-            moved.add(target)
-    return moved
 
 
 def complaints(*command: str | pathlib.Path) -> str:
@@ -87,9 +55,10 @@ def header_units(known: list[Source], checked: list[Source],
             for header in headers if header not in included]
 
 
-def clang_tidy(tool: str, build: str, files: list[pathlib.Path], analyzer: bool) -> str:
+def clang_tidy(tool: str, build: str, files: list[pathlib.Path],
+               reported: list[pathlib.Path], analyzer: bool) -> str:
     """Checks each source in its unit of the build, and each header where it is included."""
-    names = "|".join(re.escape(str(f)) for f in files)
+    names = "|".join(re.escape(str(f)) for f in reported)
     checks = "-bugprone-*,-performance-*" if analyzer else "-clang-analyzer-*"
     known = sources_of(build)
     sources = [s for s in known if s.path in files]
@@ -127,12 +96,22 @@ def main() -> None:
     if tool == "clang-format" and " 14." not in subprocess.getoutput(f"{tool} --version"):
         print("skipped: the layout is that of clang-format 14, and other versions differ from it")
         sys.exit(77)
-    files = [f for f in new_files()
-             if f.suffix in ((".py",) if tool == "flake8" else (".cc", ".h"))]
+    if not in_history(SINCE):
+        print(f"skipped: there is no commit {SINCE[:7]} here to tell which files are new")
+        sys.exit(77)
+    names = [name for name in new_files(SINCE)
+             if name.endswith(".py" if tool == "flake8" else (".cc", ".h"))]
+    new = [ROOT / name for name in names]
+    files = [ROOT / name for name in affected(names, TIDY_INPUTS)] if mode in TOOLS else new
     if not files:
         said = ""
     elif mode in TOOLS:
-        said = clang_tidy(tool, build, files, analyzer=mode == "clang-analyzer")
+        analyzer = mode == "clang-analyzer"
+        said = clang_tidy(tool, build, files, new, analyzer)
+        # In a unity build, a source may depend on the includes of one that was not selected.
+        if "clang-diagnostic-error" in said and files != new:
+            print(f"Checking all files, because the selected ones do not compile:\n{said[:1000]}")
+            files, said = new, clang_tidy(tool, build, new, new, analyzer)
     elif tool == "clang-format":
         said = complaints(tool, "--dry-run", "--Werror", *files)
     else:  # faults, and the layout that the older files have

@@ -1,19 +1,21 @@
 #!/usr/bin/python3
 """clang's thread-safety analysis of all sources that lock something.
 
-    thread_safety_test.py BUILD_FOLDER
+    thread_safety_test.py BUILD_FOLDER [CLANG_BUILD_FOLDER TARGET]
 
 GCC, which the release build uses, has no such analysis. Only the front end of
-clang runs: nothing is generated.
+clang runs: nothing is generated. Sources that a clang build analyses when it
+compiles TARGET are left out.
 """
 
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 
-from clang_sources import ROOT, at_once, sources_of, units_of
+from clang_sources import at_once, in_tests, sources_of, units_of
 
 # clang 22, which CI has, can skip the libraries' function bodies. That almost halves the time,
 # but a generic lambda that only a library's template calls is then not analysed.
@@ -39,13 +41,26 @@ def analyse(unit, text):
     return done.stderr if done.returncode else ""
 
 
+def analysed_by(build, target):
+    """Returns the sources that the build compiles for the target with the analysis turned on."""
+    commands = subprocess.check_output(["ninja", "-C", build, "-t", "commands", target], text=True)
+    units = {shlex.split(command)[-1] for command in commands.splitlines()
+             if "-Werror=thread-safety" in command}
+    return {source.path for source in sources_of(build) if source.unit in units}
+
+
 def main():
     if shutil.which(CLANG) is None:
         sys.exit("clang++ is not there: apt install clang")
-    sources = [s for s in sources_of(sys.argv[1])
-               if s.path.relative_to(ROOT).parts[0] != "tests" and has_locks(s.path)]
+    sources = [s for s in sources_of(sys.argv[1]) if not in_tests(s.path) and has_locks(s.path)]
     if len(sources) < 10:
         sys.exit(f"only {len(sources)} sources with locks found: is this the build folder?")
+    if sys.argv[2:]:
+        analysed = analysed_by(*sys.argv[2:])
+        remaining = [s for s in sources if s.path not in analysed]
+        print(f"{len(sources) - len(remaining)} sources with locks are checked by {sys.argv[2]}")
+        if not (sources := remaining):
+            return
     with tempfile.TemporaryDirectory() as folder:
         units = units_of(sources, folder, CLANG, bodies=CLANG == "clang++")
         if "requires holding mutex" not in analyse(units[0], WRONG):
