@@ -8,12 +8,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <csignal>
-#include <utility>
+#include <cstdlib>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -53,59 +53,129 @@ std::vector<char*> NullTerminated(std::vector<std::string>& words) {
   return pointers;
 }
 
-// posix_spawn cannot make the child end with this process.
-absl::StatusOr<pid_t> StartChild(ChildCommand command, ChildPipe& output,
-                                 ChildPipe& errors) {
+std::vector<std::string> ChildEnvironment(const ChildOptions& options) {
+  std::vector<std::string> variables = options.variables;
   for (char** variable = environ; *variable != nullptr; ++variable) {
     const std::string text = *variable,
                       name = text.substr(0, text.find('=') + 1);
-    if (std::ranges::none_of(command.variables, [&](const auto& set) {
-          return set.starts_with(name);
-        }))
-      command.variables.push_back(text);
+    if (options.unset_prefix && name.starts_with(options.unset_prefix))
+      continue;
+    const auto sets_it = [&](const auto& set) { return set.starts_with(name); };
+    if (std::ranges::none_of(options.variables, sets_it))
+      variables.push_back(text);
   }
-  const std::vector<char*> words = NullTerminated(command.words),
-                           variables = NullTerminated(command.variables);
-  ChildPipe failure;
-  const pid_t child = output.ok && errors.ok && failure.ok ? fork() : -1;
-  int error = errno;
-  if (child == 0) {
-    setsid();
+  return variables;
+}
+
+// Returns the files to try in turn. For kLikeShell, execvpe does the search.
+std::vector<std::string> CandidateFiles(const std::string& program,
+                                        ChildOptions::Lookup lookup) {
+  if (lookup != ChildOptions::kSearchPath || program.empty() ||
+      program.find('/') != program.npos)
+    return {program};
+  const char* const path = std::getenv("PATH");
+  std::vector<std::string> files =
+      absl::StrSplit(path != nullptr ? path : "/bin:/usr/bin", ':');
+  for (std::string& file : files) file += (file.empty() ? "" : "/") + program;
+  return files;
+}
+
+// Runs in the child, which shares the parent's memory, so it must not allocate
+// or lock. Returns only on failure, with the errno value.
+[[gnu::noinline]] int ExecChild(const ChildOptions& options, pid_t parent,
+                                const sigset_t& mask,
+                                const std::vector<std::string>& files,
+                                char* const* argv, char* const* envp) {
+  if (options.dies_with_caller) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    for (int number = 1; number < NSIG; ++number) signal(number, SIG_DFL);
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, nullptr);
-    const int input = command.input >= 0
-                          ? command.input
-                          : open("/dev/null", O_RDONLY | O_CLOEXEC);
-    if (input >= 0 && dup2(input, STDIN_FILENO) >= 0 &&
-        dup2(output.ends[1], STDOUT_FILENO) >= 0 &&
-        dup2(errors.ends[1], STDERR_FILENO) >= 0 &&
-        (command.folder.empty() || chdir(command.folder.c_str()) == 0)) {
-      execvpe(words[0], words.data(), variables.data());
-    }
-    error = errno;
-    _exit(write(failure.ends[1], &error, sizeof error) < 0 ? 126 : 127);
+    if (getppid() != parent) return ESRCH;  // The parent has already died.
   }
-  for (ChildPipe* pipe : {&output, &errors, &failure}) pipe->Close(1);
-  if (child > 0) {
-    if (TEMP_FAILURE_RETRY(read(failure.ends[0], &error, sizeof error)) == 0)
-      return child;
-    waitpid(child, nullptr, 0);
+  if (options.group == ChildOptions::kNewGroup) setpgid(0, 0);
+  if (options.group == ChildOptions::kNewSession) setsid();
+  for (int number = 1; number < NSIG; ++number) {
+    if (signal(number, SIG_DFL) == SIG_IGN &&
+        options.reset != ChildOptions::kAllSignals)
+      signal(number, SIG_IGN);
   }
-  return absl::ErrnoToStatus(error, "cannot run " + command.words[0]);
+  if (options.reset == ChildOptions::kSigpipe) signal(SIGPIPE, SIG_DFL);
+  sigprocmask(SIG_SETMASK, options.mask ? options.mask : &mask, nullptr);
+  const int sources[] = {options.input, options.output, options.errors};
+  for (int fd = 0; fd < 3; ++fd) {
+    int source = sources[fd];
+    if (source == ChildOptions::kInherit) continue;
+    if (source == ChildOptions::kEmptyInput)
+      source = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    // dup2 does not clear FD_CLOEXEC if its arguments are equal.
+    if (source < 0 || dup2(source, fd) < 0 || fcntl(fd, F_SETFD, 0) < 0)
+      return errno;
+  }
+  if (options.keep_fd >= 0) fcntl(options.keep_fd, F_SETFD, 0);
+  if (!options.folder.empty() && chdir(options.folder.c_str()) != 0)
+    return errno;
+  const auto exec =
+      options.lookup == ChildOptions::kLikeShell ? execvpe : execve;
+  constexpr int kTryNext[] = {EACCES, ENOENT, ENOTDIR,
+                              ESTALE, ENODEV, ETIMEDOUT};
+  bool denied = false;
+  for (const std::string& file : files) {
+    exec(file.c_str(), argv, envp);
+    if (std::ranges::count(kTryNext, errno) == 0) return errno;
+    denied |= errno == EACCES;
+  }
+  return denied ? EACCES : errno;
 }
 
 }  // namespace
+
+// posix_spawn cannot make the child end with its parent, and fork is slow or
+// fails in a process that holds a large model, so this uses vfork.
+std::pair<pid_t, int> StartChild(std::vector<std::string> words,
+                                 const ChildOptions& options) {
+  const auto files = CandidateFiles(words[0], options.lookup);
+  auto variables = ChildEnvironment(options);
+  const auto argv = NullTerminated(words), envp = NullTerminated(variables);
+  ChildPipe failure;  // A successful exec closes it.
+  if (!failure.ok) return {0, errno};
+  // The parent's signal handlers must not run in the child.
+  sigset_t all, mask;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &mask);
+  const pid_t parent = getpid(), child = vfork();
+  if (child == 0) {
+    const int error =
+        ExecChild(options, parent, mask, files, argv.data(), envp.data());
+    _exit(write(failure.ends[1], &error, sizeof error) < 0 ? 126 : 127);
+  }
+  int error = child < 0 ? errno : 0;
+  pthread_sigmask(SIG_SETMASK, &mask, nullptr);
+  failure.Close(1);
+  if (TEMP_FAILURE_RETRY(read(failure.ends[0], &error, sizeof error)) > 0)
+    TEMP_FAILURE_RETRY(waitpid(child, nullptr, 0));
+  return {error == 0 ? child : 0, error};
+}
 
 absl::StatusOr<std::string> RunChild(const ChildCommand& command,
                                      ByteSink output) {
   const std::string& program = command.words[0];
   ChildPipe out, errors;
-  PARLEY_ASSIGN_OR_RETURN(const pid_t child, StartChild(command, out, errors));
+  if (!out.ok || !errors.ok)
+    return absl::ErrnoToStatus(errno, "cannot run " + program);
+  const auto [child, error] = StartChild(
+      command.words,
+      {.lookup = ChildOptions::kLikeShell,
+       .folder = command.folder,
+       .variables = command.variables,
+       .input = command.input >= 0 ? command.input : ChildOptions::kEmptyInput,
+       .output = out.ends[1],
+       .errors = errors.ends[1],
+       .group = ChildOptions::kNewSession,
+       .dies_with_caller = true,
+       .reset = ChildOptions::kAllSignals,
+       .mask = &ChildOptions::kEmptyMask});
+  if (error != 0) return absl::ErrnoToStatus(error, "cannot run " + program);
+  for (ChildPipe* pipe : {&out, &errors}) pipe->Close(1);
   bool succeeded = false;
-  const absl::Cleanup reap = [&] {
+  const absl::Cleanup reap = [&, child = child] {
     if (!succeeded) kill(-child, SIGKILL);
     TEMP_FAILURE_RETRY(waitpid(child, nullptr, 0));
   };

@@ -1,9 +1,11 @@
-// Runs another program to its end, without a shell.
+// Starts other programs. All child processes are created here.
 #ifndef PARLEY_COMMON_BASE_CHILD_PROCESS_H_
 #define PARLEY_COMMON_BASE_CHILD_PROCESS_H_
 
 #include <atomic>
+#include <csignal>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -13,6 +15,33 @@
 #include "absl/time/time.h"
 
 namespace parley {
+
+// By default, a child inherits everything that survives fork and exec.
+struct ChildOptions {
+  // kLikeShell searches $PATH too, and also runs scripts that lack a #! line.
+  enum Lookup { kExactPath, kSearchPath, kLikeShell };
+  enum Group { kSameGroup, kNewGroup, kNewSession };
+  enum Reset { kNoSignals, kSigpipe, kAllSignals };
+  static constexpr int kInherit = -1, kEmptyInput = -2;
+  static constexpr sigset_t kEmptyMask = {};
+
+  Lookup lookup = kExactPath;
+  std::string folder = {};
+  std::vector<std::string> variables = {};  // NAME=VALUE, over the caller's.
+  const char* unset_prefix = nullptr;       // Such variables are not inherited.
+  // These become descriptors 0, 1 and 2, in that order. The caller keeps them.
+  int input = kInherit, output = kInherit, errors = kInherit;
+  int keep_fd = -1;  // It stays open in the child despite FD_CLOEXEC.
+  Group group = kSameGroup;
+  bool dies_with_caller = false;   // SIGKILL when the calling thread ends.
+  Reset reset = kNoSignals;        // The signals that are no longer ignored.
+  const sigset_t* mask = nullptr;  // The blocked signals, if not the caller's.
+};
+
+// Starts the program words[0]. Returns {pid, 0}, and the caller must wait for
+// that process, or {0, errno} if the program cannot run. Thread-safe.
+std::pair<pid_t, int> StartChild(std::vector<std::string> words,
+                                 const ChildOptions& options);
 
 // Receives a stream of bytes in pieces. An error ends the stream.
 using ByteSink = absl::FunctionRef<absl::Status(absl::string_view)>;

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -13,9 +12,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/child_process.h"
 #include "common/base/printable.h"
-
-extern char** environ;
 
 namespace parley {
 
@@ -29,26 +27,20 @@ absl::StatusOr<std::unique_ptr<Unpacker>> Unpacker::Start(
     return absl::ErrnoToStatus(error,
                                "cannot create a pipe to decompress the file");
   }
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-  posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-  posix_spawn_file_actions_adddup2(&actions, messages, STDERR_FILENO);
-  std::string name = program, option = "-dc";
-  char* const argv[] = {name.data(), option.data(), nullptr};
-  pid_t process = 0;
-  const int wrong =
-      posix_spawnp(&process, argv[0], &actions, nullptr, argv, environ);
-  posix_spawn_file_actions_destroy(&actions);
+  const ChildOptions options = {.lookup = ChildOptions::kSearchPath,
+                                .input = input,
+                                .output = ends[1],
+                                .errors = messages};
+  const auto [process, error] = StartChild({program, "-dc"}, options);
   close(ends[1]);
-  if (wrong == 0) {
+  if (error == 0) {
     return std::unique_ptr<Unpacker>(
         new Unpacker(program, process, ends[0], messages));
   }
   close(messages);
   close(ends[0]);
   return absl::FailedPreconditionError(absl::StrCat(
-      "cannot run ", program, " to decompress the file (", std::strerror(wrong),
+      "cannot run ", program, " to decompress the file (", std::strerror(error),
       "); install it, or decompress the file on another machine"));
 }
 

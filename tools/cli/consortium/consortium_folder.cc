@@ -1,7 +1,6 @@
 #include "tools/cli/consortium/consortium_folder.h"
 
 #include <google/protobuf/text_format.h>
-#include <spawn.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/child_process.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
@@ -23,17 +23,6 @@
 
 namespace parley {
 namespace {
-
-// The result borrows its arguments.
-std::vector<char*> ArgumentsOfFellow(const std::string& path,
-                                     const std::vector<std::string>& words) {
-  std::vector<char*> arguments = {const_cast<char*>(path.c_str())};
-  for (const std::string& word : words) {
-    arguments.push_back(const_cast<char*>(word.c_str()));
-  }
-  arguments.push_back(nullptr);
-  return arguments;
-}
 
 // Returns the program's path.
 absl::StatusOr<std::string> PrepareFellow(const char* program,
@@ -147,7 +136,10 @@ absl::Status FellowFlags::Become(const char* program,
                                  const std::string& folder) const {
   PARLEY_ASSIGN_OR_RETURN(const std::string path,
                           PrepareFellow(program, folder));
-  execv(path.c_str(), ArgumentsOfFellow(path, words_).data());
+  std::vector<const char*> argv = {path.c_str()};
+  for (const std::string& word : words_) argv.push_back(word.c_str());
+  argv.push_back(nullptr);
+  execv(argv[0], const_cast<char* const*>(argv.data()));
   return FileError("start", path);
 }
 
@@ -157,11 +149,11 @@ bool FellowFlags::Run(const char* program, const std::string& folder) const {
     std::fprintf(stderr, "%s\n", std::string(path.status().message()).c_str());
     return false;
   }
-  pid_t child = 0;
+  std::vector<std::string> words = words_;
+  words.insert(words.begin(), *path);
+  const auto [child, error] = StartChild(words, {});
   int status = 0;
-  return posix_spawn(&child, path->c_str(), nullptr, nullptr,
-                     ArgumentsOfFellow(*path, words_).data(), environ) == 0 &&
-         waitpid(child, &status, 0) == child && status == 0;
+  return error == 0 && waitpid(child, &status, 0) == child && status == 0;
 }
 
 }  // namespace parley

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,30 +13,12 @@
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "common/base/child_process.h"
 
 namespace parley {
 namespace {
 
 constexpr absl::Duration kGrace = absl::Seconds(3);
-
-// Between fork and exec: nothing here takes a lock or memory. Does not return.
-[[noreturn]] void RunChild(char* const* argv, pid_t parent, int log, int null,
-                           int keep_fd, int error_fd, const sigset_t& mask) {
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
-  // The parent may have died before.
-  if (getppid() != parent) _exit(127);
-  setpgid(0, 0);
-  signal(SIGPIPE, SIG_DFL);
-  sigprocmask(SIG_SETMASK, &mask, nullptr);
-  dup2(null, STDIN_FILENO);
-  dup2(log, STDOUT_FILENO);
-  dup2(log, STDERR_FILENO);
-  if (keep_fd >= 0) fcntl(keep_fd, F_SETFD, 0);
-  execv(argv[0], argv);
-  const int error = errno;
-  [[maybe_unused]] const auto written = write(error_fd, &error, sizeof(error));
-  _exit(127);
-}
 
 absl::Status Errno(int error, const Supervisor::Child& child,
                    const std::string& path) {
@@ -70,39 +51,19 @@ Supervisor::~Supervisor() {
 }
 
 absl::StatusOr<size_t> Supervisor::Start(const Child& child) {
-  std::vector<char*> argv;
-  for (const std::string& arg : child.argv) {
-    argv.push_back(const_cast<char*>(arg.c_str()));
-  }
-  argv.push_back(nullptr);
   const int log =
       open(child.log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
   if (log < 0) return Errno(errno, child, child.log);
-  const int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-  int errors[2];  // closed by a successful exec, else says why not
-  if (null < 0 || pipe2(errors, O_CLOEXEC) != 0) {
-    const int error = errno;
-    close(log);
-    if (null >= 0) close(null);
-    return Errno(error, child, child.argv[0]);
-  }
-  const pid_t parent = getpid();
-  const pid_t pid = fork();
-  int error = pid < 0 ? errno : 0;
-  if (pid == 0) {
-    RunChild(argv.data(), parent, log, null, child.keep_fd, errors[1],
-             old_mask_);
-  }
+  const ChildOptions options = {.input = ChildOptions::kEmptyInput,
+                                .output = log,
+                                .errors = log,
+                                .keep_fd = child.keep_fd,
+                                .group = ChildOptions::kNewGroup,
+                                .dies_with_caller = true,
+                                .reset = ChildOptions::kSigpipe,
+                                .mask = &old_mask_};
+  const auto [pid, error] = StartChild(child.argv, options);
   close(log);
-  close(null);
-  close(errors[1]);
-  if (pid > 0) {
-    setpgid(pid, pid);  // the child does so too: whoever is first
-    if (read(errors[0], &error, sizeof(error)) == sizeof(error)) {
-      waitpid(pid, nullptr, 0);
-    }
-  }
-  close(errors[0]);
   if (error != 0) return Errno(error, child, child.argv[0]);
   pids_.push_back(pid);
   return pids_.size() - 1;

@@ -1,6 +1,5 @@
 #include "tools/cli/local/training_script.h"
 
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/base/child_process.h"
 #include "common/base/status_macros.h"
 #include "common/setup/load.h"
 #include "server/store/run_store.h"
@@ -34,18 +34,8 @@ std::vector<std::string> ScriptWith(const LocalRun::Options& options,
 absl::Status WriteStartWithScript(const LocalRun::Options& options,
                                   const std::string& file) {
   absl::FPrintF(stderr, "writing the script's initial model to %s\n", file);
-  std::vector<std::string> words =
-      ScriptWith(options, 0, {"PARLEY_WRITE_START=" + file});
-  std::vector<char*> argv(words.size() + 1);
-  std::ranges::transform(words, argv.begin(),
-                         [](auto& word) { return word.data(); });
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
-  pid_t script = 0;
-  const int error =
-      posix_spawn(&script, argv[0], &actions, nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
+  const auto words = ScriptWith(options, 0, {"PARLEY_WRITE_START=" + file});
+  const auto [script, error] = StartChild(words, {.output = STDERR_FILENO});
   if (error != 0) return absl::ErrnoToStatus(error, "cannot start the script");
   int status = 0;
   waitpid(script, &status, 0);

@@ -1,17 +1,18 @@
 #include "modules/papers/study/pipeline/slurm_job.h"
 
+#include <fcntl.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "common/base/shell_word.h"
+#include "common/base/child_process.h"
 #include "common/base/status_macros.h"
 
 namespace parley {
@@ -19,19 +20,22 @@ namespace {
 
 // What the command prints; Unavailable: it failed, with what it said.
 absl::StatusOr<std::string> OutputOf(const std::vector<std::string>& words) {
-  std::string command;
-  for (const std::string& word : words) {
-    absl::StrAppend(&command, ShellWord(word), " ");
-  }
-  std::FILE* const pipe = popen(absl::StrCat(command, "2>&1").c_str(), "re");
-  if (pipe == nullptr)
+  std::vector<std::string> command = {"/bin/sh", "-c", R"("$@" 2>&1)", "sh"};
+  command.insert(command.end(), words.begin(), words.end());
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0)
     return absl::ErrnoToStatus(errno, "cannot run " + words[0]);
+  const auto [shell, error] = StartChild(command, {.output = ends[1]});
+  close(ends[1]);
   std::string said;
   char part[4096];
-  while (const size_t size = std::fread(part, 1, sizeof(part), pipe)) {
+  for (ssize_t size; (size = read(ends[0], part, sizeof(part))) > 0;) {
     said.append(part, size);
   }
-  const int status = pclose(pipe);
+  close(ends[0]);
+  if (error != 0) return absl::ErrnoToStatus(error, "cannot run " + words[0]);
+  int status = -1;
+  TEMP_FAILURE_RETRY(waitpid(shell, &status, 0));
   if (status == 0) return said;
   constexpr int kNotFound = 127;
   if (WIFEXITED(status) && WEXITSTATUS(status) == kNotFound) {
