@@ -35,7 +35,8 @@ class LocalNodes:
 
     def __init__(self, project: Project, node_configs: Sequence[Mapping[str, Any]],
                  workers: int | None) -> None:
-        cores, count = len(os.sched_getaffinity(0)), len(node_configs)
+        # `parley run` counts the usable cores, within any CPU quota.
+        cores, count = int(os.environ.get("PARLEY_CORES", 1)), len(node_configs)
         workers = min(workers or cores, count)
         nodes = [(f"node-{i:0{len(str(count - 1))}}",
                   {"partition-id": i, "num-partitions": count, **node_config})

@@ -12,6 +12,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "tools/cli/local/fellow.h"
 
@@ -79,6 +80,7 @@ absl::Status MaybeRunFlowerApp(int argc, const char* const* argv) {
   PARLEY_ASSIGN_OR_RETURN(const std::string server, Fellow("parley-server"));
   setenv("PARLEY_BIN", std::filesystem::path(server).parent_path().c_str(),
          /*replace=*/0);
+  setenv("PARLEY_CORES", absl::StrCat(UsableCores()).c_str(), /*replace=*/1);
   const char* const chosen = std::getenv("PARLEY_APP_PYTHON");
   std::vector<const char*> words = {chosen != nullptr ? chosen : "python3",
                                     "-c", kStartFlowerApp};

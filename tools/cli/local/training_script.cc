@@ -6,12 +6,12 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
-#include <thread>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/child_process.h"
+#include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/setup/load.h"
 #include "server/store/run_store.h"
@@ -74,8 +74,7 @@ absl::Status PrepareTrainingScript(std::optional<int64_t>& clients,
   PARLEY_ASSIGN_OR_RETURN(const std::string client, Fellow("parley-client"));
   setenv("PARLEY_BIN", std::filesystem::path(client).parent_path().c_str(),
          /*replace=*/0);
-  const int64_t threads =
-      std::max<int64_t>(1, std::thread::hardware_concurrency() / *clients);
+  const int64_t threads = std::max<int64_t>(1, UsableCores() / *clients);
   setenv("OMP_NUM_THREADS", absl::StrCat(threads).c_str(), /*replace=*/0);
 
   const std::string& file = run.start().file();
