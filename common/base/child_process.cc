@@ -180,7 +180,7 @@ absl::StatusOr<std::string> RunChild(const ChildCommand& command,
     TEMP_FAILURE_RETRY(waitpid(child, nullptr, 0));
   };
   const absl::Time deadline = absl::Now() + command.time_limit;
-  std::string buffer(1 << 16, '\0'), said;
+  std::string buffer(1 << 16, '\0'), message;
   siginfo_t end = {};
   // The output is complete only when the child's own children have closed it.
   while (end.si_pid == 0 || (out.ends[0] >= 0 && end.si_status == 0)) {
@@ -196,17 +196,17 @@ absl::StatusOr<std::string> RunChild(const ChildCommand& command,
     if (waitid(P_PID, child, &end, WEXITED | WNOHANG | WNOWAIT) != 0)
       return absl::ErrnoToStatus(errno, "cannot wait for " + program);
     PARLEY_RETURN_IF_ERROR(output(out.Read(buffer)));
-    absl::StrAppend(&said, errors.Read(buffer).substr(
-                               0, kMaxChildErrorBytes - said.size()));
+    absl::StrAppend(&message, errors.Read(buffer).substr(
+                                  0, kMaxChildErrorBytes - message.size()));
   }
-  said = Printable(absl::StripAsciiWhitespace(said), kMaxChildErrorBytes);
+  message = Printable(absl::StripAsciiWhitespace(message), kMaxChildErrorBytes);
   succeeded = end.si_status == 0;
-  if (succeeded) return said;
+  if (succeeded) return message;
   return absl::UnknownError(
       absl::StrCat(program,
                    end.si_code == CLD_EXITED ? " exited with code "
                                              : " was ended by signal ",
-                   end.si_status, said.empty() ? "" : ": ", said));
+                   end.si_status, message.empty() ? "" : ": ", message));
 }
 
 }  // namespace parley

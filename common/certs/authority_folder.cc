@@ -27,7 +27,7 @@ constexpr char kRevocationsFile[] = "crl.pem";
 constexpr char kAdoptedFolder[] = "adopted/";
 constexpr int kSmallFolder = 200;  // In certificates.
 
-// Whatever PEM objects of one kind a text has, by PEM_read_bio_X509 and such.
+// Returns all objects that `read`, such as PEM_read_bio_X509, finds in `pem`.
 template <typename Ptr, typename Read>
 std::vector<Ptr> ReadAll(const std::string& pem, Read read) {
   std::vector<Ptr> all;
@@ -90,7 +90,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Create(
   std::filesystem::path folder(path);
   if (!folder.has_filename()) folder = folder.parent_path();  // "certs/"
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder.parent_path()));
-  // One that is there already may be for other things, too.
+  // An existing folder keeps its mode, because it may have other uses.
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) {
     return FileError("create the folder", path);
   }
@@ -152,7 +152,7 @@ absl::Status AuthorityFolder::Load() {
     return absl::InvalidArgumentError(
         absl::StrCat(Path(kAuthorityFile), ": no PEM certificate found"));
   }
-  // Not there before the first revocation, where openssl made the authority.
+  // An authority created by openssl has no list until its first revocation.
   const auto lists = ReadWhole(Path(kRevocationsFile));
   const bool is_parleys =
       X509_NAME_get_index_by_NID(X509_get_subject_name(authorities_[0].get()),
@@ -163,7 +163,7 @@ absl::Status AuthorityFolder::Load() {
       lists.value_or(""),
       [](const std::string& text) { return RevocationLists::Parse(text); });
   if (!parsed->ok()) {
-    // The next one would let in whom this one has shut out.
+    // Replacing a damaged list would readmit the members that it revoked.
     return absl::DataLossError(
         absl::StrCat(Path(kRevocationsFile),
                      lists.ok() ? " is damaged or truncated" : " is missing",
@@ -268,7 +268,7 @@ absl::Status AuthorityFolder::CheckNew(const Subject& subject) const {
   for (const char* ending : {".key", ".pem"}) {
     const std::string file = Path(subject.name + ending);
     std::error_code error;
-    // What was revoked is of no use to anybody.
+    // The files of a revoked certificate may be overwritten.
     if (before != nullptr || !std::filesystem::exists(file, error)) continue;
     return absl::AlreadyExistsError(
         absl::StrCat(file,
@@ -405,7 +405,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Reissue(
   PARLEY_RETURN_IF_ERROR(CheckSubject(subject));
   PARLEY_RETURN_IF_ERROR(CheckHostsAreFree(subject));
   const Period& period = before.period;
-  // One that its authority's end cut short says nothing about the next.
+  // A lifetime that the authority's expiry shortened is not carried over.
   const bool cut = std::any_of(authorities_.begin(), authorities_.end(),
                                [&period](const auto& one) {
                                  return PeriodOf(one.get()).end == period.end;
@@ -437,8 +437,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Make(const Subject& subject,
       const CertificatePtr made,
       Issue(signers[0], subject, key.get(),
             {issued - kBackdate, std::min(issued + lifetime, until.end)}));
-  // Sites take up a new authority one after another. Those that know an earlier
-  // one alone find the way to it here.
+  // Cross-signing lets sites that trust only an earlier authority verify it.
   std::string chain = ToPem(made.get());
   for (size_t i = 1; i < signers.size(); ++i) {
     const Period earlier = PeriodOf(signers[i].certificate.get());
@@ -450,13 +449,13 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Make(const Subject& subject,
     absl::StrAppend(&chain, ToPem(link.get()));
   }
 
-  // What another program made stands in the file alone that is replaced now.
+  // Archive other programs' certificates before their only copy is replaced.
   const IssuedCertificates::Found earlier = issued_->OfName(subject.name);
   for (const Issued* one : earlier) {
     if (one->file.starts_with("issued/")) continue;
     PARLEY_RETURN_IF_ERROR(issued_->Add(ParseCertificates(one->pem)[0].get()));
   }
-  // First of all, so that nothing is out there that cannot be revoked.
+  // Record the certificate before publishing it, so that it can be revoked.
   PARLEY_RETURN_IF_ERROR(issued_->Add(made.get()));
   if (!key_text.empty()) {
     PARLEY_RETURN_IF_ERROR(writer_->Replace(subject.name + ".key", key_text));
@@ -495,7 +494,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::RenewAuthority(
     if (PeriodOf(signer.certificate.get()).end < now_) continue;
     all.push_back(std::move(signer));
   }
-  // A key without its certificate is passed over.
+  // Readers ignore a key that has no certificate yet.
   PARLEY_RETURN_IF_ERROR(writer_->Replace(kAuthorityKeys, KeysOf(all)));
   // Revocations of names outlast an authority, because they void invitations.
   Revocations names;

@@ -29,8 +29,8 @@ inline constexpr char kAuthorityName[] = "ca";
 
 // How a renewed certificate differs from its predecessor.
 struct Renewal {
-  std::string role = {};                // empty: the same
-  std::vector<std::string> hosts = {};  // empty: the same
+  std::string role = {};                // If empty, it is unchanged.
+  std::vector<std::string> hosts = {};  // If empty, they are unchanged.
   std::optional<absl::Duration> lifetime = {};
   // With neither, Renew replaces the key only if the folder holds it.
   bool reuse_key = false;
@@ -125,9 +125,8 @@ class AuthorityFolder {
   // Records and renews a verified certificate that a restore has lost.
   absl::StatusOr<CertificateEntry> Adopt(X509* certificate);
   // Adds the entries of `others` to lists(), in memory, and returns the new
-  // ones.
-  // Only lists that this authority has signed count; InvalidArgument means
-  // none.
+  // ones. Uses only lists that this authority has signed, and returns
+  // InvalidArgument if there are none.
   absl::StatusOr<Revocations> AssumeRevocations(const RevocationLists& others);
   // Saves them. Of the certificates issued `since`, it also revokes those for a
   // revoked key or a key that enrolled uninvited, and returns their names.

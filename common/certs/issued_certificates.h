@@ -50,7 +50,7 @@ class IssuedCertificates {
     CertificateEntry entry;
     std::string file;  // Relative to the folder.
     std::string pem;
-    std::vector<std::string> hosts;  // All that a client may take it for.
+    std::vector<std::string> hosts;  // The host names that it is valid for.
     bool only_for_servers = false;   // This holds for a coordinator's.
     bool in_use = false;             // NAME.pem holds it.
   };
@@ -77,8 +77,7 @@ class IssuedCertificates {
   absl::Status CompleteIndex();
   // Stores a certificate in `issued`.
   absl::Status Add(X509* certificate);
-  // Forgets all that it has read. Call it after changing the files or the
-  // lists.
+  // Clears the cache. Call it after changing the files or the lists.
   void Reset();
 
  private:

@@ -23,7 +23,7 @@ namespace {
 
 constexpr char kReceiptsFolder[] = "/.coordinators/";
 
-// Returns the texts of those that are locked.
+// Returns the contents of the receipts that a coordinator has locked.
 absl::StatusOr<std::vector<std::string>> ReadLiveReceipts(
     const std::string& folder) {
   PARLEY_ASSIGN_OR_RETURN(const auto names, ListFolderEntries(folder));

@@ -35,8 +35,8 @@ absl::Status OpensslError(absl::string_view what) {
   return absl::InternalError(absl::StrCat("cannot create ", what, ": ", text));
 }
 
-// Grows with time, by which certificates of one name are told apart, and cannot
-// be guessed before it is signed.
+// Returns a timestamp followed by random bytes, so that serial numbers order
+// the certificates of a name and cannot be predicted.
 IntegerPtr NewNumber() {
   std::array<unsigned char, 16> bytes;
   const auto now = static_cast<uint64_t>(absl::ToUnixMicros(absl::Now()));
@@ -54,7 +54,7 @@ bool Add(X509_NAME* name, const char* field, const std::string& value) {
              static_cast<int>(value.size()), -1, 0) == 1;
 }
 
-// An extension as OpenSSL's configuration has it.
+// An extension in OpenSSL's configuration syntax.
 struct Extension {
   int nid;
   std::string value;
@@ -65,7 +65,7 @@ ExtensionPtr Make(X509V3_CTX* context, const Extension& extension) {
                                           extension.value.c_str()));
 }
 
-// `by` null: it signs itself, with `signing`.
+// Signs with `signing`. The certificate is self-signed if `by` is null.
 absl::StatusOr<CertificatePtr> Sign(
     X509* by, EVP_PKEY* signing, const X509_NAME* subject, EVP_PKEY* key,
     const Period& period, std::initializer_list<Extension> extensions) {
@@ -102,11 +102,11 @@ absl::StatusOr<CertificatePtr> SignAuthority(X509* by, EVP_PKEY* signing,
               {{NID_basic_constraints, "critical,CA:TRUE"},
                {NID_key_usage, "critical,keyCertSign,cRLSign"},
                {NID_subject_key_identifier, "hash"},
-               // OpenSSL would leave its own out.
+               // By default, OpenSSL omits this from a self-signed root.
                {NID_authority_key_identifier, "keyid:always"}});
 }
 
-// The first value of the field; empty: there is none.
+// Returns the field's first value, or an empty string if it has none.
 std::string FieldOf(const X509_NAME* name, int nid) {
   const int at = X509_NAME_get_index_by_NID(name, nid, -1);
   return at < 0
@@ -124,9 +124,8 @@ std::string WritePem(Write write, Args... args) {
 }  // namespace
 
 absl::StatusOr<KeyPtr> MakeKey() {
-  // ECDSA: as strong as RSA with 3072 bits, at about a hundredth of the time
-  // for a new key and for a signature, which each handshake has. All that
-  // speaks TLS 1.2 takes it.
+  // ECDSA P-256 is as strong as RSA-3072, and about 100 times as fast to
+  // generate keys and sign handshakes. TLS 1.2 peers support it.
   KeyPtr key(EVP_EC_gen("P-256"));
   if (key == nullptr) return OpensslError("a key");
   return key;
@@ -135,8 +134,8 @@ absl::StatusOr<KeyPtr> MakeKey() {
 absl::StatusOr<Signer> MakeAuthority(const std::string& name,
                                      const Period& period) {
   PARLEY_ASSIGN_OR_RETURN(KeyPtr key, MakeKey());
-  // Where two authorities have one name, as the old and the new one of a
-  // folder, a verifier would have to try both.
+  // A unique name saves verifiers from trying both the old and the new
+  // authority of a folder.
   std::array<unsigned char, 4> random;
   const NamePtr subject(X509_NAME_new());
   if (RAND_bytes(random.data(), random.size()) != 1 ||
@@ -163,8 +162,8 @@ absl::StatusOr<CertificatePtr> Issue(const Signer& by, const Subject& subject,
                                      EVP_PKEY* key, const Period& period) {
   const NamePtr name(X509_NAME_new());
   if (!Add(name.get(), "OU", subject.role) ||
-      // The common name ends at 64 characters, that of a client at 128. The
-      // alternative names have it anyway.
+      // A common name is limited to 64 characters, but a client's name may have
+      // 128. The alternative names always include it.
       (subject.name.size() <= 64 && !Add(name.get(), "CN", subject.name))) {
     return OpensslError("a certificate's subject name");
   }
@@ -190,14 +189,13 @@ absl::StatusOr<CrlPtr> MakeRevocationList(const Signer& by, X509_CRL* earlier,
       X509_CRL_set_issuer_name(
           list.get(), X509_get_subject_name(by.certificate.get())) == 1 &&
       X509_CRL_set1_lastUpdate(list.get(), begin.get()) == 1 &&
-      // There is no next one before somebody is revoked: this one holds as long
-      // as its authority.
+      // The list changes only on revocation, so it expires with its authority.
       X509_CRL_set1_nextUpdate(list.get(),
                                X509_get0_notAfter(by.certificate.get())) == 1;
   const auto add = [&](RevokedPtr entry) {
     good = good && entry != nullptr &&
            X509_CRL_add0_revoked(list.get(), entry.get()) == 1;
-    if (good) (void)entry.release();  // the list has it now
+    if (good) (void)entry.release();  // The list now owns it.
   };
   STACK_OF(X509_REVOKED)* const entries =
       earlier == nullptr ? nullptr : X509_CRL_get_REVOKED(earlier);

@@ -19,8 +19,8 @@ struct Role {
   const char* usage;
 };
 constexpr std::array kUsages = {
-    // In a gossip run a client is dialled by others, which know it by its name.
-    // That makes it no coordinator: it can be one under its own names alone.
+    // Gossip peers accept connections, so a client needs serverAuth. That
+    // covers only its own names, so it cannot impersonate a coordinator.
     Role{"client", "clientAuth,serverAuth"}, Role{"viewer", "clientAuth"},
     Role{"researcher", "clientAuth"},        Role{"operator", "clientAuth"},
     Role{"coordinator", "serverAuth"},
@@ -34,7 +34,7 @@ const Role* FindRole(absl::string_view name) {
 }
 
 bool IsIpAddress(const std::string& text) {
-  in6_addr bytes;  // has room for both
+  in6_addr bytes;  // Large enough for IPv4 and IPv6.
   return inet_pton(AF_INET, text.c_str(), &bytes) == 1 ||
          inet_pton(AF_INET6, text.c_str(), &bytes) == 1;
 }
@@ -52,7 +52,7 @@ bool IsHostName(absl::string_view text) {
   const std::vector<absl::string_view> labels = absl::StrSplit(text, '.');
   return text.size() <= 253 &&
          std::all_of(labels.begin(), labels.end(), IsLabel) &&
-         // Or it would be 10.0.0.256.
+         // Reject malformed IP addresses such as 10.0.0.256.
          !std::all_of(labels.back().begin(), labels.back().end(),
                       absl::ascii_isdigit);
 }

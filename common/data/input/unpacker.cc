@@ -60,14 +60,14 @@ absl::Status Unpacker::Finish() {
   process_ = 0;
   if (status != 0) {
     // An intact file may need an option, as after zstd --long=31.
-    std::string said(400, '\0');
-    said.resize(
-        std::max<ssize_t>(pread(messages_, said.data(), said.size(), 0), 0));
-    absl::RemoveExtraAsciiWhitespace(&said);
-    std::replace(said.begin(), said.end(), '\n', ' ');
+    std::string message(400, '\0');
+    message.resize(std::max<ssize_t>(
+        pread(messages_, message.data(), message.size(), 0), 0));
+    absl::RemoveExtraAsciiWhitespace(&message);
+    std::replace(message.begin(), message.end(), '\n', ' ');
     end_ = absl::DataLossError(absl::StrCat(
         "the ", program_, " program cannot decompress the file (",
-        Printable(said, 400),
+        Printable(message, 400),
         "); if the file is not truncated or corrupt, decompress it yourself"));
   }
   return end_;

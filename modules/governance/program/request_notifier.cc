@@ -85,14 +85,15 @@ absl::Status RequestNotifier::RunCommand(const v1::RunRequest& request) const {
     absl::SleepFor(absl::Milliseconds(50));
   }
   if (status == 0) return absl::OkStatus();
-  std::string said(500, '\0');
-  said.resize(std::max<ssize_t>(pread(output, said.data(), said.size(), 0), 0));
+  std::string message(500, '\0');
+  message.resize(
+      std::max<ssize_t>(pread(output, message.data(), message.size(), 0), 0));
   return absl::UnknownError(absl::StrCat(
       command_[0],
       WIFEXITED(status) ? " exited with code " : " was ended by signal ",
       WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status),
-      said.empty() ? "" : ": ",
-      Printable(absl::StripAsciiWhitespace(said), 500)));
+      message.empty() ? "" : ": ",
+      Printable(absl::StripAsciiWhitespace(message), 500)));
 }
 
 }  // namespace parley

@@ -174,7 +174,7 @@ bool LiesInFolder(const std::string& path, const std::string& folder) {
 
 absl::Status BackUp(const std::string& hub, const std::string& destination) {
   PARLEY_ASSIGN_OR_RETURN(const auto settings, ReadServeSettings(hub));
-  const FellowFlags flags(settings.server_flags());
+  const ProgramFlags flags(settings.server_flags());
   if (flags.Has("--dir") || flags.Has("--authority")) {
     return absl::FailedPreconditionError(
         "a coordinator with its own --dir or --authority cannot be backed up; "

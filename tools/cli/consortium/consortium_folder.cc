@@ -25,8 +25,8 @@ namespace parley {
 namespace {
 
 // Returns the program's path.
-absl::StatusOr<std::string> PrepareFellow(const char* program,
-                                          const std::string& folder) {
+absl::StatusOr<std::string> PrepareProgram(const char* program,
+                                           const std::string& folder) {
   std::fflush(stdout);
   if (chdir(folder.c_str()) != 0) return FileError("enter", folder);
   return Fellow(program);
@@ -109,13 +109,13 @@ std::optional<std::vector<std::string>> TakePassedFlags(
   return std::vector<std::string>(dashes + 1, end);
 }
 
-bool FellowFlags::Has(const std::string& flag) const {
+bool ProgramFlags::Has(const std::string& flag) const {
   return std::ranges::any_of(words_, [&flag](const std::string& word) {
     return word == flag || word.starts_with(flag + "=");
   });
 }
 
-std::vector<std::string> FellowFlags::ValuesOf(const std::string& flag) const {
+std::vector<std::string> ProgramFlags::ValuesOf(const std::string& flag) const {
   std::vector<std::string> values;
   for (size_t i = 0; i < words_.size(); ++i) {
     if (words_[i].starts_with(flag + "=")) {
@@ -127,15 +127,15 @@ std::vector<std::string> FellowFlags::ValuesOf(const std::string& flag) const {
   return values;
 }
 
-void FellowFlags::AddDefault(const std::string& flag,
-                             const std::string& value) {
+void ProgramFlags::AddDefault(const std::string& flag,
+                              const std::string& value) {
   if (!Has(flag)) words_.insert(words_.begin(), flag + "=" + value);
 }
 
-absl::Status FellowFlags::Become(const char* program,
-                                 const std::string& folder) const {
+absl::Status ProgramFlags::Exec(const char* program,
+                                const std::string& folder) const {
   PARLEY_ASSIGN_OR_RETURN(const std::string path,
-                          PrepareFellow(program, folder));
+                          PrepareProgram(program, folder));
   std::vector<const char*> argv = {path.c_str()};
   for (const std::string& word : words_) argv.push_back(word.c_str());
   argv.push_back(nullptr);
@@ -143,8 +143,8 @@ absl::Status FellowFlags::Become(const char* program,
   return FileError("start", path);
 }
 
-bool FellowFlags::Run(const char* program, const std::string& folder) const {
-  const absl::StatusOr<std::string> path = PrepareFellow(program, folder);
+bool ProgramFlags::Run(const char* program, const std::string& folder) const {
+  const absl::StatusOr<std::string> path = PrepareProgram(program, folder);
   if (!path.ok()) {
     std::fprintf(stderr, "%s\n", std::string(path.status().message()).c_str());
     return false;

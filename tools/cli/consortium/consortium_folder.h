@@ -64,9 +64,9 @@ std::optional<std::vector<std::string>> TakePassedFlags(
     int& argc, const char* const* argv);
 
 // The flags for parley-server or parley-client.
-class FellowFlags {
+class ProgramFlags {
  public:
-  explicit FellowFlags(
+  explicit ProgramFlags(
       const google::protobuf::RepeatedPtrField<std::string>& words)
       : words_(words.begin(), words.end()) {}
 
@@ -81,7 +81,7 @@ class FellowFlags {
 
   // Replaces this process with `program`, which runs in `folder`. It returns
   // only on failure.
-  absl::Status Become(const char* program, const std::string& folder) const;
+  absl::Status Exec(const char* program, const std::string& folder) const;
   // Runs `program` in `folder`, and returns whether it succeeded.
   bool Run(const char* program, const std::string& folder) const;
 

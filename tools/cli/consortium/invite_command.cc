@@ -34,7 +34,7 @@ absl::StatusOr<std::vector<std::string>> InvitedAddresses(
   std::vector<std::string> addresses(settings->address().begin(),
                                      settings->address().end());
   if (addresses.empty() ||
-      (!is_fleet && !FellowFlags(settings->server_flags()).Has("--standby"))) {
+      (!is_fleet && !ProgramFlags(settings->server_flags()).Has("--standby"))) {
     addresses.resize(1);
   }
   return addresses;

@@ -140,8 +140,8 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
 }
 
 // Updates `settings` from the request, and returns the client's flags.
-absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
-                                          v1::JoinSettings& settings) {
+absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
+                                           v1::JoinSettings& settings) {
   const std::string& folder = request.folder;
   const std::string before = settings.SerializeAsString();
   if (request.data == "none") {
@@ -167,7 +167,7 @@ absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string root,
                           FolderOfSiteData(settings.data(), limits));
-  FellowFlags flags(settings.client_flags());
+  ProgramFlags flags(settings.client_flags());
   if (flags.Has("--server") && !request.addresses.empty()) {
     return absl::InvalidArgumentError(
         "the --server after -- would override --address; end the command with "
@@ -212,7 +212,7 @@ absl::Status Repoint(const JoinRequest& request) {
 }
 
 absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
-                       FellowFlags flags) {
+                       ProgramFlags flags) {
   const std::string& folder = request.folder;
   const std::string again = "parley join " + ShellWord(folder);
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
@@ -223,7 +223,7 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
                                      .timeout = absl::Seconds(5)})
         .IgnoreError();
 
-    FellowFlags check = flags;
+    ProgramFlags check = flags;
     check.AddDefault("--check", "true");
     if (!check.Run("parley-client", folder)) {
       return absl::FailedPreconditionError(absl::StrCat(
@@ -238,7 +238,7 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
   }
   if (request.no_start) return absl::OkStatus();
   if (!settings.device()) flags.AddDefault("--http", "127.0.0.1:0");
-  return flags.Become("parley-client", folder);
+  return flags.Exec("parley-client", folder);
 }
 
 absl::Status CheckPerson(const std::string& folder, const Kit& kit) {
@@ -313,7 +313,7 @@ absl::Status JoinConsortium(const JoinRequest& request) {
     role = SubjectOf(chain[0].get()).role;
   }
   // Mistakes in the flags are reported before the invitation is used.
-  std::optional<FellowFlags> client;
+  std::optional<ProgramFlags> client;
   if (role == "client") {
     PARLEY_ASSIGN_OR_RETURN(client, ConfigureSite(request, settings));
   } else if (request.has_site_flags()) {

@@ -59,7 +59,7 @@ absl::Status SetUpCoordinator(const std::string& folder,
   if (!absl::IsAlreadyExists(created)) PARLEY_RETURN_IF_ERROR(created);
   // A queue that parley-server has served here keeps its guards.
   if (const auto before = ReadEndpoint(folder + kServeQueue); before.ok()) {
-    const FellowFlags given(settings.server_flags());
+    const ProgramFlags given(settings.server_flags());
     for (const auto& [flag, value] :
          {std::pair("--policy", before->policy),
           std::pair("--audit", before->audit),
@@ -73,11 +73,11 @@ absl::Status SetUpCoordinator(const std::string& folder,
                            : ReplaceFile(policy, kFirstPolicy);
 }
 
-FellowFlags ServerFlagsFor(const std::string& folder,
-                           const v1::ServeSettings& settings) {
+ProgramFlags ServerFlagsFor(const std::string& folder,
+                            const v1::ServeSettings& settings) {
   const std::string authority = folder + kServeAuthority;
   const std::string name = SplitAddress(settings.address(0)).host;
-  FellowFlags flags(settings.server_flags());
+  ProgramFlags flags(settings.server_flags());
   if (!flags.Has("--listen")) {
     for (const std::string& address : settings.listen()) {
       flags.Add("--listen", address);
@@ -115,7 +115,7 @@ absl::Status CheckFileOfFlag(const std::string& flag, const std::string& path) {
 // Mistakes in the flags are InvalidArgument.
 absl::Status CheckServerStarts(const std::string& folder,
                                const v1::ServeSettings& settings) {
-  const FellowFlags words = ServerFlagsFor(folder, settings);
+  const ProgramFlags words = ServerFlagsFor(folder, settings);
   ServerSettings server;
   Flags parser({"parley-server", "", "", ""});
   server.AddTo(&parser);
@@ -126,7 +126,7 @@ absl::Status CheckServerStarts(const std::string& folder,
         "for the flags that may follow --, see parley-server --help");
   }
   PARLEY_RETURN_IF_ERROR(server.Check());
-  const FellowFlags given(settings.server_flags());
+  const ProgramFlags given(settings.server_flags());
   for (const std::string flag : kServerFileFlags) {
     for (const std::string& value : given.ValuesOf(flag)) {
       const std::filesystem::path path = std::filesystem::path(folder) / value;
@@ -171,7 +171,7 @@ absl::Status CheckServerStarts(const std::string& folder,
 v1::ServeSettings SplitOwnSettings(const std::string& folder,
                                    const v1::ServeSettings& earlier,
                                    v1::ServeSettings& settings) {
-  const FellowFlags given(settings.server_flags());
+  const ProgramFlags given(settings.server_flags());
   v1::ServeSettings own = settings;
   const bool stands_by =
       given.Has("--standby") && IsRunning(folder + kServeQueue);
@@ -217,7 +217,7 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
     return absl::NotFoundError(absl::StrCat(
         authority, "/ca.key is missing; restore that folder from a backup"));
   }
-  const FellowFlags given(settings.server_flags());
+  const ProgramFlags given(settings.server_flags());
   v1::ServeSettings own = SplitOwnSettings(folder, earlier, settings);
   PARLEY_RETURN_IF_ERROR(CheckServerStarts(folder, own));
   PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
@@ -249,7 +249,7 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
   }
   *own.mutable_address() = settings.address();
   *own.mutable_server_flags() = settings.server_flags();
-  return ServerFlagsFor(folder, own).Become("parley-server", folder);
+  return ServerFlagsFor(folder, own).Exec("parley-server", folder);
 }
 
 }  // namespace
