@@ -82,10 +82,9 @@ std::vector<std::string> CandidateFiles(const std::string& program,
 
 // Runs in the child, which shares the parent's memory, so it must not allocate
 // or lock. Returns only on failure, with the errno value.
-[[gnu::noinline]] int ExecChild(const ChildOptions& options, pid_t parent,
-                                const sigset_t& mask,
-                                const std::vector<std::string>& files,
-                                char* const* argv, char* const* envp) {
+int ExecChild(const ChildOptions& options, pid_t parent, const sigset_t& mask,
+              const std::vector<std::string>& files, char* const* argv,
+              char* const* envp) {
   if (options.dies_with_caller) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) return ESRCH;  // The parent has already died.
@@ -125,10 +124,17 @@ std::vector<std::string> CandidateFiles(const std::string& program,
   return denied ? EACCES : errno;
 }
 
+// posix_spawn cannot make the child end with its parent, and fork is slow with
+// a large model. A separate function keeps vfork from clobbering local
+// variables.
+pid_t VforkAndRun(const absl::FunctionRef<int()>& body) {
+  const pid_t child = vfork();
+  if (child == 0) _exit(body());
+  return child;
+}
+
 }  // namespace
 
-// posix_spawn cannot make the child end with its parent, and fork is slow or
-// fails in a process that holds a large model, so this uses vfork.
 std::pair<pid_t, int> StartChild(std::vector<std::string> words,
                                  const ChildOptions& options) {
   const auto files = CandidateFiles(words[0], options.lookup);
@@ -140,12 +146,11 @@ std::pair<pid_t, int> StartChild(std::vector<std::string> words,
   sigset_t all, mask;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &mask);
-  const pid_t parent = getpid(), child = vfork();
-  if (child == 0) {
+  const pid_t child = VforkAndRun([&, parent = getpid()] {
     const int error =
         ExecChild(options, parent, mask, files, argv.data(), envp.data());
-    _exit(write(failure.ends[1], &error, sizeof error) < 0 ? 126 : 127);
-  }
+    return write(failure.ends[1], &error, sizeof error) < 0 ? 126 : 127;
+  });
   int error = child < 0 ? errno : 0;
   pthread_sigmask(SIG_SETMASK, &mask, nullptr);
   failure.Close(1);
