@@ -583,8 +583,7 @@ absl::StatusOr<std::set<std::string>> AuthorityFolder::CommitRevocations(
     const auto is_revoked = [](const Issued* other) {
       return other->entry.revoked.has_value();
     };
-    // An adopted certificate came from an invitation that this folder has never
-    // had.
+    // This folder has no record of an adopted certificate's invitation.
     const auto is_uninvited = [&](const Issued* other) {
       return was_uninvited(other->entry) &&
              !ReadWhole(Path(kAdoptedFolder + other->entry.serial)).ok();

@@ -71,8 +71,7 @@ absl::Status AuthorityWriter::AwaitLock(absl::Duration patience) {
       folder_ + " is in use by another command; try again later");
 }
 
-// Of two writers, at least one sees the other's folder before it reads
-// anything.
+// At least one of two writers sees the other's folder before its first read.
 absl::Status AuthorityWriter::EndOtherWriters() {
   const std::string writers = folder_ + "/.writers";
   own_ = writers + "/" + MakeSecret();

@@ -53,9 +53,8 @@ class AuthorityWriter {
   absl::Status GiveToOwner(int fd, mode_t mode, const std::string& path) const;
 
   const std::string folder_;
-  std::string own_;  // The private folder.
-  absl::Status
-      writable_;  // A full disk does not hinder a writer that only reads.
+  std::string own_;        // The private folder.
+  absl::Status writable_;  // A full disk fails only the writes.
   int lock_ = -1;
 };
 

@@ -130,8 +130,7 @@ IssuedCertificates::Found IssuedCertificates::All() {
 IssuedCertificates::Found IssuedCertificates::Since(absl::Time time) {
   const auto names = ListFolderEntries(folder_ + "issued");
   status_.Update(names.status());
-  // A serial number begins with its time. The margin is for corrections of the
-  // clock.
+  // Serial numbers begin with a timestamp. The margin allows for clock changes.
   const std::string first = absl::StrFormat(
       "%014X",
       absl::ToUnixMicros(std::max(time - absl::Hours(24), absl::UnixEpoch())));

@@ -25,7 +25,7 @@ absl::Status AnnounceAddresses(const AuthorityFolder& folder,
                                const std::vector<std::string>& current,
                                std::set<std::string> earlier);
 
-// Takes back the revocations in the PEM `lists` that a restore has lost, and
+// Reapplies the revocations in the PEM `lists` that a restore has lost, and
 // also revokes what those members have obtained since, and their passwords.
 // Returns a sentence about them, which is empty if none was lost, or the errors
 // of AuthorityFolder::AssumeRevocations.
@@ -35,8 +35,7 @@ absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
 struct Granted {
   v1::MemberCredentials credentials;
   std::optional<CertificateEntry> issued;  // Absent if nothing new was issued.
-  bool adopted =
-      false;  // The folder had no record of the caller's certificate.
+  bool adopted = false;  // The caller's certificate was not on record.
 };
 
 // The functions below take the folder's path, and lock it while they write.

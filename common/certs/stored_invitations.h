@@ -52,17 +52,16 @@ absl::Status WriteInvitation(const AuthorityFolder& folder,
 absl::Status CountDevice(const AuthorityFolder& folder, const std::string& name,
                          const v1::StoredInvitation& stored,
                          const std::string& device);
-// Takes back the latest count, also in `stored`, if its device has received no
+// Undoes the latest count, also in `stored`, if its device has received no
 // certificate. The folder must be open for writing.
 absl::Status ReleaseFailedPlace(const AuthorityFolder& folder,
                                 const std::string& name,
                                 v1::StoredInvitation* stored);
-// Returns them by name, and warns of those that cannot be read.
+// Returns the invitations by name, and warns of unreadable ones.
 absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
     const std::string& path);
 
-// Returns the seconds since 1970, or 0. For a fleet, revoking "NAME-*" counts
-// too.
+// Returns the Unix time, or 0. For a fleet, revoking "NAME-*" also counts.
 int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,
                          bool is_fleet);
 
