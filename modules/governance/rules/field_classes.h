@@ -1,6 +1,6 @@
 // What each field of a run file means for a site's request for approval, its
-// record, and a study's plan. tests/unit/session/field_classes.txt lists them
-// all.
+// record, and a study's plan. modules/governance/tests/field_classes.txt lists
+// them all.
 #ifndef PARLEY_MODULES_GOVERNANCE_RULES_FIELD_CLASSES_H_
 #define PARLEY_MODULES_GOVERNANCE_RULES_FIELD_CLASSES_H_
 

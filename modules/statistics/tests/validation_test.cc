@@ -1,0 +1,85 @@
+// What a validation withholds. modules/statistics/tests/validation_test.py
+// compares its values with R.
+#include <cstdint>
+#include <random>
+#include <set>
+#include <vector>
+
+#include "gtest/gtest.h"
+#include "modules/statistics/validation/validation_result.h"
+#include "modules/statistics/validation/validation_site.h"
+
+namespace parley {
+namespace {
+
+v1::Validation WithThresholds() {
+  v1::Validation settings;
+  for (const double threshold : {0.02, 0.5}) settings.add_thresholds(threshold);
+  return settings;
+}
+
+ValidationSite SiteWithRisks(int seed) {
+  std::mt19937 random(seed);
+  std::vector<PredictedRow> rows = {{0.01, 1}};
+  while (rows.size() < 150) {
+    const double risk = static_cast<double>(5 + random() % 90) / 100;
+    rows.push_back(
+        {risk, static_cast<double>(random() % 100) < 100 * risk ? 1.0 : 0.0});
+  }
+  return *ValidationSite::Create(WithThresholds(), rows);
+}
+
+TEST(Validation, NoEdgeSplitsASitesGroups) {
+  for (int seed = 0; seed < 10; ++seed) {
+    const ValidationSite site = SiteWithRisks(seed);
+    const auto below = [&site](double edge, int64_t min_rows) {
+      v1::ValidationQuestion question;
+      for (const double x : {-HUGE_VAL, edge, HUGE_VAL})
+        question.add_group_edges(x);
+      return site.Answer(question, min_rows)->groups[0].rows;
+    };
+    for (int i = 0; i < 100; ++i) {
+      const double rows = below((i + 1) / 100.0, 10) - below(i / 100.0, 10);
+      EXPECT_TRUE(rows == 0 || rows >= 10) << rows;
+    }
+    EXPECT_EQ(below(0.5, 10), below(0.5, 1));
+  }
+}
+
+TEST(Validation, ResultOfExactBinsSetsNoSmallGroupApart) {
+  for (int seed = 0; seed < 10; ++seed) {
+    const ValidationSite site = SiteWithRisks(seed);
+    Validator validator(WithThresholds(), 10);
+    while (!validator.done())
+      ASSERT_TRUE(validator.Take(*site.Answer(validator.question(), 1)).ok());
+    const Json result = ValidationResult(validator, {});
+    EXPECT_EQ(result.Find("thresholds")->items().size(), 1);
+    const std::vector<double>& groups = validator.histogram()->group_edges();
+    std::set<double> edges(groups.begin(), groups.end());
+    for (const char* curve : {"thresholds", "roc", "decision"}) {
+      for (const Json& point : result.Find(curve)->items())
+        edges.insert(*point.Find("threshold")->AsDouble());
+    }
+    ASSERT_GT(edges.size(), 10);
+    v1::ValidationQuestion question;
+    question.mutable_bin_edges()->Add(edges.begin(), edges.end());
+    const ValidationSums between = *site.Answer(question, 1);
+    for (const PredictionBin& bin : between.bins)
+      EXPECT_TRUE(bin.rows == 0 || bin.rows >= 10) << bin.rows;
+  }
+}
+
+TEST(Validation, OneOutcomeHasNoAucAndNoSlope) {
+  const auto site = ValidationSite::Create({}, {{0.2, 0}, {0.4, 0}});
+  Validator validator({}, 1);
+  while (!validator.done())
+    ASSERT_TRUE(validator.Take(*site->Answer(validator.question(), 1)).ok());
+  const v1::SiteValidation measures = validator.Measures();
+  EXPECT_EQ(FindMeasure(measures, "auc"), nullptr);
+  EXPECT_EQ(FindMeasure(measures, "slope"), nullptr);
+  EXPECT_DOUBLE_EQ(FindMeasure(measures, "brier")->estimate(), 0.1);
+}
+
+}  // namespace
+
+}  // namespace parley

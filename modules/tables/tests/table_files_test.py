@@ -1,0 +1,207 @@
+#!/usr/bin/env python3
+"""Parquet, Excel, SQLite, SPSS, Stata and SAS files in place of CSV files, beside R.
+
+usage: table_files_test.py BIN_DIR, with a Python that has the extra `tables` and openpyxl
+"""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import csv
+import datetime
+import decimal
+import io
+import json
+import os
+import pathlib
+import shutil
+import sqlite3
+import subprocess
+import sys
+import unittest
+from typing import Any
+
+import openpyxl
+import pyarrow as pa
+import pyarrow.csv
+import pyarrow.parquet
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
+from folders import TestFolder  # noqa: E402
+from query_sites import QuerySitesCase  # noqa: E402
+from r_reference import run_r  # noqa: E402
+
+BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+FORMULA, WHERE = "low ~ age + kg + race", 'seen > "2020-01-20"'
+REFERENCE = f"""
+library(haven)
+races <- c(black = 1, other = 2, white = 3)
+code <- replace(c(3, 1, 2)[MASS::birthwt$race], 30:33, NA)
+d <- with(MASS::birthwt, data.frame(low, age = replace(age, 40:44, NA), kg = lwt / 2.2046))
+d <- transform(d, race = names(races)[code], seen = as.Date("2020-01-01") + 1:189)
+write.csv(d, "a.csv", row.names = FALSE)
+write_xpt(d, "a.xpt")
+fill <- function(x, with) replace(x, is.na(x), with)
+write_sav(transform(d, race = labelled_spss(fill(code, 9), c(races, refused = 9), na_values = 9),
+                    age = labelled_spss(fill(age, 999), na_range = c(900, 999))), "a.sav")
+write_dta(transform(d, race = labelled(fill(code, tagged_na("a")),
+                                       c(races, refused = tagged_na("a")))), "a.dta")
+odd <- data.frame(kg = c(1, 5, 2), part = labelled(1:3, c(low = 1L, high = 3L)),
+                  same = labelled(1:3, c(None = 1L, x = 2L, x = 3L)), text = c("NA", "", "01"),
+                  at = as.POSIXct("2020-01-02 03:04:05", tz = "UTC"))
+write_sav(odd, "odd.sav")
+write_sav(odd[rep(1:3, 10), ], "long.sav")
+fit <- function(d) results(glm({FORMULA}, binomial, d, subset = {WHERE}, control = exact_glm))
+list(one = fit(d), three = fit(rbind(d, d, d)))
+"""
+EXPECTED: dict[str, Any] = {}
+
+
+def write_workbook(path: str, **sheets: list[list[Any]]) -> None:
+    book = openpyxl.Workbook()  # Its first sheet stays empty.
+    for name, rows in sheets.items():
+        sheet = book.create_sheet(name)
+        for row in rows:
+            sheet.append(row)
+    book.save(path)
+
+
+def parley(*words: str, fails: bool = False,
+           python: str = sys.executable) -> subprocess.CompletedProcess[str]:
+    done = subprocess.run([BIN / "parley", *words], capture_output=True, encoding="utf-8",
+                          timeout=120, env={**os.environ, "PARLEY_PYTHON": python})
+    assert (done.returncode != 0) == fails, done.stdout + done.stderr
+    return done
+
+
+def columns_of(data: str) -> dict[str, list[str]]:
+    """Returns the table as `parley predict` repeats it."""
+    rows = csv.reader(io.StringIO(parley("predict", "model", data).stdout))
+    return {name: cells for name, *cells in zip(*rows) if name not in ("kg", "prediction")}
+
+
+def setUpModule() -> None:
+    unittest.enterModuleContext(contextlib.chdir(unittest.enterModuleContext(TestFolder())))
+    EXPECTED.update(run_r(REFERENCE, "."))
+    table = pyarrow.csv.read_csv(
+        "a.csv", convert_options=pyarrow.csv.ConvertOptions(strings_can_be_null=True))
+    races = pa.array(["black", "other", "white"])
+    codes = [x and races.index(x).as_py() for x in table["race"].to_pylist()]
+    pyarrow.parquet.write_table(
+        table.set_column(3, "race", pa.DictionaryArray.from_arrays(codes, races)), "a.parquet", 50)
+    rows = [list(row.values()) for row in table.to_pylist()]
+    write_workbook("a.xlsx", births=[["Births", "export"], [], table.column_names, *rows])
+    with contextlib.closing(sqlite3.connect("a.db")) as db, db:
+        db.execute("CREATE TABLE births(low, age, kg, race, seen)")
+        db.executemany("INSERT INTO births VALUES (?, ?, ?, ?, ?)",
+                       [(*row[:4], str(row[4])) for row in rows])
+        db.execute("CREATE VIEW again AS SELECT * FROM births")
+    pathlib.Path("pyreadstat.py").write_text("raise SystemExit('imported the working folder')")
+    parley("fit", "age ~ kg", "a.csv", "--dir", "model")
+
+
+class TableFilesTest(unittest.TestCase):
+    def assert_fit(self, expected: dict[str, Any], *files: str) -> None:
+        terms = json.loads(parley("fit", FORMULA, "--family", "binomial", "--where", WHERE,
+                                  "--json", *files).stdout)["terms"]
+        self.assertEqual(len(terms), len(expected["coefficients"]))
+        for term in terms:
+            name = term["name"].split(" (vs")[0].replace(": ", "").replace("(i", "(I")
+            self.assertAlmostEqual(term["coefficient"], expected["coefficients"][name], 6)
+            self.assertAlmostEqual(term["standard_error"], expected["errors"][name], 6)
+
+    def test_each_format_gives_the_fit_of_r(self) -> None:
+        for file in ("a.csv", "a.parquet", "a.xlsx", "table:a.db,table=births", "a.sav", "a.dta",
+                     "a.xpt"):
+            with self.subTest(file):
+                self.assert_fit(EXPECTED["one"], file)
+
+    def test_sites_may_have_different_formats_or_share_a_file(self) -> None:
+        self.assert_fit(EXPECTED["three"], "a.csv", "a.parquet", "a.sav")
+        self.assert_fit(EXPECTED["three"], "a.csv", "csv:a.db,table=births", "csv:a.db,table=again")
+
+    def test_descriptions_and_run_files(self) -> None:
+        self.assertIn("white", parley("describe", "table:a.db,table=again").stdout)
+        run = parley("data", "table:a.db,table=again", "--target", "low").stdout
+        pathlib.Path("run.textproto").write_text(run)
+        parley("simulate", "run.textproto")
+
+    def test_an_event_named_no_is_pointed_out(self) -> None:
+        words = ("fit", "race ~ kg", "--family", "binomial", "table:a.sav,replace=race:black=Yes,"
+                 "replace=race:other=No,replace=race:white=No")
+        done = parley(*words)
+        self.assertIn("the event is No", done.stdout + done.stderr)
+
+    def test_labels(self) -> None:
+        self.assertEqual(columns_of("odd.sav"), {
+            "part": ["1", "2", "3"], "same": ["None", "x (2)", "x (3)"], "text": ["NA", "", "01"],
+            "at": ["2020-01-02 03:04:05"] * 3})
+        warnings = parley("fit", "kg ~ part", "long.sav").stderr
+        self.assertEqual(warnings.count("column part has labels"), 1)
+        self.assertNotIn("column same", warnings)
+
+    def test_parquet_types(self) -> None:
+        pyarrow.parquet.write_table(pa.table({
+            "kg": [1, 2], "id": [2**53 + 1, None], "single": pa.array([0.1, float("nan")], "f4"),
+            "price": [decimal.Decimal("1.50"), None], "text": ['a,"b"\n', "NA"],
+            "flag": [True, None], "stay": [datetime.timedelta(minutes=1), None],
+            "at": pa.array([0, None], pa.timestamp("ms", "Europe/Berlin")),
+            "nested": [[1], []], "binary": [b"\xff", b""]}), "odd*.parquet")
+        self.assertEqual(columns_of("odd*.parquet"), {
+            "id": ["9007199254740993", ""], "single": ["0.1", ""], "price": ["1.50", ""],
+            "text": ['a,"b"\n', "NA"], "flag": ["TRUE", ""], "stay": ["60", ""],
+            "at": ["1970-01-01 01:00:00.000+0100", ""]})
+
+    def test_sheets_and_cells(self) -> None:
+        write_workbook("odd.xlsx", notes=[["none"]], rows=[
+            ["kg", 2020, "land"], [1, 1.5, "NA"], [], [2, "#DIV/0!", None], [3, "NA", "DE"]])
+        self.assertIn("'notes', 'rows'", parley("data", "odd.xlsx", fails=True).stderr)
+        self.assertEqual(columns_of("table:odd.xlsx,table=rows"),
+                         {"2020": ["1.5", "", ""], "land": ["NA", "", "DE"]})
+
+    def test_truncated_files_give_no_rows(self) -> None:
+        for file in ("a.parquet", "a.xlsx", "a.db", "a.sav", "a.dta", "a.xpt"):
+            with self.subTest(file):
+                pathlib.Path("cut").write_bytes(pathlib.Path(file).read_bytes()[:-1001])
+                data = "table:cut,table=births" if file == "a.db" else "cut"
+                self.assertIn("cut: cannot read", parley("data", data, fails=True).stderr)
+
+    def test_a_missing_converter_is_named(self) -> None:
+        bare = pathlib.Path("bare")
+        bare.write_text(f'#!/bin/sh\nexec "{sys.executable}" -I -S "$@"\n')
+        bare.chmod(0o755)
+        for file, package in (("a.parquet", "pyarrow"), ("a.xlsx", "python-calamine"),
+                              ("a.dta", "pyreadstat")):
+            for python in ("./bare", "./absent"):
+                self.assertIn(package, parley("data", file, fails=True, python=python).stderr)
+
+
+class SitesTest(QuerySitesCase):
+    bin = BIN
+    assert_fit = TableFilesTest.assert_fit
+
+    def test_postgres_gives_the_same_fit_also_beside_files(self) -> None:
+        self.start_postgres()
+        self.psql("a", "CREATE SCHEMA a; CREATE TABLE t(low int, age int, kg float, race text, "
+                  f"seen date);\n\\copy t FROM '{os.getcwd()}/a.csv' CSV HEADER NULL 'NA'")
+        self.site("a", 'dataset { name: "t" command: ["psql", "service=a", "--csv", "-cTABLE t"] }')
+        self.assert_fit(EXPECTED["one"], self.address, "--dataset", "t")
+
+        os.environ["PARLEY_PYTHON"] = sys.executable
+        for site, file in ("b", "a.sav"), ("c", "a.dta"):
+            (self.cwd / site / "data").mkdir(parents=True)
+            shutil.copy(file, self.cwd / site / "data/t")
+        self.site("b", 'approval {} dataset { name: "t" data: "table:data/t" }')
+        self.site("c", 'dataset { name: "raw" data: "table:data/t" hidden: true } '
+                       'dataset { name: "t" sql: "SELECT * FROM raw" }')
+        self.assertRegex(self.parley(f"sites {self.address} --dataset t"),
+                         r"b, c +category +\[black \| other \| white\]")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            fit = pool.submit(self.assert_fit, EXPECTED["three"], self.address, "--dataset", "t")
+            self.approve("b", "fit-2")
+            fit.result()
+
+
+if __name__ == "__main__":
+    unittest.main()
