@@ -3,27 +3,18 @@
 # Federated runs and queues.
 parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
-parley_process_tests(reconnect)
-parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
+parley_process_tests(advice reconnect)
+
 # Gossip.
-parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat gossip_outage
+parley_process_tests(direct gossip gossip_end gossip_nat gossip_outage
   gossip_resume gossip_uplink pairwise peer_starts)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
-# Data, statistics and studies.
-parley_process_tests(expressions)
-parley_process_tests(trees unequal_sites validation)
-parley_process_tests(advice)
-parley_process_tests(compare data data_doubts decentralization newton provenance study study_paper
-  table_checks)
+
 # Security, privacy and the operation of sites.
-parley_process_tests(access approval audit certs chain datasets epsilon machines prepare
-  private_survey remembered_guards renewal roles security_page site sites)
-parley_process_tests(record)
-set(python_site integration.record.test_a_python_client)
-set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_package)
-set_property(TEST ${python_site} APPEND PROPERTY
-  ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
-parley_process_tests(consortium consortium_upkeep queries)
+parley_process_tests(access audit certs chain epsilon machines
+  remembered_guards renewal roles security_page site sites)
+
+parley_process_tests(consortium consortium_upkeep)
 # What earlier releases wrote and sent.
 parley_process_tests(conversation released released_03 released_04 released_05)
 set(task_state integration.released_05.test_python_loop_continues_from_its_task_state)
@@ -32,8 +23,7 @@ set_property(TEST ${task_state} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 # These have cases with exported models.
 parley_process_tests(final_model ONNXRUNTIME)
-parley_process_tests(check decentralization_exported exported exported_data exported_peers outbound
-  personal pictures released_02 secure_sum settings ONNXRUNTIME)
+parley_process_tests(check outbound personal pictures released_02 secure_sum settings ONNXRUNTIME)
 set(outbound integration.outbound.test_no_telemetry_and_no_other_address)
 set_property(TEST ${outbound} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${outbound} APPEND PROPERTY
@@ -43,19 +33,9 @@ set_property(TEST ${outbound} APPEND PROPERTY
 parley_process_tests(compression rogue_peer WITH ${PROJECT_SOURCE_DIR}/proto)
 parley_script_test(rogue_test WITH ${PROJECT_SOURCE_DIR}/proto PROPERTIES COST 50)
 
-# Each is one test, because importing pandas or scikit-learn takes longer than any of its cases.
-parley_script_test(describe_test)
-parley_script_test(describe_reference_test)
-parley_script_test(fit_analyses_test)
-parley_script_test(formula_test)
-parley_script_test(declared_levels_test)
-parley_script_test(site_results_test)
-parley_script_test(integration.tables FILE tables_test.py)
+# It is one test, because its imports take longer than any of its cases.
 parley_script_test(uncertainty_test)
 
-# These start R.
-parley_script_test(fit_command_test)
-parley_script_test(recipes_test WITH 8 PROPERTIES COST 60 TIMEOUT 900)
 parley_script_test(r_package_test PROPERTIES LABELS servers TIMEOUT 1200)  # Only CI installs broom.
 
 # Random combinations of features: a few seeds here, which include gossip, trees, a formula and a
@@ -70,19 +50,6 @@ add_test(NAME event_file_tensorboard_test
 set_tests_properties(event_file_tensorboard_test PROPERTIES TIMEOUT 600)
 parley_needs_pypi(event_file_tensorboard_test)
 
-add_test(NAME table_files_test
-  COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/table_files_test.py
-          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(table_files_test PROPERTIES TIMEOUT 600 LABELS servers)
-parley_needs_pypi(table_files_test)
-
-add_test(NAME xgboost_test
-  COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/xgboost_test.py
-          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600 FIXTURES_REQUIRED python_package
-  ENVIRONMENT "PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site;PARLEY_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
-parley_needs_pypi(xgboost_test)
-
 # It needs root, for network namespaces. It measures times, so it runs alone.
 parley_script_test(relay_test PROPERTIES TIMEOUT 120 RUN_SERIAL TRUE)
 
@@ -93,8 +60,8 @@ parley_script_test(secure_memory_test FILE memory_test.py WITH secure ${memory})
 parley_script_test(connection_memory_test ${memory})
 parley_script_test(gossip_memory_test ${memory})
 
-# These need nginx, HAProxy, PostgreSQL, Prometheus or Slurm.
-parley_process_tests(postgres proxy slurm SERVERS)
+# These need nginx, HAProxy or Prometheus.
+parley_process_tests(proxy SERVERS)
 set_property(TEST
   integration.check.test_http_proxy
   integration.check.test_reverse_proxies
@@ -125,7 +92,6 @@ set_tests_properties(integration.renewal.test_a_year_that_takes_two_minutes
   PROPERTIES LABELS slow TIMEOUT 1200)
 set(slow PROPERTIES LABELS slow)
 parley_script_test(many_combinations_test FILE combinations_test.py WITH 15 309 ${slow} TIMEOUT 7200)
-parley_script_test(many_recipes_test FILE recipes_test.py WITH 100 ${slow} TIMEOUT 7200)
 parley_script_test(soak_test ${slow} TIMEOUT 1800)
 # These run alone: one starts 64 processes, and the other takes 12 GiB.
 parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest ${slow} RUN_SERIAL TRUE)

@@ -1,7 +1,6 @@
 # What the house style asks of the sources.
 add_test(NAME includes COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)
-add_test(NAME workloads COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/workloads_test.py)
-set_tests_properties(includes workloads PROPERTIES LABELS style)
+set_tests_properties(includes PROPERTIES LABELS style)
 add_test(NAME lint_selection COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/selection_test.py)
 set_tests_properties(lint_selection PROPERTIES LABELS "style;quick" SKIP_RETURN_CODE 77)
 add_test(NAME thread_safety COMMAND ${PARLEY_PYTHON}

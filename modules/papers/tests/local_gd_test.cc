@@ -9,6 +9,7 @@
 #include "common/model/direction.h"
 #include "modules/papers/analysis/margin_descent.h"
 #include "tests/unit/sim/runs.h"
+#include "modules/papers/tests/svm.h"
 
 namespace parley {
 namespace {

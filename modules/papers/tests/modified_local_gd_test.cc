@@ -9,6 +9,7 @@
 #include "common/base/executor.h"
 #include "common/model/direction.h"
 #include "tests/unit/sim/runs.h"
+#include "modules/papers/tests/svm.h"
 
 namespace parley {
 namespace {

@@ -5,16 +5,5 @@ parley_test(session_test TSAN MACHINES
           session_faults_test.cc session_machine_device_test.cc session_machine_fixture.cc
           session_machine_link_test.cc session_machine_peer_test.cc session_machine_refusal_test.cc
           session_machine_test.cc site_test.cc spare_vectors_test.cc task_download_test.cc
-          threaded_session_test.cc
+          session_machine_offer_test.cc site_privacy_test.cc threaded_session_test.cc
   LIBS parley_files parley_model parley_client_session parley_client_state parley_test_support)
-parley_test(offer_test MACHINES
-  SOURCES datasets_test.cc fit_requests_test.cc offer_review_test.cc record_test.cc
-          gate_test.cc session_driver_fixture.cc session_machine_fixture.cc
-          session_machine_offer_test.cc site_privacy_test.cc
-  LIBS parley_client_session parley_client_state parley_test_support)
-
-parley_test(disclosure_test
-  SOURCES column_checks_test.cc planted_patient_test.cc study_plan_test.cc
-  LIBS parley_client_session parley_client_state parley_test_support)
-target_compile_definitions(disclosure_test PRIVATE
-  PARLEY_FIELD_CLASSES="${CMAKE_CURRENT_SOURCE_DIR}/field_classes.txt")

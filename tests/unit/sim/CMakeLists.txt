@@ -1,15 +1,9 @@
-parley_test(local_gd_test
-  SOURCES average_direction_run_test.cc degenerate_data_test.cc faulty_clients_test.cc
-          gossip_simulator_test.cc local_gd_test.cc modified_local_gd_test.cc part_trainers_test.cc
-  LIBS parley_sim parley_analysis parley_test_support
-  MORE ModifiedLocalGdTest.ComesNearerToTheMaxMarginThanTheOthers  # It has 36,000 rounds.
-  TIMEOUT 1200)
+parley_test(simulator_test
+  SOURCES faulty_clients_test.cc gossip_simulator_test.cc part_trainers_test.cc
+  LIBS parley_sim parley_test_support)
 parley_test(sim_test TSAN
   SOURCES world_test.cc
   LIBS parley_sim_world)
-parley_test(direction_gap_test
-  SOURCES direction_gap_test.cc
-  LIBS parley_sim parley_analysis parley_test_support)
 parley_test(programs_run_test MACHINES OPTIMIZED
   SOURCES absent_sites_test.cc fleet_run_test.cc overlap_test.cc programs_run_test.cc
           secure_run_test.cc
@@ -17,4 +11,4 @@ parley_test(programs_run_test MACHINES OPTIMIZED
   MORE All/AbsentSite.* Scaffold.ReachesThePooledSolutionThatFedAvgMisses
        FleetRunTest.SelectionFavoursDevicesThatAreSeldomAvailable
        FleetRunTest.AFleetThatNeverGathersEndsTheSimulation
-  LIBS parley_sim parley_analysis parley_test_support Eigen3::Eigen)
+  LIBS parley_sim parley_test_support Eigen3::Eigen)

@@ -12,8 +12,6 @@
 #include "absl/strings/str_cat.h"
 #include "common/setup/build.h"
 #include "common/setup/load.h"
-#include "modules/papers/analysis/max_margin.h"
-#include "modules/papers/analysis/signed_rows.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 
@@ -74,18 +72,6 @@ inline std::vector<Dataset<double>> PartsOf(const v1::RunConfig& config) {
   return out;
 }
 
-// The support vector machine of all clients' rows.
-inline MaxMargin SvmOf(const v1::RunConfig& config) {
-  v1::RunConfig together = config;
-  together.mutable_data()->mutable_partition()->set_parts(1);
-  together.mutable_data()->mutable_partition()->mutable_iid();
-  const auto rows = SignedRows::Create(PartsOf(together)[0]);
-  EXPECT_OK(rows);
-  auto svm = FindMaxMargin(*rows);
-  EXPECT_OK(svm);
-  EXPECT_EQ(svm->verdict, Separability::kSeparable);
-  return *std::move(svm);
-}
 
 }  // namespace parley
 

@@ -1,3 +1,3 @@
 parley_test(decentralization_test
   SOURCES answers_test.cc load_test.cc lockstep_test.cc
-  LIBS parley_study_decentralization parley_test_support)
+  LIBS parley_studies parley_test_support)

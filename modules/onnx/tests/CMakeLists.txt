@@ -4,3 +4,6 @@ parley_test(onnx_test
 target_compile_definitions(onnx_test PRIVATE
   PARLEY_EXPORTED="${PROJECT_SOURCE_DIR}/tests/exported")
 parley_needs_onnxruntime(onnx_test)
+parley_process_tests(exported exported_data exported_peers ONNXRUNTIME)
+
+parley_label_quick_tests()

@@ -1,0 +1,33 @@
+parley_test(csv_test
+  SOURCES csv_layout_test.cc csv_question_test.cc csv_test.cc sql_query_test.cc table_file_test.cc
+  LIBS parley_tables parley_test_support PkgConfig::SQLITE)
+parley_test(prepare_test
+  SOURCES prepare_test.cc quantiles_test.cc site_checks_test.cc
+  LIBS parley_prepare parley_base)
+parley_test(private_survey_test
+  SOURCES class_labels_test.cc codes_test.cc declared_order_test.cc dp_survey_test.cc
+          provenance_test.cc secure_survey_test.cc
+  LIBS parley_survey parley_test_support)
+parley_test(question_test SOURCES formula_test.cc question_test.cc survey_test.cc
+  LIBS parley_costs parley_test_support)
+target_compile_definitions(question_test PRIVATE
+  PARLEY_FORMULA_DESIGNS="${CMAKE_CURRENT_SOURCE_DIR}/formula_designs.R")
+parley_test(survey_machine_test MACHINES
+  SOURCES survey_machine_test.cc survey_questions_test.cc
+  LIBS parley_server_algorithms parley_client_session parley_test_support)
+
+parley_process_tests(data data_doubts datasets expressions prepare private_survey provenance queries
+  table_checks)
+parley_process_tests(postgres SERVERS)
+# Each is one test, because importing pandas or starting R takes longer than any of its cases.
+parley_script_test(declared_levels_test)
+parley_script_test(formula_test)
+parley_script_test(tables_test)
+
+add_test(NAME table_files_test
+  COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/table_files_test.py
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(table_files_test PROPERTIES TIMEOUT 600 LABELS servers)
+parley_needs_pypi(table_files_test)
+
+parley_label_quick_tests()

@@ -1,0 +1,88 @@
+#!/usr/bin/python3
+"""The programs without modules: they train, and refuse what needs a module by name.
+
+usage: core_test.py BIN_DIR
+"""
+
+import pathlib
+import re
+import sys
+import unittest
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TOP / "tests/support"))
+from processes import Server, rounds_of  # noqa: E402
+from site_case import LOCAL, SiteCase  # noqa: E402
+
+BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+DATA = "data { train { mixture { rows: 300 features: 4 classes: 2 } } partition { parts: 3 } }"
+RUN = f"model {{ logistic {{}} }} {DATA} {LOCAL} stop {{ rounds: 4 }}"
+# A new field of a site's file must be listed here or in the table of modules.
+ENFORCED_BY_THE_FRAMEWORK = {
+    "models", "max_parameters", "max_local_steps", "max_task_minutes", "max_update_bytes",
+    "min_rows", "secure_sum", "max_epsilon", "delta", "ledger", "max_megabits_per_second"}
+
+
+class CoreTest(SiteCase):
+    bin = BIN.parent / "core"
+
+    def test_it_trains_the_same_models(self):
+        for name, more in (("federated", ""), ("secure", "privacy { secure_sum {} }"),
+                           ("gossip", "gossip { topology { ring {} } }")):
+            self.write("run", RUN + more)
+            self.parley("run", "--dir", name, program="parley-run")
+            rounds = rounds_of(self.folder / name)
+            self.assertEqual(len(rounds), 4)
+            self.assertLess(rounds[-1]["train"]["loss"], rounds[0]["train"]["loss"])
+            if not (BIN / "parley").exists():  # The preset core has nothing to compare with.
+                continue
+            self.parley("run", "run", "--dir", "whole-" + name, program=BIN / "parley")
+            core, whole = ((self.folder / run / "model.safetensors").read_bytes()
+                           for run in (name, "whole-" + name))
+            self.assertEqual(core[-20:], whole[-20:])  # The five parameters.
+
+    def test_a_run_with_a_modules_setting_is_refused(self):
+        for field, module, text in (
+                ("model.trees", "trees", "model { trees {} }"),
+                ("model.exported", "onnx", 'model { exported { path: "a.onnx" } }'),
+                ("local.newton", "statistics", "model { logistic {} } local { newton {} }"),
+                ("describe", "statistics", "describe { validation {} }"),
+                ("data.test.csv", "tables", 'data { test { csv { path: "north.csv" } } }'),
+                ("data.derive", "tables", 'data { derive { name: "a" expression: "1" } }'),
+                ("model.features", "tables", RUN.replace(DATA, "")),
+                ("study", "governance", RUN + "study {}"),
+                ("diagnostics.direction_gap", "papers", RUN + "diagnostics { direction_gap {} }"),
+                ("model.logistic", "papers",
+                 RUN.replace("logistic {", "logistic { bias: false") + "precision: FLOAT64")):
+            with self.subTest(field):
+                self.write("run", text)
+                self.assertRegex(self.parley("run", code=2, program="parley-run"),
+                                 f"{field}.* needs the module {module}")
+
+    def test_a_site_with_a_modules_rule_does_not_start(self):
+        site = re.search(r"^message Site {(.*?)^}",
+                         (TOP / "proto/parley/v1/site.proto").read_text(), re.M | re.S)[1]
+        fields = re.findall(r"^  (?:optional |repeated )?(\w+) (\w+) = \d+;", site, re.M)
+        self.assertGreater(len(fields), 25)
+        values = {"string": '"a"', "int64": "1", "double": "1", "bool": "true",
+                  "SimilarRows": "REFUSE"}
+        for kind, field in fields:
+            if field in ENFORCED_BY_THE_FRAMEWORK:
+                continue
+            self.write("site", f"{field}: {values.get(kind, '{}')}")
+            said = self.parley("--server", self.address, "--site-file", "site", code=2,
+                               program="parley-client")
+            self.assertRegex(said, f"{field}.* needs the module")
+
+    def test_a_site_enforces_the_frameworks_rules(self):
+        self.write("site", "min_rows: 101")
+        with Server(self.bin, self.write("run", RUN), self.folder / "out") as server:
+            flags = ("--server", server.address, "--name", "a")
+            self.assertIn("min_rows", self.parley(*flags, "--site-file", "site", code=1,
+                                                  program="parley-client"))
+            self.assertIn("needs the module tables", self.parley(
+                *flags, "--data", "csv:north.csv,target=sick", code=2, program="parley-client"))
+
+
+if __name__ == "__main__":
+    unittest.main()
