@@ -50,7 +50,6 @@ function(parley_compile_together host)
   endforeach()
 endfunction()
 
-parley_compile_together(parley_files parley_topology)
 parley_compile_together(parley_privacy parley_measures parley_wire parley_bridge parley_metrics)
 parley_compile_together(parley_setup parley_config parley_features)
 parley_compile_together(parley_report parley_costs)

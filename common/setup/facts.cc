@@ -71,7 +71,8 @@ void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
   // ProbeData reports a failure, and so does MapOfOwn.
   if (!NeedsSurvey(*config)) {
     // A run that has begun keeps the order of its classes.
-    if (!data->has_by_name()) PutOutcomeReferenceFirst(*config).IgnoreError();
+    if (!data->has_by_name())
+      HooksOf<SetupHooks>().tables.put_reference_first(*config).IgnoreError();
     OrderClasses(*config->mutable_model()).IgnoreError();
   }
   // Earlier releases go on with runs that do not say it, and go by numbers, as

@@ -89,7 +89,9 @@ struct SetupHooks {
     // As ProbeData, for a run that has data.prepare. Returns nullopt unless it
     // fits that now.
     Hook<absl::StatusOr<std::optional<DataFacts>>(Run)> fit_preparation;
-    // These order the classes as the source and as the formula declare them.
+    // These order the classes as R does, and as the source and the formula
+    // declare them.
+    Hook<void(Texts& classes)> sort_as_factor;
     Hook<absl::Status(Run, const DataSource&, Texts& classes)> sort_classes;
     Hook<absl::Status(v1::RunConfig&)> put_reference_first;
     // These return the warnings about data.train, and those in a run's folder.

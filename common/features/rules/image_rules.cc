@@ -20,11 +20,6 @@ int64_t ValuesOf(const ImageShape& shape) {
   return shape.channels * shape.height * shape.width;
 }
 
-std::string DescribeShape(const ImageShape& shape) {
-  return absl::StrCat(shape.channels, " × ", shape.height, " × ", shape.width,
-                      " (channels, height, width)");
-}
-
 void CheckImageTransform(const v1::Images& images, Complaints& complaints) {
   const ImageTransform transform = TransformOf(images);
   const int64_t channels = transform.shape.channels;
@@ -200,6 +195,11 @@ absl::StatusOr<TargetMap> MapOfSubfolders(const v1::Model& model,
 bool HasImageSize(const v1::Images& images) {
   return std::min(images.height(), images.width()) > 0 &&
          std::max(images.height(), images.width()) <= kMaxInputSide;
+}
+
+std::string DescribeShape(const ImageShape& shape) {
+  return absl::StrCat(shape.channels, " × ", shape.height, " × ", shape.width,
+                      " (channels, height, width)");
 }
 
 }  // namespace parley

@@ -37,6 +37,8 @@ absl::StatusOr<TargetMap> MapOfSubfolders(const v1::Model& model,
 // Returns false if the height or width is missing or out of range.
 bool HasImageSize(const v1::Images& images);
 
+std::string DescribeShape(const ImageShape& shape);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_FEATURES_RULES_IMAGE_RULES_H_

@@ -70,10 +70,6 @@ inline bool IsPooled(const DescriptionOptions& options,
   return options.secure && question.revision() > 0;
 }
 
-// A column with more categories at a site may hold identifiers or free text, so
-// RowsToName does not apply to it.
-inline constexpr size_t kMostHarmlessLevels = 20;
-
 // Returns the index of a column, or that of the target if there is none.
 int IndexOfColumn(const v1::DescribeQuestion& question, absl::string_view name);
 

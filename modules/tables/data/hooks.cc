@@ -15,6 +15,7 @@
 #include "modules/tables/csv/csv_layout.h"
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/prepare/formula_design.h"
+#include "modules/tables/prepare/level_order.h"
 #include "modules/tables/prepare/preparer.h"
 #include "modules/tables/question/auxiliary_columns.h"
 #include "modules/tables/question/lacking_variables.h"
@@ -116,6 +117,9 @@ void TablesModule::AddTo(SetupHooks& hooks) {
   hooks.tables.make_features = MakePreparedFeatures;
   hooks.tables.apply_question = ApplyWholeQuestion;
   hooks.tables.fit_preparation = FitPreparation;
+  hooks.tables.sort_as_factor = [](std::vector<std::string>& classes) {
+    SortLevels(classes);
+  };
   hooks.tables.sort_classes = SortClassesAsDeclared;
   hooks.tables.put_reference_first = PutOutcomeReferenceFirst;
   hooks.tables.train_warnings = TrainWarnings;

@@ -2,6 +2,7 @@
 #ifndef PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
 #define PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -9,6 +10,10 @@
 #include <vector>
 
 namespace parley {
+
+// A column with more categories at a site may hold identifiers or free text, so
+// RowsToName does not apply to it.
+inline constexpr size_t kMostHarmlessLevels = 20;
 
 // The gate's limit for weighted sums and those of pairs of columns.
 struct LeverageLimit {
