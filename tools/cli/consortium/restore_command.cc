@@ -63,7 +63,7 @@ absl::StatusOr<absl::Time> CopyVerified(const std::string& backup,
     PARLEY_ASSIGN_OR_RETURN(const auto source, FileReader::Open(path));
     struct stat info = {};
     if (stat(path.c_str(), &info) != 0) return FileError("read", path);
-    PARLEY_ASSIGN_OR_RETURN(const std::string checksum,
+    PARLEY_ASSIGN_OR_RETURN(const std::string& checksum,
                             copy.Add(file, *source, info));
     if (checksum != expected) {
       return absl::DataLossError(path +
