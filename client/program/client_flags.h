@@ -26,7 +26,7 @@ struct ClientSettings {
   RendezvousPeerOptions peer;
   GossipFlags gossip;
   DialOptions dial;
-  std::string own_data;   // empty: a part of the run's, or none
+  std::string own_data;   // If empty, any data is a part of the run's.
   std::string state;      // --state
   std::string site_file;  // --site
   std::string http;       // --http

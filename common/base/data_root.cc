@@ -24,7 +24,7 @@ std::string DescriptorPath(int fd) {
   return absl::StrCat("/proc/self/fd/", fd);
 }
 
-// Where the open file lies, as the kernel has it. Empty: it does not say.
+// Returns the kernel's path for the open file, or an empty path if it has none.
 fs::path PlaceOf(int fd) {
   std::error_code error;
   return fs::read_symlink(DescriptorPath(fd), error);

@@ -26,7 +26,7 @@ constexpr size_t kMostCores = 1 << 16;  // that a mask is asked for
 // Where the files of a group lie, and of those above it.
 struct Group {
   std::string mount;
-  std::string path;  // below it; empty: the mount itself
+  std::string path;  // Relative to `mount`, or empty for the mount itself.
 };
 
 std::vector<std::string> ReadLines(const std::string& path) {
@@ -36,8 +36,8 @@ std::vector<std::string> ReadLines(const std::string& path) {
   return lines;
 }
 
-// The number that is the file's word at `position`. None: it is not there, or
-// is another word, such as "max".
+// Parses the file's word at `position`. Returns nullopt if it is missing or is
+// not a number, such as "max".
 std::optional<int64_t> ReadNumber(const std::string& path, int position = 0) {
   std::ifstream file(path);
   std::string word;

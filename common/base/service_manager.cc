@@ -54,7 +54,7 @@ ServiceManager::~ServiceManager() {
   if (fd_ >= 0) close(fd_);
 }
 
-void ServiceManager::Tell(absl::string_view state, absl::string_view status) {
+void ServiceManager::Notify(absl::string_view state, absl::string_view status) {
   if (socket_.empty()) return;
   MutexLock lock(mu_);
   const bool news = !status.empty() && status != status_;
@@ -92,7 +92,7 @@ bool ServiceManager::Send(absl::string_view text, int flags) {
 ServiceBeat::ServiceBeat(ServiceManager* manager, Executor* loop,
                          std::function<std::string()> status)
     : manager_(manager), status_(std::move(status)), loop_(loop) {
-  manager_->Tell(kReady, "");
+  manager_->Notify(kReady, "");
 }
 
 absl::Duration ServiceBeat::every() const {
@@ -104,7 +104,7 @@ absl::Duration ServiceBeat::every() const {
 void ServiceBeat::Beat() {
   if (manager_->socket_.empty()) return;
   loop_.Post([this] {
-    manager_->Tell(
+    manager_->Notify(
         manager_->watchdog_ < absl::InfiniteDuration() ? "WATCHDOG=1\n" : "",
         status_());
   });

@@ -24,13 +24,13 @@ class ServiceManager {
   ServiceManager& operator=(const ServiceManager&) = delete;
 
   // Sets the text that `systemctl status` shows.
-  void TellStatus(absl::string_view status) { Tell("", status); }
+  void TellStatus(absl::string_view status) { Notify("", status); }
 
  private:
   friend class ServiceBeat;
 
   // `status` is omitted if it is empty or unchanged.
-  void Tell(absl::string_view state, absl::string_view status);
+  void Notify(absl::string_view state, absl::string_view status);
   bool Send(absl::string_view text, int flags) REQUIRES(mu_);
 
   std::string socket_;  // empty without a service manager
@@ -57,7 +57,7 @@ class ServiceBeat {
   void Beat();
 
   // Reports that the program is shutting down.
-  void TellStopping() { manager_->Tell("STOPPING=1\n", ""); }
+  void TellStopping() { manager_->Notify("STOPPING=1\n", ""); }
 
  private:
   ServiceManager* const manager_;

@@ -21,7 +21,7 @@ constexpr size_t kLingerBytes = 1 << 20;
 
 constexpr char kHandshake = 22;  // the first byte of TLS, and of no request
 
-// Waits for `events`; false: they do not come in time, or the socket is broken.
+// Waits for `events`. Returns false on a timeout or if the socket is broken.
 bool Await(int socket, short events, SteadyClock::time_point deadline) {
   while (true) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(

@@ -11,7 +11,7 @@
 namespace parley {
 namespace {
 
-// Null: the round does not have it.
+// Returns null if the round does not have the measure.
 const double* FindMeasure(const BestRound& round, const char* name) {
   const auto it = round.found.find(name);
   return it == round.found.end() ? nullptr : &it->second;

@@ -20,8 +20,8 @@ namespace {
 
 constexpr absl::string_view kForAll = "grpc_proxy";
 
-// The variable that names a proxy; empty: none does. One that is set to nothing
-// hides those after it, as in gRPC.
+// Returns the environment variable that names a proxy, or "" if none does. As
+// in gRPC, a variable that is set but empty hides the later ones.
 absl::string_view ProxyVariable() {
   for (const absl::string_view name :
        {kForAll, {"https_proxy"}, {"http_proxy"}}) {

@@ -33,7 +33,7 @@ std::string PathOf(absl::string_view word) {
   return absl::StrCat(home, word.substr(1));
 }
 
-// None: one is empty.
+// Splits a list of paths at its commas. Returns nullopt if any path is empty.
 std::optional<std::vector<std::string>> PathsOf(absl::string_view rest) {
   std::vector<std::string> paths;
   for (const absl::string_view word : absl::StrSplit(rest, ',')) {

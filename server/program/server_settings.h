@@ -49,13 +49,13 @@ struct ServerSettings {
   std::vector<CustomStrategy> strategies;
   std::vector<std::string> listen;
   RpcServer::Options rpc;     // TakeUpEndpoint sets its addresses
-  std::string policy, audit;  // files; empty: none
-  std::string authority;      // a folder; empty: no enrolment or renewal
-  std::string http;           // HOST:PORT of the live page; empty: none
+  std::string policy, audit;  // optional files
+  std::string authority;      // a folder; needed for enrolment and renewal
+  std::string http;           // HOST:PORT of the live page, if there is one
   std::string http_token;     // a file
   bool http_models = false;
   std::vector<std::string> http_hosts;
-  std::string data_root;  // a folder; empty: unrestricted
+  std::string data_root;  // a folder; paths are unrestricted if it is empty
   int64_t ready_fd = -1;
   std::optional<int64_t> bridge_fd;
   int64_t threads;

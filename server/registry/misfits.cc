@@ -13,7 +13,7 @@ namespace parley {
 namespace {
 
 constexpr size_t kMostRemembered = 100;
-constexpr size_t kMostTold = 3;
+constexpr size_t kMaxListedMisfits = 3;
 
 }  // namespace
 
@@ -85,7 +85,7 @@ std::string Misfits::HoldsText() const {
   size_t listed = 0;
   for (const std::string& client : holders_) {
     by_reason[refusals_.at(client)].push_back(client);
-    if (++listed == kMostTold) break;
+    if (++listed == kMaxListedMisfits) break;
   }
   std::vector<std::string> parts;
   for (const auto& [reason, clients] : by_reason) {
@@ -113,13 +113,13 @@ std::string Misfits::Explain(const std::string& waits_for) const {
 
 std::string Misfits::List(const std::map<std::string, std::string>& reasons) {
   std::string text;
-  size_t told = 0;
+  size_t shown = 0;
   for (const auto& [client, reason] : reasons) {
-    if (told == kMostTold) {
-      absl::StrAppend(&text, "; and ", reasons.size() - told, " more");
+    if (shown == kMaxListedMisfits) {
+      absl::StrAppend(&text, "; and ", reasons.size() - shown, " more");
       break;
     }
-    absl::StrAppend(&text, told++ == 0 ? "" : "; ", client, ": ", reason);
+    absl::StrAppend(&text, shown++ == 0 ? "" : "; ", client, ": ", reason);
   }
   return text;
 }

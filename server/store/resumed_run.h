@@ -24,7 +24,7 @@ bool HasBegun(const std::string& folder);
 
 struct ResumedRun {
   v1::RunConfig config;  // to resume with
-  std::string text;      // new written.textproto; empty: keep the file
+  std::string text;      // replaces written.textproto unless it is empty
 };
 
 // Resolves `run`, which was read from `path` with `overrides`. If `path` is the

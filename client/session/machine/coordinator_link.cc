@@ -93,7 +93,7 @@ void CoordinatorLink::GoAway(absl::Duration absence) {
   Enter(LinkState::kAway, absence);
 }
 
-void CoordinatorLink::OnHeard(bool is_pulse) {
+void CoordinatorLink::OnMessageReceived(bool is_pulse) {
   hears_pulses_ |= is_pulse;
   silent_at_ = absl::InfiniteFuture();
 }

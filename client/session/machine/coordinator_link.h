@@ -60,7 +60,7 @@ class CoordinatorLink {
 
   // Call it for each message. After a Pulse, the coordinator must respond to
   // heartbeats by silent_at().
-  void OnHeard(bool is_pulse);
+  void OnMessageReceived(bool is_pulse);
   void SendHeartbeat(v1::ClientMessage message);
   absl::Time silent_at() const { return silent_at_; }
 

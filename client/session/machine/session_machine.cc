@@ -58,7 +58,7 @@ void SessionMachine::On(const session_event::Started&) {
 void SessionMachine::On(session_event::Received& event) {
   if (event.connection != link_.connection()) return;
   v1::ServerMessage& message = event.message;
-  link_.OnHeard(message.has_pulse());
+  link_.OnMessageReceived(message.has_pulse());
   if (message.has_pulse()) return;
   if (link_.is_ending()) return link_.OnMessageWhileLeaving(message);
   if (const std::string error = WhyNotTaken(&message); !error.empty()) {

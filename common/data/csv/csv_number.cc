@@ -23,9 +23,9 @@ bool AreDigits(absl::string_view text) {
          std::all_of(text.begin(), text.end(), absl::ascii_isdigit);
 }
 
-// Without the marks that set thousands apart, all of them `mark`; none where
-// they stand elsewhere.
-std::optional<std::string> Joined(absl::string_view whole, char mark) {
+// Removes the thousands separator `mark` from `whole`. Returns nullopt if the
+// digits are not correctly grouped in threes.
+std::optional<std::string> JoinDigitGroups(absl::string_view whole, char mark) {
   const std::vector<absl::string_view> groups = absl::StrSplit(whole, mark);
   if (groups[0].empty() || groups[0].size() > kThousand ||
       groups[0][0] == '0') {
@@ -41,8 +41,8 @@ std::optional<std::string> Joined(absl::string_view whole, char mark) {
   return digits;
 }
 
-// One kind of space, apostrophe and minus for all that typography has.
-std::string Simple(absl::string_view text) {
+// Converts typographic spaces, apostrophes and minus signs to ASCII, and trims.
+std::string NormalizeNumberText(absl::string_view text) {
   std::string simple = absl::StrReplaceAll(text, {{"\xC2\xA0", " "},
                                                   {"\xE2\x80\xAF", " "},
                                                   {"\xE2\x80\x99", "'"},
@@ -51,8 +51,8 @@ std::string Simple(absl::string_view text) {
   return simple;
 }
 
-// `text`, which is simple, as a number with this mark before its decimals, in
-// the form that ParseNumber takes; none where it is written otherwise.
+// Converts normalized text with the decimal separator `decimal` to the form
+// that ParseNumber takes. Returns nullopt if its separators do not fit.
 std::optional<std::string> ReadMarked(absl::string_view text, char decimal) {
   std::string plain;
   if (!text.empty() && (text[0] == '-' || text[0] == '+')) {
@@ -68,7 +68,8 @@ std::optional<std::string> ReadMarked(absl::string_view text, char decimal) {
   if (mark == whole.npos) {
     absl::StrAppend(&plain, whole);
   } else {
-    const std::optional<std::string> digits = Joined(whole, whole[mark]);
+    const std::optional<std::string> digits =
+        JoinDigitGroups(whole, whole[mark]);
     if (!digits) return std::nullopt;
     absl::StrAppend(&plain, *digits);
   }
@@ -81,8 +82,7 @@ bool IsPlain(const std::optional<std::string>& plain) {
   return plain && ParseNumber(*plain, ignored) == nullptr;
 }
 
-// Of simple text.
-Marks MarksOfSimple(absl::string_view text) {
+Marks MarksOfNormalized(absl::string_view text) {
   const std::optional<std::string> point = ReadMarked(text, '.');
   const std::optional<std::string> comma = ReadMarked(text, ',');
   const bool by_point = IsPlain(point);
@@ -103,7 +103,7 @@ bool IsOneOf(absl::string_view text, absl::Span<const char* const> words) {
 
 Marks MarksOf(absl::string_view text) {
   if (text.size() > kLongestNumber) return Marks::kNoNumber;
-  return MarksOfSimple(Simple(text));
+  return MarksOfNormalized(NormalizeNumberText(text));
 }
 
 bool IsMissingMark(absl::string_view text) {
@@ -131,10 +131,10 @@ std::optional<std::string> PlainNumber(absl::string_view text,
   if (text.size() > kLongestNumber) return std::string(text);
   if (const std::optional<bool> truth = TruthOf(text))
     return *truth ? "1" : "0";
-  const std::string simple = Simple(text);
+  const std::string simple = NormalizeNumberText(text);
   bool comma = decimal == Decimal::kComma;
   if (decimal == Decimal::kPerhapsPoint || decimal == Decimal::kUnknown) {
-    const Marks marks = MarksOfSimple(simple);
+    const Marks marks = MarksOfNormalized(simple);
     if (marks == Marks::kEither) return std::nullopt;
     comma = marks == Marks::kComma;
   }

@@ -1,4 +1,4 @@
-// Says how a table is to be read. The module `tables` reads it.
+// Options for reading a table. The reader is in the module `tables`.
 #ifndef PARLEY_COMMON_DATA_CSV_CSV_OPTIONS_H_
 #define PARLEY_COMMON_DATA_CSV_CSV_OPTIONS_H_
 
@@ -18,15 +18,14 @@
 
 namespace parley {
 
-// What is made of columns, where they are no features as they stand. Immutable
-// and thread-safe.
+// Converts columns to features. Immutable and thread-safe.
 class FeatureMaker {
  public:
   virtual ~FeatureMaker() = default;
-  virtual const std::vector<std::string>& columns() const = 0;  // that it takes
+  virtual const std::vector<std::string>& columns() const = 0;  // its inputs
   virtual int64_t features() const = 0;
-  // Writes those of columns()[column] to their places in `row`. Returns what is
-  // wrong with the field, or null.
+  // Writes the features of columns()[column] to their positions in `row`.
+  // Returns null on success, or else what is wrong with the field.
   virtual const char* Make(size_t column, absl::string_view field,
                            FieldForm form, double* row) const = 0;
   // Returns whether the field is missing, or is a category that Make takes for
@@ -52,7 +51,7 @@ class RowModel {
                              FieldForm form) const = 0;
 };
 
-// Makes none: for who wants to know the targets and the columns alone.
+// Returns a maker without features, for reading only targets and column names.
 std::shared_ptr<const FeatureMaker> NoFeatures();
 
 // How to read a file if the rows that a question selects must not decide
@@ -74,27 +73,27 @@ struct CsvOptions {
   }
 
   std::string path;
-  std::string target;  // the column with the targets
-  // Columns that are no features.
+  std::string target;
+  // Columns that are not features.
   std::vector<std::string> ignore = {};
-  // The column for SourceTargets::groups; empty: none.
+  // The column for SourceTargets::groups, or empty if there are no groups.
   std::string group = {};
 
-  // How it is written. None: as its first rows show (csv_layout.h).
+  // If unset, these three are detected from the first rows (csv_layout.h).
   std::optional<char> separator = {};
   std::optional<bool> decimal_comma = {};
   // Without a header the columns are called 1, 2, ...
   std::optional<bool> header = {};
-  // Of dates that do not begin with the year; only a FeatureMaker and listeners
-  // take any.
+  // The order in dates that do not begin with the year. Only a FeatureMaker and
+  // listeners accept dates.
   DateOrder dates = DateOrder::kUnknown;
-  // Passes over rows that lack a value, which are refused otherwise.
+  // If true, rows that lack a value are skipped instead of refused.
   bool skip_missing = false;
-  // Of columns: as the file names them, and as the run does. `target`, `ignore`
-  // and `group` may have either.
+  // Pairs of a column's name in the file and its name in the run. `target`,
+  // `ignore` and `group` may use either.
   std::vector<std::pair<std::string, std::string>> renamed = {};
-  // Of values, likewise, in the column that the run calls so. A number matches
-  // however it is written.
+  // Replaces a value in a column, which is named as in the run. A number
+  // matches however it is written.
   struct Replaced {
     std::string column, from, to;
   };
@@ -102,20 +101,20 @@ struct CsvOptions {
   // Factors for the numbers of columns, applied unless a value is replaced.
   std::vector<std::pair<std::string, double>> scaled = {};
 
-  // Of the set that this one goes with, where it does:
-  // The features, in this order; other columns are not read. Empty: all that
-  // are left are features, in the file's order, or in that of their names.
+  // The next three fields make this data set match another one. `columns` lists
+  // the features in order, and other columns are not read. If it is empty, all
+  // remaining columns are features, in file order or sorted `by_name`.
   std::vector<std::string> columns = {};
   bool by_name = false;
-  // What the targets may be: these texts, which rise and stand for 0, 1, ...;
-  // or numbers, where it is empty. None: numbers, or any text.
+  // The allowed targets, in ascending order; they map to 0, 1, ... If it is
+  // empty, targets must be numbers. If unset, they may be numbers or any text.
   std::optional<std::vector<std::string>> labels = {};
 
-  // Null: the columns are the features. Its columns, where it has any, take the
-  // place of `columns`.
+  // If null, the columns are used as features directly. If the maker lists any
+  // columns, they replace `columns`.
   std::shared_ptr<const FeatureMaker> maker = {};
-  // Of rows for a model that has been trained: there need be no target, which
-  // then is 0 everywhere.
+  // If true, as for prediction, the target column may be absent. All targets
+  // are then 0.
   bool without_target = false;
   // The column that names each row's person, or empty. It is not a feature.
   // Examples::unit gets a hash of its values.

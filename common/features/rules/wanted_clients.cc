@@ -20,7 +20,7 @@ namespace {
 
 // Each client that comes is held against all of them.
 constexpr int kMaxPatterns = 100;
-constexpr size_t kMostTold = 3;  // in a sentence
+constexpr size_t kMaxListedItems = 3;  // in a sentence
 
 bool IsWild(char c) { return c == '*' || c == '?'; }
 
@@ -45,9 +45,9 @@ std::map<std::string, std::string> LabelsOf(const v1::Cohort& cohort) {
 
 // "a, b or c"; of many the first ones.
 std::string Listed(std::vector<std::string> items, absl::string_view last) {
-  if (items.size() > kMostTold + 1) {
-    const size_t others = items.size() - kMostTold;
-    items.resize(kMostTold);
+  if (items.size() > kMaxListedItems + 1) {
+    const size_t others = items.size() - kMaxListedItems;
+    items.resize(kMaxListedItems);
     items.push_back(absl::StrCat(others, " others"));
   }
   const std::string tail = std::move(items.back());
@@ -56,7 +56,7 @@ std::string Listed(std::vector<std::string> items, absl::string_view last) {
                        : absl::StrCat(absl::StrJoin(items, ", "), last, tail);
 }
 
-// How many clients can have one of these names; 0: that is not limited.
+// Returns how many clients can match cohort.clients, or 0 if there is no limit.
 int64_t MostNamed(const v1::Cohort& cohort) {
   std::set<std::string> names;
   for (const std::string& pattern : cohort.clients()) {

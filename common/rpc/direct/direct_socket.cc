@@ -32,7 +32,7 @@ absl::Status SocketError() {
   return absl::UnavailableError(std::strerror(errno));
 }
 
-// Its size; 0: it is none.
+// Parses a numeric or Unix address. Returns its size, or 0 if it is invalid.
 socklen_t ParseNumeric(absl::string_view text, sockaddr_storage* address) {
   if (absl::ConsumePrefix(&text, "unix:")) {
     auto* const local = reinterpret_cast<sockaddr_un*>(address);

@@ -31,7 +31,7 @@ struct DirectTicket {
   static constexpr size_t kKeyBytes = 32;
 
   std::string id;
-  std::string key;           // empty: without TLS
+  std::string key;           // Empty if TLS is not used.
   std::string address = {};  // of the server, numeric; known to the caller
 };
 

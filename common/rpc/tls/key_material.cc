@@ -231,7 +231,7 @@ bool EndsSoon(const Period& period, absl::Time now) {
          std::min(kWarnBeforeEnd, (period.end - period.begin) / 3);
 }
 
-// Unavailable: it may be renewed, and a clock may be set.
+// The error is Unavailable, because a renewal or a corrected clock can fix it.
 absl::Status CheckPeriod(const Period& period, absl::Time now) {
   if (now > period.end) {
     return absl::UnavailableError(

@@ -100,7 +100,7 @@ Json ViewRequests(const SessionDriverOptions& client, Json& problems) {
   return list;
 }
 
-// Of each study, the version of its plan that was approved last.
+// Returns the most recently approved version of each study's plan.
 Json ViewStudies(const SessionDriverOptions& client, Json& problems) {
   Json list = Json::Array();
   const auto approved = RequestsOf(client, Decision::kApproved);

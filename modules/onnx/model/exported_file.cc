@@ -48,7 +48,7 @@ bool FitsInFloat(const onnx::Tensor& tensor) {
   return true;
 }
 
-// `rows`: its first dimension is that of the batch.
+// If `rows` is true, the value's first dimension is the batch dimension.
 absl::StatusOr<OnnxValue> ReadValue(const onnx::Value& value, bool rows) {
   OnnxValue result;
   result.name = value.name();

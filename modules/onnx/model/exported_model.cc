@@ -20,14 +20,14 @@
 namespace parley {
 namespace {
 
-constexpr int64_t kRowsAtOnce = 64;  // of an evaluation: bounds its memory
+constexpr int64_t kRowsAtOnce = 64;  // Bounds an evaluation's memory.
 
-// What a step takes and gives, in the types that it wants.
+// Holds a step's inputs or outputs, in the element types that it requires.
 class Arrays {
  public:
   absl::Span<const OnnxArray> all() const { return arrays_; }
 
-  // Borrows the numbers.
+  // Borrows `data`.
   void Add(const OnnxValue& value, int64_t rows, const float* data) {
     Add(value.name, value, rows, const_cast<float*>(data));
   }
@@ -40,8 +40,8 @@ class Arrays {
         {names_.back()->c_str(), value.type, *shapes_.back(), data});
   }
 
-  // Room for `n` of the type, which lives as long as this.
-  void* Room(OnnxType type, int64_t n) {
+  // Allocates `n` elements of `type`, which live as long as this object.
+  void* Allocate(OnnxType type, int64_t n) {
     rooms_.emplace_back((n * SizeOf(type) + sizeof(int64_t) - 1) /
                         sizeof(int64_t));
     return rooms_.back().data();
@@ -54,7 +54,7 @@ class Arrays {
   std::vector<std::vector<int64_t>> rooms_;
 };
 
-// Numbers as `type`, from float and to it.
+// These convert `n` elements between float and `type`.
 void Convert(const float* from, int64_t n, OnnxType type, void* to) {
   if (type == OnnxType::kFloat) {
     std::copy_n(from, n, static_cast<float*>(to));
@@ -92,8 +92,8 @@ class Exported final : public Model<float> {
     return file_->classes() > 0 ? TargetKind::kClass : TargetKind::kReal;
   }
 
-  // As it was exported, whatever the seed. Clients never ask, so the numbers
-  // are read once more, not kept.
+  // Writes the exported parameters and ignores the seed. Clients never call
+  // this, so the file is read again instead of being kept in memory.
   void Initialize(Rng&, absl::Span<float> w) const override {
     const auto file = ExportedFile::Read(path_);
     if (!file.ok()) Fatal(__FILE__, __LINE__, file.status().ToString());
@@ -171,7 +171,7 @@ class Exported final : public Model<float> {
       MutexLock lock(mu_);
       if (!session_) {
         PARLEY_ASSIGN_OR_RETURN(session_, OnnxSession::Create(model_));
-        model_ = std::string();  // the session has it
+        model_ = std::string();  // The session has its own copy.
       }
       return session_.get();
     }
@@ -203,7 +203,7 @@ class Exported final : public Model<float> {
       if (value.type == OnnxType::kFloat) {
         in->Add(value, 0, from);
       } else {
-        void* const room = in->Room(value.type, value.elements);
+        void* const room = in->Allocate(value.type, value.elements);
         Convert(from, value.elements, value.type, room);
         in->Add(value.name, value, 0, room);
       }
@@ -221,7 +221,7 @@ class Exported final : public Model<float> {
         return AddTargets(batch, workspace, in);
       }
       char* const room =
-          static_cast<char*>(in->Room(value.type, batch.rows * n));
+          static_cast<char*>(in->Allocate(value.type, batch.rows * n));
       for (int64_t r = 0; r < batch.rows; ++r) {
         Convert(rows + r * batch.features + column, n, value.type,
                 room + r * n * SizeOf(value.type));
@@ -252,7 +252,7 @@ class Exported final : public Model<float> {
                   Arrays* in) const {
     const OnnxValue& value = file_->targets();
     const absl::Span<const float> targets = Targets(batch, workspace);
-    void* const room = in->Room(value.type, std::ssize(targets));
+    void* const room = in->Allocate(value.type, std::ssize(targets));
     Convert(targets.data(), std::ssize(targets), value.type, room);
     in->Add(value.name, value, batch.rows, room);
   }
@@ -261,9 +261,9 @@ class Exported final : public Model<float> {
     for (const OnnxValue& value : file_->draws()) {
       Rng rng(batch.draw, value.name);
       const int64_t n = batch.rows * value.elements;
-      auto* const room = static_cast<float*>(in->Room(value.type, n));
+      auto* const room = static_cast<float*>(in->Allocate(value.type, n));
       if (value.name[0] == 'u') {
-        for (int64_t i = 0; i < n; ++i) {  // 24 bits: 1 is not reached
+        for (int64_t i = 0; i < n; ++i) {  // 24 bits keep the value below 1.
           room[i] = static_cast<float>(rng.Next() >> 40) * 0x1.0p-24F;
         }
       } else {
@@ -301,7 +301,7 @@ class Exported final : public Model<float> {
       if (value.type == OnnxType::kFloat) {
         out.Add(name, value, 0, to);
       } else {
-        void* const room = out.Room(value.type, value.elements);
+        void* const room = out.Allocate(value.type, value.elements);
         whole.push_back({&value, room, to});
         out.Add(name, value, 0, room);
       }
@@ -331,15 +331,15 @@ class Exported final : public Model<float> {
     float loss = 0;
     out.Add("loss", {}, 0, &loss);
     const OnnxValue& value = file_->said();
-    float* const said =
-        static_cast<float*>(out.Room(value.type, batch.rows * value.elements));
+    float* const said = static_cast<float*>(
+        out.Allocate(value.type, batch.rows * value.elements));
     out.Add(value.name, value, batch.rows, said);
     PARLEY_RETURN_IF_ERROR(session->Run(in.all(), out.all()));
     return ScoreTargets(*file_, Targets(batch, workspace), loss, said, sink);
   }
 
   const std::string path_;
-  std::unique_ptr<const ExportedFile> file_;  // without numbers
+  std::unique_ptr<const ExportedFile> file_;  // after DropNumbers
   const Lazy training_, evaluation_;
 };
 

@@ -20,7 +20,7 @@
 namespace parley {
 namespace {
 
-// Of onnxruntime_c_api.h.
+// Constants from onnxruntime_c_api.h.
 constexpr int kErrors = 3;             // ORT_LOGGING_LEVEL_ERROR
 constexpr int kAllOptimizations = 99;  // ORT_ENABLE_ALL
 constexpr int kArena = 1;              // OrtArenaAllocator
@@ -46,8 +46,8 @@ std::vector<std::string> Matching(const std::string& pattern) {
   return paths;
 }
 
-// To be tried one after another.
-std::vector<std::string> Places(const std::string& said) {
+// Returns the paths at which to look for the library, in order.
+std::vector<std::string> OnnxLibraryPaths(const std::string& said) {
   constexpr char kLibrary[] = "/libonnxruntime.so*";
   std::error_code error;
   if (!said.empty()) {
@@ -60,7 +60,7 @@ std::vector<std::string> Places(const std::string& said) {
                                      "libonnxruntime.so"};
   const std::string here =
       std::filesystem::read_symlink("/proc/self/exe", error).parent_path();
-  // As a release has it; then from parley/bin, in a folder of Python packages.
+  // Try the layout of a release, then that of parley/bin in site-packages.
   for (const char* folder : {"/../lib", "/../../onnxruntime/capi"}) {
     for (std::string& path : Matching(absl::StrCat(here, folder, kLibrary))) {
       places.push_back(std::move(path));
@@ -71,9 +71,9 @@ std::vector<std::string> Places(const std::string& said) {
 
 class Runtime {
  public:
-  // The process's one. Errors as OnnxSession::Create.
+  // Returns the process-wide instance. Fails like OnnxSession::Create.
   static absl::StatusOr<const Runtime*> Get();
-  // As LoadOnnxRuntime. Does not start the runtime.
+  // Like LoadOnnxRuntime. Does not start the runtime.
   static absl::StatusOr<std::string> Find();
 
   absl::Status StatusOf(OrtStatus* status, absl::StatusCode code) const {
@@ -97,8 +97,8 @@ class Runtime {
   absl::Status Begin();
 
   const OrtApi* api_ = nullptr;
-  OrtEnv* env_ = nullptr;            // as long as the process
-  OrtMemoryInfo* memory_ = nullptr;  // the same
+  OrtEnv* env_ = nullptr;            // never released
+  OrtMemoryInfo* memory_ = nullptr;  // never released
   int threads_ = 1;
   std::string origin_;  // The library's version and path.
 };
@@ -145,7 +145,7 @@ absl::Status Runtime::Open(const OnnxRuntimeOptions& options) {
   const char* const variable = std::getenv("PARLEY_ONNXRUNTIME");
   if (said.empty() && variable != nullptr) said = variable;
   std::string why = "libonnxruntime.so not found";
-  for (const std::string& place : Places(said)) {
+  for (const std::string& place : OnnxLibraryPaths(said)) {
     void* const library = dlopen(place.c_str(), RTLD_NOW | RTLD_LOCAL);
     if (library == nullptr) {
       why = dlerror();
@@ -205,7 +205,7 @@ class Session final : public OnnxSession {
       return api.SetSessionGraphOptimizationLevel(options, kAllOptimizations);
     });
     then([&] { return api.SetIntraOpNumThreads(options, runtime_.threads()); });
-    then([&] {  // that whose memory is bounded
+    then([&] {  // Use the shared allocator, whose memory is bounded.
       return api.AddSessionConfigEntry(options, "session.use_env_allocators",
                                        "1");
     });

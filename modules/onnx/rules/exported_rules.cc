@@ -133,12 +133,12 @@ bool SharesBuffers(const v1::RunConfig& config, const ExportedFile& file) {
   return buffers.begin < buffers.end;
 }
 
-// Takes from an exported model's file what the run has to know of it. Errors as
-// ExportedFile::Read; InvalidArgument: it is not the one that the run had.
+// Copies facts from the exported model's file into `config`. Fails like
+// ExportedFile::Read, or with InvalidArgument if the file has the wrong hash.
 absl::Status TakeExported(v1::RunConfig* config) {
   v1::Model* const model = config->mutable_model();
   v1::Exported* const exported = model->mutable_exported();
-  if (exported->path().empty()) return absl::OkStatus();  // is reported
+  if (exported->path().empty()) return absl::OkStatus();  // Reported elsewhere.
   int64_t bytes = 0;
   PARLEY_ASSIGN_OR_RETURN(const std::string hash,
                           HashFile(exported->path(), &bytes));

@@ -10,10 +10,10 @@
 namespace parley {
 namespace {
 
-// Of residual and gradient, as shares of the most that they could be.
+// Tolerances for the residual and the gradient, relative to their upper bounds.
 constexpr double kFittedTo = 1e-15;
 constexpr double kLevelTo = 1e-14;
-// Of the residual that is computed anew, as a share of the first.
+// The tolerance for the recomputed residual, relative to the initial one.
 constexpr double kInterpolatedTo = 1e-10;
 
 }  // namespace

@@ -17,7 +17,7 @@ bool SpanSteps::Suits(const SignedRows& rows,
   LocalSolverOptions others = options;
   others.proximal = 0;
   if (!TakesPlainSteps(others) || !SpanIsCheaper(rows)) return false;
-  // The way into the span and back costs as much as steps over all rows once.
+  // Converting to the span and back costs as much as one pass over the rows.
   const int64_t n = rows.rows();
   return options.full_batch ||
          PlannedSteps(options, n) * std::min(options.batch_size, n) >= n;

@@ -42,7 +42,7 @@ class QueuedSites final : public SiteRunner {
              (status.blocked() || (status.no_client_fits() &&
                                    status.clients() >= std::ssize(run.sites)));
     };
-    std::string told;
+    std::string last_detail;
     const auto on_event = [&](const RunEvent& event) {
       EventPrinter().ConnectionChange(event);
       if (event.kind != RunEvent::kStatus) return true;
@@ -50,9 +50,10 @@ class QueuedSites final : public SiteRunner {
       if (is_impossible(status) || HasEnded(status.state())) return false;
       const bool waits = status.state() == v1::QUEUED || status.awaited() > 0 ||
                          status.blocked() || status.no_client_fits();
-      if (waits && !status.detail().empty() && status.detail() != told) {
-        told = status.detail();
-        absl::FPrintF(stderr, "  %s\n", VisibleText(*name + ": " + told));
+      if (waits && !status.detail().empty() && status.detail() != last_detail) {
+        last_detail = status.detail();
+        absl::FPrintF(stderr, "  %s\n",
+                      VisibleText(*name + ": " + last_detail));
       }
       return true;
     };

@@ -61,7 +61,7 @@ absl::Status RunInProcesses(const Cell& cell, const std::string& folder) {
   return ran;
 }
 
-// Runs what is open, on this machine.
+// Runs the unfinished cells on this machine.
 CellsEnd RunCellsHere(const std::vector<Cell>& cells,
                       const std::string& study_folder, const StudyFlags& asked,
                       const CellRules& rules, StudyProgress* progress) {
@@ -81,7 +81,7 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
       return signals.Wait(absl::ZeroDuration()) != 0;
     };
     options.run = [&](const Cell& cell, const std::string& folder) {
-      // What came between two cells.
+      // Handle a signal that arrived between two cells.
       if (signals.Wait(absl::ZeroDuration()) != 0) {
         running->Stop();
         return absl::AbortedError("interrupted before the run began");
@@ -100,7 +100,7 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
       done > 0 ? absl::StrCat(", of which ", done, " are finished already")
                : ""));
   if (asked.processes) {
-    runner.Run();  // children are this thread's
+    runner.Run();  // Child processes belong to this thread.
   } else {
     bool over = false;
     Mutex mu;

@@ -20,7 +20,7 @@ namespace {
 
 constexpr char kLogLoss[] = "log_loss";
 
-// Of a linear model without a bias.
+// The model must be linear and have no bias.
 double MeanLogLoss(MarginLoss loss, const SignedRows& rows,
                    absl::Span<const double> w) {
   const std::vector<double> shares(rows.rows(),

@@ -66,7 +66,7 @@ class Measurement {
 
  private:
   double& Number(const std::string& name) { return report_.numbers[name]; }
-  void Tell(const std::string& name, const SampleMean& drawn) {
+  void RecordMean(const std::string& name, const SampleMean& drawn) {
     Number(name) = drawn.mean();
     if (const auto error = drawn.error()) Number(name + "_error") = *error;
   }
@@ -177,7 +177,7 @@ class Measurement {
     Number("gradient_shift") = LengthOf(shift);
     if (options_.draws > 0) {
       const Sampled sampled = Sample(1);
-      Tell("gap_sampled", sampled.gap);
+      RecordMean("gap_sampled", sampled.gap);
       const double residual = DistanceBetween(shift, sampled.shift);
       Number("gradient_residual") = residual;
       const double rounding = 1e-12 * (1 + LengthOf(gradient_));
@@ -198,8 +198,8 @@ class Measurement {
     if (options_.hutchinson_draws == 0) return;
     const HessianTraces traces = EstimateTraces(
         loss_, spread_.mean(), options_.hutchinson_draws, Stream("hutchinson"));
-    Tell("hessian_trace", traces.whole);
-    Tell("scale_free_sharpness", traces.scale_free);
+    RecordMean("hessian_trace", traces.whole);
+    RecordMean("scale_free_sharpness", traces.scale_free);
     for (size_t l = 0; l < traces.layers.size(); ++l) {
       report_.layers[l].numbers["hessian_trace"] = traces.layers[l].mean();
     }
@@ -208,8 +208,8 @@ class Measurement {
   ProbeLoss& loss_;
   const AverageDirectionOptions options_;
   const Disagreement spread_;
-  const double share_;  // of a peer
-  // Of w̄.
+  const double share_;  // each peer's weight in a mean
+  // These are measured at w̄.
   Numbers quality_;
   double at_mean_ = 0;  // L, rounded as it is beside a gradient
   Point gradient_;

@@ -50,7 +50,7 @@ NormalDraw DrawNormal(int dimensions, Rng& rng) {
   for (int k = 0; k < dimensions; ++k) {
     Point z(dimensions);
     for (double& x : z) x = rng.Normal();
-    // Gram and Schmidt; a second time for what rounding has left.
+    // Gram-Schmidt, with a second pass to remove rounding error.
     for (int pass = 0; pass < 2; ++pass) {
       for (const Point& other : draw.z) {
         AddMultiple(-InnerProduct(z, other) / squared, other, &z);

@@ -58,7 +58,7 @@ absl::StatusOr<Dataset<double>> DrawRows(const v1::RunConfig& config) {
   if (wanted < 1) return absl::InvalidArgumentError("the data set has no rows");
   Examples<double> drawn;
   if (!sets.front().sparse()) {
-    // That counts in floats.
+    // CheckDenseSize counts floats, and a double takes two.
     PARLEY_RETURN_IF_ERROR(CheckDenseSize(2 * wanted, sets.front().features()));
     drawn.dense.reserve(wanted * sets.front().features());
   }

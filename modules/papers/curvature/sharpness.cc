@@ -8,9 +8,9 @@
 namespace parley {
 namespace {
 
-// Of the symmetric tridiagonal T, by bisection: x is above all eigenvalues
-// where all pivots of x·I − T are positive. beside[i] links i − 1 and i; the
-// first is 0.
+// Finds the largest eigenvalue of the symmetric tridiagonal T by bisection: x
+// exceeds all eigenvalues if all pivots of x·I − T are positive. beside[i] is
+// the entry (i − 1, i), and beside[0] is 0.
 double LargestOfTridiagonal(const Point& diagonal, const Point& beside) {
   const auto is_above = [&](double x) {
     double pivot = 1;
@@ -76,7 +76,7 @@ double LargestEigenvalue(ProbeLoss& loss, const Point& w, int steps, Rng rng) {
     AddMultiple(-diagonal.back(), v, &next);
     before = std::move(v);
     length = LengthOf(next);
-    if (!(length > 1e-12 * whole)) break;  // H leads nowhere new
+    if (!(length > 1e-12 * whole)) break;  // The Krylov space is exhausted.
   }
   return LargestOfTridiagonal(diagonal, beside);
 }

@@ -39,7 +39,7 @@
 namespace parley {
 namespace {
 
-// A path, or a word as --data of parley-client takes it.
+// `file` is a path, or has the form of parley-client's --data.
 absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
                                     const std::string& target) {
   PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(file, target));
@@ -57,8 +57,8 @@ absl::StatusOr<v1::RunConfig> LoadWithSplit(const std::string& run) {
   return config;
 }
 
-// What a client with this data would tell before the run begins.
-int PrintTold(const std::string& data, const std::string& run) {
+// Prints what a client with this data would report before the run begins.
+int PrintSurveySummary(const std::string& data, const std::string& run) {
   auto config = LoadWithSplit(run);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
   if (!config->data().has_train()) {  // as its coordinator does
@@ -85,7 +85,7 @@ int PrintTold(const std::string& data, const std::string& run) {
   return kExitOk;
 }
 
-// Dense, as the model takes them.
+// Appends the rows as dense tensors, with the values that the model receives.
 void AddRows(const std::string& suffix, const Dataset<double>& rows,
              std::vector<TensorSpec>* tensors, std::vector<double>* values) {
   const Batch<double> batch = rows.All();
@@ -223,7 +223,7 @@ int DataCommand(int argc, const char* const* argv) {
     if (absl::Status status = CheckOwnData(data); !status.ok()) {
       return flags.UsageError(status);
     }
-    if (!told.empty()) return PrintTold(data, told);
+    if (!told.empty()) return PrintSurveySummary(data, told);
     const absl::Status written = WriteRows(data, rows, out);
     return written.ok() ? kExitOk : Complain(written);
   }

@@ -28,7 +28,7 @@ namespace {
 
 constexpr size_t kFewTexts = 4;
 constexpr size_t kLongestText = 40;
-// Whole numbers that are so few are classes.
+// A target with at most this many distinct integers is treated as classes.
 constexpr size_t kMostClasses = 20;
 
 // At most kLongestText bytes of `text`, without splitting a UTF-8 character.
@@ -104,10 +104,10 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
   profile->deviation = std::sqrt(variance);
   if (profile->real) return;
   for (const auto& [label, count] : rows) {
-    v1::TextCount& told = profile->labels.emplace_back();
-    told.set_text(named ? targets.labels[static_cast<size_t>(label)]
-                        : FormatNumber(label));
-    told.set_rows(count);
+    v1::TextCount& entry = profile->labels.emplace_back();
+    entry.set_text(named ? targets.labels[static_cast<size_t>(label)]
+                         : FormatNumber(label));
+    entry.set_rows(count);
   }
   std::stable_sort(profile->labels.begin(), profile->labels.end(),
                    [](const v1::TextCount& a, const v1::TextCount& b) {
@@ -126,7 +126,7 @@ absl::StatusOr<int64_t> CountLackingTargets(const CsvOptions& source) {
   }
 }
 
-// In a line of a comment, whatever it has in it.
+// Shortens and escapes `text` so that it fits on one comment line.
 std::string Shown(const std::string& text) {
   return absl::Utf8SafeCEscape(
       text.size() > kLongestText ? BeginningOf(text) + "..." : text);

@@ -24,7 +24,7 @@ struct DataProfile {
   bool real = false;
   std::vector<v1::TextCount> labels;
   bool text_labels = false;
-  // Of a target that is not text.
+  // These describe the target if it is numeric.
   bool whole = false;
   double mean = 0, deviation = 0, low = 0, high = 0;
 };

@@ -53,15 +53,15 @@ absl::StatusOr<FittedColumn> FitProfiled(const std::vector<ClientColumn>& sites,
                                          bool as_text, int64_t min_rows) {
   std::vector<v1::ColumnSummary> surveyed;
   surveyed.reserve(sites.size());
-  std::vector<ClientColumn> told;
+  std::vector<ClientColumn> reports;
   for (const ClientColumn& site : sites) {
     surveyed.push_back(AsSurveyed(*site.summary, min_rows));
-    told.push_back({site.client, &surveyed.back()});
+    reports.push_back({site.client, &surveyed.back()});
   }
   v1::PrepareColumn way;
   way.set_name(sites[0].summary->name());
   if (as_text) way.mutable_text()->set_most(kMostTexts);
-  PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted, FitColumn(way, told));
+  PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted, FitColumn(way, reports));
   PARLEY_RETURN_IF_ERROR(UseReference(way, fitted));
   return fitted;
 }

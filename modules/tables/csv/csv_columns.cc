@@ -525,15 +525,15 @@ class ColumnAssigner {
               [&](size_t a, size_t b) {
                 return layout_.names[a] < layout_.names[b];
               });
-    const size_t told = std::min(layout_.features.size(), kFewNames);
+    const size_t num_shown = std::min(layout_.features.size(), kFewNames);
     std::vector<std::string> names;
-    for (size_t i = 0; i < told; ++i) {
+    for (size_t i = 0; i < num_shown; ++i) {
       names.push_back(layout_.names[layout_.features[i]]);
     }
     layout_.notes.push_back(absl::StrCat(
         "using these feature columns, in this order: ",
         absl::StrJoin(names, ", "),
-        told < layout_.features.size() ? ", ..." : "",
+        num_shown < layout_.features.size() ? ", ..." : "",
         "; all clients must use the same columns (set data.columns in the run "
         "file to enforce this)"));
   }

@@ -66,7 +66,7 @@ class CsvEvaluator {
     absl::string_view text = {};
     absl::string_view key = {};         // Of a text; for kBad, what is wrong.
     std::optional<size_t> column = {};  // If `text` is a field.
-    // Of a date, whose `number` is Timestamp::days.
+    // These apply to a date, whose `number` is Timestamp::days.
     bool has_time = false;
     std::optional<int> zone = {};
 

@@ -132,7 +132,7 @@ class Finder {
            }) == nullptr;
   }
 
-  // The samples with each separator that there may be.
+  // Returns a sample for each candidate separator.
   absl::StatusOr<std::vector<CsvSample>> ReadSamples() const {
     std::vector<CsvSample> samples;
     for (const auto& [separator, name] : kSeparators) {
@@ -147,7 +147,7 @@ class Finder {
 
   absl::Status FindNames() {
     const std::string anchor = AnchorColumn(options_);
-    // Most files show it with the first.
+    // The first candidate separator is right for most files.
     PARLEY_ASSIGN_OR_RETURN(
         sample_, ReadCsvSample(options_.path, options_.separator.value_or(','),
                                options_.table));
@@ -205,8 +205,7 @@ class Finder {
     return absl::OkStatus();
   }
 
-  // Where nobody says what a column is called: the separator that makes most
-  // columns.
+  // Chooses the separator that yields the most columns, if no name is known.
   absl::StatusOr<size_t> GuessNames() {
     PARLEY_ASSIGN_OR_RETURN(std::vector<CsvSample> samples, ReadSamples());
     size_t most = 0, at = 0;
@@ -238,7 +237,7 @@ class Finder {
         "then named 1, 2, ...), or to true if this line is the header");
   }
 
-  // No row has the target's name. Says it of the separator that finds most.
+  // Reports a missing target, using the separator that yields the most names.
   absl::Status NoTarget(std::vector<CsvSample> samples) const {
     const CsvSample* best = nullptr;
     size_t at = 0, most = 0;
@@ -274,7 +273,7 @@ class Finder {
                  NoSuchColumn(options_, "the header", anchor, names));
   }
 
-  // Without a header: the separator that splits all rows alike, and most.
+  // Picks the separator that gives all rows the same, largest number of fields.
   absl::Status CountColumns() {
     PARLEY_ASSIGN_OR_RETURN(std::vector<CsvSample> samples, ReadSamples());
     size_t most = 0;
@@ -326,7 +325,6 @@ class Finder {
     return absl::OkStatus();
   }
 
-  // Whether the sample has anything in this column.
   bool HoldsAny(size_t column) const {
     return std::any_of(
         sample_.rows.begin(), sample_.rows.end(), [&](const CsvRow& row) {
@@ -350,7 +348,7 @@ class Finder {
   }
 
   struct Seen {
-    int64_t line = 0;  // 0: not seen
+    int64_t line = 0;  // 0 if none has been seen
     std::string text;
   };
 
@@ -374,7 +372,7 @@ class Finder {
       if (row.fields.size() != layout_.file_columns) continue;
       for (const size_t column : columns) {
         const std::string& text = row.fields[column];
-        // More of the same says nothing new, and there is much of it.
+        // For speed, skip values that could only confirm the decimal point.
         if (point.line > 0 && !absl::StrContains(text, ',')) continue;
         if (comma.line > 0 && !absl::StrContains(text, '.')) continue;
         if (text.find_first_of(".,") == text.npos) continue;
@@ -383,7 +381,7 @@ class Finder {
                            : marks == Marks::kComma  ? &comma
                            : marks == Marks::kEither ? &either
                                                      : nullptr;
-        // Where commas separate fields, points stand before decimals.
+        // If commas separate the fields, a point is a decimal point.
         if (seen == nullptr || seen->line > 0 ||
             (seen == &either && commas && !absl::StrContains(text, ','))) {
           continue;

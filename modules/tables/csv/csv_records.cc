@@ -13,7 +13,7 @@
 namespace parley {
 namespace {
 
-// A quote that is open for longer was never closed.
+// A quote that stays open for more than this many bytes counts as unclosed.
 constexpr size_t kLongestRow = 1 << 20;
 
 // Returns a bit for each of the first 64 bytes of `text` that is `wanted`. A
@@ -36,7 +36,7 @@ uint64_t PlacesOf(char wanted, absl::string_view text) {
   return places;
 }
 
-// As SplitCsvLine, where there are no quotes, without a copy.
+// Like SplitCsvLine for a line without quotes, but does not copy the fields.
 void SplitPlain(absl::string_view line, char separator,
                 std::vector<absl::string_view>& fields) {
   const char* begin = line.data();
@@ -117,7 +117,7 @@ absl::StatusOr<bool> CsvRecords::NextRecord() {
       if (!more) break;
       const absl::string_view line = lines_.line();
       absl::StrAppend(&row, "\n", line);
-      // Each quote opens or closes: only then may the row be at its end.
+      // Only a line with an odd number of quotes can close the open field.
       if (std::count(line.begin(), line.end(), '"') % 2 == 0) continue;
       wrong = SplitCsvLine(row, &unquoted_, separator_, &goes_on);
     }

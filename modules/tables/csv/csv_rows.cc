@@ -164,7 +164,7 @@ std::vector<std::string> CsvRows::UnusedEdits() const {
 absl::StatusOr<bool> CsvRows::NextOffered() {
   while (true) {
     const absl::StatusOr<bool> more = records_.Next();
-    // Above the header anything may stand.
+    // Lines above the header may be malformed.
     if (!more.ok() && records_.line() < layout_.header) continue;
     PARLEY_RETURN_IF_ERROR(more.status());
     if (!*more) return false;

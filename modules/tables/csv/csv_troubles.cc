@@ -17,7 +17,7 @@ void CsvTroubles::Add(int64_t line, absl::string_view column,
                       absl::string_view value, const char* wrong) {
   ++values_;
   const bool missing = wrong == nullptr;
-  // What a column of text lacks does not matter.
+  // A missing value is not listed if its column is already listed.
   const bool known =
       std::any_of(columns_.begin(), columns_.end(), [&](const Column& c) {
         return c.name == column && (missing || c.wrong != nullptr);

@@ -18,7 +18,7 @@
 namespace parley {
 namespace {
 
-// Whose squares are far from any bound of a double.
+// The largest magnitude allowed. Its square is far from overflowing a double.
 constexpr double kMost = 1e120;
 
 // Each deferred value sets one of this many bits. The number of set bits is a
@@ -51,7 +51,7 @@ std::string FieldText(absl::string_view field, FieldForm form) {
   if (!MayBeNumber(field) || ReadNumber(field, form.decimal, x) != nullptr) {
     return AsUtf8(field);
   }
-  if (x == 0) x = 0;  // without a sign
+  if (x == 0) x = 0;  // Turns -0 into 0.
   char text[32];
   const auto end = std::to_chars(text, text + sizeof text, x).ptr;
   return std::string(text, end);
@@ -146,8 +146,8 @@ void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
   } else {
     ++texts_left_out_;
   }
-  // Numbers that differ so much are no names of anything.
-  if (others_ == 0 && texts_.size() > kMostTold) {
+  // A column with this many distinct numbers is not categorical.
+  if (others_ == 0 && texts_.size() > kMaxReported) {
     texts_wanted_ = false;
     texts_.clear();
   }
@@ -161,7 +161,7 @@ void ColumnSummarizer::DeferText(absl::string_view field, FieldForm form,
   auto seen = hashes[absl::HashOf(x) % kHashBits];
   distinct += seen ? 0 : 1;
   seen = true;
-  if (distinct > kMostTold) {  // There are at least as many spellings.
+  if (distinct > kMaxReported) {  // There are at least as many spellings.
     texts_wanted_ = false;
     deferred_.reset();
   } else if (fields.size() > 2 * distinct) {
@@ -179,7 +179,7 @@ void ColumnSummarizer::StopDeferring() {
   deferred_.reset();
 }
 
-void ColumnSummarizer::TellTexts(v1::ColumnSummary* summary) const {
+void ColumnSummarizer::ReportTexts(v1::ColumnSummary* summary) const {
   absl::flat_hash_map<absl::string_view, int> spellings;
   for (const auto& [code, value] : texts_)
     ++spellings[WithoutZeroFraction(code)];
@@ -199,14 +199,14 @@ void ColumnSummarizer::TellTexts(v1::ColumnSummary* summary) const {
     }
   }
   std::sort(order.begin(), order.end());
-  for (size_t i = kMostTold; i < order.size(); ++i)
+  for (size_t i = kMaxReported; i < order.size(); ++i)
     left_out -= std::get<0>(order[i]);
-  order.resize(std::min(order.size(), kMostTold));
+  order.resize(std::min(order.size(), kMaxReported));
   for (const auto& [rows, text, written] : order) {
-    v1::TextCount& told = *summary->add_text();
-    told.set_text(std::string(text));
-    told.set_rows(-rows);
-    if (written != text) told.set_written(std::string(written));
+    v1::TextCount& reported = *summary->add_text();
+    reported.set_text(std::string(text));
+    reported.set_rows(-rows);
+    if (written != text) reported.set_written(std::string(written));
   }
   summary->set_as_written(as_written);
   summary->set_other_texts(left_out);
@@ -239,7 +239,7 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
     }
   }
   if (texts_wanted_) {
-    TellTexts(&summary);
+    ReportTexts(&summary);
   } else if (others_ > 0) {
     summary.set_other_texts(numbers_ + others_);
   }

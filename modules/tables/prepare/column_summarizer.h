@@ -38,7 +38,7 @@ class ColumnSummarizer {
  public:
   // The maximum numbers of distinct values that are reported (most frequent
   // first) and that are counted.
-  static constexpr size_t kMostTold = 2000;
+  static constexpr size_t kMaxReported = 2000;
   static constexpr size_t kMostTexts = 100'000;
 
   // `as` specifies the preparation, and `min_rows` is Prepare.min_rows.
@@ -57,7 +57,7 @@ class ColumnSummarizer {
   void AddText(absl::string_view field, FieldForm form);
   void DeferText(absl::string_view field, FieldForm form, double x);
   void StopDeferring();
-  void TellTexts(v1::ColumnSummary* summary) const;
+  void ReportTexts(v1::ColumnSummary* summary) const;
 
   const v1::PrepareColumn as_;
   const int64_t min_rows_;

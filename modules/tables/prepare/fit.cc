@@ -24,31 +24,31 @@ namespace {
 
 using Number = v1::PrepareNumber;
 
-// More than any client has; those of a million clients still add up.
-constexpr int64_t kMostToldRows = int64_t{1} << 40;
+// No client has more rows, and a sum over a million clients cannot overflow.
+constexpr int64_t kMaxReportedRows = int64_t{1} << 40;
 
 absl::Status CheckRows(const ClientColumn& column) {
-  const v1::ColumnSummary& told = *column.summary;
+  const v1::ColumnSummary& reported = *column.summary;
   int64_t sum = 0;
   bool possible = true;
   const auto add = [&](int64_t rows) {
-    possible = possible && rows >= 0 && rows <= kMostToldRows - sum;
+    possible = possible && rows >= 0 && rows <= kMaxReportedRows - sum;
     if (possible) sum += rows;
   };
-  add(told.numbers());
-  add(told.texts());
-  add(told.missing());
-  add(told.other_texts());
-  for (const v1::TextCount& text : told.text()) add(text.rows());
+  add(reported.numbers());
+  add(reported.texts());
+  add(reported.missing());
+  add(reported.other_texts());
+  for (const v1::TextCount& text : reported.text()) add(text.rows());
   if (possible) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(
       "invalid column statistics (a bug in the client?): ",
       column.client.empty() ? "a client" : column.client,
       " reported a negative or impossibly large row count for column ",
-      told.name()));
+      reported.name()));
 }
 
-// The numbers of all clients that tell of theirs.
+// Pools the numeric statistics of all clients that report them.
 struct Numbers {
   int64_t rows = 0;
   int64_t missing = 0;
@@ -83,7 +83,7 @@ struct Numbers {
     return quantiles.Add(column.quantiles());
   }
 
-  // As if the missing ones were there.
+  // Updates the statistics as if every missing value were `x`.
   void Fill(double x) {
     if (missing == 0) return;
     rows += missing;
@@ -118,11 +118,11 @@ double FillOf(const Number& as, const Numbers& numbers) {
   }
 }
 
-absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
-                                       const std::vector<ClientColumn>& told) {
+absl::StatusOr<FittedColumn> FitNumber(
+    const v1::PrepareColumn& as, const std::vector<ClientColumn>& reports) {
   FittedColumn fitted;
   Numbers numbers;
-  for (const ClientColumn& column : told) {
+  for (const ClientColumn& column : reports) {
     if (column.summary->texts() > 0) {
       return absl::InvalidArgumentError(absl::StrCat(
           "column ", as.name(), " contains text in the data of ",
@@ -165,7 +165,7 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
       offset = numbers.Mean().Round();
       scale = numbers.Deviation();
   }
-  // One that is the same everywhere: what rounding leaves is no deviation.
+  // A deviation this small is the rounding error of a constant column.
   if (!(scale > std::fabs(offset) * 1e-15)) {
     scale = 1;
     fitted.note =
@@ -189,10 +189,10 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
 // Returns "'A' and 'B'" for the first two reported spellings of one value for
 // which `matters` holds, or else "".
 template <typename Predicate>
-std::string FindTwoSpellings(const std::vector<ClientColumn>& told,
+std::string FindTwoSpellings(const std::vector<ClientColumn>& reports,
                              Predicate matters) {
   std::map<std::string, std::set<std::string>> spellings;
-  for (const ClientColumn& column : told) {
+  for (const ClientColumn& column : reports) {
     for (const v1::TextCount& text : column.summary->text()) {
       spellings[text.text()].insert(TextOf(text, true));
     }
@@ -210,11 +210,12 @@ std::string FindTwoSpellings(const std::vector<ClientColumn>& told,
 
 // Returns a warning if it is a guess whether two spellings are one category.
 std::string DoubtCodes(const std::string& name,
-                       const std::vector<ClientColumn>& told, bool as_written) {
+                       const std::vector<ClientColumn>& reports,
+                       bool as_written) {
   // CheckSites compares the sites' spellings, unless they are added up.
-  const std::string two = FindTwoSpellings(told, [&](const auto& a,
-                                                     const auto& b) {
-    return ValueOfCode(a) && (!as_written || told[0].client.empty() ||
+  const std::string two = FindTwoSpellings(reports, [&](const auto& a,
+                                                        const auto& b) {
+    return ValueOfCode(a) && (!as_written || reports[0].client.empty() ||
                               WithoutZeroFraction(a) == WithoutZeroFraction(b));
   });
   if (two.empty()) return "";
@@ -227,17 +228,17 @@ std::string DoubtCodes(const std::string& name,
 }
 
 FittedColumn FitText(const v1::PrepareColumn& as,
-                     const std::vector<ClientColumn>& told) {
+                     const std::vector<ClientColumn>& reports) {
   FittedColumn fitted = {.is_text = true};
   std::map<std::string, int64_t> rows;
   int64_t others = 0;
   // Clients before Parley 0.4 can match numbers only by value.
   const bool as_written =
-      std::ranges::all_of(told, &v1::ColumnSummary::has_as_written,
+      std::ranges::all_of(reports, &v1::ColumnSummary::has_as_written,
                           &ClientColumn::summary) &&
-      std::ranges::any_of(told, &v1::ColumnSummary::as_written,
+      std::ranges::any_of(reports, &v1::ColumnSummary::as_written,
                           &ClientColumn::summary);
-  for (const ClientColumn& column : told) {
+  for (const ClientColumn& column : reports) {
     others += column.summary->other_texts();
     fitted.has_missing = fitted.has_missing || column.summary->missing() > 0;
     for (const v1::TextCount& text : column.summary->text()) {
@@ -263,15 +264,15 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   std::sort(out.mutable_text()->begin(), out.mutable_text()->end());
   out.set_others(others > 0);
   out.set_as_written(as_written);
-  fitted.note = DoubtCodes(as.name(), told, as_written);
+  fitted.note = DoubtCodes(as.name(), reports, as_written);
   return fitted;
 }
 
 // Returns the last in byte order of the reported words such as "yes", or "" if
 // a reported value is neither such a word nor 0 or 1.
-std::string FindTruth(const std::vector<ClientColumn>& told) {
+std::string FindTruth(const std::vector<ClientColumn>& reports) {
   std::string word;
-  for (const ClientColumn& column : told) {
+  for (const ClientColumn& column : reports) {
     for (const v1::TextCount& value : column.summary->text()) {
       if (TruthOf(value.text())) {
         word = std::max(word, value.text());
@@ -290,38 +291,38 @@ void FittedColumn::SortAsDeclared(std::vector<std::string>& levels) {
   absl::StrAppend(&note, note.empty() || doubt.empty() ? "" : "; ", doubt);
 }
 
-std::string FindTwoCodes(const std::vector<ClientColumn>& told) {
-  return FindTwoSpellings(told, [](const auto& a, const auto& b) {
+std::string FindTwoCodes(const std::vector<ClientColumn>& reports) {
+  return FindTwoSpellings(reports, [](const auto& a, const auto& b) {
     return IsClearlyCode(a) || IsClearlyCode(b);
   });
 }
 
-absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
-                                       const std::vector<ClientColumn>& told) {
+absl::StatusOr<FittedColumn> FitColumn(
+    const v1::PrepareColumn& as, const std::vector<ClientColumn>& reports) {
   if (IsDeclared(as)) return FittedColumn{PrepareDeclared(as), ""};
-  for (const ClientColumn& column : told) {
+  for (const ClientColumn& column : reports) {
     PARLEY_RETURN_IF_ERROR(CheckRows(column));
   }
   v1::PrepareColumn found = as;
   if (as.kind_case() == v1::PrepareColumn::KIND_NOT_SET) {
     const bool text = std::any_of(
-        told.begin(), told.end(),
+        reports.begin(), reports.end(),
         [](const ClientColumn& c) { return c.summary->texts() > 0; });
     text ? (void)found.mutable_text()->set_most(kMostTexts)
          : (void)found.mutable_number();
   }
   FittedColumn fitted;
   if (found.has_text()) {
-    fitted = FitText(found, told);
+    fitted = FitText(found, reports);
     if (!as.has_text()) {
       PARLEY_ASSIGN_OR_RETURN(const std::string doubt,
-                              CheckMixedColumn(as.name(), told));
+                              CheckMixedColumn(as.name(), reports));
       if (fitted.note.empty()) fitted.note = doubt;
     }
   } else {
-    PARLEY_ASSIGN_OR_RETURN(fitted, FitNumber(found, told));
-    fitted.truth = FindTruth(told);
-    const std::string two = FindTwoCodes(told);
+    PARLEY_ASSIGN_OR_RETURN(fitted, FitNumber(found, reports));
+    fitted.truth = FindTruth(reports);
+    const std::string two = FindTwoCodes(reports);
     if (!as.has_number() && !two.empty()) {
       fitted.note = absl::StrCat(
           "column ", as.name(), " has both ", two,
@@ -333,7 +334,7 @@ absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
     }
   }
   fitted.prepared.set_name(as.name());
-  for (const ClientColumn& column : told) {
+  for (const ClientColumn& column : reports) {
     for (const std::string& placed : column.summary->levels())
       fitted.order.Add(placed);
   }

@@ -27,7 +27,7 @@ struct FittedColumn {
   // Has neither `number` nor `text` if the column is dropped.
   v1::PreparedColumn prepared;
   std::string note;  // a warning for the user, or empty
-  // Of a text column that was measured.
+  // Set only for a text column that was measured.
   std::string most_frequent = {};
   bool has_missing = false;
   bool is_text = false;  // Even if it is dropped.
@@ -43,14 +43,14 @@ struct FittedColumn {
   void SortAsDeclared(std::vector<std::string>& levels);
 };
 
-// Fits one column. The result is bit-identical for any order of `told`. Returns
+// Fits one column, bit-identically for any order of `reports`. Returns
 // InvalidArgument if a summary is malformed or conflicts with another or `as`.
-absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
-                                       const std::vector<ClientColumn>& told);
+absl::StatusOr<FittedColumn> FitColumn(
+    const v1::PrepareColumn& as, const std::vector<ClientColumn>& reports);
 
 // Returns "'0420' and '420'" if the clients report two such codes for one
 // number that are unlikely to be measurements, or else "".
-std::string FindTwoCodes(const std::vector<ClientColumn>& told);
+std::string FindTwoCodes(const std::vector<ClientColumn>& reports);
 
 }  // namespace parley
 

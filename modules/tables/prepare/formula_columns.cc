@@ -184,7 +184,7 @@ v1::PrepareColumn FormulaColumns::Implied(size_t variable,
                                                         levels.end());
   } else if (!levels.empty() || values_[variable].is_factor ||
              values_[variable].type == Expression::Type::kText) {
-    column.mutable_text()->set_most(ColumnSummarizer::kMostTold);
+    column.mutable_text()->set_most(ColumnSummarizer::kMaxReported);
   } else if (values_[variable].type != Expression::Type::kField) {
     column.mutable_number();  // Otherwise -Inf would count as a text.
   }

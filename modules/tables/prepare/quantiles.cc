@@ -13,7 +13,7 @@ constexpr int kDropped = 52 - 8;  // bits of a double
 constexpr int kLevels = 20;       // until only the sign is left
 constexpr int64_t kMostRows = int64_t{1} << 50;
 
-// Whole numbers that rise with the doubles.
+// Maps doubles to integers, preserving their order.
 int64_t OrderOf(double x) {
   const auto bits = std::bit_cast<int64_t>(std::fabs(x));
   return std::signbit(x) ? -bits : bits;
@@ -40,7 +40,7 @@ v1::Quantiles Quantiles::ToProto(int64_t min_rows) const {
   v1::Quantiles proto;
   std::map<int64_t, int64_t> places(finest_.begin(), finest_.end());
   for (int level = 0; level <= kLevels && !places.empty(); ++level) {
-    v1::Quantiles::Level& told = *proto.add_level();
+    v1::Quantiles::Level& encoded = *proto.add_level();
     std::map<int64_t, int64_t> left;
     int64_t before = 0;
     for (const auto& [place, rows] : places) {
@@ -48,8 +48,8 @@ v1::Quantiles Quantiles::ToProto(int64_t min_rows) const {
         left[place >> 1] += rows;
         continue;
       }
-      told.add_step(static_cast<int32_t>(place - before));
-      told.add_rows(rows);
+      encoded.add_step(static_cast<int32_t>(place - before));
+      encoded.add_rows(rows);
       before = place;
     }
     places = std::move(left);
@@ -66,25 +66,25 @@ absl::Status Quantiles::Add(const v1::Quantiles& other) {
   if (other.level_size() > kLevels + 1) return wrong();
   int64_t sum = rows_;
   for (int level = 0; level < other.level_size(); ++level) {
-    const v1::Quantiles::Level& told = other.level(level);
-    if (told.step_size() != told.rows_size()) return wrong();
+    const v1::Quantiles::Level& encoded = other.level(level);
+    if (encoded.step_size() != encoded.rows_size()) return wrong();
     const int64_t most = (int64_t{1} << (63 - kDropped)) >> level;
     int64_t place = 0;
-    for (int i = 0; i < told.step_size(); ++i) {
-      place += told.step(i);
-      const int64_t rows = told.rows(i);
+    for (int i = 0; i < encoded.step_size(); ++i) {
+      place += encoded.step(i);
+      const int64_t rows = encoded.rows(i);
       if (place < -most - 1 || place > most || rows < 1 || rows > kMostRows ||
-          (i > 0 && told.step(i) < 1) || (sum += rows) > kMostRows) {
+          (i > 0 && encoded.step(i) < 1) || (sum += rows) > kMostRows) {
         return wrong();
       }
     }
   }
   for (int level = 0; level < other.level_size(); ++level) {
-    const v1::Quantiles::Level& told = other.level(level);
+    const v1::Quantiles::Level& encoded = other.level(level);
     int64_t place = 0;
-    for (int i = 0; i < told.step_size(); ++i) {
-      place += told.step(i);
-      (level == 0 ? finest_[place] : wider_[{level, place}]) += told.rows(i);
+    for (int i = 0; i < encoded.step_size(); ++i) {
+      place += encoded.step(i);
+      (level == 0 ? finest_[place] : wider_[{level, place}]) += encoded.rows(i);
     }
   }
   rows_ = sum;
@@ -115,7 +115,7 @@ double Quantiles::At(double share) const {
   const std::map<int64_t, int64_t> finest(finest_.begin(), finest_.end());
   for (const auto& [place, rows] : finest) add(0, place, rows);
   for (const auto& [place, rows] : wider_) add(place.first, place.second, rows);
-  // Each row stands in the middle of its share of a stretch.
+  // A bin is divided evenly among its rows, each at the middle of its part.
   const double wanted = share * static_cast<double>(rows_ - 1) + 0.5;
   const auto below = [&](double order) {
     double rows = 0;

@@ -198,12 +198,12 @@ std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
 }
 
 std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
-                                    const std::vector<ClientColumn>& told,
+                                    const std::vector<ClientColumn>& reports,
                                     const ColumnOrigins& origins) {
   // If one client reports numbers by value, all are compared in that way.
-  std::vector<ClientColumn> sites = told;
+  std::vector<ClientColumn> sites = reports;
   std::deque<v1::ColumnSummary> by_value;
-  if (!std::ranges::all_of(told, &v1::ColumnSummary::has_as_written,
+  if (!std::ranges::all_of(reports, &v1::ColumnSummary::has_as_written,
                            &ClientColumn::summary)) {
     for (ClientColumn& site : sites) {
       by_value.emplace_back(*site.summary).clear_as_written();

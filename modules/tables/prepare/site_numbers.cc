@@ -34,7 +34,7 @@ struct SiteNumbers {
   double Mean() const { return sum / rows; }
   double Deviation() const {
     const double variance = square_sum / rows - Mean() * Mean();
-    // What rounding leaves is no deviation.
+    // A variance within rounding error counts as 0.
     return variance > 1e-12 * Mean() * Mean() ? std::sqrt(variance) : 0;
   }
   double RowsOf(double value) const {
@@ -63,19 +63,20 @@ struct SiteNumbers {
 };
 
 std::optional<SiteNumbers> SiteNumbersOf(const ClientColumn& site, bool log) {
-  const v1::ColumnSummary& told = *site.summary;
-  const auto sum = ExactSum::FromProto(told.sum());
-  const auto square_sum = ExactSum::FromProto(told.square_sum());
-  if (!told.has_sum() || told.numbers() < 1 || !sum.ok() || !square_sum.ok()) {
+  const v1::ColumnSummary& reported = *site.summary;
+  const auto sum = ExactSum::FromProto(reported.sum());
+  const auto square_sum = ExactSum::FromProto(reported.square_sum());
+  if (!reported.has_sum() || reported.numbers() < 1 || !sum.ok() ||
+      !square_sum.ok()) {
     return std::nullopt;
   }
   SiteNumbers numbers{site,
                       nullptr,
-                      static_cast<double>(told.numbers()),
+                      static_cast<double>(reported.numbers()),
                       sum->ToDouble(),
                       square_sum->ToDouble(),
-                      told.low(),
-                      told.high(),
+                      reported.low(),
+                      reported.high(),
                       {}};
   if (log) {  // To first order, around the geometric mean.
     const double mean = std::expm1(numbers.Mean());
@@ -83,11 +84,11 @@ std::optional<SiteNumbers> SiteNumbersOf(const ClientColumn& site, bool log) {
     numbers.sum = numbers.rows * mean;
     numbers.square_sum = numbers.rows * (mean * mean + deviation * deviation);
     // These are rounded so that a code is found again.
-    numbers.low = std::round(std::expm1(told.low()) * 1e6) / 1e6;
-    numbers.high = std::round(std::expm1(told.high()) * 1e6) / 1e6;
+    numbers.low = std::round(std::expm1(reported.low()) * 1e6) / 1e6;
+    numbers.high = std::round(std::expm1(reported.high()) * 1e6) / 1e6;
   }
-  if (!told.has_low()) numbers.low = numbers.high = NAN;
-  for (const v1::TextCount& value : told.text()) {
+  if (!reported.has_low()) numbers.low = numbers.high = NAN;
+  for (const v1::TextCount& value : reported.text()) {
     double x = 0;
     if (ParseNumber(value.text(), x) != nullptr) continue;
     numbers.frequent[x] += static_cast<double>(value.rows());

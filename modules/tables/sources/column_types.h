@@ -37,7 +37,7 @@ class ColumnTyper {
 
   // The type is unknown if it is not declared and all values were missing.
   ColumnInfo info() const;
-  // Of a number: whether all values were integers.
+  // Returns whether all values of a numeric column were integers.
   bool whole() const { return whole_; }
   // Returns the type for a query, so that it means the same at every site.
   // The message of an error continues "column NAME ".

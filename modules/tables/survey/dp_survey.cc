@@ -19,7 +19,7 @@
 namespace parley {
 namespace {
 
-// Of the survey's budget. The later questions divide the rest equally.
+// The first question's share of the budget. Later ones split the rest equally.
 constexpr double kMagnitudesShare = 0.375;
 // The default of PrepareNumber.clip, which limits the harm of a poor estimate.
 constexpr double kNoisyClip = 3;

@@ -35,7 +35,7 @@
 namespace parley {
 namespace {
 
-// What else stands in the message.
+// Bytes reserved for the other fields of the message.
 constexpr size_t kEnvelope = 4096;
 
 // Returns the one of `names` that a file's column matches, or else `column`.
@@ -102,12 +102,12 @@ class Summarizer final : public CsvListener {
   const v1::Prepare& prepare_;
   const std::vector<std::string> asked_;
   FieldForm form_;
-  std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null: not asked
+  std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null if unused
   std::optional<ResponseSummarizer> response_;
   int64_t rows_ = 0;
 };
 
-void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
+void SummarizeLabels(const SourceTargets& targets, v1::DataSummary* summary) {
   if (!targets.labels.empty()) {
     summary->mutable_label_text()->Assign(targets.labels.begin(),
                                           targets.labels.end());
@@ -121,9 +121,10 @@ void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
 }
 
 // Adds the labels, and the flow of the rows of which `used` are training rows.
-void TellTargets(const SourceTargets& targets, int64_t used,
-                 const v1::Model& model, v1::DataSummary* summary) {
-  if (TargetKindOf(model) != TargetKind::kReal) TellLabels(targets, summary);
+void SummarizeTargets(const SourceTargets& targets, int64_t used,
+                      const v1::Model& model, v1::DataSummary* summary) {
+  if (TargetKindOf(model) != TargetKind::kReal)
+    SummarizeLabels(targets, summary);
   v1::RowFlow& flow = *summary->mutable_flow();
   flow.set_filtered_out(targets.counts.filtered_out);
   flow.set_incomplete(targets.counts.incomplete);
@@ -189,7 +190,7 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
                           std::move(summarizer).Finish());
   summary.set_outcome(names.outcome());
-  TellTargets(targets, summary.rows(), config.model(), &summary);
+  SummarizeTargets(targets, summary.rows(), config.model(), &summary);
   PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
   return summary;
 }
@@ -207,7 +208,7 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
   if (data.has_prepare()) return SummarizeRows(csv, config, split.first);
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
   summary.set_rows(std::ssize(split.first));
-  TellTargets(targets, summary.rows(), config.model(), &summary);
+  SummarizeTargets(targets, summary.rows(), config.model(), &summary);
   PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
   return summary;
 }
@@ -262,7 +263,7 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
   summary.set_rows(static_cast<int64_t>(targets.values.size()));
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
                           SplitOwn(config.data(), targets, config.seed()));
-  TellTargets(targets, std::ssize(split.first), config.model(), &summary);
+  SummarizeTargets(targets, std::ssize(split.first), config.model(), &summary);
   return summary;
 }
 

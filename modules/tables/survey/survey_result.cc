@@ -34,9 +34,9 @@ namespace {
 
 using ColumnsByName = std::map<std::string, std::vector<ClientColumn>>;
 
-// Labels of all clients, as if one had them: numbers where all are, of which
-// yes and no are 1 and 0. Its doubts are about labels in several spellings.
-SourceTargets Together(const std::vector<ClientSummary>& clients) {
+// Merges the labels of all clients. They are numeric if all are numbers, with
+// yes and no as 1 and 0. The result warns of labels with several spellings.
+SourceTargets MergeClientLabels(const std::vector<ClientSummary>& clients) {
   SourceTargets all;
   std::map<double, std::string> numbers;
   std::map<std::string, std::string> texts;  // by NameKey
@@ -101,7 +101,7 @@ SourceTargets Together(const std::vector<ClientSummary>& clients) {
 }
 
 // Returns the words for the classes 0 and 1 if all labels are words such as no
-// and yes, which Together takes for those numbers.
+// and yes, which MergeClientLabels takes for those numbers.
 std::vector<std::string> TruthNames(const std::vector<ClientSummary>& clients) {
   std::vector<std::string> names(2);
   for (const auto& [client, summary] : clients) {
@@ -135,7 +135,7 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   v1::Model* const model = config->mutable_model();
   const TargetKind kind = TargetKindOf(*model);
   if (kind == TargetKind::kReal) return absl::OkStatus();
-  const SourceTargets all = Together(clients);
+  const SourceTargets all = MergeClientLabels(clients);
   // An exported model gets numbers unchanged, and each client checks its own.
   if (model->has_exported() && all.labels.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(const std::string doubt,
@@ -200,7 +200,7 @@ absl::Status StateDeclaredClasses(v1::Model& model) {
                    " classes, but the model has ", model.classes()));
 }
 
-// By name, rising; with a client that lacks one of them named.
+// Groups the columns by name. Fails, naming the client, if one lacks a column.
 absl::StatusOr<ColumnsByName> ColumnsOf(
     const std::vector<ClientSummary>& clients) {
   ColumnsByName columns;
@@ -215,10 +215,10 @@ absl::StatusOr<ColumnsByName> ColumnsOf(
     for (const auto& column : client.summary.column()) {
       has.insert(column.name());
     }
-    for (const auto& [name, told] : columns) {
+    for (const auto& [name, reported] : columns) {
       if (has.contains(name)) continue;
       lacks.push_back(absl::StrCat(client.client, " has no column ", name,
-                                   ", but ", told[0].client, " does"));
+                                   ", but ", reported[0].client, " does"));
     }
   }
   if (lacks.empty()) return columns;
@@ -236,7 +236,7 @@ std::vector<std::string> OrderOf(const ColumnsByName& columns,
                                  const v1::Data& data) {
   std::vector<std::string> order(data.columns().begin(), data.columns().end());
   if (order.empty()) {
-    for (const auto& [name, told] : columns) order.push_back(name);
+    for (const auto& [name, reported] : columns) order.push_back(name);
   }
   return order;
 }
@@ -245,7 +245,7 @@ std::vector<std::string> OrderOf(const ColumnsByName& columns,
 absl::StatusOr<std::vector<v1::PrepareColumn>> WaysOf(
     const ColumnsByName& columns, const v1::Data& data) {
   std::set<std::string> names;
-  for (const auto& [name, told] : columns) names.insert(ComposedText(name));
+  for (const auto& [name, reported] : columns) names.insert(ComposedText(name));
   for (const v1::PrepareColumn& way : data.prepare().column()) {
     if (names.contains(ComposedText(way.name()))) continue;
     return absl::InvalidArgumentError(absl::StrCat(
@@ -427,8 +427,8 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
   const bool as_written =
       std::ranges::all_of(ways, [&columns](const auto& way) {
         return std::ranges::all_of(columns.at(way.name()),
-                                   [](const ClientColumn& told) {
-                                     return told.summary->has_as_written();
+                                   [](const ClientColumn& reported) {
+                                     return reported.summary->has_as_written();
                                    });
       });
   const bool flow = std::ranges::all_of(clients, &v1::DataSummary::has_flow,

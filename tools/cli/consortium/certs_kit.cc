@@ -23,7 +23,7 @@
 namespace parley {
 namespace {
 
-// Nothing where there is no file. InvalidArgument: it is another one.
+// Returns nullopt if there is no file, and InvalidArgument if it is not a kit.
 absl::StatusOr<std::optional<Kit>> KitAt(const std::string& path) {
   const auto text = ReadWhole(path);
   if (absl::IsNotFound(text.status())) return std::nullopt;

@@ -24,8 +24,8 @@ namespace parley {
 namespace {
 
 struct SignOptions {
-  std::string name;         // Empty: the request's.
-  std::string fingerprint;  // Empty: any.
+  std::string name;         // If empty, the request's name is used.
+  std::string fingerprint;  // If empty, any fingerprint is accepted.
   std::vector<std::string> servers;
   Renewal terms;
 };

@@ -16,9 +16,9 @@ namespace {
 
 struct Evidence {
   std::string question;
-  std::string subject;  // what the numbers are of
+  std::string subject;  // what the numbers describe
   std::vector<NamedInterval> numbers;
-  bool ratios = false;  // else points of accuracy
+  bool ratios = false;  // If false, they are percentage points of accuracy.
 
   const Interval& first() const { return numbers.front().second; }
   const Interval& last() const { return numbers.back().second; }
@@ -42,7 +42,6 @@ std::string LabelOf(const std::string& name) {
              {" over C-SGD", " minus centralized SGD"}});
 }
 
-// The question, the verdict, and all numbers.
 std::string Say(E e, absl::string_view verdict) {
   std::vector<std::string> parts;
   int64_t seeds = e.first().count;
@@ -73,7 +72,7 @@ std::string SayYes(E e) { return Say(e, "Yes"); }
 bool Positive(E e) { return e.first().Above(0); }
 bool Negative(E e) { return e.first().Below(0); }
 
-// "the step size helps", of those whose intervals leave out 0.
+// Returns a phrase like "the step size helps" for each interval that omits 0.
 std::vector<std::string> Effects(E e) {
   std::vector<std::string> effects;
   for (const auto& [name, interval] : e.numbers) {
@@ -83,7 +82,7 @@ std::vector<std::string> Effects(E e) {
   return effects;
 }
 
-// Of steps towards more disagreement: the sign of each that is clear, as "+-".
+// Returns the signs of the significant steps, without repeats, such as "+-".
 std::string Course(E e) {
   std::string signs;
   for (const auto& [name, step] : e.numbers) {
@@ -215,7 +214,7 @@ std::vector<const SettingResult*> ByInterest(const Results& results) {
   return all;
 }
 
-// Arm by arm as the file has them, each ByInterest.
+// Returns the arms in file order, each with its settings ordered ByInterest.
 std::vector<Subject> SubjectsOf(const Results& results) {
   std::vector<Subject> subjects;
   for (const Arm& wanted : results.study.decentralization().arm()) {
@@ -262,8 +261,7 @@ constexpr char kCauseQuestion[] =
     "separately tuned step sizes, how much the peers' models disagree, or the "
     "direction in weight space in which they disagree?";
 
-// From tuned C-SGD to D-SGD, one thing at a time: the parts add up to the
-// whole.
+// Splits the difference between tuned C-SGD and D-SGD into single changes.
 Evidence OfCause(const Subject& s) {
   const ArmResult *isotropic = nullptr, *shaped = nullptr;
   for (const ArmResult& control : s.setting->arms) {

@@ -60,7 +60,7 @@ Figure AccuracyByBatch(const Results& results) {
   return figure;
 }
 
-// At each measured round, the means over seeds.
+// Returns the means over the seeds at each measured round.
 Points AlongPath(const Runs& runs, double Measured::*x, double Measured::*y) {
   std::map<double, std::vector<double>> xs, ys;
   for (const RunResult& run : runs) {

@@ -184,7 +184,7 @@ void CheckSweep(const v1::Decentralization& sweep, int peers,
   }
 }
 
-// What is wrong with an arm's runs, put down to what the study says.
+// Checks an arm's runs, and attributes their problems to the study's settings.
 void CheckRunsOf(const v1::StudyConfig& study, int index,
                  std::vector<Problem>* problems) {
   const v1::Decentralization& sweep = study.decentralization();
@@ -198,7 +198,7 @@ void CheckRunsOf(const v1::StudyConfig& study, int index,
         RunOf(study, largest, sweep.arm(index), step_size, sweep.repeats());
     for (Problem problem : CompleteRun(&run)) {
       if (IsWithin(problem.path, "diagnostics.average_direction.probe"))
-        continue;  // said of data.train
+        continue;  // It is reported for data.train.
       if (IsWithin(problem.path, "gossip")) {
         problem.path.replace(0, std::string("gossip").size(), ArmPath(index));
       } else if (problem.path == "name") {

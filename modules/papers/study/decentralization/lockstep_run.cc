@@ -99,7 +99,7 @@ class LockstepRun {
       RoundReport report;
       report.round = round;
       PARLEY_ASSIGN_OR_RETURN(report.train_loss, Step(round));
-      PARLEY_RETURN_IF_ERROR(Tell(&report));
+      PARLEY_RETURN_IF_ERROR(MeasureAndReport(&report));
       status_.set_round(round);
       if (options_.on_round) options_.on_round(report);
     }
@@ -117,7 +117,7 @@ class LockstepRun {
     });
   }
 
-  absl::Status Tell(RoundReport* report) {
+  absl::Status MeasureAndReport(RoundReport* report) {
     const int64_t round = report->round;
     if (MeasuresAverageDirection(config_, round, status_.rounds())) {
       std::vector<NamedModel> named;
@@ -155,7 +155,7 @@ class LockstepRun {
   const v1::RunConfig& config_;
   RunModel model_;
   std::optional<LockstepPeers> peers_;
-  std::optional<LockstepPeers> twin_;  // of a control
+  std::optional<LockstepPeers> twin_;  // set only for a control
   TwinNoise noise_;
   std::optional<AverageDirectionMeter> meter_;
   std::unique_ptr<MetricsLog> log_;

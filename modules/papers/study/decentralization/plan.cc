@@ -46,7 +46,7 @@ void SetSchedule(const v1::Decentralization& sweep, int64_t steps,
   }
 }
 
-// On training rows, so that their loss is the training loss.
+// The diagnostics use training rows, so that their loss is the training loss.
 void SetDiagnostics(v1::RunConfig* run) {
   v1::AverageDirection& asked =
       *run->mutable_diagnostics()->mutable_average_direction();

@@ -28,7 +28,7 @@ void TakeRound(const v1::RunConfig& config, const RoundReport& report,
   run->hash = report.model_hash;
   run->accuracy = 100 * report.test_set.accuracy.value_or(kNoNumber);
   run->loss = report.test_set.loss.value_or(kNoNumber);
-  // What peers differ by after an exact average is rounding.
+  // After an exact average, peers differ only by rounding error.
   const bool gossips = config.gossip().has_d_sgd();
   if (IsCurveRound(config, report.round)) {
     run->consensus_curve[report.round] =
@@ -72,7 +72,7 @@ absl::Status Validate(const std::string& folder, const v1::RunConfig& config,
 absl::Status ReadRunResult(const std::string& folder,
                            const v1::RunConfig& config, MakeTrainer& trainers,
                            RunResult* run) {
-  // Processes go on without a peer or an edge, to another model.
+  // Processes that lose a peer or an edge continue, but reach another model.
   bool diverged = false, disturbed = false;
   const auto take = [&](const RoundReport& report) {
     TakeRound(config, report, run);
@@ -124,7 +124,7 @@ absl::Status RunStage(Runner& runner) {
   });
 }
 
-// By accuracy, and of equals by loss.
+// Returns the step size with the best accuracy. The loss breaks ties.
 std::optional<double> BestOf(const v1::Decentralization& sweep,
                              const Runs& grid) {
   std::optional<double> best;
@@ -140,8 +140,8 @@ std::optional<double> BestOf(const v1::Decentralization& sweep,
   return best;
 }
 
-// Each arm at its best step size; controls and C-SGD also at that of the twin,
-// so that one thing changes at a time.
+// Each arm runs at its best step size. Controls and C-SGD also run at their
+// twin's, so that only one thing changes at a time.
 void ChooseSeeds(const v1::Decentralization& sweep, const Setting& setting,
                  std::vector<ArmResult>* arms) {
   for (ArmResult& arm : *arms) {
@@ -176,7 +176,7 @@ absl::Status RunGrid(Runner& runner, Results* results) {
   return RunStage(runner);
 }
 
-// Seed by seed, so that a study that is interrupted has pairs.
+// Runs one seed at a time, so that an interrupted study has paired results.
 absl::Status RunSeeds(Runner& runner, Results* results) {
   const v1::StudyConfig& study = results->study;
   for (SettingResult& setting : results->settings)

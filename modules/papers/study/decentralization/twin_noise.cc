@@ -19,7 +19,7 @@ struct RandomBits {
   Rng* rng;
 };
 
-// By Abseil's ziggurat: Rng::Normal would take longer than the step itself.
+// Uses Abseil's ziggurat, because Rng::Normal would take longer than the step.
 template <typename T>
 void FillNormal(double deviation, Rng& rng, absl::Span<T> out) {
   RandomBits bits = {&rng};

@@ -49,8 +49,8 @@ std::string SweepOf(const StudyPoint& point) {
   return name;
 }
 
-// The column after that share of the rounds; between two that were measured,
-// by a line through their logarithms.
+// Returns the column's value after `share` of the rounds. Between measured
+// rounds, it interpolates the logarithms linearly.
 double Earlier(const CellResult& cell, const std::string& name, double share) {
   const std::vector<double>* const y = cell.Find(name);
   if (y == nullptr) return kNoNumber;
@@ -161,7 +161,7 @@ bool Arm::IsRounding(const std::string& name) const {
          Most(name) <= kExact;
 }
 
-std::string Arm::Told(const std::string& name) const {
+std::string Arm::Text(const std::string& name) const {
   if (IsRounding(name)) {
     const double digits = std::log10(std::max(Most(name), kRounding));
     return absl::StrCat("below 1e", std::floor(digits) + 1);
@@ -172,7 +172,7 @@ std::string Arm::Told(const std::string& name) const {
 }
 
 std::string Arm::Range(const std::string& name) const {
-  // Of m it is m − 1 that counts.
+  // A next_margin near 1 is printed as 1 + x, because only x matters.
   const auto words = [&name](double x) {
     return name == "next_margin" && x < 1.01 ? "1 + " + InWords(x - 1)
            : name == "round" && x > 0        ? FormatNumber(x)
@@ -194,7 +194,7 @@ Interval OverSeeds(const std::string& name, absl::Span<const double> values) {
   }
   Interval of = MeanInterval(values);
   if (has("accuracy") || has("agreement") || name == "cosine") {
-    // No mean of them lies beyond.
+    // Clamp the interval to the range that the mean can have.
     of.low = std::max(of.low, has("difference") || name == "cosine" ? -1. : 0.);
     of.high = std::min(of.high, 1.);
   }

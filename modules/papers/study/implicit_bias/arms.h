@@ -46,7 +46,7 @@ struct Arm {
   bool IsRounding(const std::string& name) const;  // in every seed
   // Formats Of(name), with the seed count if some cells lack the value.
   // Rounding error is formatted as a bound for all seeds: "below 1e-13".
-  std::string Told(const std::string& name) const;
+  std::string Text(const std::string& name) const;
   // Formats the range from Least to Most, such as "0.2 to 0.3".
   std::string Range(const std::string& name) const;
 };

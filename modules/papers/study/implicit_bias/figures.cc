@@ -16,7 +16,7 @@ using Style = Figure::Style;
 constexpr size_t kMostPanels = 18;
 constexpr size_t kMostSeries = 8;  // there are no more colours
 
-// That of this title, which is added where there is none.
+// Returns the figure's panel with the same title, adding `panel` if none has.
 Figure::Panel& PanelOf(Figure& figure, Figure::Panel panel) {
   for (Figure::Panel& other : figure.panels) {
     if (other.title == panel.title) return other;
@@ -24,7 +24,7 @@ Figure::Panel& PanelOf(Figure& figure, Figure::Panel panel) {
   return figure.panels.emplace_back(std::move(panel));
 }
 
-// To the series of this label, by rising x.
+// Inserts a point into the series with this label, keeping it sorted by x.
 void AddPoint(Figure::Panel& panel, const std::string& label,
               const Figure::Point& point, Style style = Style::kJoined) {
   auto it =
@@ -37,7 +37,7 @@ void AddPoint(Figure::Panel& panel, const std::string& label,
       point);
 }
 
-// Without panels that have no line, and without more than can be read.
+// Removes panels without a line, and limits the numbers of panels and series.
 Figure Trimmed(Figure figure) {
   std::erase_if(figure.panels, [](const Figure::Panel& panel) {
     return std::none_of(
@@ -47,9 +47,9 @@ Figure Trimmed(Figure figure) {
   bool cut = figure.panels.size() > kMostPanels;
   if (cut) figure.panels.resize(kMostPanels);
   for (Figure::Panel& panel : figure.panels) {
-    // A plane is nothing without its rows and its limit.
+    // A plane keeps all series, because it needs its rows and its limit.
     if (panel.series.size() <= kMostSeries || panel.equal_units) continue;
-    // From the first to the last, at even steps.
+    // Keep evenly spaced series, including the first and the last.
     std::vector<Figure::Series> kept;
     for (size_t i = 0; i < kMostSeries; ++i) {
       kept.push_back(
@@ -65,7 +65,7 @@ Figure Trimmed(Figure figure) {
   return figure;
 }
 
-// With one step Local-GD is centralized descent; rounding would take the axis.
+// One-step Local-GD is centralized descent; rounding error would skew the axis.
 bool IsItsOwnComparator(const Arm& arm, const std::string& name) {
   return arm.point.local_steps == 1 && absl::StartsWith(name, "centralized_") &&
          !absl::StrContains(name, "reference") && arm.IsRounding(name);
@@ -84,7 +84,7 @@ double ValueAt(const CellResult& cell, const std::string& name, size_t i) {
   return column == nullptr ? kNoNumber : (*column)[i];
 }
 
-// At the rounds at which all seeds have the number.
+// Returns a point for each round at which all seeds have the value.
 std::vector<Figure::Point> CurveOf(const StudyResults& results, const Arm& arm,
                                    const std::string& x, const std::string& y) {
   std::map<double, std::pair<double, std::vector<double>>> by_round;
@@ -99,7 +99,7 @@ std::vector<Figure::Point> CurveOf(const StudyResults& results, const Arm& arm,
   }
   std::vector<Figure::Point> points;
   for (const auto& [round, of] : by_round) {
-    // So that the slope of the mean is the mean of the slopes.
+    // Average so that the slope of the mean is the mean of the slopes.
     const Interval value =
         y == "inverse_gap" ? MeanInterval(of.second) : OverSeeds(y, of.second);
     if (value.count == std::ssize(arm.cells) && std::isfinite(of.first)) {
@@ -131,7 +131,7 @@ Figure CurveFigure(const StudyResults& results, const Quantity& x,
 
 Figure EndFigure(absl::Span<const Arm> arms,
                  absl::Span<const Quantity> quantities) {
-  // As categories, so that sweeps that end alike do not hide each other.
+  // Use categories, so that sweeps with equal results do not hide each other.
   std::map<int64_t, double> places;
   for (const Arm& arm : arms) places[arm.point.local_steps] = 0;
   places.erase(0);

@@ -15,15 +15,15 @@ using ::absl::StrCat;
 
 constexpr double kAlike = 0.02;  // numbers within this share agree
 constexpr double kNear = 0.1;    // a formula within this share holds
-// t·γ² by which descent from zeros has left its first steps behind.
+// The value of t·γ² at which descent from zeros is past its initial phase.
 constexpr double kLate = 1e3;
 
-// An arm, and those that it is held against; each null where there is none.
+// An arm and the arms to compare it with, which are null if they do not exist.
 struct Evidence {
   const Arm& arm;
   const Arm* fewest_steps = nullptr;
-  // With the same L and η, as far as it has them; else the largest L, the first
-  // η.
+  // It has the same L and η as `arm`. If `arm` lacks one of those, the largest
+  // L or the first η is used.
   const Arm* local_gd = nullptr;
   const Arm* most_alike = nullptr;
 };
@@ -57,18 +57,18 @@ Evidence EvidenceOf(const Arm& arm, absl::Span<const Arm> arms) {
   return e;
 }
 
-// In some seed, so that a quotient would be one of errors.
+// Returns whether any seed is so near its limit that a ratio would be noise.
 bool IsAtLimit(const Arm& arm) {
   return arm.Least(arm.measure()) <=
          std::fmax(kExact, arm.Most("reference_error"));
 }
 
-// In every seed.
+// Returns whether the value is within `by` of 1 for every seed.
 bool NearOne(E e, const std::string& name, double by) {
   return e.arm.Least(name) >= 1 - by && e.arm.Most(name) <= 1 + by;
 }
 
-// The whole interval, or the one number that there is.
+// Returns whether the mean, and the interval if any, lie within `by` of `of`.
 bool Within(const Interval& x, double of, double by) {
   return std::fmin(x.low, x.mean) >= of - by &&
          std::fmax(x.high, x.mean) <= of + by;
@@ -106,7 +106,7 @@ std::string After(const Arm& arm) {
 
 std::string EndWords(E e) {
   return StrCat(After(e.arm), ", the model's ", DistanceWords(e.arm), " to ",
-                LimitWords(e.arm.limit), " is ", e.arm.Told(e.arm.measure()));
+                LimitWords(e.arm.limit), " is ", e.arm.Text(e.arm.measure()));
 }
 
 std::string CentralizedWords(E e) {
@@ -115,9 +115,9 @@ std::string CentralizedWords(E e) {
   return StrCat(
       ". For centralized ",
       e.arm.point.kind == Algorithm::kLocalSgd ? "SGD" : "gradient descent",
-      " with equally many steps, that distance is ", e.arm.Told(own),
+      " with equally many steps, that distance is ", e.arm.Text(own),
       ". The distance between the federated and centralized models is ",
-      e.arm.Told("centralized_steps_" + e.arm.measure()));
+      e.arm.Text("centralized_steps_" + e.arm.measure()));
 }
 
 std::string RoundsWords(E e, absl::string_view trend) {
@@ -130,9 +130,9 @@ std::string RoundsWords(E e, absl::string_view trend) {
                 moving > 0 && moving < std::ssize(e.arm.cells)
                     ? StrCat(" in ", moving, " of the seeds")
                     : "",
-                ". The distance is ", e.arm.Told(e.arm.measure()), " ",
+                ". The distance is ", e.arm.Text(e.arm.measure()), " ",
                 After(e.arm), ". It was ",
-                e.arm.Told(e.arm.measure() + "_tenth"),
+                e.arm.Text(e.arm.measure() + "_tenth"),
                 " after a tenth of the rounds");
 }
 
@@ -142,9 +142,9 @@ std::string SlopeWords(E e, absl::string_view trend) {
       "max-margin direction (the slope of 1/distance against ln(round)). This "
       "rate ",
       trend, ". Over the last 90 % of the rounds, the rate is ",
-      e.arm.Told("slope"),
+      e.arm.Text("slope"),
       e.arm.Has("slope_change")
-          ? StrCat(". That is a change of ", e.arm.Told("slope_change"),
+          ? StrCat(". That is a change of ", e.arm.Text("slope_change"),
                    " from the rate between 1 % and 10 % of the rounds")
           : "");
 }
@@ -156,9 +156,9 @@ std::string LimitSlopeWords(E e, absl::string_view result) {
       "the convergence rate measures how fast the model approaches the "
       "max-margin direction (the slope of 1/distance against ln(round)). ",
       result, ". We predict a long-run rate of ", IsBound(e) ? "at most " : "",
-      e.arm.Told("limit_slope"),
+      e.arm.Text("limit_slope"),
       ". The measured rate minus the predicted rate is ",
-      e.arm.Told("slope_excess"),
+      e.arm.Text("slope_excess"),
       e.arm.Has("next_margin")
           ? StrCat(". The support vectors have margin 1, and the next closest "
                    "row has margin ",
@@ -172,7 +172,7 @@ std::string LossWords(E e, absl::string_view result) {
   return StrCat("we predict a training loss of 1/(", TimeWords(e.arm),
                 " × squared maximum margin). The final loss is ", result,
                 ". The ratio of measured to predicted loss is ",
-                e.arm.Told("loss_product"));
+                e.arm.Text("loss_product"));
 }
 
 std::string BiasWords(E e, absl::string_view result) {
@@ -180,17 +180,17 @@ std::string BiasWords(E e, absl::string_view result) {
       "with several local steps, training generally ends away from the minimum "
       "of the loss. Our first-order approximation of where training ends ",
       result, ". The final weights' distance from the minimum is ",
-      e.arm.Told("bias_measured"), ". The predicted distance is ",
-      e.arm.Told("bias_predicted"),
+      e.arm.Text("bias_measured"), ". The predicted distance is ",
+      e.arm.Text("bias_predicted"),
       ". The measured and predicted displacements from the minimum "
       "have a cosine similarity of ",
-      e.arm.Told("cosine"),
+      e.arm.Text("cosine"),
       ". The approximation needs step size × local steps × curvature (the "
       "largest Hessian eigenvalue) to be well below 1; here that product is ",
       e.arm.Range("reach"));
 }
 
-// A comparison with a number that is not there is false.
+// A comparison with a missing number (NaN) is false.
 constexpr SentenceRule<Evidence> kArmRules[] = {
     {"end", "not measured", [](E e) { return !e.arm.Has("round"); },
      [](E) {
@@ -201,7 +201,7 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
     {"end", "no limit", [](E e) { return !e.arm.Has(e.arm.measure()); },
      [](E e) {
        return StrCat(After(e.arm), " the log of the loss is ",
-                     e.arm.Told("log_loss"),
+                     e.arm.Text("log_loss"),
                      e.arm.limit == Limit::kMaxMargin
                          ? ", and the weight vector has no direction to "
                            "compare with the max-margin direction"
@@ -226,7 +226,7 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      }},
     {"rounds", "settled", [](E e) { return NearOne(e, "tenth_ratio", kAlike); },
      [](E e) { return RoundsWords(e, "has settled (to within 2 %)"); }},
-    // Unlike a gap, a distance does not creep at the pace of a logarithm.
+    // Unlike a gap, a distance does not converge at a logarithmic rate.
     {"rounds", "settled since K/2",
      [](E e) {
        return e.arm.Has("distance") && NearOne(e, "half_ratio", kAlike);
@@ -350,14 +350,14 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      [](E e) {
        return StrCat(
            "the federated and centralized models agree on a fraction ",
-           e.arm.Told("centralized_steps_agreement"),
+           e.arm.Text("centralized_steps_agreement"),
            " of the test rows. The federated model's accuracy is ",
-           e.arm.Told("accuracy"), ". Federated minus centralized accuracy is ",
-           e.arm.Told("accuracy_difference"));
+           e.arm.Text("accuracy"), ". Federated minus centralized accuracy is ",
+           e.arm.Text("accuracy_difference"));
      }},
 };
 
-// Of a PairedRatio; the words begin a finding.
+// These rules describe a PairedRatio. Their words begin a finding.
 using Ratio = const Interval&;
 constexpr SentenceRule<Interval> kRatioRules[] = {
     {"ratio", "one seed", [](Ratio r) { return !r.has_ends(); },
@@ -388,7 +388,7 @@ constexpr SentenceRule<Interval> kRatioRules[] = {
      }},
 };
 
-// What else differs between the two, so that a sentence can stand alone.
+// Describes how else the two arms differ, so that a sentence can stand alone.
 std::string Beside(const Arm& arm, const Arm& other) {
   if (arm.point.local_steps == 0 && other.point.local_steps > 0) {
     return ". This model's clients minimize the exponential loss exactly, "
@@ -448,14 +448,14 @@ std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
   if (!sentences.empty() && sentences.back().claim == "partition") {
     std::string& words = sentences.back().words;
     absl::StrAppend(&words, ". The heterogeneity of the clients' data is ",
-                    arm.Told("heterogeneity"), " for this model and ",
-                    e.most_alike->Told("heterogeneity"), " for the other");
+                    arm.Text("heterogeneity"), " for this model and ",
+                    e.most_alike->Text("heterogeneity"), " for the other");
     // Much of a gap is centralized descent's own, whatever the partition.
     if (const char* own = "centralized_steps_gap"; arm.Has(own)) {
       absl::StrAppend(&words,
                       ". The distance to the centralized model's direction is ",
-                      arm.Told(own), " for this model and ",
-                      e.most_alike->Told(own), " for the other");
+                      arm.Text(own), " for this model and ",
+                      e.most_alike->Text(own), " for the other");
     }
   }
   const Algorithm::KindCase kind = arm.point.kind;

@@ -22,7 +22,7 @@ namespace {
 constexpr int64_t kHiddenUnits = 256;
 constexpr int64_t kLastLayerRows = 200;
 
-// One client with the images of these digits.
+// Returns a run with one client, which has the images of these digits.
 absl::StatusOr<v1::RunConfig> RunOnDigits(const std::string& images,
                                           const std::string& labels,
                                           const char* digits) {
@@ -43,7 +43,7 @@ struct HiddenRows {
   std::vector<double> x, y;
 };
 
-// Of the first `most` images of 5 and 8.
+// Returns the hidden activations for the first `most` images of 5 and 8.
 absl::StatusOr<HiddenRows> PassThrough(const SimulatorResult& network,
                                        const std::string& images,
                                        const std::string& labels,
@@ -52,7 +52,7 @@ absl::StatusOr<HiddenRows> PassThrough(const SimulatorResult& network,
                           RunOnDigits(images, labels, "5, 8"));
   PARLEY_ASSIGN_OR_RETURN(const PartData<float> data, LoadPart<float>(run, 0));
   const Batch<float> all = data.train.All();
-  // layer0.weight, a unit a row, and layer0.bias come first.
+  // The parameters begin with layer0.weight (a row per unit) and layer0.bias.
   if (network.spec.offset(1) != kHiddenUnits * all.features) {
     return absl::InvalidArgumentError(
         images + ": the image size differs from that of the training set");

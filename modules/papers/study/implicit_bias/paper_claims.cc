@@ -95,7 +95,7 @@ Claim Judge(const PaperClaim& paper, const StudyResults* results) {
   const Arm& first = *Foremost(results->arms, paper.kind);
   if (first.Has(paper.number)) {
     absl::StrAppend(&claim.measurement, " With ", SpelledOut(first.level), ", ",
-                    paper.words, " is ", first.Told(paper.number), ".");
+                    paper.words, " is ", first.Text(paper.number), ".");
   }
   return claim;
 }

@@ -210,7 +210,7 @@ implicit_bias {
   };
 }
 
-// Paths by the files' names without ".gz".
+// Maps each file's name, without ".gz", to its path.
 absl::StatusOr<std::multimap<std::string, std::string>> FilesBelow(
     const std::string& folder) {
   std::multimap<std::string, std::string> paths;
@@ -246,7 +246,7 @@ absl::StatusOr<std::vector<PaperPart>> LoadPaperParts(
         part.missing = file;
         break;
       }
-      // Fashion-MNIST's have the names of MNIST's.
+      // Fashion-MNIST's files have the same names as MNIST's.
       for (auto it = first; it != end; ++it) {
         if (fs::path(it->second).parent_path() !=
             fs::path(first->second).parent_path()) {

@@ -23,7 +23,7 @@ struct Chapter {
   const char* part;
   const char* title;
   ReportPage::Section (*section)(const StudyResults&);
-  const char* claim = "";  // that is told of the last level of each sweep
+  const char* claim = "";  // reported for the last level of each sweep
 };
 
 constexpr Chapter kChapters[] = {
@@ -97,7 +97,7 @@ std::string IntervalLines(const std::string& part, const Arm& arm) {
   return lines;
 }
 
-// Empty where all of it is in the report.
+// Returns a note on what the report lacks of this part, or "" if it has all.
 std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
   if (!part.missing.empty()) {
     return absl::StrCat("Left out: ", part.name,
@@ -151,20 +151,20 @@ StudyReport PaperReportOf(absl::Span<const PaperPart> parts,
         results.contains(part.name) ? &results.at(part.name) : nullptr;
     page.notes.push_back(WhatIsLacking(part, own));
     if (own == nullptr) continue;
-    bool told = false;
+    bool described = false;
     for (const Chapter& chapter : kChapters) {
       if (chapter.part != part.name) continue;
       auto& words =
           page.sections.emplace_back(SectionOf(chapter, *own)).paragraphs;
-      if (std::exchange(told, true)) continue;
+      if (std::exchange(described, true)) continue;
       words.insert(words.begin(), part.about + " " + DataSentence(*own));
     }
-    if (!told)
+    if (!described)
       sources.rows.push_back({part.name, part.about, DataSentence(*own)});
     for (const Arm& arm : own->arms) {
       csv += IntervalLines(part.name, arm);
       all.push_back(arm);
-      if (!told) real.emplace_back(arm).sweep.insert(0, part.name + ": ");
+      if (!described) real.emplace_back(arm).sweep.insert(0, part.name + ": ");
     }
     of_parts.Set(part.name, Json::Object()
                                 .Set("verdict", Json::Array(own->verdict))

@@ -28,8 +28,8 @@ void Show(Section& section, Figure figure, std::string name, std::string title,
   section.figures.push_back(std::move(figure));
 }
 
-void Tell(Section& section, const StudyResults& results, const Arm* arm,
-          const char* claim) {
+void AppendFinding(Section& section, const StudyResults& results,
+                   const Arm* arm, const char* claim) {
   std::string words = FindingOf(arm, results.arms, claim).words;
   if (!words.empty()) section.paragraphs.push_back(std::move(words));
 }
@@ -168,7 +168,7 @@ Section PaceSection(const StudyResults& results) {
       "effective one that accounts for the proximal term. We make no "
       "prediction for algorithms that have no equivalent of step size × "
       "steps."};
-  Tell(section, results, Foremost(results.arms), "limit slope");
+  AppendFinding(section, results, Foremost(results.arms), "limit slope");
   Show(section,
        CurveFigure(
            results, {"t", "step size × steps"},
@@ -246,14 +246,14 @@ Section HeterogeneitySection(const StudyResults& results) {
         !arm.Has("heterogeneity")) {
       continue;
     }
-    table.rows.push_back({SpelledOut(arm.name()), arm.Told("heterogeneity"),
-                          arm.Told("gap"), arm.Told("centralized_steps_gap")});
+    table.rows.push_back({SpelledOut(arm.name()), arm.Text("heterogeneity"),
+                          arm.Text("gap"), arm.Text("centralized_steps_gap")});
     if (arm.Of("heterogeneity").mean > most->Of("heterogeneity").mean) {
       most = &arm;
     }
   }
   if (table.rows.size() < 2) return {};
-  Tell(section, results, most, "partition");
+  AppendFinding(section, results, most, "partition");
   section.tables = {std::move(table)};
   Show(section, HeterogeneityFigure(results.arms), "heterogeneity",
        "Error in the model's direction against data heterogeneity, by number "

@@ -28,10 +28,10 @@ std::string Entry(const Column& column, const Arm& arm,
   }
   if (!arm.Has(column.name)) return "";
   return column.kind == Column::kRange ? arm.Range(column.name)
-                                       : arm.Told(column.name);
+                                       : arm.Text(column.name);
 }
 
-// Of the arms that have the number `needed`.
+// Returns a table of the arms that have the number `needed`.
 ReportPage::Table ArmTable(absl::Span<const Arm> arms,
                            const std::string& needed,
                            const std::vector<Column>& columns,
@@ -43,7 +43,7 @@ ReportPage::Table ArmTable(absl::Span<const Arm> arms,
     if (!arm.Has(needed) || (needed == "gap" && arm.measure() != needed)) {
       continue;
     }
-    // Sweep by sweep.
+    // Group the rows by sweep.
     const auto last = std::find_if(
         shown.rbegin(), shown.rend(),
         [&](const Arm* other) { return other->sweep == arm.sweep; });
@@ -183,11 +183,11 @@ ReportPage::Table DataTable(const StudyResults& results) {
            "closest row"),
           "long-run convergence rate predicted by our own derivation",
           "why values in this row are missing"}};
-  std::set<int> told;
+  std::set<int> seen;
   for (const StudyPoint& point : results.plan->points) {
     const int index = results.cells[point.cell].set;
     const StudySet& set = results.sets[index];
-    if (!set.facts.has_value() || !told.insert(index).second) continue;
+    if (!set.facts.has_value() || !seen.insert(index).second) continue;
     table.rows.push_back(
         {point.partition, absl::StrCat(point.seed), set.facts->verdict,
          InWords(set.facts->heterogeneity_mean.value_or(kNoNumber)),

@@ -43,23 +43,23 @@ std::string DataSentence(const StudyResults& results) {
   if (arm == nullptr) return "";
   const auto& facts = results.sets[results.cells[arm->cells[0]].set].facts;
   if (!facts.has_value()) return "";
-  DirectionFacts told = *facts;
+  DirectionFacts shown = *facts;
   std::set<std::string> references;
   for (const StudySet& set : results.sets) {
     if (set.facts.has_value()) references.insert(set.facts->reference);
   }
   if (arm->limit == Limit::kMaxMargin) {
-    told.verdict = "separable with margin " + arm->Range("largest_margin");
+    shown.verdict = "separable with margin " + arm->Range("largest_margin");
   } else if (arm->limit == Limit::kMinimum) {
-    told.verdict = "not separable";
+    shown.verdict = "not separable";
   } else if (arm->limit == Limit::kNone) {
-    told.verdict = "without a reference solution: " + told.without;
+    shown.verdict = "without a reference solution: " + shown.without;
   }
   if (references.size() > 1) {
-    absl::StrAppend(&told.verdict, " for ", arm->cells.size(),
+    absl::StrAppend(&shown.verdict, " for ", arm->cells.size(),
                     " of the seeds; the other seeds are reported separately");
   }
-  return SentencesOf(told)[0];
+  return SentencesOf(shown)[0];
 }
 
 std::vector<std::string> VerdictOf(const StudyResults& results) {

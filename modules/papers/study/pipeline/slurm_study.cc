@@ -25,20 +25,20 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// More an array may not have, unless a cluster's MaxArraySize says so.
+// Slurm's default limit on the tasks of a job array (MaxArraySize).
 constexpr size_t kMaxTasks = 1000;
-// Slurm's own sbatch --wait asks as often, at most.
+// Polling is no more frequent than that of sbatch --wait.
 constexpr absl::Duration kAskFirst = absl::Milliseconds(500);
 constexpr absl::Duration kAskAtMost = absl::Seconds(10);
 
-// In the study's folder.
+// These paths are relative to the study's folder.
 constexpr char kJobFolder[] = "slurm";
-constexpr char kJobFile[] = "slurm/job";  // its id, while it goes on
+constexpr char kJobFile[] = "slurm/job";  // the ID of the running job
 constexpr char kJobStudy[] = "slurm/study.textproto";
-constexpr char kTasksFile[] = "slurm/tasks";  // the cells of each, by lines
+constexpr char kTasksFile[] = "slurm/tasks";  // a line of cells per task
 constexpr char kScript[] = "slurm/task.sh";
 
-// The job that runs cells there. NotFound: there is none.
+// Returns the job that runs the cells in `folder`, or NotFound if none does.
 absl::StatusOr<SlurmJob> JobIn(const std::string& folder) {
   const std::string path = absl::StrCat(folder, "/", kJobFile);
   PARLEY_ASSIGN_OR_RETURN(const std::string id, ReadWhole(path));
@@ -53,8 +53,9 @@ absl::StatusOr<SlurmJob> JobIn(const std::string& folder) {
   return job;
 }
 
-// The cells of each task, of those that are open.
-std::vector<std::vector<size_t>> DealOut(const std::vector<CellState>& states) {
+// Distributes the unfinished cells, and returns those of each task.
+std::vector<std::vector<size_t>> AssignCells(
+    const std::vector<CellState>& states) {
   std::vector<size_t> open;
   for (size_t i = 0; i < states.size(); ++i) {
     if (states[i].kind == CellState::kWaiting) open.push_back(i);
@@ -71,7 +72,7 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
                                      const std::vector<CellState>& states) {
   const std::string& folder = options.folder;
   std::string tasks;
-  const auto dealt = DealOut(states);
+  const auto dealt = AssignCells(states);
   for (const std::vector<size_t>& task : dealt) {
     absl::StrAppend(&tasks,
                     absl::StrJoin(task, ",",
@@ -97,7 +98,7 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
       "exec ",
       words, " --cells \"$(sed -n \"${SLURM_ARRAY_TASK_ID}p\" ",
       ShellWord(absl::StrCat(folder, "/", kTasksFile)), ")\"\n");
-  // Without the logs of an earlier job, or they would be taken for this one's.
+  // Remove an earlier job's logs, which could be mistaken for this job's.
   const std::string job_folder = absl::StrCat(folder, "/", kJobFolder);
   std::error_code error;
   fs::remove_all(job_folder, error);
@@ -125,14 +126,15 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
   return job;
 }
 
-// On NFS what another machine has put there is seen once the folder is opened.
-void LookAnew(const std::string& folder) {
+// Opens the folder, so that NFS shows files that other machines have written.
+void RefreshNfsFolder(const std::string& folder) {
   const int fd = open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (fd >= 0) close(fd);
 }
 
-// What the task that ran the cell said last; it has left no result.
-std::string LastWords(const std::string& folder, const std::string& cell) {
+// Returns the last message of the task that ran a cell but left no result.
+std::string LastTaskMessage(const std::string& folder,
+                            const std::string& cell) {
   const auto tasks = ReadWhole(absl::StrCat(folder, "/", kTasksFile));
   int task = 0;
   for (const absl::string_view line :
@@ -153,7 +155,6 @@ std::string LastWords(const std::string& folder, const std::string& cell) {
   return "no Slurm task started this run";
 }
 
-// Follows a job to its end.
 class Follower {
  public:
   Follower(const std::vector<Cell>& cells, const std::string& folder,
@@ -163,14 +164,14 @@ class Follower {
         states_(std::move(states)),
         progress_(progress) {}
 
-  // Tells of cells that have ended since. One that was stopped is run again,
-  // where Slurm has taken a node from its task, unless the job is `over`.
-  void Look(bool over = false) {
-    LookAnew(absl::StrCat(folder_, "/cells"));
+  // Reports the cells that have ended since the last call. Unless the job is
+  // `over`, a stopped cell stays open, because Slurm reruns a preempted task.
+  void Poll(bool over = false) {
+    RefreshNfsFolder(absl::StrCat(folder_, "/cells"));
     for (size_t i = 0; i < cells_.size(); ++i) {
       if (states_[i].kind != CellState::kWaiting) continue;
       const std::string path = CellFolder(folder_, cells_[i]);
-      LookAnew(path);
+      RefreshNfsFolder(path);
       CellState state = StateOfCell(path, cells_[i]);
       if (state.kind == CellState::kWaiting) continue;
       if (state.kind == CellState::kStopped && !over) continue;
@@ -179,14 +180,14 @@ class Follower {
     progress_->Update(FormatStudyLine(cells_, states_, absl::ZeroDuration()));
   }
 
-  // The job is over: what has no result now gets none.
+  // Call this after the job has ended. No further results can arrive.
   CellsEnd End(bool interrupted) {
-    Look(/*over=*/true);
+    Poll(/*over=*/true);
     for (size_t i = 0; i < cells_.size() && !interrupted; ++i) {
       if (states_[i].kind != CellState::kWaiting) continue;
       CellState state;
       state.kind = CellState::kFailed;
-      state.reason = LastWords(folder_, cells_[i].name);
+      state.reason = LastTaskMessage(folder_, cells_[i].name);
       Change(i, std::move(state));
     }
     return {std::move(states_), interrupted};
@@ -269,7 +270,7 @@ absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
           absl::StrCat("cannot query the Slurm job, retrying: ", said));
     }
     if (tasks.ok() && *tasks == 0) break;
-    follower.Look();
+    follower.Poll();
   }
   unlink(absl::StrCat(folder, "/", kJobFile).c_str());
   return follower.End(cancelled);

@@ -13,12 +13,12 @@
 namespace parley {
 namespace {
 
-// The room around a panel's plot, in pixels.
+// The margins around a panel's plot, in pixels.
 constexpr double kPlotLeft = 66, kPlotRight = 14;
 constexpr double kPlotTop = 26, kPlotBottom = 44;
 constexpr double kLegendRow = 18, kLegendKey = 28;
 
-// Markers differ with the colours, for print in grey.
+// Each colour has its own marker, for printing in greyscale.
 constexpr const char* kSeriesColours[] = {"#0072b2", "#d55e00", "#009e73",
                                           "#b8569a", "#c98a00", "#3fa5dd",
                                           "#6b4fbb", "#7a5c3a"};
@@ -27,13 +27,13 @@ constexpr const char* kSeriesMarkers[] = {
     "m0-3.8l3.6 6.4h-7.2z", "m0-3.8l3.8 3.8l-3.8 3.8l-3.8-3.8z",
     "m0 3.8l3.6-6.4h-7.2z"};
 
-// A guess: the reader's font is not known.
+// Returns an estimate, because the reader's font is unknown.
 double TextWidth(absl::string_view text) {
   return 6.0 * static_cast<double>(CountCharacters(text));
 }
 
-// What the names of categories need below the plot where they are too wide to
-// stand level, and are slanted; else 0.
+// Returns the height that slanted category names need below the plot, or 0 if
+// they fit horizontally.
 double SlantedHeight(const Figure::Axis& axis, double plot_width) {
   double widest = 0;
   for (const std::string& name : axis.categories) {
@@ -51,7 +51,7 @@ bool IsDrawn(const Figure::Panel& panel, const Figure::Point& point) {
   return HasPlace(panel.x, point.x) && HasPlace(panel.y, point.y.mean);
 }
 
-// What the axes of a panel have to hold.
+// The values that a panel's axes must cover.
 struct PanelValues {
   void Add(const Figure::Panel& panel) {
     if (panel.level.has_value()) y.push_back(*panel.level);
@@ -122,7 +122,7 @@ class SvgWriter {
     double x, y, low, high;
   };
 
-  // legend_.size(): it has none.
+  // Returns legend_.size() if the series has no legend entry.
   size_t EntryOf(const Figure::Series& series) const {
     size_t i = 0;
     while (i < legend_.size() && legend_[i]->label != series.label) ++i;
@@ -151,7 +151,7 @@ class SvgWriter {
                     "\"/>\n");
   }
 
-  // Returns its height.
+  // Returns the legend's height.
   double WriteLegend(double width) {
     const std::string colours = bands_.Key(kPlotLeft, plot_width_);
     svg_ += colours;
@@ -242,7 +242,7 @@ class SvgWriter {
       const double at = plot_height_ * (1 - y.Share(tick.value));
       absl::StrAppendFormat(&frame, "M0 %.1fh-4", at);
       absl::StrAppendFormat(&grid, "M0 %.1fH%g", at, plot_width_);
-      // A long one would run into the label.
+      // A long tick label would overlap the axis label.
       Text(-7, at + 4, "end",
            TextWidth(tick.text) > kPlotLeft - 26
                ? "<tspan font-size=\"9\">" + markup(tick) + "</tspan>"
@@ -264,7 +264,7 @@ class SvgWriter {
          EscapeMarkup(panel.y.label), -90);
   }
 
-  // Points of a series with no break between them.
+  // Draws one unbroken run of a series' points.
   void WriteStretch(const Figure::Series& series,
                     const std::vector<Pixel>& pixels) {
     if (pixels.empty()) return;
@@ -321,7 +321,7 @@ std::string FigureSvg(const Figure& figure) {
 std::string EscapeMarkup(absl::string_view text) {
   std::string escaped = absl::StrReplaceAll(
       text, {{"&", "&amp;"}, {"<", "&lt;"}, {">", "&gt;"}, {"\"", "&quot;"}});
-  // XML has no way to write these.
+  // XML cannot represent these characters.
   std::replace_if(
       escaped.begin(), escaped.end(),
       [](unsigned char c) { return c < ' ' && c != '\n'; }, ' ');

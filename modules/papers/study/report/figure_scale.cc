@@ -19,7 +19,7 @@ std::string TickText(double value) {
       {{"e+0", "e"}, {"e+", "e"}, {"e-0", "e−"}, {"-", "−"}});
 }
 
-// At the multiples of 1, 2 or 5 times a power of ten.
+// Returns ticks at the multiples of 1, 2 or 5 times a power of ten.
 std::vector<FigureScale::Tick> EvenTicks(double low, double high) {
   const double least = (high - low) / kMostTicks;
   const double power = std::pow(10, std::floor(std::log10(least)));
@@ -38,7 +38,7 @@ std::vector<FigureScale::Tick> EvenTicks(double low, double high) {
 }  // namespace
 
 bool HasPlace(const Figure::Axis& axis, double value) {
-  // Differences of places must be finite, too.
+  // Differences between positions must be finite too.
   return std::abs(value) < 1e300 && (!axis.log || value > 0);
 }
 

@@ -49,9 +49,9 @@ figure { margin: 0; break-inside: avoid; }
 footer.quiet { margin-top: 32px; }
 )";
 
-constexpr size_t kLongCell = 48;  // bytes, beyond which its lines are broken
+constexpr size_t kLongCell = 48;  // Cells with more bytes are wrapped.
 
-// Nothing where there is no text.
+// Returns "" if `text` is empty.
 std::string Element(absl::string_view tag, absl::string_view text,
                     absl::string_view attributes = "") {
   if (text.empty()) return "";
@@ -144,7 +144,7 @@ std::string TableMarkdown(const ReportPage::Table& table) {
   return absl::StrCat(text, "\n", table.caption, "\n");
 }
 
-// What else is in the folder is the user's.
+// Leaves the folder's other files alone, because they belong to the user.
 absl::Status RemoveFiguresOf(const std::string& html,
                              const std::string& folder) {
   std::error_code error;

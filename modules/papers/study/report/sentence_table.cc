@@ -16,7 +16,7 @@ constexpr int kMostDigits = 5;
 std::string WithDigits(double x, int digits) {
   if (!std::isfinite(x)) return "–";
   if (x == 0) return "0";
-  // Printed anew, so that 1230 is not 1.23e+03.
+  // Format the rounded value again, so that 1230 does not print as 1.23e+03.
   const double rounded =
       std::strtod(absl::StrFormat("%.*g", digits, x).c_str(), nullptr);
   return absl::StrReplaceAll(absl::StrFormat("%g", rounded),
