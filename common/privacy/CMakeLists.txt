@@ -9,7 +9,6 @@ add_library(parley_privacy STATIC
   masks.cc
   measures_tally.cc
   packed_numbers.cc
-  set_sketch.cc
   shamir.cc
   sum_graph.cc
   sum_member.cc

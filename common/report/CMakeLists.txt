@@ -46,7 +46,6 @@ add_library(parley_report STATIC
   same_sites.cc
   site_report.cc
   site_status.cc
-  text_table.cc
   ${page_source}
 )
 target_link_libraries(parley_report PUBLIC

@@ -1,7 +1,6 @@
 # What watches a run's rounds without deciding anything.
 add_library(parley_server_observers STATIC
   best_model.cc
-  client_drift.cc
   observers.cc
 )
 target_link_libraries(parley_server_observers PUBLIC

@@ -84,7 +84,7 @@ parley_fuzz(safetensors LIBS parley_files)
 parley_fuzz(secure_sum LIBS parley_client_privacy parley_server_algorithms parley_server_store)
 parley_fuzz(session WORLD session/session_machine_fixture.cc
   LIBS parley_client_session parley_test_support)
-parley_fuzz(set_sketch LIBS parley_privacy)
+parley_fuzz(set_sketch LIBS parley_prepare)
 parley_fuzz(site LIBS parley_client_session)
 parley_fuzz(site_record LIBS parley_client_session)
 parley_fuzz(sites LIBS parley_server_host)

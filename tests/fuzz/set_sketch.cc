@@ -1,5 +1,5 @@
 // The sum of sketches that a coordinator decodes, of which some may be forged.
-#include "common/privacy/set_sketch.h"
+#include "modules/tables/prepare/set_sketch.h"
 
 #include <vector>
 

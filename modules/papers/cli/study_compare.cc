@@ -6,11 +6,11 @@
 #include "absl/strings/str_format.h"
 #include "common/base/status_macros.h"
 #include "common/report/csv_writer.h"
-#include "common/report/text_table.h"
 #include "modules/papers/cli/study_pipeline.h"
 #include "modules/papers/study/compare/load.h"
 #include "modules/papers/study/compare/report.h"
 #include "modules/papers/study/compare/stages.h"
+#include "modules/statistics/report/text_table.h"
 #include "tools/cli/study_command.h"
 
 namespace parley {

@@ -8,7 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
-#include "common/report/text_table.h"
+#include "modules/statistics/report/text_table.h"
 #include "tools/cli/command.h"
 
 namespace parley {

@@ -22,8 +22,8 @@
 #include "modules/papers/analysis/centralized_descent.h"
 #include "modules/papers/analysis/reference.h"
 #include "modules/papers/analysis/signed_rows.h"
+#include "modules/papers/server/client_drift.h"
 #include "parley/v1/run.pb.h"
-#include "server/observers/client_drift.h"
 #include "server/strategies/update_view.h"
 
 namespace parley {

@@ -23,11 +23,11 @@
 #include "common/config/complaints.h"
 #include "common/config/ranges.h"
 #include "common/config/workload.h"
-#include "common/privacy/set_sketch.h"
 #include "modules/statistics/fit/fit_design.h"
 #include "modules/statistics/fit/likelihood.h"
 #include "modules/statistics/fit/site_effects.h"
 #include "modules/statistics/rules/workloads.h"
+#include "modules/tables/prepare/set_sketch.h"
 #include "modules/tables/question/site_intercept.h"
 #include "parley/v1/fit.pb.h"
 

@@ -12,12 +12,12 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/data/encoding.h"
-#include "common/privacy/set_sketch.h"
 #include "modules/statistics/fit/baselines.h"
 #include "modules/statistics/fit/fit_options.h"
 #include "modules/statistics/fit/original_units.h"
 #include "modules/statistics/math/distributions.h"
 #include "modules/statistics/math/meta_analysis.h"
+#include "modules/tables/prepare/set_sketch.h"
 #include "modules/tables/question/site_intercept.h"
 #include "modules/tables/survey/fit_gaps.h"
 

@@ -9,8 +9,8 @@
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/report/csv_writer.h"
-#include "common/report/text_table.h"
 #include "modules/statistics/report/sections.h"
+#include "modules/statistics/report/text_table.h"
 #include "modules/tables/survey/provenance.h"
 
 namespace parley {

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/report/csv_writer.h"
-#include "common/report/text_table.h"
+#include "modules/statistics/report/text_table.h"
 
 namespace parley {
 

@@ -16,10 +16,10 @@
 #include "common/config/survey_needs.h"
 #include "common/data/csv/codes.h"
 #include "common/measures/wide.h"
-#include "common/privacy/set_sketch.h"
 #include "common/setup/class_labels.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/set_sketch.h"
 
 namespace parley {
 namespace {

@@ -2,7 +2,7 @@ parley_test(csv_test
   SOURCES csv_layout_test.cc csv_question_test.cc csv_test.cc sql_query_test.cc table_file_test.cc
   LIBS parley_tables parley_test_support PkgConfig::SQLITE)
 parley_test(prepare_test
-  SOURCES prepare_test.cc quantiles_test.cc site_checks_test.cc
+  SOURCES prepare_test.cc quantiles_test.cc set_sketch_test.cc site_checks_test.cc
   LIBS parley_prepare parley_base)
 parley_test(private_survey_test
   SOURCES class_labels_test.cc codes_test.cc declared_order_test.cc dp_survey_test.cc

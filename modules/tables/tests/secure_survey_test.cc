@@ -2,8 +2,8 @@
 
 #include "common/base/random.h"
 #include "common/config/text_format.h"
-#include "common/privacy/set_sketch.h"
 #include "modules/tables/prepare/preparer.h"
+#include "modules/tables/prepare/set_sketch.h"
 #include "modules/tables/tests/surveyed_sites.h"
 
 namespace parley {

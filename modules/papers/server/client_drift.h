@@ -1,6 +1,6 @@
 // Measures how far the clients' models diverge within one round.
-#ifndef PARLEY_SERVER_OBSERVERS_CLIENT_DRIFT_H_
-#define PARLEY_SERVER_OBSERVERS_CLIENT_DRIFT_H_
+#ifndef PARLEY_MODULES_PAPERS_SERVER_CLIENT_DRIFT_H_
+#define PARLEY_MODULES_PAPERS_SERVER_CLIENT_DRIFT_H_
 
 #include <cstdint>
 #include <map>
@@ -39,4 +39,4 @@ class ClientDrift {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_OBSERVERS_CLIENT_DRIFT_H_
+#endif  // PARLEY_MODULES_PAPERS_SERVER_CLIENT_DRIFT_H_

@@ -1,7 +1,7 @@
 // A multiset of strings as counts that add up across clients, so that a secure
 // sum reveals the union without saying who has which string.
-#ifndef PARLEY_COMMON_PRIVACY_SET_SKETCH_H_
-#define PARLEY_COMMON_PRIVACY_SET_SKETCH_H_
+#ifndef PARLEY_MODULES_TABLES_PREPARE_SET_SKETCH_H_
+#define PARLEY_MODULES_TABLES_PREPARE_SET_SKETCH_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -37,4 +37,4 @@ std::optional<StringCounts> ReadSetSketch(absl::Span<const int64_t> sketch,
 
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_PRIVACY_SET_SKETCH_H_
+#endif  // PARLEY_MODULES_TABLES_PREPARE_SET_SKETCH_H_

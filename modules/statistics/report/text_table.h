@@ -1,6 +1,6 @@
 // Lays out tables for the terminal.
-#ifndef PARLEY_COMMON_REPORT_TEXT_TABLE_H_
-#define PARLEY_COMMON_REPORT_TEXT_TABLE_H_
+#ifndef PARLEY_MODULES_STATISTICS_REPORT_TEXT_TABLE_H_
+#define PARLEY_MODULES_STATISTICS_REPORT_TEXT_TABLE_H_
 
 #include <string>
 #include <vector>
@@ -17,4 +17,4 @@ std::string VisibleLines(const std::vector<std::string>& lines);
 
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_REPORT_TEXT_TABLE_H_
+#endif  // PARLEY_MODULES_STATISTICS_REPORT_TEXT_TABLE_H_

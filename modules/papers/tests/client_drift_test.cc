@@ -1,4 +1,4 @@
-#include "server/observers/client_drift.h"
+#include "modules/papers/server/client_drift.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "common/privacy/set_sketch.h"
+#include "modules/tables/prepare/set_sketch.h"
 
 #include <algorithm>
 #include <array>

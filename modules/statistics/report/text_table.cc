@@ -1,4 +1,4 @@
-#include "common/report/text_table.h"
+#include "modules/statistics/report/text_table.h"
 
 #include <algorithm>
 
