@@ -42,7 +42,6 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/data/source.h"
-#include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/process.h"

@@ -21,7 +21,6 @@
 #include "common/features/personal.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/build.h"
-#include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
 
 namespace parley {
@@ -127,10 +126,6 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
     return absl::Status(data.status().code(),
                         absl::StrCat(label, data.status().message()));
   }
-  const absl::Status order =
-      HooksOf<SessionHooks>().tables.check_column_order(config, own_data);
-  // Only a warning: a run that Parley 0.2 began must continue in this order.
-  if (!order.ok()) LogWarning(label, order.message());
   for (const std::string& warning :
        HooksOf<SessionHooks>().tables.warnings(own_data, config)) {
     LogWarning(label, warning);

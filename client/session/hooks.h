@@ -62,7 +62,6 @@ struct SessionHooks {
                                      const v1::SurveyQuestion&)>
         count_units;
     Hook<absl::StatusOr<v1::DataSummary>(Spec, Run)> summarize;
-    Hook<absl::Status(Run, Spec)> check_column_order;
     Hook<std::vector<std::string>(Spec, Run)> warnings;
     // Fails if the loss would have to allow for offsets, strata or weights.
     Hook<absl::Status(Run)> check_evaluable;

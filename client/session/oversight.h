@@ -9,7 +9,9 @@
 
 #include "client/session/machine/session_events.h"
 #include "client/session/session_driver.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/executor.h"
+#include "common/base/log.h"
 
 namespace parley {
 
@@ -28,7 +30,10 @@ class Admission {
     return std::cref(factory);
   }
   virtual absl::StatusOr<v1::Surveyed> Answer(const v1::Survey&, RunPrivacy&) {
-    return absl::FailedPreconditionError("this build cannot answer a survey");
+    return Marked(
+        absl::FailedPreconditionError(
+            "a survey needs the module tables, which this client lacks"),
+        kPublicMark);
   }
   // Returns what must run on the sequence before the result is used.
   virtual Closure Finish() {
@@ -55,8 +60,9 @@ class Oversight {
 
   virtual void OnMessage(const v1::ServerMessage&) {}
   virtual void OnOffer(uint64_t /*offer*/, const v1::Registered&) {}
-  // Gives the session a Reviewed event for the latest offer.
-  virtual void Review() {}
+  // Gives the session a Reviewed event for the latest offer. It is called only
+  // if the site's rules ask for reviews.
+  virtual void Review() { PARLEY_CHECK(false); }
   virtual void CancelReview() {}
   virtual std::unique_ptr<Admission> BeginReading(const v1::Registered&) {
     return std::make_unique<Admission>();

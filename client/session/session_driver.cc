@@ -31,7 +31,6 @@
 #include "common/config/run_queries.h"
 #include "common/features/client_features.h"
 #include "common/report/html_report.h"
-#include "common/wire/query_hold.h"
 #include "common/wire/spec.h"
 
 namespace parley {

@@ -1,4 +1,4 @@
-// What a run file leaves open, so that the survey (common/survey) must find it.
+// What a run file leaves open, so that the survey must find it.
 #ifndef PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_
 #define PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_
 

@@ -26,8 +26,6 @@
 #include "common/data/encoding.h"
 #include "common/data/input/line_reader.h"
 #include "common/data/whole_number.h"
-#include "common/features/combinations.h"
-#include "common/features/personal.h"
 #include "common/features/rules/image_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/files/file_io.h"

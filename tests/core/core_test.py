@@ -20,7 +20,7 @@ RUN = f"model {{ logistic {{}} }} {DATA} {LOCAL} stop {{ rounds: 4 }}"
 # A new field of a site's file must be listed here or in the table of modules.
 ENFORCED_BY_THE_FRAMEWORK = {
     "models", "max_parameters", "max_local_steps", "max_task_minutes", "max_update_bytes",
-    "min_rows", "secure_sum", "max_epsilon", "delta", "ledger", "max_megabits_per_second"}
+    "secure_sum", "max_epsilon", "delta", "ledger", "max_megabits_per_second"}
 
 
 class CoreTest(SiteCase):
@@ -59,6 +59,12 @@ class CoreTest(SiteCase):
                 self.assertRegex(self.parley("run", code=2, program="parley-run"),
                                  f"{field}.* needs the module {module}")
 
+    def test_a_coordinator_does_not_skip_the_comparison_of_columns(self):
+        self.write("run", RUN.replace(DATA, "").replace("logistic {}", "logistic {} features: 4"))
+        self.assertIn("column names needs the module tables", self.parley(
+            "--run", "run", "--dir", "out", "--listen", self.address, code=1,
+            program="parley-server"))
+
     def test_a_site_with_a_modules_rule_does_not_start(self):
         site = re.search(r"^message Site {(.*?)^}",
                          (TOP / "proto/parley/v1/site.proto").read_text(), re.M | re.S)[1]
@@ -75,11 +81,11 @@ class CoreTest(SiteCase):
             self.assertRegex(said, f"{field}.* needs the module")
 
     def test_a_site_enforces_the_frameworks_rules(self):
-        self.write("site", "min_rows: 101")
+        self.write("site", "max_parameters: 4")
         with Server(self.bin, self.write("run", RUN), self.folder / "out") as server:
             flags = ("--server", server.address, "--name", "a")
-            self.assertIn("min_rows", self.parley(*flags, "--site-file", "site", code=1,
-                                                  program="parley-client"))
+            self.assertIn("max_parameters", self.parley(
+                *flags, "--site-file", "site", code=1, program="parley-client"))
             self.assertIn("needs the module tables", self.parley(
                 *flags, "--data", "csv:north.csv,target=sick", code=2, program="parley-client"))
 

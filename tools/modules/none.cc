@@ -8,7 +8,6 @@
 #include "client/program/hooks.h"
 #include "common/base/log.h"
 #include "common/config/hooks.h"
-#include "common/config/model_options.h"
 #include "common/config/survey_needs.h"
 #include "common/setup/build.h"
 #include "common/setup/own_data_form.h"
@@ -77,7 +76,7 @@ absl::Status RefuseModuleFlags(const ClientSettings& settings) {
   for (const auto& [is_set, flag, name] : flags) {
     if (is_set) return absl::InvalidArgumentError(flag + NeedsModule(name));
   }
-  if (!settings.site_file.empty()) {
+  if (!settings.site_file.empty() || !settings.state.empty()) {
     LogWarning("this client keeps no record of what it sends: that ",
                NeedsModule(GovernanceModule::kName));
   }

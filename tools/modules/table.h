@@ -66,7 +66,8 @@ struct GovernanceModule {
   static constexpr char kFields[] =
       "RunConfig.study RunConfig.purpose Site.approval "
       "Site.approve_exact_analyses Site.disclosure Site.hours Site.time_zone "
-      "Site.max_leverage Site.notify Site.similar_rows Site.submitters";
+      "Site.max_leverage Site.min_rows Site.notify Site.similar_rows "
+      "Site.submitters";
   static void AddTo(RunHooks&);
   static void AddTo(SetupHooks&);
   static void AddTo(SessionHooks&);

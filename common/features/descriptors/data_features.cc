@@ -29,32 +29,6 @@ std::string SurveyAnswer(const Request& request) {
                "and, for a classifier, every distinct label.";
 }
 
-std::string PooledCategories(const Request& request) {
-  const int64_t own = request.pools ? 0 : request.min_rows;
-  const int64_t usual =
-      std::max(request.run.data().prepare().min_rows(), request.min_rows);
-  if (!PoolsCategories(request.run) || own >= usual) return "";
-  return absl::StrCat(
-      " In a secure sum, also the names of categories with at least ",
-      std::max(own, RowsToNameCategory(request.run)),
-      " rows here, and the counts of those that any site names",
-      own > 1 ? absl::StrCat(", from ", own, " rows") : ", however small",
-      ". The coordinator sees the totals before it withholds the small ones, "
-      "and all sites get hashes of the names.");
-}
-
-std::string ColumnStatistics(const Request& request) {
-  if (!request.surveys || DescribesOnly(request.run)) return "";
-  if (request.noised) return "A noisy histogram of each numeric column.";
-  return absl::StrCat(
-      "For each column, including the outcome and any time or exposure: how "
-      "many values are missing; the sum, sum of squares, "
-      "trimmed range and histogram of its numbers; and its frequent values, "
-      "with their counts. Each of these but the first covers at least ",
-      std::max(request.run.data().prepare().min_rows(), request.min_rows),
-      " rows.", PooledCategories(request));
-}
-
 std::string ModelUpdate(const Request& request) {
   if (!request.trains) return "";
   return absl::StrCat("The change to the model's parameters",
@@ -143,28 +117,6 @@ void AddSourceOptions(std::vector<Feature>& table) {
   }
 }
 
-bool DeclaresARange(Run r) {
-  return absl::c_any_of(r.data().prepare().column(),
-                        [](const auto& x) { return x.number().has_low(); });
-}
-
-bool DeclaresCategories(Run r) {
-  return absl::c_any_of(r.data().prepare().column(), [](const auto& x) {
-    return !x.text().categories().empty();
-  });
-}
-
-bool HasReferenceCategories(Run r) {
-  return absl::c_any_of(r.data().prepare().prepared(), [](const auto& x) {
-    return !x.text().reference().empty();
-  });
-}
-
-bool HasCodeColumns(Run r) {
-  return absl::c_any_of(r.data().prepare().prepared(),
-                        [](const auto& x) { return x.text().as_written(); });
-}
-
 }  // namespace
 
 std::vector<Feature> DataFeatures() {
@@ -225,30 +177,6 @@ std::vector<Feature> DataFeatures() {
                     [](Run r) { return !r.model().positive_class().empty(); }},
                    {By::kTrainer}),
 
-      {.setting = {"data.prepare",
-                   [](Run r) { return r.data().has_prepare(); }},
-       .needs = kNone,
-       .removes = kNone,
-       .capability =
-           Capability{By::kTrainer, {kMeasuresFeature, kSurveyFeature}},
-       .sends = Disclosures{{Topic::kStatistics, ColumnStatistics}},
-       .keeps_state = kNone,
-       .cost = kNone},
-
-      ClientOption({"data.prepare.range", DeclaresARange}, {By::kTrainer}),
-      ClientOption({"data.prepare.categories", DeclaresCategories},
-                   {By::kTrainer}),
-      // A run that starts from an exact fit keeps its references.
-      ClientOption({"data.prepare.reference", HasReferenceCategories},
-                   {By::kTrainer}),
-      ClientOption({"data.prepare.codes", HasCodeColumns}, {By::kTrainer}),
-      // Clients of 0.2 keep the incomplete rows, and so divide other rows.
-      ClientOption({"data.prepare.skip_missing",
-                    [](Run r) {
-                      return r.data().has_prepare() &&
-                             r.data().train().csv().skip_missing();
-                    }},
-                   {.by = By::kTrainer, .only_with_part = true}),
       ClientOption({"data.images", [](Run r) { return r.data().has_images(); }},
                    {By::kTrainer}),
       ClientOption(

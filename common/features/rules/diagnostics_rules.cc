@@ -36,7 +36,7 @@ void CheckAverageDirection(const v1::RunConfig& config,
 }  // namespace
 
 int64_t MeasuringBytes(int64_t peers, int64_t model_bytes, int64_t parameters) {
-  constexpr int64_t kVectors = 13;  // of doubles, in common/curvature
+  constexpr int64_t kVectors = 13;  // of doubles, in modules/papers/curvature
   return Plus(Times(peers, model_bytes), Times(parameters, 8 * kVectors));
 }
 

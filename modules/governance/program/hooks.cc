@@ -36,14 +36,15 @@ std::shared_ptr<RowHistory> RowHistoryOf(const ClientSettings& settings) {
       RowHistoryPath(settings.state, settings.site_file));
 }
 
+void NoteMissingRecord(const ClientSettings& settings) {
+  if (!settings.state.empty() || settings.site_file.empty()) return;
+  LogInfo(
+      "this client keeps no record of what it sends, because it has no "
+      "--state");
+}
+
 absl::Status PrepareRecord(const ClientSettings& settings) {
-  if (settings.state.empty()) {
-    if (settings.site_file.empty()) return absl::OkStatus();
-    LogInfo(
-        "this client keeps no record of what it sends, because it has no "
-        "--state");
-    return absl::OkStatus();
-  }
+  if (settings.state.empty()) return absl::OkStatus();
   const absl::Status made = MakeFolders(RecordFolder(settings.state));
   // There may be room by the time that it has something to send.
   return IsDiskFull(made) ? absl::OkStatus() : made;
@@ -87,6 +88,7 @@ absl::Status StartServices(ClientSettings& settings,
   settings.session.row_history = RowHistoryOf(settings);
   settings.session.keeps_record = !settings.state.empty();
   PARLEY_RETURN_IF_ERROR(PrepareRecord(settings));
+  NoteMissingRecord(settings);
   PARLEY_ASSIGN_OR_RETURN(auto page, StartPage(settings));
   std::pair both(std::move(page), StartNotifier(settings));
   services = std::make_shared<decltype(both)>(std::move(both));
@@ -107,6 +109,7 @@ absl::Status OverseePeer(const ClientSettings& settings, const RunData& data,
   OverseenPeer& peer = *owner;
   if (!data.copy_folder.empty())
     PARLEY_RETURN_IF_ERROR(peer.copy.emplace(data).Make());
+  PARLEY_RETURN_IF_ERROR(PrepareRecord(settings));
   factory = [&, make = std::move(factory)](const v1::RunConfig& config,
                                            std::optional<int32_t> data_part)
       -> absl::StatusOr<std::unique_ptr<Trainer>> {
@@ -120,8 +123,8 @@ absl::Status OverseePeer(const ClientSettings& settings, const RunData& data,
   peer.options.own_data = settings.own_data;
   peer.options.state_folder = settings.state;
   peer.options.keeps_record = !settings.state.empty();
-  part.record_start = [&](const v1::Registered& run) -> absl::Status {
-    PARLEY_RETURN_IF_ERROR(PrepareRecord(settings));
+  part.record_start = [&](const v1::Registered& run) {
+    NoteMissingRecord(settings);  // The log is open by now.
     v1::RunRequest request = RequestFor(peer.options, run);
     if (peer.options.keeps_record) DescribeFiles(request);
     peer.recorder.Serve(std::move(request));

@@ -16,7 +16,6 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "common/base/data_root.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_hash.h"
 #include "modules/onnx/model/allow_list.h"

@@ -18,7 +18,6 @@
 #include "common/files/file_hash.h"
 #include "common/setup/hooks.h"
 #include "common/setup/layout_check.h"
-#include "common/setup/sources.h"
 #include "modules/onnx/model/exported_file.h"
 #include "modules/onnx/model/exported_model.h"
 #include "modules/onnx/model/row_check.h"

@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/disclosure_rules.h"
 #include "client/session/hooks.h"
-#include "client/session/session_driver.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/log.h"
@@ -311,8 +310,14 @@ void TablesModule::AddTo(SessionHooks& hooks) {
   hooks.tables.answer_surveys_from = AnswerSurveysFrom;
   hooks.tables.count_units = CountOnlyUnits;
   hooks.tables.summarize = SummarizeOwn;
-  hooks.tables.check_column_order = CheckOwnColumnOrder;
-  hooks.tables.warnings = OwnDataWarnings;
+  hooks.tables.warnings = [](const std::string& spec,
+                             const v1::RunConfig& config) {
+    // Only a warning: a run that Parley 0.2 began must continue in this order.
+    const absl::Status order = CheckOwnColumnOrder(config, spec);
+    std::vector<std::string> warnings = OwnDataWarnings(spec, config);
+    if (!order.ok()) warnings.emplace(warnings.begin(), order.message());
+    return warnings;
+  };
   hooks.tables.check_evaluable = CheckEvaluable;
   hooks.tables.allows_model = AllowsColumnModel;
 }

@@ -19,7 +19,6 @@
 #include "common/features/client_features.h"
 #include "common/setup/own_data_form.h"
 #include "common/wire/failure.h"
-#include "modules/tables/client/datasets.h"
 #include "modules/tables/sources/table_file.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/rare_categories.h"

@@ -7,6 +7,7 @@
 
 #include "common/config/default_macros.h"
 #include "common/config/model_options.h"
+#include "common/features/descriptors/tables.h"
 #include "modules/tables/prepare/formula_columns.h"
 #include "modules/tables/rules/formula_rules.h"
 #include "modules/tables/rules/prepare_rules.h"
@@ -57,6 +58,7 @@ void DeriveFromFormula(v1::RunConfig* config) {
 
 void TablesModule::AddTo(RunHooks& hooks) {
   hooks.features.push_back([](std::vector<features::Feature>& all) {
+    InsertBefore("data.images", features::PrepareFeatures(), all);
     for (auto& one : features::QuestionFeatures())
       all.push_back(std::move(one));
   });

@@ -13,6 +13,7 @@ namespace parley {
 void CheckQuestionRules(const v1::RunConfig& config, Complaints& complaints);
 
 namespace features {
+std::vector<Feature> PrepareFeatures();
 std::vector<Feature> QuestionFeatures();
 }  // namespace features
 

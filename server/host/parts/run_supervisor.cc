@@ -173,13 +173,18 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunSupervisor::MakeDriver(
     }
   }
   Preliminaries preliminaries = PreliminariesOf(config, fresh);
-  if (preliminaries.column_comparison &&
-      (ChecksIn(config) || HooksOf<ServerHooks>().inquiries.empty())) {
+  if (preliminaries.column_comparison && ChecksIn(config)) {
     preliminaries.column_comparison = false;
-    LogWarning(prefix, "the column names of ",
-               ChecksIn(config) ? "devices" : "clients",
-               " are not compared; if they read CSV "
+    LogWarning(prefix,
+               "the column names of devices are not compared; if they read CSV "
                "files, list the columns in data.columns");
+  }
+  if (preliminaries.column_comparison &&
+      HooksOf<ServerHooks>().inquiries.empty()) {
+    return absl::InvalidArgumentError(
+        "comparing the clients' column names needs the module tables, which "
+        "this build of Parley lacks; list data.columns, or set data.by_name: "
+        "false if the data has no column names");
   }
   // Reports a bad start or test set before clients come.
   if (preliminaries.column_comparison && !config.has_gossip()) {
