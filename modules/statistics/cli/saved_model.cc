@@ -25,6 +25,7 @@
 #include "modules/governance/rules/run_needs.h"
 #include "modules/statistics/cli/fit_output.h"
 #include "modules/statistics/fit/baselines.h"
+#include "modules/statistics/fit/fit_notes.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/csv/csv_evaluator.h"
 #include "modules/tables/expressions/formula.h"
@@ -32,7 +33,6 @@
 #include "modules/tables/question/column_model.h"
 #include "modules/tables/question/column_predictor.h"
 #include "modules/tables/rules/formula_rules.h"
-#include "modules/tables/survey/provenance.h"
 #include "server/store/run_store.h"
 #include "tools/cli/queue/run_files.h"
 
@@ -144,14 +144,9 @@ absl::Status SavedModel::ReadResults() {
   const absl::StatusOr<AnsweredFit> found = FindFit(place_.target, place_.run);
   if (found.ok()) {
     fit_ = found->fit;
-    std::vector<std::string> penalized;
-    for (const v1::FitTerm& term : fit_->terms()) {
-      if (!term.failure().empty()) penalized.push_back(term.name());
-    }
-    if (!penalized.empty())
+    if (const std::string terms = PenalizedTerms(*fit_); !terms.empty())
       warnings_.push_back(
-          "only the ridge penalty determines the coefficients of " +
-          SiteNames(penalized));
+          "only the ridge penalty determines the coefficients of " + terms);
     lacks_intercepts_ =
         fit_->intercept_per_site() && fit_->sealed_intercepts().empty();
     // R and Python give such names to a list of data frames.

@@ -1,9 +1,7 @@
 #include "modules/statistics/fit/fit_analyses.h"
 
-#include <Eigen/Cholesky>
 #include <Eigen/Core>
 #include <algorithm>
-#include <cmath>
 #include <string>
 #include <utility>
 
@@ -14,8 +12,9 @@
 #include "common/data/encoding.h"
 #include "modules/statistics/fit/baselines.h"
 #include "modules/statistics/fit/fit_options.h"
+#include "modules/statistics/fit/fit_tests.h"
 #include "modules/statistics/fit/original_units.h"
-#include "modules/statistics/math/distributions.h"
+#include "modules/statistics/fit/sandwich.h"
 #include "modules/statistics/math/meta_analysis.h"
 #include "modules/tables/prepare/set_sketch.h"
 #include "modules/tables/question/site_intercept.h"
@@ -28,40 +27,10 @@ using Eigen::MatrixXd;
 using Eigen::VectorXd;
 
 constexpr char kGlobalTest[] = "GLOBAL";
-constexpr int64_t kMinClusters = 10;
 constexpr char kCollinearTerm[] =
     "only the penalty determines it (constant or collinear)";
 constexpr char kSeparatingTerm[] =
     "only the penalty determines it (separation)";
-constexpr char kExactSiteFit[] = "the model fits the site's rows exactly";
-
-template <typename Numbers>
-MatrixXd SquareMatrix(const Numbers& numbers, const FitDesign& design) {
-  return MatrixXd::Map(numbers.data(), design.shape.terms(),
-                       design.shape.terms());
-}
-
-// Returns the covariance of White 1980, in the original units.
-template <typename Numbers>
-MatrixXd Sandwich(const FitDesign& design, const OriginalUnits& units,
-                  const Numbers& inverse, const Derivatives& products) {
-  const MatrixXd bread = units.map * SquareMatrix(inverse, design);
-  return bread * SquareMatrix(products.information, design) * bread.transpose();
-}
-
-// Returns a count among the extra sums, or 0 if it is missing or invalid.
-uint32_t ExtraCount(const Derivatives& at, size_t index) {
-  const double count = index < at.extras.size() ? at.extras[index] : 0;
-  return count > 0 && count <= static_cast<double>(at.rows)
-             ? static_cast<uint32_t>(count)
-             : 0;
-}
-
-// The clusters' gradients add up to 0, so the sandwich is singular unless they
-// outnumber the coefficients.
-int64_t ClustersNeeded(int64_t coefficients) {
-  return std::max(kMinClusters, coefficients + 1);
-}
 
 int64_t InterceptChunks(const v1::Fit& fit) {
   return std::min(kMaxSketchChunks,
@@ -95,85 +64,6 @@ absl::Status TakeStratumLabels(const FitShape& shape, const Derivatives& at,
   return absl::OkStatus();
 }
 
-// A site outside the pooled fit may have categories that have no rows there.
-std::vector<bool> UsedAtSite(const FitDesign& design, const v1::SiteGap& gap,
-                             std::vector<bool> used) {
-  for (int j = 0; j < design.shape.features && !IsInPooledFit(gap); ++j) {
-    used[j] = !absl::c_linear_search(gap.terms(), design.terms[j].group);
-  }
-  return used;
-}
-
-// Adds a test for each group of the fit's terms that is not in `except`.
-void AddTests(const v1::Fit& fit, const std::vector<std::string>& except,
-              google::protobuf::RepeatedPtrField<v1::FitTest>& tests) {
-  for (const v1::FitTerm& term : fit.terms()) {
-    if (term.intercept() || absl::c_linear_search(except, term.group())) {
-      continue;
-    }
-    const auto found =
-        std::ranges::find(tests, term.group(), &v1::FitTest::term);
-    v1::FitTest& test = found == tests.end() ? *tests.Add() : *found;
-    test.set_term(term.group());
-    test.set_degrees(test.degrees() + 1);
-  }
-}
-
-void SetChiSquared(double statistic, v1::FitTest& test) {
-  test.set_statistic(statistic);
-  test.set_p_value(ChiSquaredTail(statistic, test.degrees()));
-}
-
-// `loss` is the log-likelihood that is lost without the term.
-void SetTermTest(const v1::Fit& fit, double loss, v1::FitTest& test) {
-  const double twice = std::max(0.0, 2 * loss);
-  if (!fit.has_residual_variance()) return SetChiSquared(twice, test);
-  const double f = twice / test.degrees() / fit.residual_variance();
-  if (!std::isfinite(f)) return test.set_failure("the model fits exactly");
-  test.set_statistic(f);
-  test.set_p_value(FisherTail(f, test.degrees(), fit.residual_degrees()));
-}
-
-// The score tests of Grambsch and Therneau 1994 for adding the products of
-// terms and time. `squared` is the answer to FitRequest.SQUARED_TIMES.
-void SetHazardsTests(const FitDesign& design, const std::vector<bool>& used,
-                     const Derivatives& squared, v1::FitProgress& progress) {
-  const MatrixXd mixed = SquareMatrix(progress.time_information(), design);
-  const MatrixXd own = SquareMatrix(squared.information, design);
-  const MatrixXd variance =
-      own - mixed * SquareMatrix(progress.inverse(), design) * mixed;
-  const VectorXd score =
-      VectorXd::Map(progress.time_gradient().data(), design.shape.terms());
-  auto& tests = *progress.mutable_fit()->mutable_hazards_tests();
-  for (v1::FitTest& test : tests) {
-    const bool global = &test == &*tests.rbegin();
-    std::vector<int> terms;
-    for (int j = 0; j < design.shape.features; ++j) {
-      if (used[j] && (global || design.terms[j].group == test.term())) {
-        terms.push_back(j);
-      }
-    }
-    const Eigen::LLT<MatrixXd> factor(variance(terms, terms));
-    const VectorXd scores = score(terms);
-    const double statistic = factor.matrixL().solve(scores).squaredNorm();
-    if (factor.info() == Eigen::Success && std::isfinite(statistic) &&
-        (factor.matrixLLT().diagonal().array().square() >
-         1e-10 * own.diagonal()(terms).array())
-            .all()) {
-      SetChiSquared(statistic, test);
-    } else {
-      test.set_failure("the events' times vary too little");
-    }
-  }
-}
-
-// Returns whether moving the coefficients in the direction changes the one that
-// `map` gives.
-bool Changes(const double* direction, const VectorXd& map) {
-  const VectorXd parts = map.cwiseProduct(VectorXd::Map(direction, map.size()));
-  return std::abs(parts.sum()) > 1e-6 * parts.cwiseAbs().sum();
-}
-
 // Gives a failure to the terms that change along any of the directions.
 void MarkPenalized(const OriginalUnits& units,
                    absl::Span<const double> directions, const char* cause,
@@ -181,48 +71,8 @@ void MarkPenalized(const OriginalUnits& units,
   for (int i = 0; i < fit.terms_size(); ++i) {
     const VectorXd map = units.map.row(i);
     for (int64_t k = 0; k < std::ssize(directions); k += map.size()) {
-      if (Changes(&directions[k], map))
+      if (ChangesCoefficient(&directions[k], map))
         fit.mutable_terms(i)->set_failure(cause);
-    }
-  }
-}
-
-void LeaveOut(std::string reason, v1::SiteEstimate& estimate) {
-  if (!estimate.failure().empty()) return;
-  estimate.clear_coefficient();
-  estimate.clear_standard_error();
-  estimate.set_failure(std::move(reason));
-}
-
-void SetSiteErrors(const MatrixXd& covariance, int site, v1::Fit& fit) {
-  for (int i = 0; i < fit.terms_size(); ++i) {
-    v1::SiteEstimate& estimate = *fit.mutable_terms(i)->mutable_by_site(site);
-    if (!std::isnormal(covariance(i, i)) || covariance(i, i) < 0) {
-      LeaveOut(kExactSiteFit, estimate);
-    }
-    if (!estimate.failure().empty()) continue;
-    estimate.set_standard_error(std::sqrt(covariance(i, i)));
-  }
-}
-
-// Unlike R, this gives no estimate for any term of a collinear set. If a site
-// lacks the reference category, the others would be compared with another one.
-void SetSiteCoefficients(const OriginalUnits& units,
-                         const NewtonSolution& solution,
-                         const v1::NewtonState& state, int site, v1::Fit& fit) {
-  for (int i = 0; i < fit.terms_size(); ++i) {
-    v1::SiteEstimate& estimate = *fit.mutable_terms(i)->mutable_by_site(site);
-    const VectorXd map = units.map.row(i);
-    if (!estimate.failure().empty()) continue;
-    estimate.set_coefficient(
-        map.dot(VectorXd::Map(solution.coefficients.data(), map.size())));
-    for (int64_t k = 0; k < state.aliases_size(); k += map.size()) {
-      if (!Changes(state.aliases().data() + k, map)) continue;
-      LeaveOut("the term is constant or collinear at the site", estimate);
-    }
-    if (!solution.divergence.empty() &&
-        Changes(solution.divergence.data(), map)) {
-      LeaveOut("the site's estimate is infinite (separation)", estimate);
     }
   }
 }
@@ -242,18 +92,7 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
   };
   if (newton.by_site()) {
     add(v1::FitJob::BY_SITE, state.sites_size());
-    fit.set_by_site(true);
-    for (v1::FitTerm& term : *fit.mutable_terms()) {
-      for (const std::string& site : state.sites()) {
-        v1::SiteEstimate& estimate = *term.add_by_site();
-        estimate.set_site(site);
-        const v1::SiteGap& gap = GapOf(fit, site);
-        if (gap.left_out() ||
-            absl::c_linear_search(gap.terms(), term.group())) {
-          LeaveOut("the site " + GapText(gap), estimate);
-        }
-      }
-    }
+    StartSites(state, fit);
   }
   if (RefitsNullModel(design_.shape)) add(v1::FitJob::NULL_MODEL, 1);
   if (design_.shape.robust) add(v1::FitJob::ROBUST, 0);
@@ -510,67 +349,6 @@ bool FitAnalyses::TakeWithoutPenalty(const Derivatives& at,
                 solution.ok() ? absl::MakeConstSpan((*solution)->divergence)
                               : absl::MakeConstSpan(refit.state().step()),
                 kSeparatingTerm, fit);
-  return true;
-}
-
-bool FitAnalyses::TakeSite(const Derivatives& at, const std::vector<bool>& used,
-                           int site, const v1::SiteGap& gap, v1::Refit& refit,
-                           v1::Fit& fit) const {
-  if (gap.left_out()) return true;
-  const OriginalUnits units(design_, used);
-  const auto fail = [&](const char* reason) {
-    for (v1::FitTerm& term : *fit.mutable_terms()) {
-      LeaveOut(reason, *term.mutable_by_site(site));
-    }
-    return true;
-  };
-  if (!refit.inverse().empty()) {
-    if (design_.shape.cluster &&
-        ExtraCount(at, 0) <
-            ClustersNeeded(absl::c_count(refit.state().used(), true))) {
-      return fail("the site has too few clusters");
-    }
-    for (v1::FitTerm& term : *fit.mutable_terms()) {
-      if (design_.shape.cluster)
-        term.mutable_by_site(site)->set_clusters(ExtraCount(at, 0));
-    }
-    SetSiteErrors(Sandwich(design_, units, refit.inverse(), at), site, fit);
-    return true;
-  }
-  for (v1::FitTerm& term : *fit.mutable_terms()) {
-    term.mutable_by_site(site)->set_rows(static_cast<uint32_t>(at.rows));
-  }
-  refit.mutable_state()->set_partial(true);
-  const auto step = Step(at, UsedAtSite(design_, gap, used), refit);
-  if (absl::IsDeadlineExceeded(step.status())) {
-    return fail("the site's fit has not converged within stop.rounds");
-  }
-  if (!step.ok()) {
-    return fail(refit.state().rows() == 0
-                    ? "all the site's rows have the same outcome"
-                    : "the site's fit has no finite solution (separation)");
-  }
-  if (!*step) return false;
-
-  const NewtonSolution& solution = **step;
-  double variance = 1;
-  if (design_.shape.family == Family::kLinear) {
-    const int64_t degrees = at.rows - absl::c_count(solution.used, true) -
-                            (fit.intercept_per_site() ? 1 : 0);
-    if (degrees < 1) return fail("the site has too few rows");
-    variance = std::abs(2 * at.log_likelihood) / static_cast<double>(degrees);
-    // Such residuals are only rounding errors, as for a constant outcome.
-    if (variance < 1e-16 * fit.residual_variance()) return fail(kExactSiteFit);
-  }
-  SetSiteCoefficients(units, solution, refit.state(), site, fit);
-  if (design_.shape.robust) {
-    refit.mutable_inverse()->Assign(solution.inverse.begin(),
-                                    solution.inverse.end());
-    return false;
-  }
-  SetSiteErrors(variance * units.map * SquareMatrix(solution.inverse, design_) *
-                    units.map.transpose(),
-                site, fit);
   return true;
 }
 

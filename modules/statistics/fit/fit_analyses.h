@@ -49,6 +49,9 @@ class FitAnalyses {
                     v1::NewtonState& state) const;
 
  private:
+  // Gives each term an entry for each site's estimate.
+  static void StartSites(const v1::NewtonState& state, v1::Fit& fit);
+
   // Takes a step of a refit with the terms `used`. Also fails once the refit
   // has had stop.rounds rounds.
   absl::StatusOr<std::optional<NewtonSolution>> Step(

@@ -36,6 +36,15 @@ struct OriginalUnits {
   Eigen::MatrixXd map;         // It has a row for each of those.
 };
 
+// Returns whether moving the coefficients in the direction changes the one that
+// `map` gives.
+inline bool ChangesCoefficient(const double* direction,
+                               const Eigen::VectorXd& map) {
+  const Eigen::VectorXd parts =
+      map.cwiseProduct(Eigen::VectorXd::Map(direction, map.size()));
+  return std::abs(parts.sum()) > 1e-6 * parts.cwiseAbs().sum();
+}
+
 // Sets the standard errors and the covariances of the fit's terms.
 inline void SetCovariance(const Eigen::MatrixXd& covariance, v1::Fit& fit) {
   for (int i = 0; i < fit.terms_size(); ++i) {
