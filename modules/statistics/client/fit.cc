@@ -178,23 +178,30 @@ class FitSumTrainer final : public SumTrainer {
   absl::StatusOr<Derivatives> AnswerRequest(const v1::FitRequest& request,
                                             const std::string& site) {
     const absl::Span<const double> at = request.coefficients();
-    if (request.kind() < v1::FitRequest::BASELINES)
-      return likelihood_.At(at, request.kind());
-    Derivatives answer = likelihood_.ValueAt(at);
     StringCounts texts;
-    if (request.kind() == v1::FitRequest::INTERCEPT) {
-      PARLEY_ASSIGN_OR_RETURN(
-          const std::string entry,
-          SealIntercept(site, at, likelihood_.OwnIntercept(at)));
-      texts[entry] = 1;
-    } else if (request.kind() == v1::FitRequest::STRATUM_LABELS) {
-      for (const auto& [label, sums] : BaselinesByLabel(at)) {
-        if (label.size() <= kMaxStratumLabelBytes) texts[label] = 1;
+    switch (request.kind()) {
+      case v1::FitRequest::BASELINES:
+      case v1::FitRequest::STRATUM_BASELINES: {
+        Derivatives answer = likelihood_.ValueAt(at);
+        answer.extras = BaselineExtras(request);
+        return answer;
       }
-    } else {
-      answer.extras = BaselineExtras(request);
-      return answer;
+      case v1::FitRequest::STRATUM_LABELS:
+        for (const auto& [label, sums] : BaselinesByLabel(at)) {
+          if (label.size() <= kMaxStratumLabelBytes) texts[label] = 1;
+        }
+        break;
+      case v1::FitRequest::INTERCEPT: {
+        PARLEY_ASSIGN_OR_RETURN(
+            const std::string entry,
+            SealIntercept(site, at, likelihood_.OwnIntercept(at)));
+        texts[entry] = 1;
+        break;
+      }
+      default:
+        return likelihood_.At(at, request.kind());
     }
+    Derivatives answer = likelihood_.ValueAt(at);
     answer.texts = MakeSetSketch(texts, request.capacity());
     return answer;
   }

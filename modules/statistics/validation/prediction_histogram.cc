@@ -94,7 +94,7 @@ Json CalibrationPoints(const v1::Validation& settings,
     } else {
       SetShare("observed", group.cases, group.controls,
                group.case_squares + group.control_squares, point,
-               follow_up.unknown);
+               follow_up.cut_short);
     }
     if (!sums.follow_up.empty()) point.Set("at_risk", follow_up.at_risk);
     points.Add(std::move(point));

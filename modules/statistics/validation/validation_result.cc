@@ -144,10 +144,11 @@ std::string FollowUpCaution(const ValidationSums& sums) {
            "are unreliable.";
   }
   const double rows = sums.totals[ValidationSums::kRows];
-  const auto [at_risk, thinly_followed] = sums.follow_up[0];
+  const double at_risk = sums.follow_up[0].at_risk;
+  const double thinly_followed = sums.follow_up[0].thinly_followed;
   int cut_short = 0;
   for (size_t i = 0; i < sums.groups.size(); ++i)
-    cut_short += sums.follow_up[i + 1].unknown > sums.groups[i].rows / 20;
+    cut_short += sums.follow_up[i + 1].cut_short > sums.groups[i].rows / 20;
   const std::string count = absl::StrFormat(
       "%.0f of the %.0f rows are still at risk at the horizon", at_risk, rows);
   if (FewAreAtRisk(at_risk, rows))
@@ -158,8 +159,7 @@ std::string FollowUpCaution(const ValidationSums& sums) {
     return absl::StrFormat(
         "%s, but some sites, with %.0f of the rows, have very few, so their "
         "part in the measures is unreliable; choose an earlier horizon, or "
-        "leave those "
-        "sites out.",
+        "leave those sites out.",
         count, thinly_followed);
   }
   // Within the groups, censoring may depend on the predicted risk.

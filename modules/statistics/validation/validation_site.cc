@@ -90,7 +90,8 @@ absl::StatusOr<ValidationSite> ValidationSite::Create(
     const auto count = static_cast<double>(site.rows_.size());
     site.sums_.totals[ValidationSums::kObservedVariance] = end.variance;
     site.sums_.follow_up = {
-        {end.at_risk, FewAreAtRisk(end.at_risk, count) ? count : 0}};
+        {.at_risk = end.at_risk,
+         .thinly_followed = FewAreAtRisk(end.at_risk, count) ? count : 0}};
   }
   std::ranges::sort(site.rows_, {}, [](const PredictedRow& row) {
     return std::tuple(row.prediction, row.outcome, row.time);
@@ -106,7 +107,8 @@ void ValidationSite::EstimateWithinGroups(ValidationSums& sums) const {
     next += std::ssize(rows);
     const SurvivalAtHorizon end = WeightByCensoring(settings_.horizon(), rows);
     sums.follow_up.push_back(
-        {end.at_risk, end.at_risk == 0 ? end.survivors : 0});
+        {.at_risk = end.at_risk,
+         .cut_short = end.at_risk == 0 ? end.survivors : 0});
     group.controls = end.survivors;
     group.cases = group.rows - end.survivors;
     // With these squares, Wilson's interval has Greenwood's variance. Where

@@ -72,7 +72,8 @@ Tally TallyValidation(const ValidationSums& sums) {
       reals.emplace_back().Add(group.*field);
   }
   for (const HorizonCounts& rows : sums.follow_up) {
-    for (const double x : {rows.at_risk, rows.unknown})
+    // Only one of the last two counts applies, so they share an entry.
+    for (const double x : {rows.at_risk, rows.thinly_followed + rows.cut_short})
       reals.emplace_back().Add(x);
   }
   std::vector<int64_t> counts;
@@ -125,8 +126,11 @@ absl::StatusOr<ValidationSums> ValidationOfTally(
   for (PredictionBin& group : sums.groups) {
     for (const auto field : kGroupFields) group.*field = real++->ToDouble();
   }
-  for (HorizonCounts& rows : sums.follow_up)
-    rows = {real++->ToDouble(), real++->ToDouble()};
+  for (size_t i = 0; i < sums.follow_up.size(); ++i) {
+    HorizonCounts& rows = sums.follow_up[i];
+    rows.at_risk = real++->ToDouble();
+    (i == 0 ? rows.thinly_followed : rows.cut_short) = real++->ToDouble();
+  }
   for (size_t i = 0; i < counts.size(); ++i) {
     sums.bins[i / kBinFields].*kGroupFields[i % kBinFields] =
         static_cast<double>(counts[i]) * kBinUnit;

@@ -51,10 +51,11 @@ double ConcordantWeight(const std::vector<PredictionBin>& bins);
 // How many of some rows are followed up to the horizon.
 struct HorizonCounts {
   double at_risk = 0;
-  // In a group: the estimated number of rows without an event when its
-  // follow-up ends, if that is before the horizon. Otherwise: the rows of the
-  // sites at which FewAreAtRisk.
-  double unknown = 0;
+  // Only for all rows: those of the sites at which FewAreAtRisk.
+  double thinly_followed = 0;
+  // Only for a group: the estimated number of rows without an event when its
+  // follow-up ends, if that is before the horizon.
+  double cut_short = 0;
 };
 
 struct ValidationSums {
