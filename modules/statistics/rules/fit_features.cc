@@ -19,8 +19,7 @@ std::string FurtherSums(const Request& request) {
   if (!newton.weights().empty()) {
     text =
         "The fit's sums are weighted, and include that of the weights, also by "
-        "treatment. They "
-        "reveal most about the rows with the largest weights.";
+        "treatment. They reveal most about the rows with the largest weights.";
   }
   if (newton.lacking() != 0) {
     absl::StrAppend(&text, text.empty() ? "" : " ",
@@ -34,8 +33,12 @@ std::string FurtherSums(const Request& request) {
   if (!newton.horizons().empty()) {
     sums.push_back(
         "the cumulative hazard and the numbers of rows, events and rows at "
-        "risk at each horizon, "
-        "by the name of each stratum that has min_rows rows");
+        "risk at each horizon, by the name of each stratum that has min_rows "
+        "rows");
+  }
+  if (newton.intercept_per_site()) {
+    sums.push_back(
+        "this site's intercept, encrypted so that only this site can read it");
   }
   if (!newton.cluster().empty()) {
     sums.push_back(
@@ -134,7 +137,8 @@ Feature NewtonFeature() {
       .capability =
           Capability{.by = By::kTrainer,
                      .when = [](Run r) { return r.local().has_newton(); }},
-      .sends = Disclosures{{Topic::kEachRound, Derivatives}},
+      .sends = Disclosures{{Topic::kEachRound, Derivatives},
+                           {Topic::kAfterFit, FurtherSums}},
       .keeps_state = kNone,
       .cost = kNone};
 }
