@@ -190,9 +190,15 @@ class Rules : private Complaints {
     }
     if (model.has_classes() && kind == TargetKind::kSign &&
         model.classes() != 2 && InRange("model.classes")) {
-      Conflict("model.classes",
-               absl::StrCat("is ", model.classes(), ": must be 2 for model.",
-                            KindOf(model)));
+      Conflict(
+          "model.classes",
+          absl::StrCat("is ", model.classes(), ": must be 2 for model.",
+                       KindOf(model),
+                       config_.data().formula().empty()
+                           ? ""
+                           : ". Each level of the outcome counts, even if a "
+                             "filter leaves out its rows; write the outcome as "
+                             "a condition, such as status == \"dead\""));
     }
     if (model.has_cnn()) CheckCnn(model);
     // Of other models the clients' data tells, which is asked for it.
