@@ -14,8 +14,6 @@ from . import _files, _plots
 from ._command import warn_of_lines
 from ._programs import find
 
-_CAUTIONS = ("Caution: ", "Warning: ", "Left out: ", "Dropped: ", "Merged: ")
-
 
 class Summary(list[dict[str, Any]]):
     """The terms of an exact fit, as a list with one dict per term. print() shows the table.
@@ -86,6 +84,5 @@ def summarize_file(source: pathlib.Path, level: float) -> Summary:
     if done.returncode != 0:
         raise ValueError(done.stderr.strip())
     fit = json.loads(done.stdout)
-    lines = [*fit["provenance"]["text"], *fit["notes"], *(one["note"] for one in fit["sections"])]
-    warn_of_lines(done.stderr.splitlines() + [line for line in lines if line.startswith(_CAUTIONS)])
+    warn_of_lines(done.stderr.splitlines() + fit["warnings"])
     return Summary(fit, fit["text"].rstrip())

@@ -16,20 +16,22 @@
 namespace parley {
 namespace {
 
-void SendNotes(const Json& part, bool is_note, const EventPrinter& events) {
+void AddCautionsInNotes(const Json& part, bool is_note,
+                        std::vector<std::string>& warnings) {
   if (is_note && part.AsString() != nullptr) {
     absl::string_view note = *part.AsString();
-    if (absl::ConsumePrefix(&note, "Caution: ")) events.Warning(note);
+    if (absl::ConsumePrefix(&note, "Caution: ")) warnings.emplace_back(note);
   }
-  for (const Json& item : part.items()) SendNotes(item, is_note, events);
+  for (const Json& item : part.items())
+    AddCautionsInNotes(item, is_note, warnings);
   for (const auto& [key, value] : part.members())
-    SendNotes(value, key == "note" || key == "notes", events);
+    AddCautionsInNotes(value, key == "note" || key == "notes", warnings);
 }
 
 }  // namespace
 
-void SendCautions(const Json& result, const EventPrinter& events) {
-  if (!events.json) return;
+std::vector<std::string> WarningsOfResult(const Json& result) {
+  std::vector<std::string> warnings;
   // Table 1 itself shows which columns it has, and what it withholds.
   const bool is_table = result.Find("variables") != nullptr;
   for (const std::string& line :
@@ -37,9 +39,15 @@ void SendCautions(const Json& result, const EventPrinter& events) {
     if (line.starts_with("Warning: ") || line.starts_with("Left out: ") ||
         (!is_table &&
          (line.starts_with("Dropped: ") || line.starts_with("Merged: "))))
-      events.Warning(absl::StripPrefix(line, "Warning: "));
+      warnings.emplace_back(absl::StripPrefix(line, "Warning: "));
   }
-  SendNotes(result, false, events);
+  AddCautionsInNotes(result, false, warnings);
+  return warnings;
+}
+
+void SendCautions(const Json& result, const EventPrinter& events) {
+  if (!events.json) return;
+  for (const std::string& line : WarningsOfResult(result)) events.Warning(line);
 }
 
 // A coordinator serves the description as a part of the run's report.

@@ -2,6 +2,9 @@
 #ifndef PARLEY_MODULES_STATISTICS_CLI_DESCRIPTION_OUTPUT_H_
 #define PARLEY_MODULES_STATISTICS_CLI_DESCRIPTION_OUTPUT_H_
 
+#include <string>
+#include <vector>
+
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
 #include "modules/statistics/cli/run_place.h"
@@ -16,8 +19,12 @@ absl::StatusOr<Json> FetchDescription(const RunPlace& place);
 int PrintDescription(const absl::StatusOr<Json>& description, bool json,
                      bool csv, bool curves = false);
 
-// With --events, sends each warning and caution in the JSON of a description, a
-// validation or a fit as an event. Users of Python and R may never print it.
+// Returns each warning and caution in the JSON of a description, a validation
+// or a fit, which an earlier release may have written.
+std::vector<std::string> WarningsOfResult(const Json& result);
+
+// With --events, sends those as events. Users of Python and R may never print
+// the result.
 void SendCautions(const Json& result, const EventPrinter& events);
 
 }  // namespace parley

@@ -5,7 +5,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/strip.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
@@ -18,7 +17,6 @@
 #include "modules/statistics/cli/fit_flags.h"
 #include "modules/statistics/cli/fit_output.h"
 #include "modules/statistics/cli/saved_model.h"
-#include "modules/tables/survey/provenance.h"
 #include "tools/cli/command.h"
 
 namespace parley {
@@ -96,23 +94,15 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
       folds.folds.empty()
           ? sites.Run(config)
           : CrossValidate(folds, sites, config, cross_validation));
-  v1::Provenance provenance;
   if (WorkloadOf(config).is_exact_analysis) {
     PARLEY_ASSIGN_OR_RETURN(const AnsweredFit fit,
                             FindFit(place.target, place.run));
     PrintFit(fit, output, cross_validation);
-    provenance = ProvenanceOfFit(fit.provenance, fit.fit);
   } else {
-    PARLEY_ASSIGN_OR_RETURN(provenance,
-                            PrintTrainedModel(place, output, cross_validation));
+    PARLEY_RETURN_IF_ERROR(PrintTrainedModel(place, output, cross_validation));
     if (!sites.keeps_result())
       sites.events().Warning(
           "the model is not kept; add --dir FOLDER to use it");
-  }
-  if (output.events.json) return absl::OkStatus();  // It has sent all cautions.
-  for (const std::string& line : ProvenanceCautions(provenance)) {
-    if (!output.json && !line.starts_with("Merged")) continue;
-    sites.events().Warning(absl::StripPrefix(line, "Warning: "));
   }
   return absl::OkStatus();
 }

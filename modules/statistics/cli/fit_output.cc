@@ -40,11 +40,11 @@ struct PrintedModel {
 void PrintModel(PrintedModel model, const FitOutput& output,
                 const Json& cross_validation) {
   const std::string folds = SectionsText(cross_validation);
-  SendCautions(model.json, output.events);
-  SendCautions(cross_validation, output.events);
+  if (!cross_validation.is_null())
+    model.json.Set("cross_validation", cross_validation);
+  const std::vector<std::string> warnings = WarningsOfResult(model.json);
   if (output.json) {
-    if (!cross_validation.is_null())
-      model.json.Set("cross_validation", cross_validation);
+    model.json.Set("warnings", Json::Array(warnings));
     model.json.Set("text", model.text + folds);
     absl::PrintF("%s\n", model.json.ToString());
   } else if (output.csv) {
@@ -53,6 +53,12 @@ void PrintModel(PrintedModel model, const FitOutput& output,
     absl::FPrintF(stderr, "%s%s", model.notes, folds);
   } else {
     absl::PrintF("%s%s", model.text, folds);
+  }
+  if (!output.events) return;
+  for (const std::string& line : warnings) {
+    // The text has them all, but merged categories are easy to overlook.
+    if (output.json || output.events->json || line.starts_with("Merged: "))
+      output.events->Warning(line);
   }
 }
 
@@ -113,9 +119,8 @@ void PrintFit(const AnsweredFit& fit, const FitOutput& output,
              output, cross_validation);
 }
 
-absl::StatusOr<v1::Provenance> PrintTrainedModel(const RunPlace& place,
-                                                 const FitOutput& output,
-                                                 const Json& cross_validation) {
+absl::Status PrintTrainedModel(const RunPlace& place, const FitOutput& output,
+                               const Json& cross_validation) {
   PARLEY_ASSIGN_OR_RETURN(const std::string page,
                           FetchReportPage(place.target, place.run));
   PARLEY_ASSIGN_OR_RETURN(const Json run, RunInReport(page));
@@ -150,7 +155,7 @@ absl::StatusOr<v1::Provenance> PrintTrainedModel(const RunPlace& place,
   json.Set("best_round", best);
   PrintModel({json, text, importance, VisibleLines(lines)}, output,
              cross_validation);
-  return provenance;
+  return absl::OkStatus();
 }
 
 }  // namespace parley

@@ -2,6 +2,7 @@
 #ifndef PARLEY_MODULES_STATISTICS_CLI_FIT_OUTPUT_H_
 #define PARLEY_MODULES_STATISTICS_CLI_FIT_OUTPUT_H_
 
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -30,7 +31,7 @@ struct FitOutput {
   double level = kUsualLevel;
   bool csv = false;
   bool json = false;
-  EventPrinter events;  // It gets the cautions; see SendCautions.
+  std::optional<EventPrinter> events;  // It gets the result's warnings.
 };
 
 // Prints the summary to standard output, and the notes on a CSV table to
@@ -38,11 +39,9 @@ struct FitOutput {
 void PrintFit(const AnsweredFit& fit, const FitOutput& output,
               const Json& cross_validation = {});
 
-// The same for a run with any other model, whose provenance it returns. Fails
-// as FetchReportPage does.
-absl::StatusOr<v1::Provenance> PrintTrainedModel(const RunPlace& place,
-                                                 const FitOutput& output,
-                                                 const Json& cross_validation);
+// The same for a run with any other model. Fails as FetchReportPage does.
+absl::Status PrintTrainedModel(const RunPlace& place, const FitOutput& output,
+                               const Json& cross_validation);
 
 }  // namespace parley
 
