@@ -39,10 +39,6 @@ class SavedModel:
         except (RuntimeError, ValueError) as error:  # The summary is useful without the model.
             self._failure = str(error)
 
-    @property
-    def provenance(self) -> Any:
-        return json.loads(self._files["fit.json"])["provenance"]
-
     def write(self, scratch: pathlib.Path) -> pathlib.Path:
         """Return a new folder with the model. Sites see its name, after "the model"."""
         if self._failure:

@@ -13,7 +13,7 @@ from ._command import as_list, flag_words, run_parley
 from ._dial import Path, Tls
 from ._fitted import FittedModel, Prediction, SavedModel, model_expressions
 from ._patsy import from_numpy, from_patsy
-from ._site_frames import (check_outcome_labels, check_zones, factor_columns, frames_by_name,
+from ._site_frames import (check_zones, factor_columns, frames_by_name,
                            mark_strings, with_factors, write_frames)
 from .config import as_sets
 
@@ -69,9 +69,6 @@ class Question:
         with tempfile.TemporaryDirectory(prefix="parley-") as temporary:
             scratch = pathlib.Path(temporary)
             if isinstance(model, FittedModel):
-                if flags["target"] is None:
-                    check_outcome_labels(self.frames.values(), model.saved.provenance, self._derive,
-                                         self._where)
                 model = model.saved.write(scratch)
             output, _ = self._ask(command, model, {**flags, "dir": self._folder}, scratch, columns)
             run_parley(["describe", temporary], scratch / "text", quiet=True)

@@ -127,29 +127,6 @@ def with_factors(derived: list[tuple[str, str]], factors: dict[str, str]) -> lis
     return columns
 
 
-def check_outcome_labels(frames: Iterable[Any], question: Any, replaced: Iterable[str],
-                         where: str | None) -> None:
-    """Refuse a label that a model's own categories lacked, or warn if `where` may leave it out.
-
-    An outcome such as status == "dead" would be missing there. `question` is a model's provenance.
-    """
-    outcome = question["formula"].split("~")[0] or question["outcome"]
-    for column in question.get("derive", []):
-        name, text = column["name"], column["expression"].replace(TEXT_MARK, "")
-        if (name in replaced or not re.search(_word(name), outcome)
-                or not re.match(rf"factor\({_word(name)}, levels = c\(\"", text)):
-            continue
-        levels = [re.sub(r"\\(.)", r"\1", level) for quote, level in _STRING.findall(text) if quote]
-        new = {value for frame in frames for value in frame.get(name, [])
-               if isinstance(value, str)}.difference(levels)
-        if new:
-            message = (f"the outcome has the label {min(new)}, but the model knows only {text}; "
-                       "recode it, or leave out those rows")
-            if not where:
-                raise ValueError(message)
-            warn(message)
-
-
 def site_name(name: Any) -> str:
     return re.sub(r"[^\w.-]", "-", str(name))
 

@@ -1,11 +1,15 @@
 #include "modules/statistics/cli/validation_run.h"
 
+#include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/match.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "modules/governance/rules/run_needs.h"
@@ -13,6 +17,7 @@
 #include "modules/tables/expressions/expression.h"
 #include "modules/tables/expressions/formula.h"
 #include "modules/tables/expressions/functions.h"
+#include "modules/tables/prepare/formula_columns.h"
 #include "modules/tables/question/column_model.h"
 
 namespace parley {
@@ -52,6 +57,72 @@ Syntax OutcomeToValidate(const Syntax& outcome, v1::Validation& settings) {
   return WithAllLabels(test.args[0]);
 }
 
+// Adds the calls in `x` that declare the labels of a column, by their text.
+void FindDeclarations(const Syntax& x, std::map<std::string, Syntax>& calls) {
+  for (const Syntax& arg : x.args) FindDeclarations(arg, calls);
+  if (x.IsCall("factor") && x.args.size() > 1 &&
+      x.args[0].kind == Syntax::Kind::kName &&
+      CheckExpression(x).value_or(Expression()).type == Expression::Type::kText)
+    calls.emplace(Deparse(x), x);
+}
+
+// Returns `value`, but `instead` in the rows whose label `factor` lacks.
+Syntax UnlessUndeclared(const Syntax& factor, Syntax value, Syntax instead) {
+  const Syntax has_label = MakeCall("!", {MakeCall("is.na", {factor.args[0]})});
+  return MakeCall("ifelse",
+                  {MakeCall("&", {MakeCall("is.na", {factor}), has_label}),
+                   std::move(instead), std::move(value)});
+}
+
+// Sets data.outcome so that a label that the model does not know reaches the
+// site's check, also through `filter`. `written` is the outcome in the model's
+// formula, and `outcome` its translation.
+void SetCheckedOutcome(const Syntax& written, Syntax outcome, bool is_event,
+                       std::optional<Syntax>& filter, v1::RunConfig& config) {
+  v1::Data& data = *config.mutable_data();
+  v1::Validation& settings = *config.mutable_describe()->mutable_validation();
+  std::map<std::string, Syntax> factors;
+  // A study's plan covers only the expressions that it states.
+  if (!config.has_study()) FindDeclarations(outcome, factors);
+  outcome =
+      is_event ? OutcomeToValidate(outcome, settings) : WithAllLabels(outcome);
+
+  const std::string event = Printable(Deparse(written), 150),
+                    other = "not " + event;
+  const bool is_condition =
+      is_event && settings.classes().empty() &&
+      CheckExpression(outcome).value_or(Expression()).type ==
+          Expression::Type::kLogical;
+  Syntax checked = outcome;
+  if (is_condition)
+    checked =
+        MakeCall("ifelse", {outcome,
+                            {.kind = Syntax::Kind::kText, .text = event},
+                            {.kind = Syntax::Kind::kText, .text = other}});
+  bool hides_labels = false;
+  for (const auto& [text, factor] : factors) {
+    if (filter && absl::StrContains(Deparse(*filter), text))
+      filter = UnlessUndeclared(factor, *filter, ParseOrName("TRUE"));
+    if (!absl::StrContains(Deparse(outcome), text)) continue;
+    checked = UnlessUndeclared(factor, checked, factor.args[0]);
+    hides_labels = true;
+  }
+  // A number cannot be mixed with the labels of a column that this run derives.
+  if (!hides_labels ||
+      (!is_condition &&
+       !CheckExpression(checked, ValidDerivedColumns(data)).ok()))
+    return data.set_outcome(ColumnWithValue(outcome, config));
+  if (is_condition) {
+    settings.add_classes(other);
+    settings.add_classes(event);
+  }
+  v1::DerivedColumn& column = *data.add_derive();
+  column.set_name(written.kind == Syntax::Kind::kName ? event + " (checked)"
+                                                      : event);
+  column.set_expression(Deparse(checked));
+  data.set_outcome(column.name());
+}
+
 void SetPrediction(v1::DerivedColumn column, v1::RunConfig& config) {
   column.set_name(kPredictionColumn);
   *config.mutable_data()->add_derive() = std::move(column);
@@ -86,29 +157,29 @@ absl::Status ValidateSavedModel(const SavedModel& model,
     PARLEY_ASSIGN_OR_RETURN(response, ParseFormula(part.data().formula()));
   }
   PARLEY_RETURN_IF_ERROR(CheckNoEntry(response));
+  std::optional<Syntax> filter;
+  if (!same_rows && data.where().empty() && !part.data().where().empty()) {
+    PARLEY_ASSIGN_OR_RETURN(
+        filter, model.Translate(ParseOrName(part.data().where()), config));
+  }
   if (data.outcome().empty() && !response.outcome.text.empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax outcome,
                             model.Translate(response.outcome, config));
     const bool is_event = label.empty() && settings.classes().empty() &&
                           part.model().positive_class().empty() &&
                           (response.time || !model.Labels().empty());
-    data.set_outcome(ColumnWithValue(same_rows ? outcome
-                                     : is_event
-                                         ? OutcomeToValidate(outcome, settings)
-                                         : WithAllLabels(outcome),
-                                     config));
+    if (same_rows) {
+      data.set_outcome(ColumnWithValue(outcome, config));
+    } else {
+      SetCheckedOutcome(response.outcome, outcome, is_event, filter, config);
+    }
   }
   if (response.time && settings.time().empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax time,
                             model.Translate(*response.time, config));
     settings.set_time(ColumnWithValue(time, config));
   }
-  if (!same_rows && data.where().empty() && !part.data().where().empty()) {
-    PARLEY_ASSIGN_OR_RETURN(
-        const Syntax where,
-        model.Translate(ParseOrName(part.data().where()), config));
-    data.set_where(Deparse(where));
-  }
+  if (filter) data.set_where(Deparse(*filter));
 
   PredictionKind kind = {.link = response.time && !settings.has_horizon(),
                          .label = label};

@@ -243,6 +243,11 @@ class UnequalSites(QuerySitesCase):
         self.assertIn("daily", self.parley("validate cox a.csv", 1))
         events = self.result("validate cox west.csv")["validation"]["measures"][1]
         self.assertEqual(events["estimate"], self.read("west.csv").count("yes"))
+        for i, outcome in enumerate(("s!='no'", "s%in%c('yes','ex')", "ifelse(s=='no',0,1)")):
+            self.parley(f"fit {outcome}~age --derive s=factor(smoker,c('yes','no','ex')) "
+                        f"--where s!='ex' --family binomial north.csv --dir m{i}")
+            self.assertIn("daily", self.parley(f"validate m{i} a.csv", 1))
+            self.assertIn(events, self.result(f"validate m{i} west.csv")["validation"]["measures"])
         self.write("a.csv", self.read("west.csv").replace("new", "novel"))
         self.result("validate m north.csv a.csv")
         self.assertIn("rows at a are not validated", self.warnings)

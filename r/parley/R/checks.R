@@ -45,22 +45,6 @@ time_unit <- function(x, units) {
   if (keeps_unit) found
 }
 
-# In an outcome such as status == "dead", a model takes a label that its own frames lacked for
-# missing. Refuses such a label, or warns if `where` may leave it out.
-check_outcome_labels <- function(frames, model, replaced, where) {
-  derived <- model$result$provenance$derive
-  for (name in setdiff(intersect(all.vars(model$formula[[2]]), derived$name), replaced)) {
-    text <- gsub(text_mark(), "", utf8_bytes(derived$expression[derived$name == name]))
-    if (!startsWith(text, sprintf("factor(%s, levels = c(\"", r_text(as.name(name))))) next
-    labels <- unique(unlist(lapply(frames, function(frame) levels(factor(frame[[name]])))))
-    new <- Filter(function(label) !grepl(quoted_text(label), text, fixed = TRUE), labels)
-    if (length(new) == 0) next
-    signal <- if (is.null(where)) stop else warning
-    signal("the outcome has the label ", new[1], ", but the model knows only ", text,
-           "; recode it, or leave out those rows", call. = FALSE)
-  }
-}
-
 # Warns if haven's labels give one value different meanings at different sites.
 check_labels <- function(name, columns) {
   labels <- unlist(unname(lapply(columns, attr, "labels", exact = TRUE)))

@@ -27,7 +27,6 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
   }, "")
   is_formula <- inherits(model, "formula")
   if (is_formula) model <- r_text(with_saved_models(model, scratch))
-  validated <- if (inherits(model, "parley_model") && is.null(values$target)) model
   if (inherits(model, "parley_model")) model <- write_model(model, scratch)
   if (is.null(sites) || is.character(sites)) {
     places <- path.expand(as.character(sites))
@@ -35,7 +34,6 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
     sites <- named_frames(sites)
     check_frames(sites, formula, derive, where)
     sites <- site_frames(sites)
-    check_outcome_labels(sites, validated, names(derive), where)
     places <- write_frames(sites, scratch)
     used <- vapply(used, function(name) r_text(as.name(name)), "")
     has_contrasts <- command == "fit" && is.null(values$trees)
