@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import csv
 import html
-import json
 import pathlib
 import tempfile
 from collections.abc import Mapping
@@ -48,16 +47,6 @@ class SavedModel:
         for name, contents in self._files.items():
             (folder / name).write_bytes(contents)
         return folder
-
-
-def model_expressions(scratch: pathlib.Path) -> str:
-    """Return the formulas, filters and derived columns of the models written to a folder."""
-    texts = []
-    for path in scratch.glob("*/*/fit.json"):
-        question = json.loads(path.read_bytes())["provenance"]
-        texts += [question.get("formula"), question.get("where"),
-                  *(column["expression"] for column in question.get("derive", []))]
-    return "; ".join(filter(None, texts))
 
 
 @dataclass(frozen=True)

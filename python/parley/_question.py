@@ -11,10 +11,9 @@ from typing import Any, Optional, Union
 
 from ._command import as_list, flag_words, run_parley
 from ._dial import Path, Tls
-from ._fitted import FittedModel, Prediction, SavedModel, model_expressions
+from ._fitted import FittedModel, Prediction, SavedModel
 from ._patsy import from_numpy, from_patsy
-from ._site_frames import (check_zones, factor_columns, frames_by_name,
-                           mark_strings, with_factors, write_frames)
+from ._site_frames import check_zones, frames_by_name, mark_strings, write_factors, write_frames
 from .config import as_sets
 
 Sites = Optional[Union[Path, Iterable[Any], Mapping[str, Any]]]
@@ -92,11 +91,11 @@ class Question:
         derived = [(name, _expression(value, scratch)) for name, value in self._derive.items()]
         if self.frames:
             frames = self.frames.values()
-            written = [item for item in derived if isinstance(self._derive[item[0]], str)]
+            written = " ".join(text for key, text in derived if isinstance(self._derive[key], str))
             used = " ".join([formula, *(f"`{name}`" for name in columns)])
-            check_zones(frames, " ".join([used, where or "", *dict(written).values()]))
-            factors = factor_columns(frames, used, written, where or "", model_expressions(scratch))
-            derived = [(name, mark_strings(text)) for name, text in with_factors(derived, factors)]
+            check_zones(frames, " ".join([used, where or "", written]))
+            flags = {**flags, "factors": write_factors(frames, used, written, where or "", scratch)}
+            derived = [(name, mark_strings(text)) for name, text in derived]
             model, where = mark_strings(formula) or model, where and mark_strings(where)
             places = write_frames(self.frames, scratch)
         words = flag_words({**flags, **self._flags, "where": where, "json": True, "events": True,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import os
 import pathlib
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ._command import warn
 from ._frames import TEXT_MARK, csv_text, field, is_text
 from ._own_data import CSV_FORM
 
@@ -54,22 +54,20 @@ def check_zones(frames: Iterable[Any], expressions: str) -> None:
                              "at the others with .dt.tz_localize")
 
 
-def factor_columns(frames: Iterable[Any], formula: str, derived: list[tuple[str, str]], where: str,
-                   inherited: str) -> dict[str, str]:
-    """Return derived columns that give the categorical columns in use their order of levels.
-
-    `inherited` has the expressions of earlier models.
-    """
+def write_factors(frames: Iterable[Any], formula: str, derived: str, where: str,
+                  scratch: pathlib.Path) -> pathlib.Path:
+    """Return a file with the categorical columns in use; see modules/statistics/cli/frame_factors.h."""
     columns = [item for frame in frames for item in frame.items()]
-    factors = {}
+    factors = []
     for name in dict.fromkeys(name for name, column in columns if column.dtype.name == "category"):
         word = _word(name)
         # A derived column that computes with the categories needs their values instead.
-        others = " ".join(text for _, text in derived)
-        computes = re.search(rf"[-+*/^<>]=?\s*{word}|{word}\s*[-+*/^<>]", others)
-        if not re.search(word, formula) and (computes or not re.search(word, others)):
+        computes = re.search(rf"[-+*/^<>]=?\s*{word}|{word}\s*[-+*/^<>]", derived)
+        declare = (True if re.search(word, formula)
+                   else None if re.search(word, derived) and not computes else False)
+        if declare is False and not re.search(word, f"{derived} {where}"):
             continue
-        if re.search(rf"as\.numeric\(\s*{word}\s*\)", f"{formula} {others}"):
+        if declare is not False and re.search(rf"as\.numeric\(\s*{word}\s*\)", formula + derived):
             raise ValueError(f"as.numeric({name}) would give the positions of its categories; "
                              "convert the column with pandas.to_numeric, or use its .cat.codes")
         # A value that is not among the levels would count as missing.
@@ -77,54 +75,17 @@ def factor_columns(frames: Iterable[Any], formula: str, derived: list[tuple[str,
                       key=lambda column: bool(column.dtype.name != "category"))
         levels = [field(level) for column in same
                   for level in column.astype("category").cat.categories]
-        is_outcome = re.match(rf"\s*{word}\s*~", formula)
-        if is_outcome:  # As in R, an outcome has only its used levels.
+        if re.match(rf"\s*{word}\s*~", formula):  # As in R, an outcome has only its used levels.
             used = {field(value) for column in same for value in column.dropna().unique()}
             levels = [level for level in levels if level in used]
         if not any(map(is_text, same)):
+            if declare is False:
+                continue
             levels = [level.removesuffix(".0") for level in levels]
-        if not is_outcome and name not in dict(derived):
-            # The program refuses a comparison with an undeclared level, but new data may lack one.
-            if absent := _absent_levels(word, levels, f"{formula}; {others}; {where}"):
-                warn(f"no site has the level {', '.join(absent)} of {name}")
-            levels += absent + _absent_levels(word, levels, inherited, references=True)
-        # A model keeps the declaration, which makes the levels that new data add missing.
-        tests = rf"""is\.na\({word}|{word}\s*([=!]=|%in%|in|not in)\s*(c?[(\[])?["']"""
-        if not re.search(word, f"{formula} {re.sub(tests, '', others)}"):
-            continue
-        quoted = ('"' + re.sub(r'["\\]', r"\\\g<0>", level) + '"' for level in levels)
-        factors[name] = f"factor(`{name}`, levels = c({', '.join(dict.fromkeys(quoted))}))"
-    return factors
-
-
-def _absent_levels(word: str, levels: list[str], expressions: str,
-                   references: bool = False) -> list[str]:
-    """Return the constants other than `levels` that the expressions compare a column with.
-
-    With `references`, those that they give to relevel() count too.
-    """
-    constant = r""""[^"\\]*"|'[^'\\]*'""" + (r"|\d+" if all(map(str.isdigit, levels)) else "")
-    operator = "[=!]=|%in%|in|not in" + (r"|\)?,(?:\s*ref\s*=)?" if references else "")
-    lists = re.findall(rf"{word}\s*(?:{operator})\s*({constant}|c?[(\[](?:\s*(?:{constant}),?)+)",
-                       expressions.replace(TEXT_MARK, ""))
-    found = (one if one.isdigit() else one[1:-1] for one in re.findall(constant, " ".join(lists)))
-    return [level for level in dict.fromkeys(found) if level not in levels]
-
-
-def with_factors(derived: list[tuple[str, str]], factors: dict[str, str]) -> list[tuple[str, str]]:
-    """Put the factors before the user's derived columns.
-
-    A name can be derived only once, so a factor that the user replaces is written out instead,
-    wherever the order of its levels matters.
-    """
-    columns = [item for item in factors.items() if item[0] not in dict(derived)]
-    for i, (name, text) in enumerate(derived):
-        for replaced in factors.keys() & dict(derived[i:]):
-            word = _word(replaced)
-            before = rf"^(?=\s*{word}\s*$)|relevel\((?:x\s*=)?|factor\((?=\s*{word}\s*\))"
-            text = re.sub(rf"({before})\s*{word}", lambda found: found[1] + factors[replaced], text)
-        columns.append((name, text))
-    return columns
+        factors.append({"name": str(name), "levels": [*dict.fromkeys(levels)], "declare": declare})
+    path = scratch / "factors.json"
+    path.write_text(json.dumps(factors, ensure_ascii=False), encoding="utf-8")
+    return path
 
 
 def site_name(name: Any) -> str:

@@ -95,6 +95,10 @@ def test_a_category_is_replaced_and_new_data_lack_it(sites):
     new = old[old.pain != "none"].astype({"pain": str}).astype({"pain": "category"})
     with pytest.warns(UserWarning, match="no site has the level none"):
         parley.describe(new, ["pain", "p"], derive={"p": fit}, where="pain != 'none'")
+    with pytest.warns(UserWarning, match="no site has the level typcal"):
+        parley.describe(new, "age", where="pain not in ['other', 'typcal']")
+    with pytest.raises(ValueError, match="no level typcal"):
+        parley.fit("age ~ relevel(pain, 'typcal') + offset(p)", new, derive={"p": plain})
     again = parley.fit("age ~ pain + offset(p)", new, derive={"p": plain})
     assert list(again.coefficients.values()) == pytest.approx([0, 0, 0], abs=1e-5)
     with pytest.raises(ValueError, match="deceased"):

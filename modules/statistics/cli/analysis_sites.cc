@@ -46,6 +46,8 @@ absl::Status AnalysisSites::Open(const Flags& flags, v1::RunConfig& config) {
   if (!question_.study.path.empty())
     PARLEY_RETURN_IF_ERROR(ApplyOverride(sets_[0], &config).status());
   PARLEY_RETURN_IF_ERROR(question_.Apply(flags, config));
+  PARLEY_RETURN_IF_ERROR(
+      question_.factors.Declare(flags.arguments()[0], events_, config));
   if (secure_sum_) config.mutable_privacy()->mutable_secure_sum();
   v1::Cohort& cohort = *config.mutable_cohort();
   // By default, the first round would go on without a site that is lost.

@@ -46,6 +46,7 @@ class AnalysisSites {
   const AdminTarget& queue() const {
     return queue_;
   }  // Without a name if the sites are files.
+  const FrameFactors& factors() const { return question_.factors; }
   const EventPrinter& events() const { return events_; }
 
  private:

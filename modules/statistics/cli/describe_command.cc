@@ -221,10 +221,10 @@ int DescribeCommand(int argc, const char* const* argv) {
   };
   absl::StatusOr<v1::RunConfig> written = DescribingRun(what);
   if (!written.ok()) return flags.UsageError(written.status());
-  if (const absl::Status asked = what.question.Apply(flags, *written);
-      !asked.ok()) {
-    return flags.UsageError(asked);
-  }
+  absl::Status usable = what.question.Apply(flags, *written);
+  if (usable.ok())
+    usable = what.question.factors.Declare(/*formula=*/"", events, *written);
+  if (!usable.ok()) return flags.UsageError(usable);
 
   const std::vector<std::string>& arguments = flags.arguments();
   const auto found =
@@ -249,10 +249,12 @@ int DescribeCommand(int argc, const char* const* argv) {
   }
   if (!what.question.study.path.empty())
     ApplyOverride(what.sets[0], &*written).IgnoreError();
+  const v1::Data own_data = written->data();
   if (const absl::Status s =
           AttachModels(files ? AdminTarget() : *found, *written);
       !s.ok())
     return ComplainOfRun(s);
+  what.question.factors.AddLevelsOfModels(own_data, *written);
   if (files) {
     if (!run.empty() || what.clients || !what.question.dataset.empty() ||
         !what.question.study.path.empty() || !what.sites.empty()) {

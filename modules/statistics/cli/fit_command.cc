@@ -87,7 +87,9 @@ absl::StatusOr<v1::RunConfig> FittingRun(const Flags& flags,
 absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
                          const CrossValidationOptions& folds,
                          const FitOutput& output) {
+  const v1::Data asked = config.data();
   PARLEY_RETURN_IF_ERROR(AttachModels(sites.queue(), config));
+  sites.factors().AddLevelsOfModels(asked, config);
   Json cross_validation;
   PARLEY_ASSIGN_OR_RETURN(
       const RunPlace place,

@@ -17,6 +17,7 @@ namespace parley {
 
 void QuestionFlags::AddTo(Flags& flags) {
   study.AddTo(flags);
+  factors.AddTo(flags);
   flags.Add("dataset", &dataset, "NAME",
             "Use this data set of the sites. Default: their --data.");
   flags.Add("where", &where, "EXPRESSION",

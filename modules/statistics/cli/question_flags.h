@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/flags.h"
+#include "modules/statistics/cli/frame_factors.h"
 #include "modules/statistics/cli/study_flag.h"
 #include "parley/v1/run.pb.h"
 
@@ -27,6 +28,7 @@ struct QuestionFlags {
   }
 
   StudyFlag study;
+  FrameFactors factors;
   std::string dataset;
   std::string where;
   std::vector<std::string> derive;  // NAME=EXPRESSION

@@ -50,6 +50,7 @@ absl::StatusOr<Json> Validate(const std::string& model,
         "a saved model");
   }
   if (is_formula) PARLEY_RETURN_IF_ERROR(ValidateExpression(model, config));
+  const v1::Data asked = config.data();
   PARLEY_RETURN_IF_ERROR(AttachModels(sites.queue(), config));
   if (!is_formula) {
     PARLEY_ASSIGN_OR_RETURN(
@@ -57,6 +58,7 @@ absl::StatusOr<Json> Validate(const std::string& model,
         SavedModel::Read(RunPlace::Named(model, sites.queue())));
     PARLEY_RETURN_IF_ERROR(ValidateSavedModel(saved, what.label, config));
   }
+  sites.factors().AddLevelsOfModels(asked, config);
   PARLEY_ASSIGN_OR_RETURN(const RunPlace place, sites.Run(config));
   PARLEY_ASSIGN_OR_RETURN(Json result, FetchDescription(place));
   // A coordinator of Parley 0.5 leaves the model's warnings out of the result.

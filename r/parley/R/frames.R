@@ -104,16 +104,17 @@ write_frames <- function(frames, scratch) {
   sprintf("csv:%s,header=yes,separator=comma,decimal_comma=no", paths)
 }
 
-# A CSV file cannot say that a column is a factor, or how its levels are ordered. Returns derived
-# columns that do, for the factors that the formula and the `expressions` (strings) use.
-# `inherited` has the expressions of earlier models, and `replaced` the names of derived columns.
-factor_columns <- function(frames, formula, expressions, has_contrasts, inherited, replaced) {
+# A CSV file cannot say that a column is a factor, or how its levels are ordered. Returns a file
+# that does, for the factors among the columns `used` and in the formula and the `expressions`
+# (strings); see modules/statistics/cli/frame_factors.h.
+write_factors <- function(frames, formula, expressions, used, has_contrasts, scratch) {
   others <- lapply(expressions, function(text) {
     # Only Parley can parse an expression in the style of pandas.
     tryCatch(all.vars(str2lang(text)), error = function(e) strsplit(text, "[^[:alnum:]._]")[[1]])
   })
-  derive <- character()
-  for (name in unique(c(all.vars(formula), unlist(others)))) {
+  as_utf8 <- function(x) iconv(utf8_bytes(x), "UTF-8", "UTF-8")
+  factors <- list()
+  for (name in unique(c(all.vars(formula), unlist(others), used))) {
     columns <- lapply(frames, `[[`, name)
     any_is <- function(test) any(vapply(columns, test, TRUE))
     # These convert the strings of a character column, but the codes of a factor.
@@ -136,51 +137,12 @@ factor_columns <- function(frames, formula, expressions, has_contrasts, inherite
     # If only some are factors, unlist would take their codes for their values.
     if (any_is(is.factor)) columns <- lapply(Filter(Negate(is.null), columns), as.factor)
     pooled <- as.factor(unlist(columns))
-    levels <- utf8_bytes(levels(pooled))
-    if (identical(formula[[2]], as.name(name))) {
-      levels <- levels(droplevels(pooled))  # As in glm, an outcome has only its used levels.
-    } else if (!name %in% replaced) {
-      # The program refuses a comparison with an undeclared level, but new data may lack one.
-      absent <- absent_levels(name, levels, c(r_text(formula), expressions))
-      if (length(absent) > 0) {
-        warning("no site has the level ", toString(absent), " of ", name, call. = FALSE)
-      }
-      levels <- union(c(levels, absent), absent_levels(name, levels, inherited, references = TRUE))
-    }
-    # A model keeps the declaration, so its filter would drop the rows of levels that new data add.
-    other_use <- sprintf("(?<!is[.]na\\()%s+(?!\\s*([=!]=|%%in%%)\\s*(c\\()?[\"'])", name_pattern(name))
-    if (!name %in% all.vars(formula) && !any(grepl(other_use, utf8_bytes(expressions), perl = TRUE))) next
-    derive[name] <- sprintf("factor(%s, levels = c(%s))", r_text(as.name(name)),
-                            paste(quoted_text(levels), collapse = ", "))
+    # As in glm, an outcome has only its used levels.
+    if (identical(formula[[2]], as.name(name))) pooled <- droplevels(pooled)
+    factors <- c(factors, list(list(name = as_utf8(name), levels = I(as_utf8(levels(pooled))),
+                                    declare = if (name %in% c(all.vars(formula), used)) TRUE)))
   }
-  derive
-}
-
-quoted_text <- function(x) paste0('"', gsub('(["\\\\])', "\\\\\\1", utf8_bytes(x)), '"')
-
-name_pattern <- function(name) sprintf("`?(?<![\\w.])\\Q%s\\E(?![\\w.])`?", utf8_bytes(name))
-
-# Returns the constants other than `levels` that `expressions` compare a column with, and with
-# `references` also those that they give to relevel().
-absent_levels <- function(name, levels, expressions, references = FALSE) {
-  matches <- function(pattern, x) unlist(regmatches(x, gregexpr(pattern, x, perl = TRUE)))
-  constant <- paste0("\"[^\"\\\\]*\"|'[^'\\\\]*'", if (all(grepl("^\\d+$", levels))) "|\\d+")
-  pattern <- sprintf("%s\\s*([=!]=|%%in%%%s)\\s*\\K(%s|c\\((\\s*(%3$s),?)+)", name_pattern(name),
-                     if (references) "|\\)?,( ref =)?" else "", constant)
-  found <- matches(constant, as.character(matches(pattern, utf8_bytes(as.character(expressions)))))
-  setdiff(utf8_bytes(gsub(sprintf("^[\"'](%s)?|[\"']$", text_mark()), "", found)), levels)
-}
-
-# Puts `factors` before the user's derived columns. A name can be derived only once, so a factor
-# that the user replaces is written out instead, wherever the order of its levels matters.
-with_factors <- function(derive, factors) {
-  for (name in intersect(names(factors), names(derive))) {
-    readers <- seq_len(match(name, names(derive)))
-    pattern <- sprintf(
-      "^\\s*%s\\s*$|relevel\\(\\s*(x\\s*=\\s*)?\\K%1$s|(factor|as[.]numeric)\\(\\s*\\K%1$s(?=\\s*\\))",
-      name_pattern(name))
-    derive[readers] <- gsub(pattern, gsub("\\", "\\\\", factors[[name]], fixed = TRUE),
-                            utf8_bytes(derive[readers]), perl = TRUE)
-  }
-  c(factors[!names(factors) %in% names(derive)], derive)
+  path <- file.path(scratch, "factors.json")
+  writeLines(jsonlite::toJSON(factors, auto_unbox = TRUE, null = "null"), path, useBytes = TRUE)
+  path
 }

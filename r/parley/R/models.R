@@ -24,12 +24,6 @@ write_model <- function(object, scratch) {
   folder
 }
 
-# Returns the formulas, filters and derived columns of the models that write_model has written.
-model_expressions <- function(scratch) {
-  unlist(lapply(list.files(scratch, "^fit[.]json$", full.names = TRUE, recursive = TRUE),
-                function(path) jsonlite::read_json(path)$provenance[c("formula", "where", "derive")]))
-}
-
 # As in glm and coxph, the default for a regression is the linear predictor.
 prediction_type <- function(object, type, horizon) {
   if (is.null(type)) {

@@ -35,11 +35,9 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
     check_frames(sites, formula, derive, where)
     sites <- site_frames(sites)
     places <- write_frames(sites, scratch)
-    used <- vapply(used, function(name) r_text(as.name(name)), "")
     has_contrasts <- command == "fit" && is.null(values$trees)
-    factors <- factor_columns(sites, formula, c(where, derive, used), has_contrasts,
-                              model_expressions(scratch), names(derive))
-    derive <- mark_strings(with_factors(derive, factors))
+    values$factors <- write_factors(sites, formula, c(where, derive), used, has_contrasts, scratch)
+    derive <- mark_strings(derive)
     where <- mark_strings(where)
     if (is_formula) model <- mark_strings(model)
   }
