@@ -4,25 +4,59 @@
 #include <vector>
 
 #include "common/base/log.h"
+#include "modules/statistics/fit/baselines.h"
 #include "modules/statistics/fit/fit_analyses.h"
 #include "modules/statistics/fit/fit_file.h"
 #include "modules/statistics/fit/fit_result.h"
 #include "modules/statistics/fit/fit_summary.h"
+#include "modules/tables/prepare/set_sketch.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {
 namespace {
 
-std::optional<Derivatives> DistortedDerivatives(Tape& tape, int round,
-                                                const FitShape& shape) {
+// Returns one of three runs with two terms, which together make each request.
+v1::RunConfig RunToFit(int kind) {
+  v1::RunConfig config;
+  v1::Model& model = *config.mutable_model();
+  model.mutable_logistic()->set_bias(true);
+  model.set_features(kind == 0 ? 1 : 2);
+  config.mutable_stop()->set_rounds(50);
+  v1::Newton& newton = *config.mutable_local()->mutable_newton();
+  if (kind == 0) {
+    newton.set_robust(true);
+    newton.set_by_site(true);
+  } else if (kind == 1) {
+    newton.set_intercept_per_site(true);
+    newton.set_ridge(1e-30);
+  } else {
+    model.mutable_cox();
+    config.mutable_data()->set_formula("Surv(t, e) ~ x + y + strata(s)");
+    newton.add_horizons(1);
+    newton.set_hazards_test(v1::Newton::LOG);
+  }
+  newton.set_term_tests(kind != 1);
+  return config;
+}
+
+std::optional<Derivatives> DistortedDerivatives(
+    Tape& tape, int round, const FitShape& shape,
+    const v1::FitRequest& request = {}) {
   const double slope = round < 4 ? 1.0 / (1 + round) : 0;
-  v1::Tally told = TallyDerivatives({.log_likelihood = -29.0 + round,
-                                     .gradient = {slope, 0},
-                                     .information = {3, 1, 1, 2},
-                                     .rows = 20,
-                                     .events = 5})
-                       .ToProto();
+  Derivatives answer = {.log_likelihood = -29.0 + round,
+                        .gradient = {slope, 0},
+                        .information = {3, 1, 1, 2},
+                        .rows = 20,
+                        .events = 5};
+  answer.extras.resize(request.kind() == v1::FitRequest::BASELINES
+                           ? BaselineSums::kSumsOfOlderClients
+                           : BaselineSums::kSums * request.strata_size(),
+                       5);
+  if (request.capacity() > 0)
+    answer.texts =
+        MakeSetSketch({{"a\n", 1}, {tape.Text(), 1}}, request.capacity());
+  v1::Tally told = TallyDerivatives(answer).ToProto();
   tape.Distort(&told);
   const absl::StatusOr<Tally> tally = Tally::FromProto(told);
   if (!tally.ok()) return std::nullopt;
@@ -38,14 +72,8 @@ PARLEY_FUZZ(fit) {
     FitOfSummary(SummarizeFit({*fit}, kUsualLevel).json).IgnoreError();
   }
   Tape tape(input);
-  v1::RunConfig config;
-  config.mutable_model()->mutable_logistic()->set_bias(true);
-  config.mutable_model()->set_features(1);
-  config.mutable_stop()->set_rounds(50);
-  v1::Newton& newton = *config.mutable_local()->mutable_newton();
-  newton.set_robust(true);
-  newton.set_by_site(true);
-  newton.set_term_tests(true);
+  const v1::RunConfig config = RunToFit(tape.Below(3));
+  const bool has_site_effects = tape.Below(4) < 3;
   const FitDesign design = FitDesignOf(config);
   const FitAnalyses analyses(&config, &design);
   v1::NewtonState state = FirstNewtonState(design);
@@ -56,8 +84,11 @@ PARLEY_FUZZ(fit) {
     if (!at) continue;
     if (state.has_progress()) {
       const auto other = DistortedDerivatives(tape, round, design.shape);
-      const std::vector<Derivatives> sums(
-          analyses.Question(state, 0).requests_size(), *at);
+      const v1::FitQuestion question = analyses.Question(state, 0);
+      std::vector<Derivatives> sums;
+      for (const v1::FitRequest& request : question.requests())
+        sums.push_back(DistortedDerivatives(tape, round, design.shape, request)
+                           .value_or(*at));
       if (sums.empty() ||
           !analyses.Take(sums, {*at, other.value_or(*at)}, state).ok()) {
         return;
@@ -67,8 +98,7 @@ PARLEY_FUZZ(fit) {
       return;
     } else if (*step) {
       const absl::StatusOr<v1::Fit> fit = FitOf(config, state, *at, **step);
-      if (fit.ok())
-        analyses.Start(*fit, *at, **step, /*has_site_effects=*/true, state);
+      if (fit.ok()) analyses.Start(*fit, *at, **step, has_site_effects, state);
     }
     PARLEY_CHECK(IsStateOf(design, state) && analyses.IsValid(state));
   }

@@ -200,7 +200,8 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
                            for middle in (b"hub.example:7070/site", b"[::1]:1,b:2/device")],
     "journal": lambda: files(RELEASED, "*/journal"),
     "fit": lambda: [b'{"format": 1, "model": "cox", "rows": 9, "terms": [{"name": "age", '
-                    b'"coefficient": 0.5, "standard_error": 2, "covariance": [4]}]}', *tapes(6)],
+                    b'"coefficient": 0.5, "standard_error": 2, "covariance": [4]}]}', *tapes(6),
+                    b"\0", b"\1", b"\2", b"\2\3"],
     "json": lambda: [*files(RELEASED, "*/status.json"),
                      *(log.splitlines()[0] for log in files(RELEASED, "*/metrics.jsonl")),
                      rb'{"a": [1, -2.5e-3, true, null, "\ud83d\ude00\n"], "b": {}}'],

@@ -138,6 +138,8 @@ class UnequalSites(QuerySitesCase):
         west = "csv:west.csv,site=west --type response"
         self.assertIn("cannot be read", self.parley(f"predict runs/fit-1 {west}", 1))
         self.assertEqual((self.cwd / "west/state/intercept.key").stat().st_mode & 0o77, 0)
+        self.write("west/state/intercept.key", "short")
+        self.assertIn("is damaged", self.parley(effect, 1))
         (self.cwd / "west/state/intercept.key").unlink()
         self.assertIn("fit the model again", self.parley(effect, 1))
 
@@ -191,6 +193,20 @@ class UnequalSites(QuerySitesCase):
         del older["baselines"][0]["strata"]
         self.write("pooled/fit.json", json.dumps(older))
         self.assertIn("all strata", self.parley("predict pooled west.csv --horizon 40", 1))
+
+    def test_misspelled_strata_get_a_caution(self):
+        self.write("a.csv", self.read("west.csv").replace("control", "Control"))
+        self.result("fit Surv(months,died)~age+strata(treatment) north.csv a.csv --horizon 40")
+        self.assertRegex(self.warnings, "Control.*have separate baselines")
+
+    def test_a_stratum_of_few_persons_has_no_baseline(self):
+        self.write("a.csv", "id,x,s,t,e\n" + "".join(
+            f"{i % 4 if i < 12 else i},{i * 5 % 17},{int(i < 12)},{i * 7 % 50 + 1},1\n"
+            for i in range(100)))
+        self.site("a", 'min_rows: 10 unit_column: "id"', "--data csv:a.csv")
+        fit = f"fit Surv(t,e)~x+strata(s) {self.address}"
+        self.parley(fit)
+        self.assertIn("baseline hazard of a stratum", self.parley(f"{fit} --horizon 20", 1))
 
     def test_calibration_groups_equal_kaplan_meier(self):
         for horizon in (80, 117):
