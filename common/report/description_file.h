@@ -1,4 +1,4 @@
-// Reads a run's description (description.json in server/store/SCHEMA.md).
+// Reads a run's description (description.json in modules/statistics/FORMAT.md).
 #ifndef PARLEY_COMMON_REPORT_DESCRIPTION_FILE_H_
 #define PARLEY_COMMON_REPORT_DESCRIPTION_FILE_H_
 

@@ -107,7 +107,7 @@ def many_losses(z, y):
 
 
 def cases():
-    """The layers that modules/onnx/README.md lists: model, inputs, targets, loss."""
+    """The layers that modules/onnx/FORMAT.md lists: model, inputs, targets, loss."""
     torch.manual_seed(1)
     image, series = torch.randn(ROWS, 16, 10, 12), torch.randn(ROWS, 3, 16)
     label, entropy = torch.randint(0, 10, (ROWS,)), nn.CrossEntropyLoss()

@@ -39,7 +39,8 @@ FOREIGN_NAMES = ("--format", "--logdir", "--partition", "--tls", "cohort.csv", "
 FORMER_FLAGS = ("--days",)
 # Where a checklist has to be complete. Studies only use what the checklists add.
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
-           "tools/cli/**/*", "tools/sim/*")
+           "modules/**/*", "tools/**/*")
+STUDIES = TOP / "modules/papers/study"
 # Files that use a checklist's example, and need not know of another one like it.
 USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          "train_loss": {"server/round/round_flow.cc",
@@ -60,7 +61,8 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
                          "client/sdk/dp_sgd.cc"},
          # privacy.dp has a clip_norm of its own.
          "clip_norm": {str(path.relative_to(TOP)) for pattern in (
-             "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc",
+             "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/*_privacy.cc",
+             "modules/tables/*/dp_*", "modules/tables/*/survey*",
              "common/features/rules/privacy_rules.cc", "common/setup/load.cc",
              "modules/trees/rules/tree_options.cc", "modules/trees/model/settings.h",
              "modules/trees/model/random_grower.cc", "modules/trees/model/tree_site.cc",
@@ -70,6 +72,12 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
                    "modules/statistics/validation/validator.cc",
                    "modules/statistics/validation/validation_result.cc",
                    "modules/statistics/cli/cross_validation.cc"}}
+
+
+def product_files(pattern: str) -> list[pathlib.Path]:
+    """Returns the files that match, without the modules' tests."""
+    return [path for path in TOP.glob(pattern)
+            if path.is_file() and "tests" not in path.relative_to(TOP).parts]
 
 
 def sentences_of(path: pathlib.Path) -> list[str]:
@@ -161,8 +169,8 @@ class PagesTest(unittest.TestCase):
                           f"{source.name} has changed: run docs/pictures/draw")
 
     def test_every_block_is_run_or_says_why_not(self) -> None:
-        tests = {path.name: path for path in
-                 (*TOP.glob("tests/*/*.py"), *TOP.glob("python/tests/*.py"))}
+        tests = {path.name: path for folder in ("tests/*", "modules/*/tests", "python/tests")
+                 for path in TOP.glob(f"{folder}/*.py")}
         for page in PAGES:
             for block in page.blocks:
                 with self.subTest(block.place):
@@ -207,8 +215,8 @@ class PagesTest(unittest.TestCase):
                 block = block.fields_by_name[part].message_type
             return True
 
-        named = {(name, path.name) for top in ("common", "server", "client", "tools")
-                 for path in TOP.glob(f"{top}/**/*.cc")
+        named = {(name, path.name) for top in ("common", "server", "client", "modules", "tools")
+                 for path in product_files(f"{top}/**/*.cc")
                  for text in sentences_of(path) for name in names.findall(text)}
         self.assertGreater(len(named), 500)
         self.assertEqual([(name, file) for name, file in sorted(named)
@@ -237,12 +245,14 @@ class PagesTest(unittest.TestCase):
     def test_the_map_has_every_folder(self) -> None:
         folders = {file.parent for top in ("common", "server", "client", "tools")
                    for file in TOP.glob(f"{top}/*/CMakeLists.txt")}
-        self.assertEqual(folders - {file for file, _ in links_of(Page("docs/design.md"))}, set())
+        modules = {file.with_name("README.md") for file in TOP.glob("modules/*/CMakeLists.txt")}
+        linked = {file for file, _ in links_of(Page("docs/design.md"))}
+        self.assertEqual((folders | modules) - linked, set())
 
     def test_checklists_name_exactly_the_files_of_their_examples(self) -> None:
         sources = {str(path.relative_to(TOP)): path.read_text(errors="replace")
-                   for pattern in SOURCES for path in TOP.glob(pattern)
-                   if path.is_file() and path.suffix != ".md"}
+                   for pattern in SOURCES for path in product_files(pattern)
+                   if STUDIES not in path.parents and path.suffix != ".md"}
         lists = re.findall(r"^Example: `git grep -E '(.*?)'`.*\n\n((?:.+\n)+)",
                            Page("CONTRIBUTING.md").text, re.M)
         self.assertGreaterEqual(len(lists), 9)

@@ -107,6 +107,11 @@ class SiteTest(unittest.TestCase):
                            ("common/wire/contents.html", 'href="FORMAT.html"')):
             self.assertIn(word, (self.site / "repository" / name).read_text())
 
+    def test_every_specification_of_a_module_is_shown(self) -> None:
+        for path in TOP.glob("modules/**/*.md"):
+            name = path.relative_to(TOP).with_name(html_name(Page(path)))
+            self.assertTrue((self.site / "repository" / name).is_file(), name)
+
     def test_old_names_redirect(self) -> None:
         for old, new in (("exported-models", "pytorch"), ("machines", "by-hand")):
             self.assertIn(f'url={new}.html"', (self.site / f"{old}.html").read_text())

@@ -40,8 +40,8 @@ class Describer {
   absl::Status Take(const std::map<std::string, DescriptionCounts>& answers,
                     const std::vector<std::string>& sites);
 
-  // Returns description.json (server/store/SCHEMA.md), which names the `absent`
-  // clients with their reasons. Requires that it is done.
+  // Returns description.json (modules/statistics/FORMAT.md), which names the
+  // `absent` clients with their reasons. Requires that it is done.
   Json Result(const std::map<std::string, std::string>& absent = {}) const;
 
  private:

@@ -1,4 +1,4 @@
-// Checks whether pooled survival curves mix sites that differ. README.md has
+// Checks whether pooled survival curves mix sites that differ. METHODS.md has
 // the method.
 #ifndef PARLEY_MODULES_STATISTICS_DESCRIPTION_SITE_RATES_H_
 #define PARLEY_MODULES_STATISTICS_DESCRIPTION_SITE_RATES_H_

@@ -1,4 +1,4 @@
-// A Cox model's baseline hazards, by stratum and horizon. README.md has the
+// A Cox model's baseline hazards, by stratum and horizon. METHODS.md has the
 // method.
 #ifndef PARLEY_MODULES_STATISTICS_FIT_BASELINES_H_
 #define PARLEY_MODULES_STATISTICS_FIT_BASELINES_H_

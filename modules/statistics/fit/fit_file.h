@@ -1,4 +1,4 @@
-// The text of a run folder's fit.json (server/store/SCHEMA.md).
+// The text of a run folder's fit.json (modules/statistics/FORMAT.md).
 #ifndef PARLEY_MODULES_STATISTICS_FIT_FIT_FILE_H_
 #define PARLEY_MODULES_STATISTICS_FIT_FIT_FILE_H_
 

@@ -36,7 +36,7 @@ struct SummarySection {
 
 // Its texts are not escaped.
 struct FitSummary {
-  Json json;  // What `parley summary --json` prints (see README.md).
+  Json json;  // What `parley summary --json` prints (see METHODS.md).
   // The flat objects of `parley summary --csv`: the terms, and then the lines
   // of any further analyses.
   Json records;

@@ -1,4 +1,4 @@
-// Checks whether differences between the sites bias a fit. README.md has the
+// Checks whether differences between the sites bias a fit. METHODS.md has the
 // methods.
 #ifndef PARLEY_MODULES_STATISTICS_FIT_SITE_EFFECTS_H_
 #define PARLEY_MODULES_STATISTICS_FIT_SITE_EFFECTS_H_

@@ -1,6 +1,6 @@
 // ------------------------------------------------- Table 1 and survival curves
 //
-// run.description is description.json (server/store/SCHEMA.md), or null.
+// run.description is description.json (modules/statistics/FORMAT.md), or null.
 
 // `lines` are lists of texts. The first is the head, and the first column has labels.
 function textTable(lines, classOf = () => "") {

@@ -1,5 +1,5 @@
 // Lets a model carry each site's intercept in a form that only that site can
-// read. README.md has the format.
+// read. modules/statistics/METHODS.md has the format.
 #ifndef PARLEY_MODULES_TABLES_QUESTION_SITE_INTERCEPT_H_
 #define PARLEY_MODULES_TABLES_QUESTION_SITE_INTERCEPT_H_
 

@@ -1,4 +1,4 @@
-// Reads a run folder's provenance.json (server/store/SCHEMA.md).
+// Reads a run folder's provenance.json (modules/tables/FORMAT.md).
 #ifndef PARLEY_MODULES_TABLES_REPORT_PROVENANCE_FILE_H_
 #define PARLEY_MODULES_TABLES_REPORT_PROVENANCE_FILE_H_
 

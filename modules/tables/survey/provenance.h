@@ -1,5 +1,5 @@
 // What a result answers: the lines that every summary, description and report
-// prints, and a run folder's provenance.json (server/store/SCHEMA.md).
+// prints, and a run folder's provenance.json (modules/tables/FORMAT.md).
 #ifndef PARLEY_MODULES_TABLES_SURVEY_PROVENANCE_H_
 #define PARLEY_MODULES_TABLES_SURVEY_PROVENANCE_H_
 

@@ -18,7 +18,7 @@ from manual import Page  # noqa: E402
 from query_sites import QuerySitesCase  # noqa: E402
 
 SITE, SQL, TRIAL, STUDY = (block.text for block in Page("docs/databases.md").blocks)
-PERIODS = Page("common/data/README.md").block("WITH periods").text
+PERIODS = Page("modules/tables/FORMAT.md").block("WITH periods").text
 SITES = "abc"
 TABLES = {
     "person": "year_of_birth int",

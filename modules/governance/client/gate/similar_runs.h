@@ -1,5 +1,5 @@
 // Finds earlier runs whose answers, subtracted from those of a new run, could
-// single people out. client/state/FORMAT.md specifies what is remembered.
+// single people out. modules/governance/FORMAT.md specifies what is remembered.
 #ifndef PARLEY_MODULES_GOVERNANCE_CLIENT_GATE_SIMILAR_RUNS_H_
 #define PARLEY_MODULES_GOVERNANCE_CLIENT_GATE_SIMILAR_RUNS_H_
 
