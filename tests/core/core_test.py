@@ -17,6 +17,7 @@ from site_case import LOCAL, SiteCase  # noqa: E402
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 DATA = "data { train { mixture { rows: 300 features: 4 classes: 2 } } partition { parts: 3 } }"
 RUN = f"model {{ logistic {{}} }} {DATA} {LOCAL} stop {{ rounds: 4 }}"
+OWN_DATA = RUN.replace(DATA, "cohort { min: 2 }")
 # A new field of a site's file must be listed here or in the table of modules.
 ENFORCED_BY_THE_FRAMEWORK = {
     "models", "max_parameters", "max_local_steps", "max_task_minutes", "max_update_bytes",
@@ -33,7 +34,7 @@ class CoreTest(SiteCase):
             self.parley("run", "--dir", name, program="parley-run")
             rounds = rounds_of(self.folder / name)
             self.assertEqual(len(rounds), 4)
-            self.assertLess(rounds[-1]["train"]["loss"], rounds[0]["train"]["loss"])
+            self.assertLess(rounds[-1]["train_loss"], rounds[0]["train_loss"])
             if not (BIN / "parley").exists():  # The preset core has nothing to compare with.
                 continue
             self.parley("run", "run", "--dir", "whole-" + name, program=BIN / "parley")
@@ -49,7 +50,7 @@ class CoreTest(SiteCase):
                 ("describe", "statistics", "describe { validation {} }"),
                 ("data.test.csv", "tables", 'data { test { csv { path: "north.csv" } } }'),
                 ("data.derive", "tables", 'data { derive { name: "a" expression: "1" } }'),
-                ("model.features", "tables", RUN.replace(DATA, "")),
+                ("model.features", "tables", OWN_DATA),
                 ("study", "governance", RUN + "study {}"),
                 ("diagnostics.direction_gap", "papers", RUN + "diagnostics { direction_gap {} }"),
                 ("model.logistic", "papers",
@@ -60,7 +61,7 @@ class CoreTest(SiteCase):
                                  f"{field}.* needs the module {module}")
 
     def test_a_coordinator_does_not_skip_the_comparison_of_columns(self):
-        self.write("run", RUN.replace(DATA, "").replace("logistic {}", "logistic {} features: 4"))
+        self.write("run", OWN_DATA.replace("logistic {}", "logistic {} features: 4"))
         self.assertIn("column names needs the module tables", self.parley(
             "--run", "run", "--dir", "out", "--listen", self.address, code=1,
             program="parley-server"))
