@@ -116,6 +116,7 @@ std::vector<RendezvousEffect> RendezvousMachine::Impl::Step(
     EndIfDone();
   }
   if (!end_) EndIfModelIsGone();
+  if (!end_) EndIfDiverged();
   if (end_) {
     TellLastRound();
     TellStatus();
@@ -213,7 +214,8 @@ void RendezvousMachine::Impl::OnNotice(const std::string& name,
   const v1::SiteNotice& notice = e.message.notice();
   const bool shown = notice.kind() == v1::SiteNotice::PEER_UNREACHABLE ||
                      notice.kind() == v1::SiteNotice::CANNOT_SAVE;
-  progress_.SetProblem(name, shown ? Printable(notice.text(), kMaxNoticeBytes) : "");
+  progress_.SetProblem(name,
+                       shown ? Printable(notice.text(), kMaxNoticeBytes) : "");
   waits_for_.clear();
   owes_ = true;
 }
@@ -239,9 +241,9 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   diverged_.erase(admission->client->name);
   const Client& client = *admission->client;
   if (admission->kind == Admission::Kind::kNew) {
-    out_.Say(absl::StrCat(
-        client.name, " joined, ", registry_.size(), " of ",
-        std::max<size_t>(peers_.peers(), registry_.size()), " peers"));
+    out_.Say(absl::StrCat(client.name, " joined, ", registry_.size(), " of ",
+                          std::max<size_t>(peers_.peers(), registry_.size()),
+                          " peers"));
   }
   const PeerTable::Change change =
       peers_.Register(request, client.part, out_.now);

@@ -54,6 +54,7 @@ class RendezvousMachine::Impl {
 
   void Lose(const std::string& name, const std::string& reason);
   void Expire();
+  void EndIfDiverged();
   void EndIfModelIsGone();
   void EndIfDone();
   void DismissIfDeserted();

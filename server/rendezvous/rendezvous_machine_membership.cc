@@ -67,9 +67,10 @@ void RendezvousMachine::Impl::SendMembership(const std::string& only_to) {
   *membership.mutable_settings() = Settings();
   membership.set_paused(!pause_.empty());
   const auto send = [&](const std::string& name) {
-    // A peer that finds its name in the list would start in its old place.
+    // A peer that finds its name in the list would start in its old place. If
+    // the model is away, peers that join would then copy its initial one.
     if (peers_.Waits(name) && peers_.IndexOf(name) >= 0 &&
-        peers_.Find(name)->keeps_checkpoints()) {
+        (peers_.Find(name)->keeps_checkpoints() || !peers_.AnyHasModel())) {
       return;
     }
     if (const Client* client = registry_.Find(name))
@@ -290,7 +291,33 @@ void RendezvousMachine::Impl::ChangeEpochIfDue() {
   if (!stays_.empty()) out_.Warn(stays_);
 }
 
-// Peers that were replaced get some time to take their names back.
+// A pause for diverged peers would be in vain: they would return to the same
+// model and step size, while the paused peers never get to diverge themselves.
+void RendezvousMachine::Impl::EndIfDiverged() {
+  const auto is_member = [this](const std::string& name) {
+    return peers_.IndexOf(name) >= 0;
+  };
+  if (pause_.empty() || peers_.done() > 0 ||
+      absl::c_none_of(diverged_, is_member))
+    return;
+  // If only a few sites diverge, they may yet correct their own data.
+  const v1::Data& data = options_.config.data();
+  if (!data.has_train() &&
+      2 * std::ssize(diverged_) <= data.partition().parts()) {
+    return;
+  }
+  // Peers that were lost for another reason may return with the model.
+  const auto usable =
+      absl::c_count_if(peers_.entries(), [this](const PeerEntry& entry) {
+        return entry.has_model() && !diverged_.contains(entry.name);
+      });
+  if (usable >= Settings().minimum_peers()) return;
+  end_ = {v1::FAILED, absl::StrCat("too few peers remain: ", SayLost(peers_))};
+}
+
+// Peers that were replaced get some time to take their names back, and those
+// that are joining to report a round. Without the model they cannot do that,
+// and while the run is paused they may never end by themselves.
 void RendezvousMachine::Impl::EndIfModelIsGone() {
   if (peers_.begun() && peers_.notes().stopped() && peers_.done() == 0 &&
       (!peers_.AnyHasModel() || out_.now >= stop_by_)) {
@@ -302,12 +329,14 @@ void RendezvousMachine::Impl::EndIfModelIsGone() {
       absl::c_any_of(peers_.entries(), [this](const PeerEntry& entry) {
         const PeerEntry& latest = *peers_.Find(entry.name);
         return !diverged_.contains(entry.name) &&
-               (&latest == &entry ? entry.keeps_checkpoints()
-                                  : latest.has_checkpoints());
+               (&latest == &entry && (entry.lost || entry.has_model())
+                    ? entry.keeps_checkpoints()
+                    : latest.has_checkpoints());
       });
-  const PeerEntry::Process best = peers_.lost() == peers_.peers() && !on_disk
-                                      ? peers_.BestWithModel()
-                                      : PeerEntry::kMayLive;
+  const PeerEntry::Process best =
+      peers_.begun() && peers_.done() == 0 && !peers_.AnyHasModel() && !on_disk
+          ? peers_.BestWithModel()
+          : PeerEntry::kMayLive;
   if (best == PeerEntry::kMayLive) {
     model_gone_at_ = absl::InfiniteFuture();
     return;
@@ -315,6 +344,10 @@ void RendezvousMachine::Impl::EndIfModelIsGone() {
   model_gone_at_ = std::min(model_gone_at_,
                             out_.now + std::max(reception_.lease(), kComeBack));
   if (best == PeerEntry::kReplaced && out_.now < model_gone_at_) return;
+  const absl::Duration join_time =
+      4 * absl::Seconds(options_.config.gossip().edge_seconds());
+  if (peers_.lost() < peers_.peers() && out_.now < model_gone_at_ + join_time)
+    return;
   end_ = {v1::FAILED,
           absl::StrCat("no remaining peer has the model: ", SayLost(peers_))};
 }

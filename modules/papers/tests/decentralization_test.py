@@ -49,8 +49,16 @@ class DecentralizationTest(unittest.TestCase):
         (self.cwd / "s.textproto").write_text(SMALL)
 
     def study(self, *words):
-        done = subprocess.run([BIN / "parley", "study", "decentralization", "s.textproto", *words],
-                              cwd=self.cwd, capture_output=True, text=True, check=False)
+        try:
+            done = subprocess.run(
+                [BIN / "parley", "study", "decentralization", "s.textproto", *words],
+                cwd=self.cwd, capture_output=True, text=True, check=False, timeout=240)
+        except subprocess.TimeoutExpired as late:
+            # With --processes, cells run one at a time, so the newest logs are those that matter.
+            logs = sorted(self.cwd.glob("**/cells/*/*.log"), key=os.path.getmtime)[-6:]
+            said = ((late.stdout or b"") + (late.stderr or b"")).decode(errors="replace")
+            self.fail(f"{late}\n{said}" + "".join(
+                f"\n{log}:\n{log.read_text(errors='replace')[-20000:]}" for log in logs))
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 

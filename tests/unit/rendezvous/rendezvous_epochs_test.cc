@@ -148,6 +148,45 @@ TEST_F(RendezvousEpochsTest, WhoeverHasJoinedWithoutAModelYetIsNoRun) {
   }
 }
 
+TEST_F(RendezvousEpochsTest, FailsIfOnlyPeersWithoutTheModelRemain) {
+  RendezvousWorld& world = Begin(2);
+  world.Restart("b", "h:22");
+  Pass(absl::Seconds(2), names_);
+  world.Leave("a", "Terminated");
+  // With a peer list, a would offer its initial model to b.
+  world.peer("a").memberships.clear();
+  world.Restart("a", "h:11");
+  Pass(absl::Seconds(15), names_);
+  EXPECT_THAT(world.peer("a").memberships, SizeIs(0));
+  EXPECT_FALSE(world.end);
+  Pass(absl::Minutes(2), names_);
+  EXPECT_TRUE(world.Said("the run ended: no remaining peer has the model"));
+}
+
+// The slowest peer pauses before the round in which it would diverge too.
+TEST_F(RendezvousEpochsTest, FailsIfDivergenceLeavesTooFewPeers) {
+  RendezvousWorld& world = Begin(4);
+  for (const char* name : {"a", "b", "c"}) {
+    EXPECT_FALSE(world.end);
+    world.Leave(name, "training diverged");
+  }
+  ASSERT_TRUE(world.end);
+  EXPECT_EQ(world.end->state, v1::FAILED);
+  EXPECT_EQ(world.end->cause, v1::Cause::DIVERGED);
+}
+
+TEST_F(RendezvousEpochsTest, WaitsForAMinorityThatDivergedOnItsOwnData) {
+  v1::RunConfig config = GossipRun(3, kRounds);
+  config.mutable_data()->clear_train();
+  config.mutable_cohort()->set_min_to_continue(3);
+  RendezvousWorld& world = Begin(config);
+  world.Leave("a", "training diverged");
+  Pass(absl::Minutes(5), {"b", "c"});
+  EXPECT_FALSE(world.end);
+  world.Leave("b", "training diverged");
+  EXPECT_TRUE(world.end);
+}
+
 TEST_F(RendezvousEpochsTest, AClientThatComesLateTakesTheDataOfALostPeer) {
   RendezvousWorld& world = Begin(3);
   world.Leave("b", "Terminated");
