@@ -101,8 +101,11 @@ def test_a_category_is_replaced_and_new_data_lack_it(sites):
         parley.fit("age ~ relevel(pain, 'typcal') + offset(p)", new, derive={"p": plain})
     again = parley.fit("age ~ pain + offset(p)", new, derive={"p": plain})
     assert list(again.coefficients.values()) == pytest.approx([0, 0, 0], abs=1e-5)
-    with pytest.raises(ValueError, match="deceased"):
-        parley.validate(fit, new.assign(state=np.where(new.ill, "deceased", "b")))
+    for model in (fit, parley.fit("state != 'b' ~ age", old, family="binomial")):
+        with pytest.raises(RuntimeError, match="deceased"):
+            parley.validate(model, new.assign(state=np.where(new.ill, "deceased", "b")))
+    with pytest.raises(ValueError, match="write the outcome as a condition"):
+        parley.fit("pain ~ age", new, family="binomial", where="pain != 'other'")
 
 
 def test_each_result_warns_once_and_a_penalty_is_no_estimate(sites, tmp_path, caplog):
