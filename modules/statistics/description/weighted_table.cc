@@ -331,14 +331,14 @@ class WeightedTableWriter {
     }
     if (!unchecked_.empty()) {
       notes.push_back(
-          absl::StrCat("Caution: the balance of ", SiteNames(unchecked_),
+          absl::StrCat("Caution: the balance of ", ListNames(unchecked_),
                        " within the sites is not fully checked, because "
                        "numbers are withheld or no site has two groups."));
     }
     if (unbalanced_.empty()) return;
     notes.push_back(absl::StrCat(
         "Caution: within the sites, the weights do not balance ",
-        SiteNames(unbalanced_), " (SMD above ", kBalanced,
+        ListNames(unbalanced_), " (SMD above ", kBalanced,
         " on average, or at single sites). Adjust the outcome model for these "
         "columns, or improve the propensity model; if no step has a secure "
         "sum, it can have terms such as x + x:site()."));

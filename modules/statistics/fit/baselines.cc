@@ -85,7 +85,7 @@ class BaselineBuilder {
     if (!few_.empty()) {
       Caution("risks by time ", horizon_,
               " are unreliable, because few rows are still at risk then (",
-              SiteNames(few_), "); choose an earlier horizon");
+              ListNames(few_), "); choose an earlier horizon");
     } else if (total_[kRowsWithFewAtRisk] > total_[kRows] / 4) {
       Caution("risks by time ", horizon_, " are unreliable, because ",
               Count(total_[kRowsWithFewAtRisk]), " of the ", result_.rows(),

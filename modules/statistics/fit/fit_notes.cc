@@ -34,7 +34,7 @@ void AddClusterNotes(const v1::Fit& fit, std::vector<std::string>& notes) {
       "Caution: with fewer than ", kFewClusters, " clusters, the intervals",
       fit.clusters() < kFewClusters
           ? ""
-          : " of " + SiteNames({sites.begin(), sites.end()}),
+          : " of " + ListNames({sites.begin(), sites.end()}),
       " tend to be too narrow."));
 }
 
@@ -42,7 +42,7 @@ void AddGapNotes(const v1::Fit& fit, std::vector<std::string>& notes) {
   if (!std::ranges::all_of(fit.lacking(), IsInPooledFit)) {
     notes.push_back(
         absl::StrCat("Caution: the pooled fit has only the rows of ",
-                     SiteNames({fit.sites().begin(), fit.sites().end()}), "."));
+                     ListNames({fit.sites().begin(), fit.sites().end()}), "."));
   }
   for (const v1::SiteGap& gap : fit.lacking()) {
     if (gap.left_out()) continue;  // The provenance names it.
@@ -72,7 +72,7 @@ std::vector<std::string> InferenceCautions(const v1::Fit& fit) {
   }
   if (!heterogeneous.empty()) {
     cautions.push_back(absl::StrCat("the sites' estimates for ",
-                                    SiteNames(heterogeneous),
+                                    ListNames(heterogeneous),
                                     " differ. With so few sites, the combined "
                                     "intervals tend to be too narrow"));
   }
@@ -114,7 +114,7 @@ std::string PenalizedTerms(const v1::Fit& fit) {
   for (const v1::FitTerm& term : fit.terms()) {
     if (!term.failure().empty()) names.push_back(term.name());
   }
-  return SiteNames(names);
+  return ListNames(names);
 }
 
 std::vector<std::string> FitNotes(const v1::Fit& fit) {

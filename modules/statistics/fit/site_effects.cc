@@ -180,7 +180,7 @@ void CheckSiteEffects(const v1::RunConfig& config, const FitDesign& design,
     fit.add_cautions(
         absl::StrCat("the sites' outcomes differ by more than the terms "
                      "explain, which may confound the estimates for ",
-                     SiteNames(names),
+                     ListNames(names),
                      ". To compare rows within each site, add --set "
                      "local.newton.intercept_per_site=true, or the argument "
                      "intercept_per_site in R and Python"));

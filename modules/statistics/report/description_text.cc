@@ -74,7 +74,7 @@ std::string ProvenanceLinesIn(const Json& description) {
 
 absl::StatusOr<std::string> DescriptionText(const Json& description) {
   if (const Json* const validation = description.Find("validation")) {
-    return VisibleLines({"Sites: " + SiteNames(TextsInList(MemberOrNull(
+    return VisibleLines({"Sites: " + ListNames(TextsInList(MemberOrNull(
                                          description, "sites")))}) +
            ProvenanceLinesIn(description) + SectionsText(*validation);
   }

@@ -37,7 +37,7 @@ std::string OutcomeText(const v1::Provenance& provenance) {
   std::vector<std::string> parts;
   for (const auto& [outcome, names] : sites) {
     parts.push_back(absl::StrCat(outcome.empty() ? "unknown" : outcome, " at ",
-                                 SiteNames(names)));
+                                 ListNames(names)));
   }
   return absl::StrJoin(parts, "; ");
 }
@@ -112,7 +112,7 @@ v1::Provenance UnrecordedProvenance(const v1::RunConfig& config) {
   return provenance;
 }
 
-std::string SiteNames(std::vector<std::string> names) {
+std::string ListNames(std::vector<std::string> names) {
   constexpr size_t kMostNamed = 10;
   if (names.size() > kMostNamed) {
     names[kMostNamed - 1] =
@@ -186,7 +186,7 @@ v1::Provenance ProvenanceOfSites(const v1::Provenance& provenance,
   for (const std::string& name : unsurveyed) result.add_sites()->set_name(name);
   if (!unsurveyed.empty() && surveyed.has_flow()) {
     ForgetFlow(result,
-               absl::StrCat(SiteNames({unsurveyed.begin(), unsurveyed.end()}),
+               absl::StrCat(ListNames({unsurveyed.begin(), unsurveyed.end()}),
                             " joined after the survey"));
   }
   std::ranges::sort(*result.mutable_sites(), {}, &v1::Provenance::Site::name);
@@ -316,7 +316,7 @@ std::vector<std::string> ProvenanceCautions(const v1::Provenance& provenance) {
   }
   if (!others.empty() && !provenance.intercept_sites().empty()) {
     add("Warning: the model was fitted with intercept_per_site without ",
-        SiteNames(others),
+        ListNames(others),
         ", so the predictions there have the other sites' mean intercept");
   }
   return lines;

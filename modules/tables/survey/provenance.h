@@ -26,7 +26,7 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config);
 v1::Provenance UnrecordedProvenance(const v1::RunConfig& config);
 
 // Joins the names with commas, and shortens a long list.
-std::string SiteNames(std::vector<std::string> names);
+std::string ListNames(std::vector<std::string> names);
 
 // Records that a site or a column is left out, and why.
 void Omit(const std::string& name, std::string reason,

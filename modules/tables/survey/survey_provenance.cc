@@ -69,7 +69,7 @@ void AddSitesAndFlow(const AppliedSurvey& survey, v1::Provenance& provenance) {
         "the run states its model's size, and asks only for column names");
   } else {
     provenance.set_flow_unknown(absl::StrCat(
-        silent.empty() ? "a site" : SiteNames(silent),
+        silent.empty() ? "a site" : ListNames(silent),
         " did not report them (clients before Parley 0.4 cannot)"));
   }
   CombineSites(&provenance);
