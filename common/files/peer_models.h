@@ -6,6 +6,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "common/model/parameters.h"
 
 namespace parley {
 

@@ -7,7 +7,6 @@
 #include "absl/strings/str_format.h"
 #include "client/session/discretion.h"
 #include "client/session/machine/same_work.h"
-#include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/config/workload.h"
 #include "common/features/pooled_answer.h"
@@ -211,7 +210,7 @@ absl::Status TaskRunner::OnWorked(session_event::Worked event) {
   job_->failure.set_keys_lost(HasMark(error, kKeysLostMark));
   job_->failure.set_model_missing(HasMark(error, kModelMissingMark));
   Fail(error);
-  over_limit_ = IsOverLimit(error) ? over_limit_ + 1 : 0;
+  over_limit_ = HasMark(error, kOverLimitMark) ? over_limit_ + 1 : 0;
   return over_limit_ >= kMaxOverLimit ? error : absl::OkStatus();
 }
 

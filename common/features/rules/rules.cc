@@ -505,11 +505,6 @@ class Rules : private Complaints {
 
 }  // namespace
 
-bool IsNameCharacter(char c) {
-  return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '.' ||
-         c == '_' || c == '-';
-}
-
 bool IsRunName(const std::string& name) {
   return IsTag(name) && name[0] != '.';
 }

@@ -10,9 +10,6 @@
 
 namespace parley {
 
-// A-Z a-z 0-9 . _ -, of which the names of runs, tags and clients are made.
-bool IsNameCharacter(char c);
-
 // 1 to 64 of A-Z a-z 0-9 . _ -, the first no dot: what a run may be called.
 bool IsRunName(const std::string& name);
 

@@ -13,7 +13,6 @@
 #include "absl/strings/str_join.h"
 #include "common/base/name_pattern.h"
 #include "common/features/rules/offered_datasets.h"
-#include "common/features/rules/rules.h"
 
 namespace parley {
 namespace {
@@ -207,6 +206,11 @@ std::string WantedText(const v1::RunConfig& config) {
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints) {
   CheckNames(config, complaints);
   CheckLabels(config.cohort(), complaints);
+}
+
+bool IsNameCharacter(char c) {
+  return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '.' ||
+         c == '_' || c == '-';
 }
 
 }  // namespace parley

@@ -45,6 +45,9 @@ std::string WantedText(const v1::RunConfig& config);
 // Called by CheckRules (rules.h).
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints);
 
+// A-Z a-z 0-9 . _ -, of which the names of runs, tags and clients are made.
+bool IsNameCharacter(char c);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_FEATURES_RULES_WANTED_CLIENTS_H_
