@@ -6,7 +6,7 @@ add_library(parley_server_http STATIC
   scraped_runs.cc
 )
 target_link_libraries(parley_server_http
-  PUBLIC parley_http parley_proto parley_base parley_rpc absl::statusor
-  PRIVATE parley_server_host parley_report parley_setup parley_files absl::strings OpenSSL::SSL
+  PUBLIC parley_server_host parley_http parley_proto parley_base parley_rpc absl::statusor
+  PRIVATE parley_report parley_setup parley_files absl::strings OpenSSL::SSL
           PkgConfig::HTTPLIB PkgConfig::PROMETHEUS)
 target_precompile_headers(parley_server_http REUSE_FROM parley_precompiled_rpc)

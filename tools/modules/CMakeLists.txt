@@ -1,5 +1,6 @@
 # A program gets the hooks of each layer that it links: from all modules or, if it has the
-# property PARLEY_CORE or the build has no modules, from none.
+# property PARLEY_CORE or the build has no modules, from none. CMake passes them on only
+# through PUBLIC links.
 set(is_program
   $<IN_LIST:$<TARGET_PROPERTY:TYPE>,EXECUTABLE$<SEMICOLON>SHARED_LIBRARY$<SEMICOLON>MODULE_LIBRARY>)
 set(is_core $<OR:$<BOOL:${PARLEY_CORE}>,$<BOOL:$<TARGET_PROPERTY:PARLEY_CORE>>>)
