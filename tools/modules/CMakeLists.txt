@@ -12,11 +12,15 @@ set_property(TARGET parley_data APPEND PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT
   $<BUILD_INTERFACE:$<$<AND:${is_program},${is_core}>:parley_no_modules>>)
 
 # ./quickstart trains with these before it compiles the modules.
+file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/core)
 foreach(program run server client)
   add_executable(core-${program} $<TARGET_OBJECTS:parley_${program}_main>)
   target_link_libraries(core-${program} PRIVATE parley_${program}_main)
   set_target_properties(core-${program} PROPERTIES PARLEY_CORE ON
-    OUTPUT_NAME parley-${program} RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/core)
+    RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+  # With OUTPUT_NAME, Ninja would take the target parley-server to mean this program.
+  add_custom_command(TARGET core-${program} POST_BUILD COMMAND ${CMAKE_COMMAND} -E create_hardlink
+    core-${program} ${PROJECT_BINARY_DIR}/core/parley-${program})
 endforeach()
 add_custom_target(core_programs DEPENDS core-run core-server core-client)
 if(PARLEY_CORE)
