@@ -84,8 +84,9 @@ void SetCheckedOutcome(const Syntax& written, Syntax outcome, bool is_event,
   std::map<std::string, Syntax> factors;
   // A study's plan covers only the expressions that it states.
   if (!config.has_study()) FindDeclarations(outcome, factors);
-  outcome =
-      is_event ? OutcomeToValidate(outcome, settings) : WithAllLabels(outcome);
+  // Classes match in any case, but == does not, so the check below is better.
+  outcome = is_event && factors.empty() ? OutcomeToValidate(outcome, settings)
+                                        : WithAllLabels(outcome);
 
   const std::string event = Printable(Deparse(written), 150),
                     other = "not " + event;

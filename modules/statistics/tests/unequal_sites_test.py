@@ -257,6 +257,8 @@ class UnequalSites(QuerySitesCase):
         self.parley("fit Surv(months,factor(smoker,levels=c('yes','no'))=='yes')~age north.csv "
                     "--dir cox")
         self.assertIn("daily", self.parley("validate cox a.csv", 1))
+        self.write("b.csv", self.read("west.csv").replace("yes", "Yes", 20))
+        self.assertIn("Yes", self.parley("validate cox b.csv", 1))
         events = self.result("validate cox west.csv")["validation"]["measures"][1]
         self.assertEqual(events["estimate"], self.read("west.csv").count("yes"))
         for i, outcome in enumerate(("s!='no'", "s%in%c('yes','ex')", "ifelse(s=='no',0,1)")):
