@@ -56,7 +56,7 @@ def check_zones(frames: Iterable[Any], expressions: str) -> None:
 
 def write_factors(frames: Iterable[Any], formula: str, derived: str, where: str,
                   scratch: pathlib.Path) -> pathlib.Path:
-    """Return a file with the categorical columns in use; see modules/statistics/cli/frame_factors.h."""
+    """Return a file with the categorical columns in use; see frame_factors.h."""
     columns = [item for frame in frames for item in frame.items()]
     factors = []
     for name in dict.fromkeys(name for name, column in columns if column.dtype.name == "category"):

@@ -2,10 +2,11 @@
 #ifndef PARLEY_MODULES_PAPERS_TESTS_SVM_H_
 #define PARLEY_MODULES_PAPERS_TESTS_SVM_H_
 
-#include "tests/unit/sim/runs.h"
+#include <utility>
+
 #include "modules/papers/analysis/max_margin.h"
 #include "modules/papers/analysis/signed_rows.h"
-#include <utility>
+#include "tests/unit/sim/runs.h"
 
 namespace parley {
 

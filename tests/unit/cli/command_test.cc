@@ -78,11 +78,14 @@ TEST(CommandTest, HelpListsEachCommandOnceUnderAHeading) {
 
 TEST(CommandTest, EveryCommandIsInTheTable) {
   std::set<std::string> files;
-  for (const auto& entry : std::filesystem::recursive_directory_iterator(
-           PARLEY_SOURCE "/tools/cli")) {
-    const std::string name = entry.path().filename().string();
-    const size_t end = name.find("_command.cc");
-    if (end != std::string::npos) files.insert(name.substr(0, end));
+  for (const char* top :
+       {PARLEY_SOURCE "/tools/cli", PARLEY_SOURCE "/modules"}) {
+    for (const auto& entry :
+         std::filesystem::recursive_directory_iterator(top)) {
+      const std::string name = entry.path().filename().string();
+      const size_t end = name.find("_command.cc");
+      if (end != std::string::npos) files.insert(name.substr(0, end));
+    }
   }
   for (const Command& command : Commands()) {
     const std::string name = command.name;
