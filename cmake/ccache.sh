@@ -10,7 +10,7 @@ for word in "$@"; do
 done
 # ccache would hash an outdated precompiled header in place of its sources.
 [ -z "$header" ] || rm -f "$header" "$header.sum"
-command -v ccache >/dev/null || exec "$@"
+[ -z "$CCACHE_DISABLE" ] && command -v ccache >/dev/null || exec "$@"
 # ccache reads a checksum of the precompiled header for each source, and not its 200 MB.
 for compiled in "$included.gch" "$included.pch"; do
   if [ -f "$compiled" ] && [ ! -f "$compiled.sum" ]; then
