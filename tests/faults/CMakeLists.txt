@@ -5,6 +5,10 @@ parley_test(federation_test TSAN MACHINES
   LIBS parley_sim parley_test_support
   TIMEOUT 300)
 
+if(PARLEY_CORE)  # The schedules below include surveys and trees.
+  return()
+endif()
+
 # Processes and their network in virtual time, which tests/rules uses too.
 add_library(parley_virtual_time STATIC eavesdropper.cc virtual_network.cc virtual_process.cc)
 target_link_libraries(parley_virtual_time PUBLIC GTest::gmock parley_sim)

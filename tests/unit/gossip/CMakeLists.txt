@@ -23,4 +23,6 @@ parley_test(gossip_test OPTIMIZED
   MORE */TwoDeathsTest.AllThatLive* */FaultsTest.APeerMayDieAtAnyStep/*
        */DeathTest.*/six */DeathTest.*/averages_* */DeathTest.*/push_sum_* */DeathTest.*/ring_*
   TIMEOUT 1800)  # a sanitizer takes minutes
-set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
+if(NOT PARLEY_CORE)
+  set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
+endif()
