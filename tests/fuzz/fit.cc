@@ -48,7 +48,8 @@ std::optional<Derivatives> DistortedDerivatives(
                         .gradient = {slope, 0},
                         .information = {3, 1, 1, 2},
                         .rows = 20,
-                        .events = 5};
+                        .events = 5,
+                        .intercept_rows = 20};
   answer.extras.resize(request.kind() == v1::FitRequest::BASELINES
                            ? BaselineSums::kSumsOfOlderClients
                            : BaselineSums::kSums * request.strata_size(),

@@ -200,10 +200,11 @@ class UnequalSites(QuerySitesCase):
         self.assertRegex(self.warnings, "Control.*have separate baselines")
 
     def test_a_stratum_of_few_persons_has_no_baseline(self):
-        self.write("a.csv", "id,x,s,t,e\n" + "".join(
+        (self.cwd / "a/data").mkdir(parents=True)
+        self.write("a/data/a.csv", "id,x,s,t,e\n" + "".join(
             f"{i % 4 if i < 12 else i},{i * 5 % 17},{int(i < 12)},{i * 7 % 50 + 1},1\n"
             for i in range(100)))
-        self.site("a", 'min_rows: 10 unit_column: "id"', "--data csv:a.csv")
+        self.site("a", 'min_rows: 10 unit_column: "id"', f"--data csv:{self.cwd}/a/data/a.csv")
         fit = f"fit Surv(t,e)~x+strata(s) {self.address}"
         self.parley(fit)
         self.assertIn("baseline hazard of a stratum", self.parley(f"{fit} --horizon 20", 1))
