@@ -336,8 +336,8 @@ absl::StatusOr<std::optional<RevealingSums>> FindRevealingSums(
     }
     ColumnSpace space(table.rows);
     space.Add(std::vector<double>(table.rows, 1));
-    space.Add(std::move(predictions));
-    space.Add(std::move(outcomes));
+    space.Add(predictions);
+    space.Add(outcomes);
     if (!space.Isolates(persons, max_leverage)) continue;
     return RevealingSums{
         "the sums of the predictions and outcomes",
