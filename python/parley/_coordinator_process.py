@@ -11,7 +11,7 @@ from functools import partial
 
 from ._bridge import Bridge, Call
 from ._programs import find
-from ._queues import take
+from ._queues import TimedQueue
 from ._strategy import CoordinatorFunctions
 
 _TICK = 0.05  # seconds
@@ -31,7 +31,7 @@ class CoordinatorProcess:
         """Starts the coordinator. Raises ValueError if it refuses the flags or the run file,
         and RuntimeError if it cannot start for another reason. If `receive` is given, it gets
         all requests at once, on another thread."""
-        self.jobs: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
+        self.jobs: TimedQueue[Callable[[], None]] = TimedQueue()
         self._functions, self._folder, self._receive_now = functions, folder, receive
         self._running = True
         log = folder / "server.log"
@@ -65,7 +65,7 @@ class CoordinatorProcess:
         """Does the next job, or waits briefly for one. Returns whether the coordinator is still
         running. Raises a job's exception, or RuntimeError if the coordinator died."""
         try:
-            job = take(self.jobs, _TICK)
+            job = self.jobs.get(_TICK)
         except queue.Empty:
             return self._running
         job()

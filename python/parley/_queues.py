@@ -1,20 +1,34 @@
-"""A wait on a SimpleQueue that is sure to time out."""
+"""A queue whose waits are sure to time out."""
 
 from __future__ import annotations
 
+import collections
+import contextlib
 import queue
-from typing import TypeVar
+import threading
+from typing import Generic, TypeVar
 
 T = TypeVar("T")
 
 
-def take(items: queue.SimpleQueue[T], timeout: float | None) -> T:
-    """Like items.get(timeout=timeout), for a queue with one consumer.
+class TimedQueue(Generic[T]):
+    """Like SimpleQueue, for one consumer. A signal handler may call put().
 
-    CPython's get() can wake up once without an item, and then waits forever if the timeout
-    has passed by then, as it may on a busy machine. get_nowait() uses up that wake-up.
+    SimpleQueue.get() waits forever if it wakes up without an item after its timeout has passed,
+    for example because of a signal on a busy machine.
     """
-    try:
-        return items.get_nowait()
-    except queue.Empty:
-        return items.get(timeout=timeout)
+
+    def __init__(self) -> None:
+        self._items: collections.deque[T] = collections.deque()
+        self._wakeup = threading.Lock()
+
+    def put(self, item: T) -> None:
+        self._items.append(item)
+        with contextlib.suppress(RuntimeError):  # An earlier item has released it.
+            self._wakeup.release()
+
+    def get(self, timeout: float | None) -> T:
+        while not self._items:
+            if not self._wakeup.acquire(timeout=-1 if timeout is None else timeout):
+                raise queue.Empty
+        return self._items.popleft()

@@ -25,7 +25,7 @@ from ._driver import Ended
 from ._job import DivergenceError, Job, NoRows, Workbench
 from ._machine import Machine
 from ._patience import Patience
-from ._queues import take
+from ._queues import TimedQueue
 from ._unknown_fields import config_refusal, refusal
 from ._wire import Spec, WireError
 
@@ -91,8 +91,8 @@ class Session:
         self._max_model_bytes = max_model_bytes
         self._keys = Keys(tls)
         self._machine = Machine(self, hello, servers, max_offline)
-        self._events: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
-        self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._events: TimedQueue[Callable[[], None]] = TimedQueue()
+        self._work: TimedQueue[Callable[[], None] | None] = TimedQueue()
         self._over = False
         self._error: BaseException | None = None
         self._connection: _Connection | None = None
@@ -126,7 +126,7 @@ class Session:
     def _next_work(self) -> Callable[[], None] | None:
         while True:  # on Windows Ctrl-C is not heard before a wait is over
             try:
-                return take(self._work, 0.5 if os.name == "nt" else None)
+                return self._work.get(0.5 if os.name == "nt" else None)
             except queue.Empty:
                 pass
 
@@ -143,7 +143,7 @@ class Session:
             while not self._over:
                 pause = self._machine.wake_at - time.monotonic()
                 try:
-                    event = take(self._events, None if pause == math.inf else max(0, pause))
+                    event = self._events.get(None if pause == math.inf else max(0, pause))
                 except queue.Empty:
                     self._machine.on_timer(time.monotonic())
                 else:
