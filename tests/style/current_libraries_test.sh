@@ -38,6 +38,7 @@ rm -rf build/current
 cmake --preset portable -B build/current -DCMAKE_BUILD_TYPE=Check \
   "-DCMAKE_CXX_COMPILER_LAUNCHER=sh;$PWD/tests/style/current_libraries_test.sh;--compile" >/dev/null
 for source in $sources; do echo "$PWD/$source"; done | sort >build/current/selected
-ninja -C build/current --quiet -k 0 parley_cli parley_client_program parley_server_program
+ninja -C build/current --quiet -k 0 parley_cli parley_modules_program parley_modules_server \
+  parley_no_modules
 sort build/current/checked | diff build/current/selected -
 echo "$(wc -l <build/current/checked) sources compile."
