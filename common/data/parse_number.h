@@ -25,7 +25,8 @@ namespace parley {
   const char* const end = word.data() + word.size();
   if (at == end || end - at > 15 || *at == '.') return false;
   int64_t digits = 0, decimals = 0;
-  const auto take_digits = [&] {
+  // As a call, this loop would keep its variables in memory.
+  const auto take_digits = [&]() __attribute__((always_inline)) {
     for (; at != end && *at >= '0' && *at <= '9'; ++at) {
       digits = digits * 10 + (*at - '0');
     }
