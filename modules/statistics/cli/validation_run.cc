@@ -163,6 +163,7 @@ absl::Status ValidateSavedModel(const SavedModel& model,
     PARLEY_ASSIGN_OR_RETURN(
         filter, model.Translate(ParseOrName(part.data().where()), config));
   }
+  std::vector<std::string> warnings;
   if (data.outcome().empty() && !response.outcome.text.empty()) {
     PARLEY_ASSIGN_OR_RETURN(const Syntax outcome,
                             model.Translate(response.outcome, config));
@@ -173,6 +174,14 @@ absl::Status ValidateSavedModel(const SavedModel& model,
       data.set_outcome(ColumnWithValue(outcome, config));
     } else {
       SetCheckedOutcome(response.outcome, outcome, is_event, filter, config);
+      std::map<std::string, Syntax> unchecked;
+      if (config.has_study())
+        FindDeclarations(WithAllLabels(outcome), unchecked);
+      if (!unchecked.empty())
+        warnings.emplace_back(
+            "the outcome's labels are not fully checked under a study's plan: "
+            "an unknown label may count as missing, or as a known one that "
+            "differs only in case; compare the labels with parley describe");
     }
   }
   if (response.time && settings.time().empty()) {
@@ -194,10 +203,12 @@ absl::Status ValidateSavedModel(const SavedModel& model,
     settings.mutable_classes()->Assign(labels.begin(), labels.end());
   PARLEY_ASSIGN_OR_RETURN(v1::DerivedColumn column,
                           model.Prediction(kind, config));
-  if (kind.link && !StrataWithinSites(part.data().formula()).empty()) {
+  if (kind.link && !StrataWithinSites(part.data().formula()).empty())
+    warnings.emplace_back(kStrataIgnored);
+  if (!warnings.empty()) {
     PARLEY_ASSIGN_OR_RETURN(v1::ColumnModel sent,
                             DecodeColumnModel(column.model()));
-    sent.add_warnings(kStrataIgnored);
+    sent.mutable_warnings()->Add(warnings.begin(), warnings.end());
     column.set_model(EncodeColumnModel(sent));
   }
   SetPrediction(std::move(column), config);

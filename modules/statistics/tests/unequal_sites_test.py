@@ -260,6 +260,11 @@ class UnequalSites(QuerySitesCase):
         self.assertIn("daily", self.parley("validate cox a.csv", 1))
         self.write("b.csv", self.read("west.csv").replace("yes", "Yes", 20))
         self.assertIn("Yes", self.parley("validate cox b.csv", 1))
+        self.write("plan", 'name: "s" purpose: "p" analyses: EVALUATION end_date: "2099-01-01" '
+                           'analysts: "a" sites: "b" datasets: "cohort"')
+        self.connect("b")
+        self.result(f"validate ./cox {self.address} --study plan")
+        self.assertIn("labels are not fully checked", self.warnings)
         events = self.result("validate cox west.csv")["validation"]["measures"][1]
         self.assertEqual(events["estimate"], self.read("west.csv").count("yes"))
         for i, outcome in enumerate(("s!='no'", "s%in%c('yes','ex')", "ifelse(s=='no',0,1)")):
