@@ -36,13 +36,21 @@ elseif(target STREQUAL "GNU-aarch64" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREA
 endif()
 set(PARLEY_WARM_OPTIONS -O1 ${implied})
 set(PARLEY_COLD_OPTIONS -Og ${implied})
+set(PARLEY_CONTROL_OPTIONS "")
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # These passes take much of the compiler's time, and gain little in code that is mostly calls.
+  set(PARLEY_CONTROL_OPTIONS code-hoisting devirtualize-speculatively dse expensive-optimizations
+    forward-propagate gcse inline-functions ipa-cp ipa-icf ipa-modref ipa-sra partial-inlining
+    rerun-cse-after-loop schedule-insns2 thread-jumps tree-dominator-opts tree-pre tree-pta
+    tree-slp-vectorize tree-vrp)
+  list(TRANSFORM PARLEY_CONTROL_OPTIONS PREPEND -fno-)
+  list(APPEND PARLEY_CONTROL_OPTIONS --param=max-inline-insns-single=20)
   # The linker may keep these libraries' std::vector<float>::resize, which must still use memset.
   list(APPEND PARLEY_WARM_OPTIONS -ftree-loop-distribute-patterns)
   # With -Og, GCC 15 warns of correct protobuf code.
   list(APPEND PARLEY_COLD_OPTIONS -Wno-maybe-uninitialized)
 endif()
-foreach(options PARLEY_WARM_OPTIONS PARLEY_COLD_OPTIONS)
+foreach(options PARLEY_CONTROL_OPTIONS PARLEY_WARM_OPTIONS PARLEY_COLD_OPTIONS)
   list(TRANSFORM ${options} REPLACE ".+" "$<$<CONFIG:Release>:\\0>")
 endforeach()
 
