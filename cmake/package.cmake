@@ -26,7 +26,7 @@ endif()
 set(libraries
   parley_proto parley_onnx_proto parley_proto_grpc
   parley_base parley_kernels parley_topology parley_measures parley_model parley_onnx parley_expressions
-  parley_data parley_prepare parley_tables
+  parley_data parley_prepare parley_tables parley_answers
   parley_modules parley_modules_server parley_modules_client parley_modules_program
   parley_analysis parley_files parley_wire parley_privacy parley_statistics parley_trees parley_bridge parley_rpc parley_http parley_certs
   parley_config parley_features parley_setup parley_survey parley_costs parley_metrics parley_report parley_curvature

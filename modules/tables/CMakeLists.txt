@@ -9,5 +9,7 @@ target_link_libraries(parley_tables PRIVATE
 target_include_directories(parley_tables PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 parley_module_library(parley_prepare prepare LIBS parley_tables parley_privacy)
 target_link_libraries(parley_prepare PRIVATE PkgConfig::UTF8PROC)
-parley_module_library(parley_survey question survey LIBS parley_prepare parley_setup)
+parley_module_library(parley_answers answers LIBS parley_data parley_privacy)
+target_link_libraries(parley_answers PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen>)
+parley_module_library(parley_survey question survey LIBS parley_answers parley_prepare parley_setup)
 target_link_libraries(parley_modules PUBLIC parley_survey)

@@ -14,7 +14,7 @@
 #include "common/setup/load.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/statistics/data/describe_data.h"
-#include "modules/statistics/math/leverage.h"
+#include "modules/tables/answers/leverage.h"
 #include "modules/tables/survey/survey.h"
 #include "modules/tables/survey/survey_result.h"
 #include "tests/support/status_matchers.h"

@@ -9,7 +9,7 @@
 
 #include "modules/statistics/description/description_counts.h"
 #include "modules/statistics/description/site_table.h"
-#include "modules/statistics/math/leverage.h"
+#include "modules/tables/answers/leverage.h"
 
 namespace parley {
 

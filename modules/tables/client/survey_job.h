@@ -7,7 +7,7 @@
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
-#include "modules/tables/survey/site_threshold.h"
+#include "modules/tables/answers/site_threshold.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {

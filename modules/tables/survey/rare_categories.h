@@ -6,7 +6,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "common/privacy/tally.h"
-#include "modules/tables/survey/site_threshold.h"
+#include "modules/tables/answers/site_threshold.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 #include "parley/v1/survey.pb.h"

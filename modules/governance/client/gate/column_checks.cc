@@ -28,7 +28,7 @@
 #include "modules/statistics/data/describe_data.h"
 #include "modules/statistics/description/small_cells.h"
 #include "modules/statistics/fit/fit_design.h"
-#include "modules/statistics/math/leverage.h"
+#include "modules/tables/answers/leverage.h"
 
 namespace parley {
 namespace {

@@ -10,7 +10,7 @@
 #include "client/session/disclosure_rules.h"
 #include "modules/governance/client/gate/row_census.h"
 #include "modules/governance/client/row_history.h"
-#include "modules/statistics/math/leverage.h"
+#include "modules/tables/answers/leverage.h"
 #include "parley/v1/row_history.pb.h"
 
 namespace parley {

@@ -1,6 +1,6 @@
 // The limits that a site applies to summaries of its columns.
-#ifndef PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
-#define PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
+#ifndef PARLEY_MODULES_TABLES_ANSWERS_SITE_THRESHOLD_H_
+#define PARLEY_MODULES_TABLES_ANSWERS_SITE_THRESHOLD_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -36,4 +36,4 @@ struct SiteThreshold {
 
 }  // namespace parley
 
-#endif  // PARLEY_MODULES_TABLES_SURVEY_SITE_THRESHOLD_H_
+#endif  // PARLEY_MODULES_TABLES_ANSWERS_SITE_THRESHOLD_H_

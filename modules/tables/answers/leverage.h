@@ -2,8 +2,8 @@
 // they have in any linear combination of some columns. For a row, this is its
 // diagonal element of the hat matrix, as in R's hatvalues(). For a person, it
 // is the largest eigenvalue of that matrix's block for the person's rows.
-#ifndef PARLEY_MODULES_STATISTICS_MATH_LEVERAGE_H_
-#define PARLEY_MODULES_STATISTICS_MATH_LEVERAGE_H_
+#ifndef PARLEY_MODULES_TABLES_ANSWERS_LEVERAGE_H_
+#define PARLEY_MODULES_TABLES_ANSWERS_LEVERAGE_H_
 
 #include <cstdint>
 #include <vector>
@@ -38,4 +38,4 @@ class ColumnSpace {
 
 }  // namespace parley
 
-#endif  // PARLEY_MODULES_STATISTICS_MATH_LEVERAGE_H_
+#endif  // PARLEY_MODULES_TABLES_ANSWERS_LEVERAGE_H_

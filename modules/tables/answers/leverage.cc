@@ -1,4 +1,4 @@
-#include "modules/statistics/math/leverage.h"
+#include "modules/tables/answers/leverage.h"
 
 #include <Eigen/Cholesky>
 #include <Eigen/Core>
