@@ -13,7 +13,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/measures/model_measures.h"
-#include "common/wire/checksum.h"
+#include "common/wire/rows_hash.h"
 
 namespace parley {
 namespace {
@@ -163,17 +163,14 @@ class SummingTrainer final : public Trainer {
   const std::unique_ptr<Trainer> evaluator_;
 };
 
-// The order of the rows does not matter, as it does not to their exact sums.
 template <typename T>
-uint64_t HashOfRows(const Batch<T>& rows) {
+uint64_t HashOfBatch(const Batch<T>& rows) {
   const auto bytes = [](const auto* values, int64_t count) {
     return absl::string_view(reinterpret_cast<const char*>(values),
                              count * sizeof(*values));
   };
-  uint64_t sum = 0;
-  std::string row;
-  for (int64_t i = 0; i < rows.rows; ++i) {
-    row = std::string(bytes(rows.target + i, 1));
+  return HashOfRows(rows.rows, [&](int64_t i, std::string& row) {
+    absl::StrAppend(&row, bytes(rows.target + i, 1));
     if (rows.sparse()) {
       const int64_t first = rows.row_begin[i];
       const int64_t count = rows.row_begin[i + 1] - first;
@@ -183,9 +180,7 @@ uint64_t HashOfRows(const Batch<T>& rows) {
       absl::StrAppend(&row,
                       bytes(rows.dense + i * rows.features, rows.features));
     }
-    sum += Checksum(row);
-  }
-  return sum;
+  });
 }
 
 template <typename T>
@@ -195,7 +190,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> WithSums(
   if (!options.make_sums) return evaluator;
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<SumTrainer> sums,
                           options.make_sums(options.train, options.held_out));
-  sums->rows_hash = HashOfRows(options.train.All());
+  sums->rows_hash = HashOfBatch(options.train.All());
   return std::make_unique<SummingTrainer>(std::move(sums),
                                           std::move(evaluator));
 }

@@ -14,6 +14,8 @@
 
 namespace parley {
 
+class Declarations;
+
 struct SumRequest {
   const v1::Task& task;  // It trains or evaluates, and has a question.
   // It is null if the sites follow the model through Task.history.
@@ -48,8 +50,10 @@ class SumTrainer {
   virtual absl::Status CheckLimits(const v1::Site&) const {
     return absl::OkStatus();
   }
-  // Sets the fewest rows of a group that may get sums of its own.
-  virtual void SetMinGroupRows(int64_t) {}
+  // Declares the rows and columns behind all its answers to a site's gate,
+  // which
+  // sends no other numbers. An error means that the site refuses the run.
+  virtual absl::Status Declare(Declarations&) { return absl::OkStatus(); }
   // Returns InvalidArgument if the request does not fit the run.
   virtual absl::StatusOr<SumAnswer> Answer(const SumRequest& request) = 0;
 

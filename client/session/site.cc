@@ -355,7 +355,6 @@ absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
                      rules.min_persons, " effective rows"),
         "min_rows");
   }
-  if (site.has_min_rows()) sums->SetMinGroupRows(rules.min_persons);
   PARLEY_RETURN_IF_ERROR(sums->CheckLimits(site));
   // The gate has counted them exactly if the data is CSV, which has named
   // columns.

@@ -26,13 +26,13 @@ struct SumSettings {
 };
 
 struct SessionDriverOptions;
-struct SiteThreshold;
+class RunTable;
 
 // A question that a workload asks before the first round.
 struct SiteQuestion {
   bool is_summed;  // Otherwise it asks for names, which are not masked.
   std::function<absl::StatusOr<TaskOutput>(
-      const v1::RunConfig&, const SessionDriverOptions&, const SiteThreshold&)>
+      const v1::RunConfig&, const SessionDriverOptions&, RunTable&)>
       answer;
 };
 
@@ -47,8 +47,6 @@ struct SiteWorkload {
   std::optional<SiteQuestion> (*read_question)(const v1::SurveyQuestion&) =
       nullptr;
   const char* work = nullptr;  // It replaces "up to N rounds of ...".
-  // It sums rows by bins, instead of summing products of their columns.
-  bool sums_by_bin = false;
 };
 
 SiteWorkload SiteWorkloadOf(const Workload& workload);

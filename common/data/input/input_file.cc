@@ -143,8 +143,17 @@ InputFile::InputFile(std::string path, gzFile file, int64_t size_on_disk,
     : path_(std::move(path)),
       file_(file),
       size_on_disk_(size_on_disk),
-      compressed_(unpacker != nullptr || gzdirect(file) == 0),
+      compressed_(unpacker != nullptr ||
+                  (file != nullptr && gzdirect(file) == 0)),
       unpacker_(std::move(unpacker)) {}
+
+std::unique_ptr<InputFile> InputFile::FromMemory(
+    const std::string& path, std::shared_ptr<const std::string> bytes) {
+  std::unique_ptr<InputFile> input(
+      new InputFile(path, nullptr, std::ssize(*bytes)));
+  input->bytes_ = std::move(bytes);
+  return input;
+}
 
 InputFile::~InputFile() { gzclose_r(file_); }
 
@@ -158,6 +167,11 @@ absl::StatusOr<int64_t> InputFile::Read(char* out, int64_t n) {
     unchecked_ = 0;
   }
   unchecked_ += n;
+  if (bytes_ != nullptr) {
+    const size_t copied = bytes_->copy(out, n, position_);
+    position_ += copied;
+    return copied;
+  }
   int64_t done = 0;
   while (done < n) {
     const int got =

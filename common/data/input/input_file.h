@@ -26,6 +26,9 @@ class InputFile {
   static absl::StatusOr<int> OpenDescriptor(const std::string& path);
   static absl::StatusOr<std::unique_ptr<InputFile>> Adopt(
       const std::string& path, int fd);
+  // Reads these bytes as if they were the file.
+  static std::unique_ptr<InputFile> FromMemory(
+      const std::string& path, std::shared_ptr<const std::string> bytes);
   ~InputFile();
   InputFile(const InputFile&) = delete;
   InputFile& operator=(const InputFile&) = delete;
@@ -58,6 +61,8 @@ class InputFile {
   const bool compressed_;
   const std::unique_ptr<Unpacker> unpacker_;  // null: none is needed
   int64_t unchecked_ = 0;  // Bytes read since the memory was checked.
+  std::shared_ptr<const std::string> bytes_;  // If `file_` is null.
+  size_t position_ = 0;
 };
 
 // Returns ResourceExhausted with a message that names the file and the memory.

@@ -240,7 +240,7 @@ OfferReview::OfferReview(const SessionDriverOptions& options,
         "the run has secure sums, but this site's app would send its replies "
         "in the clear; upgrade Parley's Python package"));
   }
-  awaits_holds_ =
+  awaits_holds_ = holds_similar_ =
       allowed_.ok() &&
       RulesFor(site, offer.config()).similar_rows == v1::Site::HOLD &&
       ChecksRows(*data, offer.config());
@@ -250,6 +250,34 @@ void OfferReview::SetHolds(const std::vector<std::string>& holds) {
   awaits_holds_ = false;
   row_holds_ = holds;
   request_.mutable_holds()->Assign(holds.begin(), holds.end());
+}
+
+absl::StatusOr<PlanVerdict> OfferReview::CheckPlan() {
+  PARLEY_ASSIGN_OR_RETURN(
+      PlanVerdict plan, ReviewPlan(options_, folder_, request_, differences_));
+  awaits_differences_ = plan.needs_differences;
+  if (plan.in_force.plan != in_force_.plan ||
+      plan.in_force.choice != in_force_.choice) {
+    in_force_ = plan.in_force;
+    awaits_holds_ = holds_similar_;
+  }
+  // The decision on the plan may settle the holds.
+  if (awaits_holds_ && plan.pending && plan.differences.empty()) SetHolds({});
+  return plan;
+}
+
+void OfferReview::FollowPlan() {
+  if (!allowed_.ok() || !holds_all_ || !request_.config().has_study()) return;
+  FollowFiles();
+  CheckPlan().IgnoreError();  // Check reports it.
+}
+
+SiteDecisions OfferReview::decisions() const {
+  SiteDecisions decisions = in_force_;
+  if (approved_)
+    decisions.approved.assign(approved_->request().holds().begin(),
+                              approved_->request().holds().end());
+  return decisions;
 }
 
 void OfferReview::FollowFiles() {
@@ -291,7 +319,7 @@ absl::StatusOr<std::string> OfferReview::CheckQuery() {
   rejection_.reset();
   if (!allowed_.ok()) return Marked(allowed_, kPublicMark);
   if (PlannedSql(request_.config()).empty()) return std::string();
-  const auto plan = ReviewPlan(options_, folder_, request_);
+  const auto plan = CheckPlan();
   if (!plan.ok()) return Answer(plan.status(), "");
   rejection_ = plan->rejection;
   if (!rejection_ && !plan->approves_sql && !plan->pending) {
@@ -335,10 +363,10 @@ absl::StatusOr<std::string> OfferReview::Answer(
 }
 
 absl::StatusOr<Decision> OfferReview::DecideInStudy(std::string& reason) {
-  PARLEY_ASSIGN_OR_RETURN(const PlanVerdict plan,
-                          ReviewPlan(options_, folder_, request_));
+  PARLEY_ASSIGN_OR_RETURN(const PlanVerdict plan, CheckPlan());
   rejection_ = plan.rejection;
   if (rejection_) return Decision::kRejected;
+  if (awaits_holds_ || awaits_differences_) return Decision::kPending;
   auto& holds = *request_.mutable_holds();
   holds.Assign(plan.differences.begin(), plan.differences.end());
   holds.Add(row_holds_.begin(), row_holds_.end());

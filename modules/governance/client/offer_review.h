@@ -12,6 +12,7 @@
 #include "absl/time/time.h"
 #include "client/session/session_driver.h"
 #include "modules/governance/client/approvals.h"
+#include "modules/governance/client/plan_review.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/site.pb.h"
 
@@ -49,8 +50,22 @@ class OfferReview {
   // Removes the pending request, if there is one.
   void Cancel() const;
 
+  // If this is set to nullopt, a new plan is not filed until it is set again,
+  // and
+  // any check that finds such a plan sets awaits_differences().
+  void SetDifferences(std::optional<SmallDifferences> differences) {
+    differences_ = std::move(differences);
+    awaits_differences_ = false;
+  }
+  bool awaits_differences() const { return awaits_differences_; }
+  // Updates decisions() without asking about the run.
+  void FollowPlan();
+  // As of the last check.
+  SiteDecisions decisions() const;
+
   // Whether the site holds runs with similar rows, and SetHolds has yet to be
-  // called. Do not call Check until then.
+  // called. Do not call Check until then. A new decision on the plan sets it
+  // again, and voids the result of that Check.
   bool awaits_holds() const { return awaits_holds_; }
   // Sets the result of Gate, which the request for approval then shows.
   void SetHolds(const std::vector<std::string>& holds);
@@ -69,6 +84,7 @@ class OfferReview {
  private:
   absl::StatusOr<std::string> Answer(const absl::StatusOr<Decision>& decision,
                                      const std::string& reason) const;
+  absl::StatusOr<PlanVerdict> CheckPlan();
   // Sets `reason` to what the coordinator may know about a pending decision.
   absl::StatusOr<Decision> DecideInStudy(std::string& reason);
   // Files a request if there is none and `asks` is true.
@@ -80,7 +96,11 @@ class OfferReview {
 
   const SessionDriverOptions& options_;
   bool holds_all_ = false;  // The site sets `approval`.
+  bool holds_similar_ = false;
   bool awaits_holds_ = false;
+  bool awaits_differences_ = false;
+  std::optional<SmallDifferences> differences_ = SmallDifferences();
+  SiteDecisions in_force_;
   ApprovalFolder folder_{""};
   std::vector<std::string> row_holds_;
   std::optional<v1::Approval> rejection_;

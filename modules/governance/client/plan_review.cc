@@ -11,6 +11,7 @@
 #include "client/session/site.h"
 #include "common/base/status_macros.h"
 #include "common/wire/checksum.h"
+#include "modules/governance/client/gate/plan_differences.h"
 #include "modules/governance/client/plan_text.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/tables/client/datasets.h"
@@ -62,9 +63,10 @@ bool ShowedRisksOf(const v1::RunRequest& plan, const v1::RunRequest& request) {
 
 }  // namespace
 
-absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
-                                       const ApprovalFolder& folder,
-                                       const v1::RunRequest& run) {
+absl::StatusOr<PlanVerdict> ReviewPlan(
+    const SessionDriverOptions& options, const ApprovalFolder& folder,
+    const v1::RunRequest& run,
+    const std::optional<SmallDifferences>& differences) {
   const v1::StudyPlan& plan = run.config().study();
   v1::RunRequest request = RequestForPlan(options, run);
   PARLEY_ASSIGN_OR_RETURN(const auto listed, folder.List(request.run_id()));
@@ -112,6 +114,15 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");
     if (verdict.differences.empty()) verdict.approval = decision_on(*in_force);
+    verdict.in_force = {.study = approved.config().study(),
+                        .plan = in_force->id,
+                        .choice = folder.ApprovalOf(*in_force).differences(),
+                        .differences = {approved.differences().begin(),
+                                        approved.differences().end()}};
+    // Differences are accepted only for runs within the plan.
+    if (!verdict.approval &&
+        verdict.in_force.choice == v1::SmallDifference::ACCEPT)
+      verdict.in_force.choice = v1::SmallDifference::ASK;
     if (!ShowedRisksOf(approved, request)) {
       request.add_holds(
           request.pools() && !approved.pools()
@@ -128,7 +139,10 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
     for (std::string& change : ChangesOfPlan(approved.config().study(), plan))
       request.add_holds(std::move(change));
   }
-  if (!carried) {
+  verdict.needs_differences = !carried && !differences;
+  if (!carried && differences) {
+    request.mutable_differences()->Assign(differences->begin(),
+                                          differences->end());
     PARLEY_RETURN_IF_ERROR(folder.Add(request));
     if (options.on_request) options.on_request(request);
   }
@@ -140,6 +154,22 @@ absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
     verdict.rejection = decision_on(*carried);
   }
   return verdict;
+}
+
+SmallDifferences FindDifferencesOfPlan(const SessionDriverOptions& options,
+                                       v1::RunConfig config) {
+  std::vector<std::string> names = DatasetsOf(config.study());
+  if (names.empty()) names.emplace_back();
+  SmallDifferences all;
+  for (const std::string& name : names) {
+    config.mutable_data()->set_dataset(name);
+    const auto data =
+        DataForRun(options.site, options.own_data, config, options.name);
+    if (!data.ok()) continue;
+    std::ranges::move(FindSmallDifferences(*data, config.study(), name),
+                      std::back_inserter(all));
+  }
+  return all;
 }
 
 }  // namespace parley

@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "client/session/session_driver.h"
 #include "modules/governance/client/approvals.h"
+#include "modules/governance/client/gate/gate.h"
 #include "parley/v1/site.pb.h"
 #include "parley/v1/site_record.pb.h"
 
@@ -26,13 +27,21 @@ struct PlanVerdict {
   // Whether the plan in force has the SQL of the run's data set, and lets its
   // submitter use it today.
   bool approves_sql = false;
+  // The plan has not been filed, because its small differences are not known.
+  bool needs_differences = false;
+  SiteDecisions in_force = {};  // Without `approved`.
 };
 
 // `run` has a valid study, and its files. Files a request for its plan if the
-// folder has none. Errors are those of the folder.
-absl::StatusOr<PlanVerdict> ReviewPlan(const SessionDriverOptions& options,
-                                       const ApprovalFolder& folder,
-                                       const v1::RunRequest& run);
+// folder has none and `differences` is set. Errors are those of the folder.
+absl::StatusOr<PlanVerdict> ReviewPlan(
+    const SessionDriverOptions& options, const ApprovalFolder& folder,
+    const v1::RunRequest& run,
+    const std::optional<SmallDifferences>& differences);
+
+// Reads the rows of all data sets of the run's plan.
+SmallDifferences FindDifferencesOfPlan(const SessionDriverOptions& options,
+                                       v1::RunConfig config);
 
 }  // namespace parley
 

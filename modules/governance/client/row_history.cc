@@ -21,11 +21,10 @@
 namespace parley {
 namespace {
 
-constexpr int kRowTables = 3;
-constexpr int kRowBuckets = 512;  // In each table.
 constexpr size_t kRowHistoryHeaderBytes = 16;
 constexpr uint64_t kMaxRowHistoryBytes = 64 << 20;
 constexpr size_t kMaxSketchBytes = 32 << 20;
+constexpr size_t kMaxGroupBytes = 16 << 20;
 
 std::string RowHistoryHeader(absl::string_view body) {
   const uint64_t checksum = Checksum(body);
@@ -43,47 +42,21 @@ void TrimRowHistory(v1::RowHistory& history) {
     });
     sets.erase(repeat == sets.end() ? sets.begin() : repeat);
   }
-  int first = history.sketches_size();
-  for (size_t bytes = 0; first > 0; --first) {
-    bytes += history.sketches(first - 1).ByteSizeLong();
-    if (bytes > kMaxSketchBytes) break;
-  }
-  history.mutable_sketches()->DeleteSubrange(0, first);
+  const auto keep_latest = [](auto& list, size_t most) {
+    int first = list.size();
+    for (size_t bytes = 0; first > 0; --first) {
+      bytes += list[first - 1].ByteSizeLong();
+      if (bytes > most) break;
+    }
+    list.DeleteSubrange(0, first);
+  };
+  keep_latest(*history.mutable_sketches(), kMaxSketchBytes);
+  keep_latest(*history.mutable_groups(), kMaxGroupBytes);
   history.mutable_similar()->DeleteSubrange(
       0, std::max(0, history.similar_size() - RowHistory::kMaxEntries));
 }
 
 }  // namespace
-
-v1::RowSet EmptyRowSet() {
-  v1::RowSet set;
-  set.mutable_counts()->Resize(kRowTables * kRowBuckets, 0);
-  return set;
-}
-
-void AddToRowSet(uint64_t hash, v1::RowSet& set) {
-  for (int table = 0; table < kRowTables; ++table, hash /= kRowBuckets) {
-    const int bucket = static_cast<int>(hash % kRowBuckets);
-    ++(*set.mutable_counts())[table * kRowBuckets + bucket];
-  }
-}
-
-// A row of only `a` and a row of only `b` cancel if they share a bucket.
-int64_t RowsApart(const v1::RowSet& a, const v1::RowSet& b) {
-  int64_t apart[kRowTables] = {};
-  for (int i = 0; i < kRowTables * kRowBuckets; ++i) {
-    apart[i / kRowBuckets] += std::abs(int64_t{a.counts(i)} - b.counts(i));
-  }
-  return std::ranges::max(apart);
-}
-
-int64_t PersonsApart(const v1::RowSet& a, const v1::RowSet& b) {
-  int64_t apart[kRowTables] = {};
-  for (int i = 0; i < kRowTables * kRowBuckets; ++i) {
-    apart[i / kRowBuckets] += a.counts(i) != b.counts(i);
-  }
-  return std::ranges::max(apart);
-}
 
 std::string RowHistoryPath(const std::string& state, const std::string& site) {
   if (!state.empty()) return state + "/row-history";
@@ -104,13 +77,18 @@ absl::StatusOr<v1::RowHistory> RowHistory::Read() const {
       (*file)->Read(0, std::min((*file)->size(), kMaxRowHistoryBytes)));
   const std::string header = body.substr(0, kRowHistoryHeaderBytes);
   body.erase(0, kRowHistoryHeaderBytes);
+  const auto are_whole = [](const auto& sets) {
+    return std::ranges::count(sets, kRowTables * kRowBuckets,
+                              &v1::RowSet::counts_size) == sets.size();
+  };
   if (header == RowHistoryHeader(body) && history.ParseFromString(body) &&
       std::ranges::all_of(history.sketches(),
                           [](const auto& sketch) {
-                            return sketch.basis_size() % kSketchBuckets == 0;
+                            return sketch.basis_size() % kRowBuckets == 0;
                           }) &&
-      std::ranges::all_of(history.sets(), [](const v1::RowSet& set) {
-        return set.counts_size() == kRowTables * kRowBuckets;
+      are_whole(history.sets()) &&
+      std::ranges::all_of(history.groups(), [&](const auto& sketch) {
+        return are_whole(sketch.groups());
       })) {
     return history;
   }

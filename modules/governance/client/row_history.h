@@ -11,23 +11,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/mutex.h"
+#include "modules/tables/answers/row_sets.h"
 #include "parley/v1/row_history.pb.h"
 
 namespace parley {
-
-// Returns a set without rows.
-v1::RowSet EmptyRowSet();
-
-// Adds the row with that hash to `set`, which began as EmptyRowSet.
-void AddToRowSet(uint64_t hash, v1::RowSet& set);
-
-// Returns a lower bound of the number of rows that are in only one of two sets.
-// It is exact if one set contains the other, and almost always if it is small.
-int64_t RowsApart(const v1::RowSet& a, const v1::RowSet& b);
-
-// The same for sets whose rows have their persons' hashes: a lower bound of the
-// number of persons whose rows differ.
-int64_t PersonsApart(const v1::RowSet& a, const v1::RowSet& b);
 
 // Returns the file for a client's --state and --site, or "" if it has neither.
 std::string RowHistoryPath(const std::string& state, const std::string& site);
@@ -37,7 +24,6 @@ std::string RowHistoryPath(const std::string& state, const std::string& site);
 class RowHistory {
  public:
   static constexpr int kMaxEntries = 1000;  // Of `sets`, and of `similar`.
-  static constexpr int kSketchBuckets = 512;
 
   // If `path` is empty, the history is kept in memory.
   explicit RowHistory(std::string path = "") : path_(std::move(path)) {}

@@ -37,6 +37,7 @@ class SiteOversight final : public Oversight {
     offered_ = run;
     query_.Follow(options_, offered_);
     review_.emplace(options_, offered_);
+    review_->SetDifferences(std::nullopt);
     recorder_.Expect(review_->request());
     reviewed_offer_ = offer;
   }
@@ -49,6 +50,7 @@ class SiteOversight final : public Oversight {
       auto awaits = query_.running() || query_.error().ok()
                         ? review_->CheckQuery()
                         : query_.error();
+      if (review_->awaits_differences()) return ReadForPlan();
       if (awaits.ok() && awaits->empty()) {
         awaits = kQueryHold;
         if (!query_.running()) query_.Start(sequence_, [this] { Review(); });
@@ -59,7 +61,6 @@ class SiteOversight final : public Oversight {
       return session_.Post(session_event::Reviewed{
           reviewed_offer_, std::move(awaits), options_.wall_clock()});
     }
-    if (review_->awaits_holds()) return PreviewRows(offered_);
     // The check reads the header, which must not delay the heartbeats.
     if (const std::string version = review_->needs_approval()
                                         ? VersionToConvert(review_->request())
@@ -74,7 +75,16 @@ class SiteOversight final : public Oversight {
             };
           });
     }
-    session_.Post(CheckOffer(reviewed_offer_));
+    if (review_->awaits_holds()) review_->FollowPlan();
+    if (review_->awaits_differences()) return ReadForPlan();
+    if (review_->awaits_holds()) return PreviewRows();
+    session_event::Reviewed event = CheckOffer(reviewed_offer_);
+    if (review_->awaits_holds() || review_->awaits_differences())
+      return Review();
+    // A trainer that was held is not made again, and so has yet to be recorded.
+    if (is_held_ && event.awaits.ok() && event.awaits->empty())
+      return CommitHeld();
+    session_.Post(std::move(event));
   }
 
   void CancelReview() override {
@@ -114,7 +124,9 @@ class SiteOversight final : public Oversight {
     Reading(SiteOversight* site, v1::RunRequest request)
         : site_(*site),
           offer_(site->reviewed_offer_),
-          request_(std::move(request)) {}
+          request_(std::move(request)),
+          decisions_(site->review_ ? site->review_->decisions()
+                                   : SiteDecisions()) {}
 
     absl::StatusOr<TrainerFactory> AdmitTrainer(
         const SessionDriverOptions& options, const v1::Registered& run,
@@ -122,9 +134,17 @@ class SiteOversight final : public Oversight {
       holds_ =
           Admit(options, run.config(), RowReader::kTrainer, run.submitted_by());
       PARLEY_RETURN_IF_ERROR(holds_.status());
-      return [&gate = site_.gate_, &factory](const v1::RunConfig& config,
-                                             std::optional<int32_t> part) {
-        return gate.Guard(factory(config, part));
+      is_last_ = true;
+      return [this, &factory](const v1::RunConfig& config,
+                              std::optional<int32_t> part)
+                 -> absl::StatusOr<std::unique_ptr<Trainer>> {
+        Gate& gate = site_.gate_;
+        const TableSnapshot::Scope scope(gate.snapshot());
+        auto trainer =
+            gate.Guard(factory(config, part), site_.options_.evaluate_only);
+        if (trainer.ok()) holds_ = gate.Commit();
+        PARLEY_RETURN_IF_ERROR(holds_.status());
+        return trainer;
       };
     }
 
@@ -138,9 +158,11 @@ class SiteOversight final : public Oversight {
       v1::Surveyed answer;
       const v1::SiteGap& gap = site_.gate_.gap();
       if (!gap.left_out()) {
+        const TableSnapshot::Scope scope(site_.gate_.snapshot());
         PARLEY_ASSIGN_OR_RETURN(
             answer,
-            AnswerSurvey(survey, options, site_.gate_.threshold(), privacy));
+            AnswerSurvey(survey, options, site_.gate_.table(), privacy));
+        PARLEY_ASSIGN_OR_RETURN(holds_, site_.gate_.Commit());
       }
       if (!IsInPooledFit(gap))
         ApplyGap(gap, config.data(), *answer.mutable_summary());
@@ -149,12 +171,16 @@ class SiteOversight final : public Oversight {
 
     Closure Finish() override {
       if (site_.options_.keeps_record) {
+        const TableSnapshot::Scope scope(site_.gate_.snapshot());
         DescribeFiles(request_);
         DescribeBudget(site_.options_, request_);
       }
+      if (is_last_) site_.gate_.snapshot().FreeMemory();
       return [&site = site_, offer = offer_, holds = holds_,
+              is_held = site_.gate_.is_held(),
               served = std::move(request_)]() mutable {
         site.recorder_.Serve(std::move(served));
+        site.is_held_ = is_held;
         site.ReviewAfterReading(offer, holds);
       };
     }
@@ -164,6 +190,7 @@ class SiteOversight final : public Oversight {
                                 const v1::RunConfig& config, RowReader reader,
                                 const std::string& submitter) {
       PARLEY_RETURN_IF_ERROR(CheckReadable(options.site));
+      site_.gate_.SetDecisions(decisions_);
       return site_.gate_.Admit({options.own_data, options.site}, config, reader,
                                submitter);
     }
@@ -171,38 +198,86 @@ class SiteOversight final : public Oversight {
     SiteOversight& site_;
     const uint64_t offer_;
     v1::RunRequest request_;
+    const SiteDecisions decisions_;
+    bool is_last_ = false;  // No later question will read the table.
     absl::StatusOr<Holds> holds_ = Holds();
   };
 
   session_event::Reviewed CheckOffer(uint64_t offer) {
-    absl::StatusOr<std::string> awaits = review_->Check();
+    absl::StatusOr<std::string> awaits =
+        refusal_.ok() ? review_->Check() : refusal_;
     recorder_.SetRejection(review_->rejection());
     if (awaits.ok() && awaits->empty())
       recorder_.SetApproved(review_->approved());
     return {offer, std::move(awaits), options_.wall_clock()};
   }
 
-  void PreviewRows(const v1::Registered& registered) {
-    const RowReader reader =
-        registered.has_spec() ? RowReader::kTrainer : RowReader::kSurvey;
-    session_.ReadRows([this, reader, config = registered.config(),
+  // Runs `read` on the work, and then passes its result to `take` and continues
+  // the review, unless the offer is gone.
+  template <typename Read, typename Take>
+  void ReadForReview(Read read, Take take) {
+    session_.ReadRows([this, read, take, run = offered_,
+                       decisions = review_->decisions(),
                        offer = reviewed_offer_]() -> Closure {
-      const auto data =
-          DataForRun(options_.site, options_.own_data, config, options_.name);
-      Holds holds = data.ok() ? gate_.Preview(*data, config, reader) : Holds();
-      return [this, offer, holds = std::move(holds)] {
+      gate_.SetDecisions(decisions);
+      return [this, take, offer, result = read(run)] {
         if (offer != reviewed_offer_ || stopped_)
           return session_.FinishIfQuiet();
-        review_->SetHolds(holds);
-        session_.Handle(CheckOffer(offer));
+        take(result);
+        Review();
       };
     });
+  }
+
+  void ReadForPlan() {
+    ReadForReview(
+        [this](const v1::Registered& run) {
+          return FindDifferencesOfPlan(options_, run.config());
+        },
+        [this](const SmallDifferences& found) {
+          review_->SetDifferences(found);
+        });
+  }
+
+  void PreviewRows() {
+    ReadForReview(
+        [this](const v1::Registered& run) {
+          const auto data = DataForRun(options_.site, options_.own_data,
+                                       run.config(), options_.name);
+          if (!data.ok()) return Holds();
+          return gate_.Preview(
+              *data, run.config(),
+              run.has_spec() ? RowReader::kTrainer : RowReader::kSurvey,
+              run.submitted_by());
+        },
+        [this](const Holds& holds) { review_->SetHolds(holds); });
+  }
+
+  void CommitHeld() {
+    ReadForReview(
+        [this](const v1::Registered&) {
+          const absl::StatusOr<Holds> holds =
+              gate_.is_held() ? gate_.Commit() : Holds();
+          return std::pair(holds, gate_.is_held());
+        },
+        [this](const auto& result) {
+          refusal_ = result.first.status();
+          is_held_ = result.second;
+          if (is_held_ && refusal_.ok()) review_->SetHolds(*result.first);
+        });
   }
 
   // Between the last review and the reading of the data, the data may have got
   // a new column, or another run may have used similar rows.
   void ReviewAfterReading(uint64_t offer, const absl::StatusOr<Holds>& holds) {
-    if (!review_ || review_->awaits_holds()) return;
+    if (!review_) return;
+    if (review_->awaits_holds()) {
+      // The decision on the plan has changed during the reading.
+      if (offer == reviewed_offer_)
+        session_.Step(session_event::Reviewed{offer, "waiting for approval",
+                                              options_.wall_clock()});
+      return;
+    }
     if (offer == reviewed_offer_ && holds.ok()) review_->SetHolds(*holds);
     if (!review_->needs_approval()) return;
     session_.Step(CheckOffer(reviewed_offer_));
@@ -211,7 +286,9 @@ class SiteOversight final : public Oversight {
   const SessionDriverOptions& options_;
   Session& session_;
   Sequence* const sequence_;
-  Gate gate_;  // Only the work uses it.
+  Gate gate_;             // Only the work uses it.
+  bool is_held_ = false;  // As Gate::is_held.
+  absl::Status refusal_;  // Of a run whose hold has been approved.
   bool stopped_ = false;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;

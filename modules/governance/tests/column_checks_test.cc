@@ -7,8 +7,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "client/sdk/forwarding_trainer.h"
+#include "client/sdk/sum_trainer.h"
 #include "client/session/config_trainer.h"
 #include "client/session/site.h"
+#include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/text_format.h"
 #include "common/setup/load.h"
@@ -67,9 +70,15 @@ class ColumnChecksTest : public ::testing::Test {
     PARLEY_RETURN_IF_ERROR(
         gate_.Admit(data, run_, RowReader::kSurvey, "").status());
     if (!run_.has_model() || run_.has_privacy()) return absl::OkStatus();
-    PARLEY_ASSIGN_OR_RETURN(const auto summary, SummarizeOwn(spec_, run_));
+    PARLEY_ASSIGN_OR_RETURN(const auto summary,
+                            SummarizeOwn(spec_, run_, &gate_.table()));
+    PARLEY_RETURN_IF_ERROR(gate_.Commit().status());
     PARLEY_RETURN_IF_ERROR(ApplySurvey({{"north", summary}}, &run_).status());
-    return gate_.Admit(data, run_, RowReader::kTrainer, "").status();
+    PARLEY_RETURN_IF_ERROR(
+        gate_.Admit(data, run_, RowReader::kTrainer, "").status());
+    PARLEY_RETURN_IF_ERROR(
+        gate_.Guard(MakeConfigTrainer(run_, {}, spec_)).status());
+    return gate_.Commit().status();
   }
   std::string Refusal(const std::string& run,
                       const std::string& limits = "disclosure {}") {
@@ -184,7 +193,7 @@ TEST_F(ColumnChecksTest, TreesNeedPartnersAndLargeLeaves) {
       HasSubstr("max_epsilon"));
   EXPECT_THAT(Refusal(trees(9), kPooling), HasSubstr("at least 10"));
   EXPECT_EQ(Refusal(trees(10), kPooling), "");
-  EXPECT_TRUE(gate_.threshold().pools_categories);
+  EXPECT_TRUE(gate_.table().options().threshold.pools_categories);
   const auto weighted = [&](int least, const std::string& weight) {
     return Refusal(
         absl::StrReplaceAll(trees(least),
@@ -203,28 +212,89 @@ TEST_F(ColumnChecksTest, TreesNeedPartnersAndLargeLeaves) {
 
 TEST_F(ColumnChecksTest, ADescriptionPoolsOnlyAtTheSitesThreshold) {
   ASSERT_EQ(Refusal("describe {} privacy { secure_sum {} }", kPooling), "");
-  EXPECT_TRUE(gate_.threshold().pools);
-  EXPECT_THAT(gate_.threshold().dominated, ::testing::ElementsAre("cost"));
+  EXPECT_TRUE(gate_.table().options().threshold.pools);
+
   const auto icu_count = [this](const SiteThreshold& threshold) {
     v1::DescribeQuestion question;
     EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(
         "step: TABLE revision: 1 chunks: 99 columns: 'ward' categorical: "
         "[true, true] levels { names: 'icu' } levels {}",
         &question));
-    const auto answer = DescribeOwn(spec_, run_, threshold, question);
+    RunTable table({threshold});
+    const auto answer =
+        DescribeOwn(*ReadOwnTable(spec_, run_), run_, table, question);
     return DecodeDescription(question, *answer, true)
         ->Get(Counted::kLevel, 0, 0, "icu");
   };
-  EXPECT_EQ(icu_count(gate_.threshold()), 1);
+  EXPECT_EQ(icu_count(gate_.table().options().threshold), 1);
   EXPECT_EQ(icu_count({.min_rows = 10}), 0);
   ASSERT_EQ(
       Refusal("describe { min_rows: 9 } privacy { secure_sum {} }", kPooling),
       "");
-  EXPECT_FALSE(gate_.threshold().pools);
+  EXPECT_FALSE(gate_.table().options().threshold.pools);
   ASSERT_EQ(Refusal("describe {} privacy { secure_sum {} }",
                     "disclosure { pool_with_pinned_sites: true }"),
             "");
-  EXPECT_FALSE(gate_.threshold().pools);
+  EXPECT_FALSE(gate_.table().options().threshold.pools);
+}
+
+TEST_F(ColumnChecksTest, SendsNoSumsThatAWorkloadHasNotDeclared) {
+  struct Forgetful : ForwardingTrainer, SumTrainer {
+    using ForwardingTrainer::ForwardingTrainer;
+    SumTrainer* AsSums() override { return this; }
+    double rows() const override { return 200; }
+    absl::Status Declare(Declarations& site) override {
+      site.Totals().Covers("new", 0, 1);
+      GroupSums(site, {"sbp"}, {10}).Offer({200}).Covers("new", 1, 1);
+      return absl::OkStatus();
+    }
+    absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {
+      SumAnswer answer = {Tally()};
+      answer.sums->SetCounts("new", {200, std::ssize(request.task.question())});
+      return answer;
+    }
+  };
+  ASSERT_EQ(Refusal(Fit("sbp ~ age")), "");
+  ASSERT_OK_AND_ASSIGN(const auto trainer,
+                       gate_.Guard(std::make_unique<Forgetful>(
+                           *MakeConfigTrainer(run_, {}, spec_))));
+  v1::Task task;
+  EXPECT_OK(trainer->AsSums()->Answer({task}));
+  task.set_question("one");
+  EXPECT_THAT(trainer->AsSums()->Answer({task}),
+              StatusIs(absl::StatusCode::kInternal, "does not declare"));
+}
+
+// A new group is the union of some known ones, except for `extra` persons.
+TEST(DifferenceRuleTest, FindsSmallDifferencesWithUnionsOfGroups) {
+  Rng rng(1, "groups", 0, "test");
+  for (int trial = 0; trial < 200; ++trial) {
+    DifferenceRule rule = {.min_persons = 10, .by_person = trial % 2 == 0};
+    const uint64_t extra = rng.Below(20);
+    v1::GroupSketch known;
+    v1::RowSet group = EmptyRowSet();
+    std::vector<uint64_t> strays;
+    for (int k = 0; k < 6; ++k) {
+      v1::RowSet& set = *known.add_groups() = EmptyRowSet();
+      const bool joins = k == 1 || (k > 1 && rng.Below(2) == 0);
+      for (uint64_t i =
+               (k == 0 ? 40 : 12) + rng.Below(trial % 3 == 0 ? 2000 : 20);
+           i-- > 0;) {
+        const uint64_t person = rng.Below(1 << 30);
+        if (k == 0 && i < extra) strays.push_back(person);
+        for (uint64_t rows = rule.by_person ? 1 + rng.Below(12) : 1; rows > 0;
+             --rows) {
+          AddToRowSet(person, set);
+          if (joins || (k == 0 && i < extra)) AddToRowSet(person, group);
+        }
+      }
+    }
+    ASSERT_EQ(rule.FindTooClose({&group}, {&known}) == 0,
+              rule.IsSmall(std::ssize(strays)))
+        << trial;
+    rule.accepted = strays;
+    ASSERT_EQ(rule.FindTooClose({&group}, {&known}), -1) << trial;
+  }
 }
 
 TEST_F(ColumnChecksTest, ComparesTheTermsOfTwoRuns) {

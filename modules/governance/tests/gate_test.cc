@@ -235,8 +235,9 @@ TEST_F(GateTest, RecognizesRowsAfterTheFileHasChanged) {
   data_.spec += ",use=id,use=age,use=y";
   v1::RunConfig other = FilteredRun("id > 49 & id <= 100", "other");
   other.mutable_data()->set_dataset("narrow");
+  // The held run has used no rows.
   EXPECT_THAT(guard.Preview(data_, other, kSurvey),
-              ElementsAre(HasSubstr("by 4 rows"), HasSubstr("by 1 row.")));
+              ElementsAre(HasSubstr("by 1 row.")));
 }
 
 TEST_F(GateTest, ReadsTheFileOnceForTheSurveyAndTheTraining) {
@@ -263,6 +264,7 @@ TEST_F(GateTest, AsksOnceForEachSetOfRows) {
   // Runs in between neither change the request nor count as its approval.
   EXPECT_THAT(*Filter("id <= 50", "between"), IsEmpty());
   EXPECT_EQ(*Filter("id <= 51", "unapproved"), shown);
+  gate.SetDecisions({shown});
   EXPECT_EQ(*gate.Admit(data_, second, kSurvey, ""), shown);
   EXPECT_THAT(*Filter("id <= 50", "third"), IsEmpty());
   EXPECT_THAT(*Filter("id <= 51", "fourth"), IsEmpty());
@@ -337,9 +339,9 @@ TEST(RowHistoryTest, NeverOverestimatesADifference) {
       AddToRowSet(rng.Below(1 << 30), a);
       AddToRowSet(rng.Below(1 << 30), b);
     }
-    EXPECT_EQ(RowsApart(a, shared), each);
-    EXPECT_LE(RowsApart(a, b), 2 * each);
-    EXPECT_GE(RowsApart(a, b), each <= 5 ? 2 * each : each);
+    EXPECT_EQ(DifferenceRule().Apart(a, shared), each);
+    EXPECT_LE(DifferenceRule().Apart(a, b), 2 * each);
+    EXPECT_GE(DifferenceRule().Apart(a, b), each <= 5 ? 2 * each : each);
   }
 }
 

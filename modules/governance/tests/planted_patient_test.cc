@@ -3,25 +3,35 @@
 #include <gmock/gmock.h>
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstdlib>
+#include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "client/sdk/sum_trainer.h"
 #include "client/session/config_trainer.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
+#include "common/config/text_format.h"
+#include "common/config/workload.h"
 #include "common/setup/load.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/statistics/data/describe_data.h"
+#include "modules/statistics/data/validate_data.h"
 #include "modules/statistics/description/describer.h"
+#include "modules/statistics/fit/fit_design.h"
+#include "modules/statistics/validation/validator.h"
 #include "modules/tables/survey/survey.h"
 #include "modules/tables/survey/survey_result.h"
 #include "parley/v1/fit.pb.h"
@@ -43,6 +53,8 @@ constexpr char kPlan[] = R"pb(
     sites: 'north'
     end_date: '2999-01-01'
     outcomes: [ 'sbp', 'died' ]
+    weights: 'sbp'
+    filter_only: 'id'
     times: 'months'
     covariates: [
       'sbp',
@@ -55,8 +67,10 @@ constexpr char kPlan[] = R"pb(
       'band',
       'old',
       'retired',
-      'capped'
+      'capped',
+      'risk'
     ]
+    derive { name: 'risk' expression: 'sbp / 256' }
     derive { name: 'band' expression: 'cut(age, c(0, 65, 95, Inf))' }
     derive { name: 'old' expression: 'age > 65' }
     derive { name: 'retired' expression: 'age > 65 & age < 96' }
@@ -65,7 +79,15 @@ constexpr char kPlan[] = R"pb(
     filter { name: 'oldest' expression: 'age > 95' }
     filter { name: 'seniors' expression: 'age > 65' }
     filter { name: 'women' expression: 'sex == "F"' }
-    analyses: [ DESCRIPTION, SURVIVAL_CURVES, FIT, TREES, TRAINING, EVALUATION ]
+    analyses: [
+      DESCRIPTION,
+      SURVIVAL_CURVES,
+      FIT,
+      FIT_BY_SITE,
+      TREES,
+      TRAINING,
+      EVALUATION
+    ]
   })pb";
 
 // The patient is 97, and is unusual in some further ways that `rng` chooses.
@@ -81,55 +103,69 @@ std::string Patients(Rng& rng, int visits) {
                     1 + i * 11 % 59, ",", i % 7 < 3, ",", 110 + rng.Below(50),
                     ".", rng.Below(1'000'000'000), "\n");
   }
-  const char* const ward = rng.Below(2) == 0 ? "icu" : "a";
+  text += "401,50,M,b,no,0,60,30.7,1,131.7182\n";
+  const char* const ward = std::array{"icu", "a", "NA"}[rng.Below(3)];
   const char* const weight = rng.Below(2) == 0 ? "NA" : "70";
   for (int i = 0; i < visits; ++i) {
-    absl::StrAppendFormat(&text, "400,97,F,%s,yes,20,%s,30,1,%.5f\n", ward,
+    absl::StrAppendFormat(&text, "400,97,F,%s,yes,20,%s,30.5,1,%.5f\n", ward,
                           weight, kSecret);
   }
   return text;
 }
 
+// Each question begins within `data`. <a|b> is a random choice.
+constexpr const char* kQuestions[] = {
+    "columns: ['sbp', 'dose'] } describe { min_rows: 1 by: 'GROUP' "
+    "<|categorical: 'dose'> }",
+    "columns: ['age', 'weight', 'old', 'retired'] } describe { min_rows: 1 "
+    "weights: 'sbp' <|by: 'GROUP'|by: 'ward'> }",
+    "columns: ['sbp', '<weight|old|retired|dose|capped|age>'] } describe { "
+    "min_rows: 1 correlations: true }",
+    "columns: 'sbp' outcome: 'died' } describe { min_rows: 1 <||weights: "
+    "'sbp'> survival { time: 'months' by: 'GROUP' times: [30.2, 30.6] } }",
+    "outcome: 'sbp' } describe { min_rows: 1 validation { prediction: "
+    "'<age|capped|old|retired|weight>' numeric: true } }",
+    "outcome: 'died' } describe { min_rows: 1 validation { prediction: 'risk' "
+    "<|classes: ['0', '1']> thresholds: <0.5|0.62|0.66> <|time: 'months' "
+    "horizon: 30.2|time: 'months' horizon: 30.6> } }",
+    "LINEAR local { newton { <|ridge: 1|robust: true cluster: 'id'|term_tests: "
+    "true|by_site: true lacking: OMIT_TERM> } }",
+    "formula: 'died ~ GROUP' } model { <logistic|poisson> {} } local { newton "
+    "{ weights: 'sbp' <|intercept_per_site: true> } }",
+    "formula: 'Surv(months, died) ~ log(sbp)<| + strata(sex)>' } model { cox "
+    "{} } local { newton { <|hazards_test: LOG> horizons: <[30.2, 30.6, "
+    "30.8]|30.2|30.6|30.8> } }",
+    "LINEAR local { <gd {|sgd { batch_size: 1|sgd { batch_size: 32> steps: 1 } "
+    "step_size { initial: 1 } } stop { rounds: 1 }",
+    "LINEAR evaluation { only: true } start { file: 'zeros' }",
+    "outcome: 'sbp' columns: ['age', 'dose'] } stop { rounds: 1 } model { "
+    "trees { loss: SQUARED depth: <1|9> learning_rate: 1 bins: 999 lambda: 0 "
+    "min_child_weight: <0|10> min_rows: <1|10> max_rounds: 1 increasing: 'age' "
+    "decreasing: 'dose' } }",
+    "outcome: 'died' columns: 'age' } stop { rounds: 1 } model { trees { "
+    "weights: 'sbp' } }",
+};
+constexpr int kKinds = std::size(kQuestions);
+constexpr int kFirstOfTrees = kKinds - 2;
+
 std::string RandomQuestion(int kind, Rng& rng) {
-  const auto pick = [&rng](std::vector<std::string> all) {
-    return all[rng.Below(all.size())];
-  };
-  const std::string data =
-      "data { where: '" +
-      pick({"", "", "", "", "", "usual", "oldest", "seniors", "women",
-            "women & usual", "seniors & usual"}) +
-      "' ";
-  const std::string group =
-      pick({"sex", "ward", "smoker", "band", "old", "retired"});
-  const std::string terms =
-      group + pick({"", "", " - 1", " * smoker", " + old", " + dose",
-                    " + weight", " + age + capped"});
-  const std::string linear =
-      data + "formula: 'sbp ~ " + terms +
-      "' } model { linear_regression {} } precision: FLOAT64 ";
-  switch (kind) {
-    case 0:
-      return data + "columns: 'sbp' } describe { min_rows: 1 by: '" + group +
-             "' }";
-    case 1:
-      return data +
-             "columns: 'sbp' outcome: 'died' } describe { min_rows: 1 survival "
-             "{ time: 'months' by: '" +
-             group + "' } }";
-    case 2:
-      return linear + "local { newton {} }";
-    case 3:
-      return linear + "local { " +
-             pick({"gd { steps: 1 }", "sgd { batch_size: 1 steps: 1 }",
-                   "sgd { batch_size: 32 steps: 1 }"}) +
-             " step_size { initial: 1 } } stop { rounds: 1 }";
-    case 4:
-      return linear + "evaluation { only: true } start { file: 'zeros' }";
-    default:
-      return data +
-             "outcome: 'sbp' columns: ['age', 'dose'] } model { trees { loss: "
-             "SQUARED } } stop { rounds: 1 }";
+  std::string text = absl::StrCat(
+      "data { where: '<|||||||usual|oldest|seniors|women|women & usual|seniors "
+      "& usual>' ",
+      kQuestions[kind]);
+  absl::StrReplaceAll(
+      {{"LINEAR",
+        "formula: 'sbp ~ GROUP<|| - 1| * smoker| + old| + dose| + weight| + "
+        "age + capped>' } model { linear_regression {} } precision: FLOAT64"}},
+      &text);
+  absl::StrReplaceAll({{"GROUP", "<sex|ward|smoker|band|old|retired>"}}, &text);
+  for (size_t at = 0; (at = text.find('<')) != text.npos;) {
+    const size_t size = text.find('>') - at;
+    const std::vector<std::string> choices =
+        absl::StrSplit(text.substr(at + 1, size - 1), '|');
+    text.replace(at, size + 1, choices[rng.Below(choices.size())]);
   }
+  return text;
 }
 
 // Plays the coordinator, and keeps every sum that the site sends.
@@ -143,11 +179,17 @@ class Analyst {
 
   absl::Status Ask(v1::RunConfig run) {
     PARLEY_RETURN_IF_ERROR(Pass(run, RowReader::kSurvey));
-    if (run.has_describe()) return Describe(run);
+    if (run.has_describe()) {
+      PARLEY_ASSIGN_OR_RETURN(const SiteTable rows, ReadOwnTable(spec_, run));
+      return run.describe().has_validation() ? Validate(rows, run)
+                                             : Describe(rows, run);
+    }
     v1::RunConfig asked = run;
     asked.mutable_data()->mutable_prepare()->set_min_rows(
-        std::max<int64_t>(1, gate_.threshold().min_rows));
-    PARLEY_ASSIGN_OR_RETURN(const auto summary, SummarizeOwn(spec_, asked));
+        std::max<int64_t>(1, table().options().threshold.min_rows));
+    PARLEY_ASSIGN_OR_RETURN(const auto summary,
+                            SummarizeOwn(spec_, asked, &table()));
+    PARLEY_RETURN_IF_ERROR(Release({}));
     const v1::ColumnSummary& outcome = summary.response(0);
     numbers_.insert(numbers_.end(),
                     {ExactSum::FromProto(outcome.sum())->ToDouble(),
@@ -175,26 +217,85 @@ class Analyst {
   }
 
  private:
+  RunTable& table() { return gated_ ? gate_.table() : *ungated_; }
+
   absl::Status Pass(const v1::RunConfig& run, RowReader reader) {
+    ungated_ = std::make_unique<RunTable>();
     if (!gated_) return absl::OkStatus();
-    const RunData data = *DataForRun(site_, spec_, run);
-    if (!gate_.Preview(data, run, reader).empty())
-      return absl::CancelledError("held");
-    return gate_.Admit(data, run, reader, "alice").status();
+    PARLEY_RETURN_IF_ERROR(
+        gate_.Admit(*DataForRun(site_, spec_, run), run, reader, "alice")
+            .status());
+    return Release({});
   }
 
-  absl::Status Describe(const v1::RunConfig& run) {
+  // Does what a session does before it sends an answer.
+  absl::Status Release(const v1::UpdateReady& answer) {
+    EXPECT_OK(table().TakeCoverage().Check(answer));
+    PARLEY_RETURN_IF_ERROR(gate_.Commit().status());
+    return gate_.is_held() ? absl::CancelledError("held") : absl::OkStatus();
+  }
+
+  void Keep(const Tally& tally, double factor = 1) {
+    for (const auto& [name, entry] : tally.entries()) {
+      for (const ExactSum& sum : tally.Reals(name))
+        numbers_.push_back(factor * sum.ToDouble());
+    }
+  }
+
+  absl::Status Validate(const SiteTable& rows, const v1::RunConfig& run) {
+    const v1::Validation& settings = run.describe().validation();
+    for (Validator validator(settings, 1); !validator.done();) {
+      PARLEY_ASSIGN_OR_RETURN(
+          const auto answer,
+          ValidateOwn(rows, run, table(), validator.question()));
+      PARLEY_RETURN_IF_ERROR(Release(answer));
+      const Tally tally = *Tally::FromProto(answer.tally());
+      Keep(tally, settings.numeric() ? 1 : 256);
+      PARLEY_RETURN_IF_ERROR(validator.Take(
+          *ValidationOfTally(settings, validator.question(), tally)));
+    }
+    return absl::OkStatus();
+  }
+
+  // At these coefficients, a single event adds 1 / (the pressures at risk) to
+  // the hazard.
+  absl::Status AskForBaselines(const v1::RunConfig& run, SumTrainer& sums) {
+    const DesignTerm term = FitDesignOf(run).terms[0];
+    v1::FitQuestion question;
+    question.set_terms(1);
+    v1::FitRequest& request = *question.add_requests();
+    request.set_kind(v1::FitRequest::BASELINES);
+    request.add_coefficients(term.scale);
+    v1::Task task;
+    task.set_question(question.SerializeAsString());
+    const ParameterVector model(DType::kFloat64, 1);
+    PARLEY_ASSIGN_OR_RETURN(const SumAnswer answer,
+                            sums.Answer({task, &model}));
+    const std::vector<ExactSum> extras = answer.sums->Reals("fit:extras:1");
+    for (size_t i = 0; i < extras.size(); i += 3) {
+      const double hazard = extras[i + 2].ToDouble() /
+                            extras[i + 1].ToDouble() / std::exp(term.offset);
+      for (const double other : hazards_) {
+        if (std::abs(hazard - other) > 1e-9)
+          numbers_.push_back(1 / (hazard - other));
+      }
+      hazards_.push_back(hazard);
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Describe(const SiteTable& rows, const v1::RunConfig& run) {
     PARLEY_ASSIGN_OR_RETURN(const auto names,
-                            DescribeOwn(spec_, run, gate_.threshold(), {}));
+                            DescribeOwn(rows, run, table(), {}));
     PARLEY_ASSIGN_OR_RETURN(
         Describer describer,
         Describer::Create(DescriptionOptionsOf(run),
                           {{"north", *DecodeColumnNames(names)}}));
     while (!describer.done()) {
       const v1::DescribeQuestion question = describer.question();
-      PARLEY_ASSIGN_OR_RETURN(
-          const auto answer,
-          DescribeOwn(spec_, run, gate_.threshold(), question));
+      PARLEY_ASSIGN_OR_RETURN(const auto answer,
+                              DescribeOwn(rows, run, table(), question));
+      PARLEY_RETURN_IF_ERROR(Release(answer));
       const DescriptionCounts counts =
           *DecodeDescription(question, answer, false);
       for (const ExactSum& sum : counts.sums)
@@ -214,22 +315,24 @@ class Analyst {
   // At a model of zeros, gradients are sums of pressures, and losses are sums
   // of their squares.
   absl::Status Compute(const v1::RunConfig& run) {
-    PARLEY_ASSIGN_OR_RETURN(const auto trainer,
-                            gate_.Guard(MakeConfigTrainer(run, {}, spec_)));
-    ParameterVector model(
-        DType::kFloat64,
-        run.model().features() + run.model().linear_regression().bias());
+    auto made = MakeConfigTrainer(run, {}, spec_);
+    PARLEY_ASSIGN_OR_RETURN(
+        const auto trainer,
+        gated_ ? gate_.Guard(std::move(made)) : std::move(made));
+    PARLEY_RETURN_IF_ERROR(Release({}));
+    if (run.model().has_cox()) return AskForBaselines(run, *trainer->AsSums());
+    const FitShape shape = FitShapeOf(run);
+    ParameterVector model(DType::kFloat64, shape.terms());
     if (run.local().has_newton()) {
       v1::FitQuestion question;
       question.set_terms(static_cast<int>(model.elements()));
+      question.set_site_effects(true);
+      question.set_saturated(true);
       v1::Task task;
       task.set_question(question.SerializeAsString());
       PARLEY_ASSIGN_OR_RETURN(const SumAnswer answer,
                               trainer->AsSums()->Answer({task, &model}));
-      for (const auto& [name, entry] : answer.sums->entries()) {
-        for (const ExactSum& sum : answer.sums->Reals(name))
-          numbers_.push_back(sum.ToDouble());
-      }
+      Keep(*answer.sums, run.model().has_logistic() ? 2 : 1);
       return absl::OkStatus();
     }
     TrainTask task;
@@ -251,19 +354,22 @@ class Analyst {
   const bool gated_;
   v1::Site site_;
   Gate gate_{nullptr};
-  std::vector<double> numbers_;
+  std::unique_ptr<RunTable> ungated_;
+  std::vector<double> numbers_, hazards_;
   std::map<double, std::string> sent_ = {{0, "nothing"}};
 };
 
 // Returns how the analyst finds the secret, or "". Counts the answers by kind.
-std::string Investigate(int seed, bool gated, std::map<int, int>& answered) {
+std::string Investigate(int seed, bool gated, std::map<int, int>& answered,
+                        int only_kind = -1) {
   Rng rng(seed, "patient", 0, "test");
   const int visits = seed % 3 == 0 ? 12 : 1;
   const std::string file = TestFolder() + "/rows.csv";
   WriteAll(file, Patients(rng, visits));
   Analyst analyst(file, visits > 1, gated);
-  for (int i = 0; i < 36; ++i) {
-    const int kind = static_cast<int>(rng.Below(6));
+  for (int i = 0; i < (only_kind < 0 ? 4 * kKinds : 16); ++i) {
+    const int kind =
+        only_kind < 0 ? static_cast<int>(rng.Below(kKinds)) : only_kind;
     const std::string question = RandomQuestion(kind, rng);
     const auto run = LoadRunText(question + kPlan, absl::StrCat("run", i));
     EXPECT_OK(run);
@@ -271,7 +377,9 @@ std::string Investigate(int seed, bool gated, std::map<int, int>& answered) {
     EXPECT_THAT(DifferencesFromPlan(run->study(), *run,
                                     {"north", "alice", "", false, {}}),
                 ::testing::IsEmpty());
-    answered[kind] += analyst.Ask(*run).ok();
+    const absl::Status status = analyst.Ask(*run);
+    EXPECT_FALSE(absl::IsInternal(status)) << status;
+    answered[kind] += status.ok();
     analyst.Label(question);
   }
   return analyst.Find(kSecret) + analyst.Find(visits * kSecret) +
@@ -287,9 +395,59 @@ TEST(PlantedPatientTest, IsFoundOnlyWithoutTheGate) {
     EXPECT_NE(Investigate(seed, /*gated=*/false, ignored), "") << seed;
   }
   // A gate that refuses everything must not pass. Trees need pinned partners.
-  for (int kind = 0; kind < 5; ++kind)
+  for (int kind = 0; kind < kFirstOfTrees; ++kind)
     EXPECT_GE(answered[kind], seeds / 2) << kind;
-  EXPECT_EQ(answered[5], 0);
+  EXPECT_EQ(answered[kFirstOfTrees] + answered[kFirstOfTrees + 1], 0);
+}
+
+// Weighted tables, correlations, validations and baselines each suffice to find
+// it.
+TEST(PlantedPatientTest, IsNotFoundByRepeatingOneKindOfQuestion) {
+  std::map<int, int> answered;
+  for (const int kind : {1, 2, 4, 5, 8}) {
+    EXPECT_EQ(Investigate(26, /*gated=*/true, answered, kind), "");
+    EXPECT_GT(answered[kind], 0) << kind;
+    EXPECT_NE(Investigate(26, /*gated=*/false, answered, kind), "") << kind;
+  }
+}
+
+TEST(PlantedPatientTest, TheQuestionsHaveEveryWorkloadAndOption) {
+  Rng rng(1, "questions", 0, "test");
+  std::set<std::string> used;
+  for (int i = 0; i < 30 * kKinds; ++i) {
+    v1::RunConfig run;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
+        RandomQuestion(i % kKinds, rng), &run));
+    used.insert(WorkloadOf(run).setting);
+    const std::function<void(const google::protobuf::Message&)> note =
+        [&](const auto& message) {
+          std::vector<const google::protobuf::FieldDescriptor*> fields;
+          message.GetReflection()->ListFields(message, &fields);
+          for (const auto* const field : fields) {
+            used.emplace(field->full_name());
+            if (field->message_type() != nullptr && !field->is_repeated())
+              note(message.GetReflection()->GetMessage(message, field));
+          }
+        };
+    note(run);
+  }
+  for (const Workload& workload : AllWorkloads()) {
+    // The gate cannot check the code that a site has installed itself.
+    const std::string setting = workload.setting;
+    EXPECT_TRUE(used.contains(setting) || workload.has_app || setting == "loop")
+        << setting;
+  }
+  std::vector types = {v1::Describe::descriptor(), v1::Newton::descriptor(),
+                       v1::Trees::descriptor()};
+  for (size_t i = 0; i < types.size(); ++i) {
+    for (int j = 0; j < types[i]->field_count(); ++j) {
+      const auto* const field = types[i]->field(j);
+      EXPECT_TRUE(used.contains(std::string(field->full_name())))
+          << "add " << field->full_name() << " to kQuestions";
+      if (field->message_type() != nullptr)
+        types.push_back(field->message_type());
+    }
+  }
 }
 
 }  // namespace

@@ -23,6 +23,7 @@
 #include "common/config/complaints.h"
 #include "common/config/ranges.h"
 #include "common/config/workload.h"
+#include "modules/statistics/fit/fit_declaration.h"
 #include "modules/statistics/fit/fit_design.h"
 #include "modules/statistics/fit/likelihood.h"
 #include "modules/statistics/fit/site_effects.h"
@@ -64,16 +65,34 @@ bool IsAnnounced(const v1::FitRequest& request, const FitShape& shape) {
 
 class FitSumTrainer final : public SumTrainer {
  public:
-  FitSumTrainer(const FitShape& shape, std::optional<int> treatment,
-                Dataset<double> rows, double effective_rows)
-      : shape_(shape),
-        treatment_(treatment),
+  FitSumTrainer(const v1::RunConfig& config, Dataset<double> rows,
+                double effective_rows)
+      : config_(config),
+        shape_(FitShapeOf(config)),
+        treatment_(WeightsOriginOf(config, FitDesignOf(config)).treatment),
         rows_(std::move(rows)),
         effective_rows_(effective_rows),
-        likelihood_(shape, rows_.All()) {}
+        likelihood_(shape_, rows_.All()) {
+    if (!shape_.horizons.empty())
+      strata_ = likelihood_.Strata(kDefaultSiteMinRows);
+  }
 
-  void SetMinGroupRows(int64_t rows) override {
-    min_group_rows_ = min_risk_set_ = rows;
+  absl::Status Declare(Declarations& site) override {
+    PARLEY_ASSIGN_OR_RETURN(Permit permit,
+                            DeclareDesign(config_, rows_.All(), site));
+    CoverDerivatives(permit);
+    for (const char* entry :
+         {"fit:site_effects", "fit:fractional", "fit:treatment"})
+      permit.Covers(entry);
+    if (!shape_.horizons.empty() && site.options().threshold.min_rows > 0) {
+      min_at_risk_ = site.options().rule.min_persons;
+      strata_ = likelihood_.Strata(min_at_risk_);
+      permit = DeclareBaselines(shape_, rows_.All(), likelihood_.times(),
+                                strata_, site);
+    }
+    permit.Covers("fit:extras");
+    permit.Covers("fit:texts");
+    return absl::OkStatus();
   }
 
   double rows() const override { return effective_rows_; }
@@ -184,6 +203,10 @@ class FitSumTrainer final : public SumTrainer {
       case v1::FitRequest::STRATUM_BASELINES: {
         Derivatives answer = likelihood_.ValueAt(at);
         answer.extras = BaselineExtras(request);
+        answer.uniform_sites =
+            std::ranges::any_of(strata_, [](const BaselineStratum& stratum) {
+              return std::ranges::count(stratum.merged, true) > 0;
+            });
         return answer;
       }
       case v1::FitRequest::STRATUM_LABELS:
@@ -210,8 +233,11 @@ class FitSumTrainer final : public SumTrainer {
   std::map<std::string, std::vector<BaselineSums>> BaselinesByLabel(
       absl::Span<const double> coefficients) {
     std::map<std::string, std::vector<BaselineSums>> baselines;
-    for (auto& [key, sums] :
-         likelihood_.Baselines(coefficients, min_group_rows_, min_risk_set_)) {
+    for (auto& [key, sums] : likelihood_.Baselines(coefficients, strata_)) {
+      for (BaselineSums& one : sums) {
+        double& at_risk = one[BaselineSums::kAtRisk];
+        if (at_risk < static_cast<double>(min_at_risk_)) at_risk = 0;
+      }
       const auto label = rows_.stratum_labels().find(key);
       if (label != rows_.stratum_labels().end())
         baselines[label->second] = std::move(sums);
@@ -240,18 +266,20 @@ class FitSumTrainer final : public SumTrainer {
     return extras;
   }
 
+  const v1::RunConfig config_;
   const FitShape shape_;
   const std::optional<int> treatment_;  // As in WeightsOrigin.
   const Dataset<double> rows_;
   const double effective_rows_;
   Likelihood likelihood_;
-  int64_t min_group_rows_ = kDefaultSiteMinRows;
-  int64_t min_risk_set_ = 1;
+  std::vector<BaselineStratum> strata_;
+  int64_t min_at_risk_ = 0;
 };
 
 // Returns InvalidArgument if an entry does not precede its time.
 absl::StatusOr<std::unique_ptr<SumTrainer>> MakeFitSumTrainer(
-    const FitShape& shape, std::optional<int> treatment, Dataset<double> rows) {
+    const v1::RunConfig& config, Dataset<double> rows) {
+  const FitShape shape = FitShapeOf(config);
   const Batch<double> all = rows.All();
   const int64_t first = all.features - shape.auxiliary();
   const auto value = [&all](int64_t row, int64_t column) {
@@ -265,7 +293,7 @@ absl::StatusOr<std::unique_ptr<SumTrainer>> MakeFitSumTrainer(
         " is not before its exit time, so it is never at risk; leave such rows "
         "out with a filter (--where or data.where)"));
   }
-  return std::make_unique<FitSumTrainer>(shape, treatment, std::move(rows),
+  return std::make_unique<FitSumTrainer>(config, std::move(rows),
                                          shape.weights
                                              ? EffectiveRows(first, all)
                                              : static_cast<double>(all.rows));
@@ -275,14 +303,11 @@ absl::StatusOr<std::unique_ptr<SumTrainer>> MakeFitSumTrainer(
 
 SumSettings FitSumSettings(const v1::RunConfig& config) {
   if (!FitsExactly(config)) return {};
-  const FitShape shape = FitShapeOf(config);
-  const auto treatment = WeightsOriginOf(config, FitDesignOf(config)).treatment;
-  return {
-      .from_float64 =
-          [shape, treatment](Dataset<double> train, const Dataset<double>&) {
-            return MakeFitSumTrainer(shape, treatment, std::move(train));
-          },
-      .auxiliary = shape.auxiliary()};
+  return {.from_float64 =
+              [config](Dataset<double> train, const Dataset<double>&) {
+                return MakeFitSumTrainer(config, std::move(train));
+              },
+          .auxiliary = FitShapeOf(config).auxiliary()};
 }
 
 }  // namespace parley

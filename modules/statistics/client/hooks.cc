@@ -20,50 +20,42 @@
 namespace parley {
 namespace {
 
-absl::StatusOr<TaskOutput> AnswerDescribe(const v1::DescribeQuestion& question,
-                                          const v1::RunConfig& config,
-                                          const SessionDriverOptions& options,
-                                          const SiteThreshold& threshold) {
-  if (options.table == nullptr) {
-    return absl::FailedPreconditionError(
-        "the run uses describe, which needs a client that reads a CSV file");
-  }
-  PARLEY_ASSIGN_OR_RETURN(const std::string spec, options.table(config));
-  TaskOutput output;
-  // These only plan the table.
-  const bool plans = question.step() == v1::DescribeQuestion::KINDS ||
-                     question.step() == v1::DescribeQuestion::LEVELS ||
-                     question.step() == v1::DescribeQuestion::SIZE;
-  if (config.privacy().has_secure_sum() && !plans) {
-    output.series = "description";
-  }
-  PARLEY_ASSIGN_OR_RETURN(
-      output.answer,
-      DescribeOwn(spec, config, threshold, question,
-                  output.series.empty() ? nullptr : &output.rows_hash));
-  return output;
-}
-
-absl::StatusOr<TaskOutput> AnswerValidation(
-    const v1::ValidationQuestion& question, const v1::RunConfig& config,
-    const SessionDriverOptions& options, const SiteThreshold& threshold) {
-  if (options.table == nullptr)
-    return absl::FailedPreconditionError(
-        "a validation needs a client that reads a table");
-  PARLEY_ASSIGN_OR_RETURN(const std::string spec, options.table(config));
-  TaskOutput output;
-  if (config.privacy().has_secure_sum()) output.series = "validation";
-  PARLEY_ASSIGN_OR_RETURN(
-      output.answer,
-      ValidateOwn(spec, config, threshold, question, &output.rows_hash));
-  return output;
+// `series` names the secure sums that must have the same rows, or is empty.
+template <typename Question, typename Answer>
+auto AnswerFromTable(Question question, const char* series, Answer answer) {
+  return [question = std::move(question), series, answer](
+             const v1::RunConfig& config, const SessionDriverOptions& options,
+             RunTable& run) -> absl::StatusOr<TaskOutput> {
+    if (options.table == nullptr) {
+      return absl::FailedPreconditionError(
+          "the run uses describe, which needs a client that reads a CSV file");
+    }
+    PARLEY_ASSIGN_OR_RETURN(const std::string spec, options.table(config));
+    PARLEY_ASSIGN_OR_RETURN(const SiteTable* const table,
+                            TableOfRun(spec, config, run));
+    TaskOutput output;
+    PARLEY_ASSIGN_OR_RETURN(output.answer,
+                            answer(*table, config, run, question));
+    if (config.privacy().has_secure_sum()) {
+      output.series = series;
+      output.rows_hash = **run.Cached<uint64_t>(
+          "hash", [table] { return HashOfTable(*table); });
+    }
+    return output;
+  };
 }
 
 std::optional<SiteQuestion> ReadDescribeQuestion(
     const v1::SurveyQuestion& asked) {
   if (!asked.has_describe()) return std::nullopt;
-  return SiteQuestion{asked.describe().step() != v1::DescribeQuestion::NAMES,
-                      std::bind_front(AnswerDescribe, asked.describe())};
+  const v1::DescribeQuestion::Step step = asked.describe().step();
+  // These only plan the table.
+  const bool plans = step == v1::DescribeQuestion::KINDS ||
+                     step == v1::DescribeQuestion::LEVELS ||
+                     step == v1::DescribeQuestion::SIZE;
+  return SiteQuestion{step != v1::DescribeQuestion::NAMES,
+                      AnswerFromTable(asked.describe(),
+                                      plans ? "" : "description", DescribeOwn)};
 }
 
 std::optional<SiteQuestion> ReadValidationQuestion(
@@ -72,7 +64,7 @@ std::optional<SiteQuestion> ReadValidationQuestion(
   if (!asked.has_validation() || !question.ParseFromString(asked.validation()))
     return std::nullopt;
   return SiteQuestion{question.step() != 0,
-                      std::bind_front(AnswerValidation, question)};
+                      AnswerFromTable(question, "validation", ValidateOwn)};
 }
 
 absl::Status AddResultFiles(const std::string& page,

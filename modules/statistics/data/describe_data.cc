@@ -21,12 +21,9 @@
 #include "common/setup/build.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
-#include "common/wire/checksum.h"
-#include "modules/statistics/data/validate_data.h"
+#include "common/wire/rows_hash.h"
 #include "modules/statistics/description/describer.h"
 #include "modules/statistics/description/site_description.h"
-#include "modules/statistics/rules/workloads.h"
-#include "modules/tables/answers/leverage.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/expressions/expression.h"
 #include "modules/tables/prepare/formula_columns.h"
@@ -159,12 +156,10 @@ absl::StatusOr<PlannedData> PlanWithoutModel(const DataPlan& plan) {
       plan, targets.labels.empty() ? TargetKind::kReal : TargetKind::kClass);
 }
 
-// The order of the rows does not matter.
-uint64_t HashOfRows(const SiteTable& table) {
-  uint64_t sum = 0;
-  std::string bytes;
-  for (int64_t row = 0; row < table.rows; ++row) {
-    bytes.clear();
+}  // namespace
+
+uint64_t HashOfTable(const SiteTable& table) {
+  return HashOfRows(table.rows, [&table](int64_t row, std::string& bytes) {
     const auto add = [&bytes, row](const SiteColumn& column) {
       if (const std::string* const text = column.text(row)) {
         absl::StrAppend(&bytes, text->size(), ":", *text);
@@ -175,12 +170,8 @@ uint64_t HashOfRows(const SiteTable& table) {
     };
     for (const auto& [name, column] : table.columns) add(column);
     if (!table.target_name.empty()) add(table.target);
-    sum += Checksum(bytes);
-  }
-  return sum;
+  });
 }
-
-}  // namespace
 
 DescriptionOptions DescriptionOptionsOf(const v1::RunConfig& config) {
   const v1::Describe& describe = config.describe();
@@ -243,11 +234,22 @@ absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
   return table;
 }
 
-absl::StatusOr<v1::UpdateReady> DescribeOwn(
-    const std::string& spec, const v1::RunConfig& config,
-    const SiteThreshold& threshold, const v1::DescribeQuestion& question,
-    uint64_t* rows_hash) {
+absl::StatusOr<const SiteTable*> TableOfRun(const std::string& spec,
+                                            const v1::RunConfig& config,
+                                            RunTable& run) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  PARLEY_ASSIGN_OR_RETURN(const SiteTable* const table,
+                          run.Cached<SiteTable>("table", [&] {
+                            return ReadOwnTable(spec, config);
+                          }));
+  PARLEY_RETURN_IF_ERROR(run.CheckRows(table->rows));
+  return table;
+}
+
+absl::StatusOr<v1::UpdateReady> DescribeOwn(
+    const SiteTable& table, const v1::RunConfig& config, RunTable& run,
+    const v1::DescribeQuestion& question) {
+  const SiteThreshold& threshold = run.options().threshold;
   if (!ClientsDescribe(config)) {
     return absl::InvalidArgumentError(
         "protocol error (a bug or a Parley version mismatch): the coordinator "
@@ -257,22 +259,15 @@ absl::StatusOr<v1::UpdateReady> DescribeOwn(
   if (!threshold.pools || !IsPooled(options, question))
     options.site_min_rows = threshold.min_rows;
   options.bin_means = threshold.bin_means;
-  options.dominated = threshold.dominated;
-  PARLEY_ASSIGN_OR_RETURN(const SiteTable table, ReadOwnTable(spec, config));
-  options.leverage = threshold.leverage;
-  if (options.leverage && std::ssize(options.leverage->persons) != table.rows) {
-    return absl::FailedPreconditionError(
-        "this site's rows changed after it checked them; submit the run again");
-  }
-  if (rows_hash != nullptr) *rows_hash = HashOfRows(table);
   v1::UpdateReady answer;
   if (question.step() == v1::DescribeQuestion::NAMES) {
     PARLEY_ASSIGN_OR_RETURN(const v1::DescribeAnswer names,
                             NameSiteColumns(options, table));
     (*answer.mutable_blobs())[kDescriptionBlob] = names.SerializeAsString();
+    run.Totals().Covers(kDescriptionBlob);
   } else {
     PARLEY_ASSIGN_OR_RETURN(const DescriptionCounts counts,
-                            DescribeSite(options, question, table));
+                            DescribeSite(options, question, table, &run));
     answer = EncodeDescription(question, counts, options.secure);
   }
   answer.set_weight(1);
@@ -316,34 +311,6 @@ absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config) {
   flow.set_incomplete(counts.incomplete);
   flow.set_offered(counts.filtered_out + counts.incomplete);
   return DescribeTables(options, tables);
-}
-
-// Only a validation has regressions: on the predictions and on their scores.
-absl::StatusOr<std::optional<RevealingSums>> FindRevealingSums(
-    const v1::RunConfig& config, const SiteTable& table,
-    absl::Span<const int64_t> persons, double max_leverage) {
-  if (!Validates(config)) return std::nullopt;
-  const v1::Validation& settings = config.describe().validation();
-  PARLEY_ASSIGN_OR_RETURN(const std::vector<PredictedRow> rows,
-                          PredictedRowsOf(settings, table));
-  for (const bool scores : {false, true}) {
-    std::vector<double> predictions, outcomes;
-    for (const PredictedRow& row : rows) {
-      predictions.push_back(scores ? ScoreOfPrediction(settings, row.prediction)
-                                   : row.prediction);
-      const bool late = settings.has_horizon() && row.time > settings.horizon();
-      outcomes.push_back(late ? 0 : row.outcome);
-    }
-    ColumnSpace space(table.rows);
-    space.Add(std::vector<double>(table.rows, 1));
-    space.Add(predictions);
-    space.Add(outcomes);
-    if (!space.Isolates(persons, max_leverage)) continue;
-    return RevealingSums{
-        "the sums of the predictions and outcomes",
-        "validate on more rows and events, truncate extreme predictions"};
-  }
-  return std::nullopt;
 }
 
 }  // namespace parley

@@ -1,5 +1,6 @@
 #include "modules/statistics/data/validate_data.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -12,10 +13,9 @@
 #include "absl/strings/string_view.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/features/rules/validate.h"
 #include "common/setup/positive_class.h"
-#include "common/wire/checksum.h"
-#include "modules/statistics/data/describe_data.h"
+#include "modules/statistics/fit/fit_declaration.h"
+#include "modules/statistics/validation/validation_site.h"
 #include "modules/statistics/validation/validator.h"
 
 namespace parley {
@@ -65,8 +65,6 @@ absl::StatusOr<v1::SiteValidation> ValidateAlone(const v1::Validation& settings,
   return validator.Measures();
 }
 
-}  // namespace
-
 absl::StatusOr<std::vector<PredictedRow>> PredictedRowsOf(
     const v1::Validation& settings, const SiteTable& table) {
   if (table.target_name.empty())
@@ -109,29 +107,42 @@ absl::StatusOr<std::vector<PredictedRow>> PredictedRowsOf(
   return rows;
 }
 
+}  // namespace
+
 absl::StatusOr<v1::UpdateReady> ValidateOwn(
-    const std::string& spec, const v1::RunConfig& config,
-    const SiteThreshold& threshold, const v1::ValidationQuestion& question,
-    uint64_t* rows_hash) {
-  PARLEY_RETURN_IF_ERROR(CheckRun(config));
+    const SiteTable& table, const v1::RunConfig& config, RunTable& run,
+    const v1::ValidationQuestion& question) {
+  const SiteThreshold& threshold = run.options().threshold;
   const v1::Validation& settings = config.describe().validation();
   const bool secure = config.privacy().has_secure_sum();
   const int64_t min_rows =
       ValidationGroupRows(config, threshold.min_rows, threshold.pools);
-  PARLEY_ASSIGN_OR_RETURN(const SiteTable table, ReadOwnTable(spec, config));
-  PARLEY_ASSIGN_OR_RETURN(std::vector<PredictedRow> rows,
-                          PredictedRowsOf(settings, table));
-  if (table.rows < min_rows) {
-    return absl::FailedPreconditionError(
-        "this site has fewer than min_rows rows with a prediction and an "
-        "outcome");
-  }
-  *rows_hash = 0;
-  for (const PredictedRow& row : rows)
-    *rows_hash += Checksum(
-        absl::string_view(reinterpret_cast<const char*>(&row), sizeof row));
-  PARLEY_ASSIGN_OR_RETURN(const ValidationSite site,
-                          ValidationSite::Create(settings, std::move(rows)));
+  using Declared = std::pair<ValidationSite, ValidationSite::Permits>;
+  const auto make = [&]() -> absl::StatusOr<Declared> {
+    PARLEY_ASSIGN_OR_RETURN(std::vector<PredictedRow> rows,
+                            PredictedRowsOf(settings, table));
+    if (table.rows < min_rows) {
+      return absl::FailedPreconditionError(
+          "this site has fewer than min_rows rows with a prediction and an "
+          "outcome");
+    }
+    PARLEY_ASSIGN_OR_RETURN(ValidationSite site,
+                            ValidationSite::Create(settings, std::move(rows)));
+    const bool from_model = std::ranges::any_of(
+        config.data().derive(),
+        [](const auto& column) { return !column.model().empty(); });
+    PARLEY_ASSIGN_OR_RETURN(
+        const auto permits,
+        site.Declare(table.target_name, from_model, min_rows, run));
+    return Declared(std::move(site), permits);
+  };
+  PARLEY_ASSIGN_OR_RETURN(const Declared* const declared,
+                          run.Cached<Declared>("validation", make));
+  const auto& [site, permits] = *declared;
+  permits.bins.Covers(kValidationBins);
+  permits.totals.Covers(kValidationReals);
+  permits.totals.Covers(kValidationBlob);
+  CoverDerivatives(permits.totals);
 
   v1::UpdateReady answer;
   answer.set_weight(1);
@@ -140,7 +151,13 @@ absl::StatusOr<v1::UpdateReady> ValidateOwn(
     if (settings.has_horizon()) (*answer.mutable_blobs())[kFollowUpBlob] = "";
     return answer;
   }
-  PARLEY_ASSIGN_OR_RETURN(ValidationSums sums, site.Answer(question, min_rows));
+  // Events are only counted, as in a survival curve.
+  std::vector<std::string> summed = {settings.prediction()};
+  if (settings.numeric()) summed.push_back(table.target_name);
+  GroupSums groups(run, summed, {.least = min_rows, .merges_freely = true});
+  if (!question.group_edges().empty()) groups.Require(FirstRows(table.rows));
+  PARLEY_ASSIGN_OR_RETURN(ValidationSums sums,
+                          site.Answer(question, min_rows, &groups));
   sums.totals[ValidationSums::kFilteredOut] =
       static_cast<double>(table.filtered_out);
   sums.totals[ValidationSums::kIncomplete] =

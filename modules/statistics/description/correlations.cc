@@ -73,12 +73,12 @@ struct PairedColumn {
 
   const SiteColumn* values;
   bool categorical;
+  std::string name;
   bool released = false;
 };
 
-// Returns whether the site may release the sums.
-bool SumOnePair(const ProductSite& site, const PairedColumn& first,
-                const PairedColumn& second, ExactSum* sums) {
+Permit SumOnePair(const ProductSite& site, const PairedColumn& first,
+                  const PairedColumn& second, ExactSum* sums) {
   std::vector<int64_t> rows;
   // The sums of the unpaired rows follow from those of Table 1.
   std::array<CodeCounts, 2> paired, unpaired;
@@ -96,17 +96,23 @@ bool SumOnePair(const ProductSite& site, const PairedColumn& first,
     sums[kPairYY].AddProduct(y, y);
     sums[kPairXY].AddProduct(x, y);
   }
-  if (rows.empty()) return true;
+  if (rows.empty()) return site.declarations.Totals();
   sums[kPairRows].Add(static_cast<double>(rows.size()));
   for (const CodeCounts& counts :
        {paired[0], paired[1], unpaired[0], unpaired[1]}) {
     for (const auto& [code, count] : counts) {
-      if (count < site.min_rows) return false;
+      if (count < site.min_rows) return {};
     }
   }
-  return first.released && second.released &&
-         !IsSmallPair(sums, paired[0], paired[1], site.min_rows) &&
-         site.Guard(rows).Admit({first, second});
+  if (!first.released || !second.released ||
+      IsSmallPair(sums, paired[0], paired[1], site.min_rows) ||
+      !site.Guard(rows).Admit({first, second}))
+    return {};
+  GroupSums both(site.declarations, {first.name, second.name}, {site.min_rows});
+  // Table 1 has declared the rows that have either column.
+  return unpaired[0].empty() && unpaired[1].empty()
+             ? site.declarations.FixedGroups({&rows, 1}, site.min_rows)
+             : site.Offer(both, rows);
 }
 
 CodeCounts CodesOfVariable(const v1::DescribeQuestion::Variable& variable) {
@@ -169,7 +175,8 @@ void SumColumnPairs(const ProductSite& site, std::vector<ExactSum>& sums) {
   std::vector<PairedColumn> columns;
   for (int i = 0; i < site.question.variables_size(); ++i) {
     const auto index = static_cast<int>(site.question.variables(i).column());
-    PairedColumn column = {site.columns[i], site.question.categorical(index)};
+    PairedColumn column = {site.columns[i], site.question.categorical(index),
+                           site.names[index]};
     const bool in_table =
         column.categorical
             ? site.table.Get(Counted::kWithholding, index) == 0
@@ -184,7 +191,11 @@ void SumColumnPairs(const ProductSite& site, std::vector<ExactSum>& sums) {
   ExactSum* pair = sums.data() + 1;
   for (size_t i = 0; i < columns.size(); ++i) {
     for (size_t j = i + 1; j < columns.size(); ++j, pair += kSumsOfPair) {
-      if (SumOnePair(site, columns[i], columns[j], pair)) continue;
+      const Permit permit = SumOnePair(site, columns[i], columns[j], pair);
+      permit.Covers(kDescribedSums, pair - sums.data(), kSumsOfPair);
+      if (permit) continue;
+      site.declarations.Totals().Covers(kDescribedSums,
+                                        pair - sums.data() + kPairWithheld, 1);
       std::fill(pair, pair + kSumsOfPair, ExactSum());
       pair[kPairWithheld].Add(1);
     }

@@ -218,13 +218,14 @@ v1::UpdateReady EncodeDescription(const v1::DescribeQuestion& question,
                                   bool secure) {
   v1::UpdateReady answer;
   Tally tally;
-  if (!counts.sums.empty()) tally.SetReals("sums", counts.sums);
+  if (!counts.sums.empty()) tally.SetReals(kDescribedSums, counts.sums);
   if (secure && AsksForCells(question)) {
     std::vector<int64_t> cells(question.chunks());
     for (int i = 0; i < std::ssize(cells); ++i) cells[i] = counts.Cell(i);
-    tally.SetCounts("cells", cells);
+    tally.SetCounts(kDescribedCells, cells);
   } else if (secure) {
-    tally.SetCounts("sketch", MakeSetSketch(counts.counts, question.chunks()));
+    tally.SetCounts(kDescribedSketch,
+                    MakeSetSketch(counts.counts, question.chunks()));
   } else {
     v1::DescribeAnswer blob;
     for (const auto& [key, count] : counts.counts) {
@@ -243,19 +244,20 @@ absl::StatusOr<DescriptionCounts> DecodeDescription(
     bool secure) {
   PARLEY_ASSIGN_OR_RETURN(const Tally tally, Tally::FromProto(answer.tally()));
   DescriptionCounts decoded;
-  decoded.sums = tally.Reals("sums");
+  decoded.sums = tally.Reals(kDescribedSums);
   if (decoded.sums.size() != NumberOfSums(question)) {
     return MalformedDescription();
   }
   if (secure && AsksForCells(question)) {
-    const std::vector<int64_t> cells = tally.Counts("cells");
+    const std::vector<int64_t> cells = tally.Counts(kDescribedCells);
     if (cells.size() != question.chunks() ||
         absl::c_any_of(cells, [](int64_t count) { return count < 0; })) {
       return MalformedDescription();
     }
     for (int i = 0; i < std::ssize(cells); ++i) decoded.AddCell(i, cells[i]);
   } else if (secure) {
-    auto counts = ReadSetSketch(tally.Counts("sketch"), question.chunks());
+    auto counts =
+        ReadSetSketch(tally.Counts(kDescribedSketch), question.chunks());
     if (!counts) {
       return absl::InvalidArgumentError(
           "the clients' description has too many different categories for "

@@ -26,6 +26,11 @@
 namespace parley {
 
 inline constexpr char kDescriptionBlob[] = "description";
+// The entries of an answer's tally. In a secure sum, the last two replace the
+// blob.
+inline constexpr char kDescribedSums[] = "sums";
+inline constexpr char kDescribedSketch[] = "sketch";
+inline constexpr char kDescribedCells[] = "cells";
 
 inline constexpr int kMaxDescribedColumns = 500;
 inline constexpr int kMaxDescribedClasses = 10;  // Also of survival groups.
@@ -56,9 +61,7 @@ struct DescriptionOptions {
   std::map<std::string, std::vector<std::string>> level_order = {};
   // What the run file says, and the rows that were left out before any site's.
   v1::Provenance provenance = {};
-  bool bin_means = true;  // These three are as in SiteThreshold.
-  std::set<std::string> dominated = {};
-  std::optional<LeverageLimit> leverage = {};
+  bool bin_means = true;  // As in SiteThreshold.
   std::string weights = {};
   bool correlations = false;
 };

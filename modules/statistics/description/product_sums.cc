@@ -36,18 +36,17 @@ double CenteredProduct(const ExactSum& total, const ExactSum& x,
   return result.ToDouble() / total.ToDouble();
 }
 
-LeverageGuard::LeverageGuard(const LeverageLimit& limit,
+LeverageGuard::LeverageGuard(double most, absl::Span<const int64_t> persons,
                              const std::vector<int64_t>& rows, int64_t min_rows)
-    : most_(limit.most) {
+    : most_(most) {
   if (most_ >= 1 || std::ssize(rows) < min_rows) return;
   rows_ = rows;
   absl::flat_hash_map<int64_t, int64_t> numbers;
   for (const int64_t row : rows) {
     const int64_t next = std::ssize(persons_);
-    persons_.push_back(
-        limit.persons.empty()
-            ? next
-            : numbers.emplace(limit.persons[row], next).first->second);
+    persons_.push_back(persons.empty()
+                           ? next
+                           : numbers.emplace(persons[row], next).first->second);
   }
   space_ = ColumnSpace(std::ssize(rows));
   space_.Add(std::vector<double>(rows.size(), 1));

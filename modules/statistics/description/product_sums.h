@@ -9,7 +9,7 @@
 
 #include "modules/statistics/description/description_counts.h"
 #include "modules/statistics/description/site_table.h"
-#include "modules/tables/answers/leverage.h"
+#include "modules/tables/answers/declarations.h"
 
 namespace parley {
 
@@ -31,8 +31,8 @@ class LeverageGuard {
 
   // Starts with the constant column. It admits everything if there are fewer
   // than `min_rows` rows, which the rules on counts cover.
-  LeverageGuard(const LeverageLimit& limit, const std::vector<int64_t>& rows,
-                int64_t min_rows);
+  LeverageGuard(double most, absl::Span<const int64_t> persons,
+                const std::vector<int64_t>& rows, int64_t min_rows);
 
   // Adds the columns and returns true, unless a person's leverage would then
   // exceed the limit. NaN stands for the column's mean.
@@ -47,7 +47,16 @@ class LeverageGuard {
 // What a site answers WEIGHTED and PAIRS from.
 struct ProductSite {
   LeverageGuard Guard(const std::vector<int64_t>& rows) const {
-    return {leverage, rows, std::max(min_rows, options.min_rows)};
+    // The limit of 0.9 is for a site whose gate sets none.
+    const Declarations::Options& site = declarations.options();
+    return {site.complete  ? site.max_leverage
+            : min_rows > 1 ? 0.9
+                           : 1,
+            site.persons, rows, std::max(min_rows, options.min_rows)};
+  }
+  // Declares a cell, which must not be close to another unless it is pooled.
+  Permit Offer(GroupSums& sums, const RowList& rows) const {
+    return min_rows > 1 ? sums.Offer(rows) : declarations.PooledCells();
   }
 
   const DescriptionOptions& options;
@@ -56,7 +65,8 @@ struct ProductSite {
   // One for each of the question's variables, or null if the site lacks it.
   std::vector<const SiteColumn*> columns;
   int64_t min_rows;  // For what leaves the site.
-  LeverageLimit leverage;
+  Declarations& declarations;
+  std::vector<std::string> names;  // Of the question's columns and the target.
 };
 
 }  // namespace parley

@@ -27,8 +27,6 @@ constexpr size_t kMostReleasedLevels = 50;
 // A class with too few values for this many bins says little about its own
 // quartiles, so it shares the bins of the other small classes.
 constexpr int64_t kLeastBinsOfClass = 6;
-// For sums of products at a site whose gate sets no limit.
-constexpr double kUngatedLeverage = 0.9;
 
 using CountTable = std::vector<std::vector<int64_t>>;
 
@@ -184,8 +182,10 @@ absl::Status CheckDescribedColumns(const DescriptionOptions& options,
 class SiteDescriber {
  public:
   SiteDescriber(const DescriptionOptions& options,
-                const v1::DescribeQuestion& question, const SiteTable& table)
-      : options_(options),
+                const v1::DescribeQuestion& question, const SiteTable& table,
+                Declarations& site)
+      : site_(site),
+        options_(options),
         question_(question),
         table_(table),
         target_(question.columns_size()),
@@ -196,31 +196,110 @@ class SiteDescriber {
                            pooled_ ? int64_t{1} : options.min_rows)),
         exact_(pooled_ && min_rows_ == 1) {}
 
-  DescriptionCounts Answer() && {
+  absl::StatusOr<DescriptionCounts> Answer() && {
     const bool table = question_.step() == v1::DescribeQuestion::TABLE;
     out_.sums.resize(NumberOfSums(question_));
     if (table_.rows < min_rows_ && !exact_) {
       out_.Add(Counted::kSmallSites, 0, 0, table);
+      CoverCounts(site_.Totals());
     } else if (table) {
       AddTable();
+      CoverCounts(site_.Totals());
     } else if (question_.step() == v1::DescribeQuestion::KINDS) {
       AddKinds();
+      CoverCounts(site_.Totals());
     } else if (question_.step() == v1::DescribeQuestion::LEVELS) {
       for (int i = 0; i <= target_; ++i) {
         if (question_.categorical(i)) NameLevels(Counted::kHasLevel, i, i);
       }
+      CoverCounts(site_.Totals());
     } else if (question_.step() == v1::DescribeQuestion::CURVES) {
-      int64_t incomplete = 0;
-      CountFollowUp(options_, question_, Groups(incomplete), out_);
+      Curves curves = DeclareCurves();
+      CoverCounts(curves.permit);
+      CountFollowUp(options_, question_, std::move(curves.groups), out_);
     } else if (question_.step() != v1::DescribeQuestion::QUARTILES) {
       AddProducts();
     } else if (exact_) {
       AddHistograms();
+      CoverCounts(site_.PooledCells());
     }
+    PARLEY_RETURN_IF_ERROR(refusal_);
     return std::move(out_);
   }
 
  private:
+  // The rows that have a column's value, by class. The last group also has the
+  // classes that are withheld.
+  struct ColumnGroups {
+    std::vector<RowList> rows;
+    std::vector<Permit> permits;  // For each group's sums.
+    bool is_close =
+        false;  // A class is too close to a group of another answer.
+  };
+
+  struct Curves {
+    // Each group's rows, and then those whose group is withheld.
+    std::vector<std::vector<FollowUp>> groups;
+    int64_t incomplete = 0;
+    Permit permit;
+  };
+
+  static void CoverCounts(const Permit& permit) {
+    for (const char* entry :
+         {kDescriptionBlob, kDescribedSketch, kDescribedCells})
+      permit.Covers(entry);
+  }
+
+  const std::string& NameAt(int index) const {
+    return index < target_ ? question_.columns(index) : table_.target_name;
+  }
+
+  // A site that pools its cells declares them as the coordinator would release
+  // them, and sends them as they are if they pass.
+  ColumnGroups DeclareColumn(int index, absl::Span<const double> values) {
+    const int64_t least =
+        std::max(min_rows_, site_.options().threshold.min_rows);
+    const RowList present = RowsWithValues(values);
+    std::vector<RowList> members(classes_ + 1);
+    for (const int64_t row : present)
+      members[class_of_row_[row]].push_back(row);
+    CountTable sizes;
+    for (const RowList& rows : members) sizes.push_back({std::ssize(rows)});
+    std::vector<bool> released(classes_ + 1, true);
+    released[classes_] = false;
+    released = ReleasedRows(sizes, released, least);
+
+    GroupSums sums(site_, {NameAt(index)}, {least});
+    sums.Require(present);
+    ColumnGroups groups = {members, std::vector<Permit>(classes_ + 1)};
+    for (int i = 0; i < classes_; ++i) {
+      if (released[i] && sums.Offer(members[i])) continue;
+      groups.is_close = groups.is_close || released[i];
+      absl::c_copy(std::exchange(groups.rows[i], {}),
+                   std::back_inserter(groups.rows.back()));
+    }
+    if (groups.rows.back().size() < present.size()
+            ? !sums.Require(groups.rows.back())
+            : !site_.IsLarge(present, least))
+      groups.rows.back().clear();
+    const bool is_weight = NameAt(index) == options_.weights;
+    Permit permit = sums.Moments(values, is_weight || options_.correlations);
+    if (min_rows_ == 1 && !groups.is_close) {
+      groups.rows = std::move(members);
+      const auto is_dominated = [&](const RowList& rows) {
+        return site_.IsDominated(values, rows);
+      };
+      permit = permit && absl::c_none_of(groups.rows, is_dominated)
+                   ? site_.PooledCells()
+                   : Permit();
+    }
+    for (int i = 0; i <= classes_; ++i) {
+      if (!groups.rows[i].empty()) groups.permits[i] = permit;
+    }
+    if (is_weight) weight_permits_ = groups.permits;
+    return groups;
+  }
+
   void AddKinds() {
     const bool revised = question_.revision() > 0;
     for (int i = 0; i <= target_; ++i) {
@@ -273,26 +352,26 @@ class SiteDescriber {
     v1::DescribeQuestion earlier = question_;
     earlier.set_step(v1::DescribeQuestion::TABLE);
     earlier.set_bins(0);
-    SiteDescriber plain(options_, earlier, table_);
+    SiteDescriber plain(options_, earlier, table_, site_);
     plain.out_.sums.resize(NumberOfSums(earlier));
     plain.AddTable();
-    ProductSite site = {options_,
-                        question_,
-                        plain.out_,
-                        {},
-                        min_rows_,
-                        options_.leverage.value_or(LeverageLimit{
-                            min_rows_ > 1 ? kUngatedLeverage : 1})};
+    plain.weight_permits_.resize(classes_ + 1);
+    site_.TakeCoverage();  // That table is not sent.
+    site_.Totals().Covers(kDescribedSums, 0, 1);
+    ProductSite site = {options_,  question_, plain.out_, {},
+                        min_rows_, site_,     {}};
+    for (int i = 0; i <= target_; ++i) site.names.push_back(NameAt(i));
     for (const auto& variable : question_.variables())
       site.columns.push_back(ColumnAt(variable.column()));
     out_.sums[0].Add(static_cast<double>(table_.rows));
     if (question_.step() == v1::DescribeQuestion::PAIRS)
       return SumColumnPairs(site, out_.sums);
     SumWeightedCells(site, table_.columns.at(options_.weights),
-                     plain.class_of_row_, out_.sums);
+                     plain.class_of_row_, plain.weight_permits_, out_.sums);
     if (!options_.curves) return;
-    int64_t incomplete = 0;
-    const auto groups = Groups(incomplete);
+    const auto [groups, incomplete, permit] = DeclareCurves();
+    permit.Covers(kDescribedSums, kPlaceOfWeightTotals,
+                  2 * (groups.size() - 1));
     for (size_t i = 0; i + 1 < groups.size(); ++i) {
       ExactSum* const totals = &out_.sums[kPlaceOfWeightTotals + 2 * i];
       for (const FollowUp& row : groups[i]) {
@@ -375,8 +454,8 @@ class SiteDescriber {
   // Adds one column of a table with a row for each category.
   void AddLevels(int index, int stratum, const std::vector<std::string>& names,
                  const CountTable& rows, int column,
-                 const std::vector<bool>& released) {
-    bool withholds = false;
+                 const std::vector<bool>& released, bool is_close = false) {
+    bool withholds = is_close;
     // With `exact_`, no row of a listed category is withheld.
     for (size_t i = 0; i < names.size() && !exact_; ++i) {
       withholds = withholds || (!released[i] && rows[i][column] > 0);
@@ -397,6 +476,12 @@ class SiteDescriber {
     for (size_t i = 0; i < names.size() && !pooled_; ++i) {
       if (all.released[i]) AddPosition(index, column, names[i]);
     }
+    std::vector<double> codes = column.numbers();
+    for (int64_t row = 0; row < table_.rows; ++row) {
+      if (const std::string* const text = column.text(row))
+        codes[row] = TruthOf(*text).value_or(false);
+    }
+    const bool is_close = DeclareColumn(index, codes).is_close;
     if (classes_ == 0 || index == by_) return;
     CountTable by_class(names.size(), std::vector<int64_t>(classes_ + 1));
     for (int64_t row = 0; row < table_.rows; ++row) {
@@ -404,9 +489,10 @@ class SiteDescriber {
       if (level >= 0) ++by_class[level][class_of_row_[row]];
     }
     const std::vector<bool> released =
-        ReleasedRows(by_class, all.released, min_rows_);
+        is_close ? std::vector<bool>(names.size())
+                 : ReleasedRows(by_class, all.released, min_rows_);
     for (int i = 0; i < classes_; ++i) {
-      AddLevels(index, i + 1, names, by_class, i, released);
+      AddLevels(index, i + 1, names, by_class, i, released, is_close);
     }
   }
 
@@ -415,35 +501,23 @@ class SiteDescriber {
       CountRows(Counted::kNotNumbers, index,
                 [&](int64_t row) { return column.text(row) != nullptr; });
     }
-    std::vector<std::vector<double>> values(classes_ + 1);
-    for (int64_t row = 0; row < table_.rows; ++row) {
-      const double x = column.number(row);
-      if (!std::isnan(x)) values[class_of_row_[row]].push_back(x);
-    }
-    CountTable sizes;
-    for (const auto& some : values) sizes.push_back({std::ssize(some)});
-    std::vector<bool> allowed(classes_ + 1, true);
-    allowed[classes_] = false;
-    const auto released = ReleasedRows(sizes, allowed, min_rows_);
+    const ColumnGroups groups = DeclareColumn(index, column.numbers());
     const int64_t held_out = std::llround(options_.held_out * table_.rows);
-    const bool sums_leak =
-        (held_out > 0 && held_out < min_rows_) ||
-        options_.dominated.contains(index < target_ ? question_.columns(index)
-                                                    : table_.target_name);
     const bool shares = question_.revision() > 0 && classes_ > 0;
     std::vector<double> shared;
     for (int i = 0; i <= classes_; ++i) {
-      const int64_t rows = std::ssize(values[i]);
-      if (i < classes_ && !released[i]) {
-        absl::c_copy(values[i], std::back_inserter(values[classes_]));
-        continue;
-      }
-      if (rows < min_rows_) continue;
-      if (!sums_leak) AddSums(index, i + 1, values[i]);
-      if (shares && (i == classes_ || rows < kLeastBinsOfClass * min_rows_)) {
-        absl::c_copy(values[i], std::back_inserter(shared));
+      std::vector<double> values;
+      for (const int64_t row : groups.rows[i])
+        values.push_back(column.number(row));
+      if (values.empty()) continue;
+      const bool sums =
+          groups.permits[i] && (held_out == 0 || held_out >= min_rows_);
+      if (sums) AddSums(groups.permits[i], index, i + 1, values);
+      if (shares && (i == classes_ ||
+                     std::ssize(values) < kLeastBinsOfClass * min_rows_)) {
+        absl::c_copy(values, std::back_inserter(shared));
       } else {
-        AddBins(index, i + 1, values[i], /*means=*/!sums_leak);
+        AddBins(index, i + 1, values, /*means=*/sums);
       }
     }
     // The mean of a shared bin could be subtracted from that of a class.
@@ -463,7 +537,9 @@ class SiteDescriber {
     }
   }
 
-  void AddSums(int index, int stratum, const std::vector<double>& values) {
+  void AddSums(const Permit& permit, int index, int stratum,
+               const std::vector<double>& values) {
+    permit.Covers(kDescribedSums, PlaceOfSum(question_, index, stratum), 2);
     out_.Add(Counted::kSummed, index, stratum, std::ssize(values));
     ExactSum* const sums = &out_.sums[PlaceOfSum(question_, index, stratum)];
     for (const double x : values) {
@@ -472,8 +548,7 @@ class SiteDescriber {
     }
   }
 
-  // Returns each group's rows, and then those whose group is withheld.
-  std::vector<std::vector<FollowUp>> Groups(int64_t& incomplete) const {
+  Curves DeclareCurves() {
     const SiteColumn& time = table_.columns.at(options_.time);
     const SiteColumn* const by =
         options_.by.empty() ? nullptr : &table_.columns.at(options_.by);
@@ -484,28 +559,42 @@ class SiteDescriber {
         by == nullptr
             ? std::vector<int>(table_.rows, 0)
             : SiteCategories(*by, min_rows_).IndicesIn(question_.groups());
-    std::vector<std::vector<FollowUp>> groups(question_.groups_size() + 1);
+    Curves curves;
+    std::vector<RowList> members(question_.groups_size() + 1);
     for (int64_t row = 0; row < table_.rows; ++row) {
       if (time.missing(row) || table_.target.missing(row) ||
           (by != nullptr && by->missing(row))) {
-        ++incomplete;
+        ++curves.incomplete;
       } else {
-        groups[group_of_row[row]].push_back(
-            {time.number(row), EventIn(table_.target, row) == 1,
-             weights == nullptr ? 1 : weights->number(row)});
+        members[group_of_row[row]].push_back(row);
       }
     }
+    GroupSums times(site_, {options_.time}, {min_rows_});
     for (int i = 0; i < question_.groups_size(); ++i) {
-      if (std::ssize(groups[i]) >= min_rows_) continue;
-      absl::c_copy(std::exchange(groups[i], {}),
-                   std::back_inserter(groups.back()));
+      if (times.Require(members[i])) continue;
+      absl::c_copy(std::exchange(members[i], {}),
+                   std::back_inserter(members.back()));
     }
-    return groups;
+    curves.permit = times.Moments({});
+    for (const RowList& rows : members) {
+      std::vector<FollowUp>& group = curves.groups.emplace_back();
+      for (const int64_t row : rows) {
+        group.push_back({time.number(row), EventIn(table_.target, row) == 1,
+                         weights == nullptr ? 1 : weights->number(row)});
+      }
+      if (weights != nullptr && site_.IsDominated(weights->numbers(), rows))
+        refusal_ =
+            site_.RevealsPerson("the weighted curves", "truncate the weights");
+    }
+    // The coordinator merges the steps of weighted curves.
+    if (weights != nullptr) curves.permit = site_.PooledCells();
+    return curves;
   }
 
   void AddSurvival() {
-    int64_t incomplete = 0;
-    std::vector<std::vector<FollowUp>> groups = Groups(incomplete);
+    auto [groups, incomplete, permit] = DeclareCurves();
+    permit.Covers(kDescribedSums, PlaceOfLogRank(question_),
+                  out_.sums.size() - PlaceOfLogRank(question_));
     const int64_t ungrouped = std::ssize(groups.back());
     groups.pop_back();
     out_.Add(Counted::kIncomplete, 0, 0, incomplete);
@@ -526,6 +615,7 @@ class SiteDescriber {
     }
   }
 
+  Declarations& site_;
   const DescriptionOptions& options_;
   const v1::DescribeQuestion& question_;
   const SiteTable& table_;
@@ -535,7 +625,9 @@ class SiteDescriber {
   const bool pooled_;
   const int64_t min_rows_;  // The threshold for what leaves this site.
   const bool exact_;        // It leaves all suppression to the coordinator.
-  std::vector<int> class_of_row_;  // `classes_` for a row in none of them.
+  std::vector<int> class_of_row_;       // `classes_` for a row in none of them.
+  std::vector<Permit> weight_permits_;  // For each class.
+  absl::Status refusal_;
   DescriptionCounts out_;
 };
 
@@ -612,7 +704,7 @@ absl::StatusOr<v1::DescribeAnswer> NameSiteColumns(
 
 absl::StatusOr<DescriptionCounts> DescribeSite(
     const DescriptionOptions& options, const v1::DescribeQuestion& question,
-    const SiteTable& table) {
+    const SiteTable& table, Declarations* site) {
   PARLEY_RETURN_IF_ERROR(CheckDescribedColumns(options, table));
   if (!IsWellFormed(options, question)) {
     return absl::InvalidArgumentError(
@@ -622,7 +714,11 @@ absl::StatusOr<DescriptionCounts> DescribeSite(
   const bool size = question.step() == v1::DescribeQuestion::SIZE;
   v1::DescribeQuestion asked = question;
   if (size) asked.set_step(v1::DescribeQuestion::TABLE);
-  DescriptionCounts counts = SiteDescriber(options, asked, table).Answer();
+  Declarations ungated;
+  PARLEY_ASSIGN_OR_RETURN(
+      DescriptionCounts counts,
+      SiteDescriber(options, asked, table, site != nullptr ? *site : ungated)
+          .Answer());
   if (!size) return counts;
   DescriptionCounts chunks;
   for (const auto& [key, count] : counts.counts) {

@@ -8,6 +8,8 @@
 
 namespace parley {
 
+class Declarations;
+
 // Answers NAMES. Returns InvalidArgument if the table has too many columns, or
 // does not suit the groups or the survival curves.
 absl::StatusOr<v1::DescribeAnswer> NameSiteColumns(
@@ -17,10 +19,11 @@ absl::StatusOr<v1::DescribeAnswer> NameSiteColumns(
 // by the site's own min_rows or, unless IsPooled, by the run's. Numeric columns
 // are summed only for strata that do not overlap, so there is no difference
 // to take. Counts of missing values are not withheld. Fails like
-// NameSiteColumns, or with InvalidArgument if the question is malformed.
+// NameSiteColumns, or with InvalidArgument if the question is malformed. If
+// `site` is null, the site has no gate.
 absl::StatusOr<DescriptionCounts> DescribeSite(
     const DescriptionOptions& options, const v1::DescribeQuestion& question,
-    const SiteTable& table);
+    const SiteTable& table, Declarations* site = nullptr);
 
 }  // namespace parley
 

@@ -28,6 +28,7 @@ class SiteColumn {
 
   // Returns NaN for a missing value or a text. A date is its days since 1970.
   double number(int64_t row) const { return numbers_[row]; }
+  const std::vector<double>& numbers() const { return numbers_; }
   // Returns null for a missing value or a number. Yes and no are texts.
   const std::string* text(int64_t row) const {
     return text_of_row_[row] < 0 || !std::isnan(numbers_[row])

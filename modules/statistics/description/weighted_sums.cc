@@ -20,17 +20,20 @@ class WeightedClassSummer {
   using Rows = std::vector<int64_t>;
 
   WeightedClassSummer(const ProductSite& site, const SiteColumn& weights,
-                      int stratum, Rows rows)
+                      int stratum, Rows rows, const ExactSum* first)
       : site_(site),
+        first_(first),
         weight_([&weights](int64_t row) { return weights.number(row); }),
         stratum_(stratum),
         rows_(std::move(rows)),
-        joint_(site.Guard(
-            site.options.leverage && site.min_rows > 1 ? rows_ : Rows())) {}
+        joint_(
+            site.Guard(site.declarations.options().complete && site.min_rows > 1
+                           ? rows_
+                           : Rows())) {}
 
-  void Sum(ExactSum* cell) {
-    if (!Hides(rows_)) return;
-    Add(rows_, nullptr, cell);
+  void Sum(const Permit& permit, ExactSum* cell) {
+    if (!permit || !Hides(rows_)) return;
+    Add(permit, rows_, nullptr, cell);
     cell += kSumsOfCell;
     for (int i = 0; i < site_.question.variables_size(); ++i) {
       const auto& variable = site_.question.variables(i);
@@ -62,7 +65,10 @@ class WeightedClassSummer {
            site_.Guard(rows).Admit({weight_});
   }
 
-  void Add(const Rows& rows, const SiteColumn* numbers, ExactSum* cell) const {
+  void Add(const Permit& permit, const Rows& rows, const SiteColumn* numbers,
+           ExactSum* cell) const {
+    if (!permit) return;
+    permit.Covers(kDescribedSums, cell - first_, kSumsOfCell);
     cell[kSumOfRows].Add(static_cast<double>(rows.size()));
     for (const int64_t row : rows) {
       const double w = weight_(row);
@@ -88,19 +94,27 @@ class WeightedClassSummer {
     const Rows present = Where(std::not_fn(lacks));
     if (!Hides(present) || !Hides(Where(lacks)) || !joint_.Admit({lacks}))
       return;
+    GroupSums sums(site_.declarations, {site_.options.weights},
+                   {.least = site_.min_rows,
+                    .scope = stratum_ == 0 ? ""
+                                           : " in " + site_.question.classes(
+                                                          stratum_ - 1)});
+    const Permit permit = site_.Offer(sums, present);
+    if (!permit) return;
     if (categorical) {
-      Add(present, nullptr, cell);
-      AddLevels(variable, column.ToLevels(), cell + kSumsOfCell);
+      Add(permit, present, nullptr, cell);
+      AddLevels(variable, column.ToLevels(), sums, cell + kSumsOfCell);
     } else if (MomentsOf(site_.question, site_.table, index, stratum_).rows ==
                    std::ssize(present) &&
                site_.Guard(present).Admit({weight_, x, wx}) &&
                joint_.Admit({x})) {
-      Add(present, &column, cell);
+      Add(permit, present, &column, cell);
     }
   }
 
   void AddLevels(const v1::DescribeQuestion::Variable& variable,
-                 const SiteColumn::Levels& own, ExactSum* cells) {
+                 const SiteColumn::Levels& own, GroupSums& sums,
+                 ExactSum* cells) {
     const auto column = static_cast<int>(variable.column());
     std::vector<int> listed(own.names.size(), -1);
     std::vector<Rows> members;
@@ -125,11 +139,14 @@ class WeightedClassSummer {
       }));
     });
     for (size_t i = 0; i < members.size(); ++i) {
-      if (released[i]) Add(members[i], nullptr, cells + i * kSumsOfCell);
+      if (released[i])
+        Add(site_.Offer(sums, members[i]), members[i], nullptr,
+            cells + i * kSumsOfCell);
     }
   }
 
   const ProductSite& site_;
+  const ExactSum* const first_;  // Of the answer.
   const LeverageGuard::Column weight_;
   const int stratum_;
   const Rows rows_;
@@ -232,6 +249,7 @@ void WithholdComplement(const std::vector<CellWeights>& levels,
 
 void SumWeightedCells(const ProductSite& site, const SiteColumn& weights,
                       const std::vector<int>& class_of_row,
+                      const std::vector<Permit>& permits,
                       std::vector<ExactSum>& sums) {
   const int classes = site.question.classes_size();
   std::vector<std::vector<int64_t>> rows(classes + 1);
@@ -239,11 +257,17 @@ void SumWeightedCells(const ProductSite& site, const SiteColumn& weights,
     rows[class_of_row[row]].push_back(row);
     sums[kPlaceOfZeroWeights].Add(weights.number(row) == 0);
   }
-  if (site.options.dominated.contains(site.options.weights)) return;
+  site.declarations.Totals().Covers(kDescribedSums, kPlaceOfZeroWeights, 1);
   for (int i = 0; i < std::max(classes, 1); ++i) {
     WeightedClassSummer(site, weights, classes == 0 ? 0 : i + 1,
-                        std::move(rows[i]))
-        .Sum(&sums[PlaceOfWeightedClass(site.question, i)]);
+                        std::move(rows[i]), sums.data())
+        .Sum(permits[i], &sums[PlaceOfWeightedClass(site.question, i)]);
+    const auto contrasts = [&](int group) {
+      return PlaceOfContrast(site.question,
+                             PlaceOfWeightedClass(site.question, group));
+    };
+    permits[i].Covers(kDescribedSums, contrasts(i),
+                      contrasts(i + 1) - contrasts(i));
   }
   if (site.question.contrasts()) AddContrasts(site.question, sums);
 }

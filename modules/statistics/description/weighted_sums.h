@@ -52,9 +52,11 @@ void WithholdComplement(const std::vector<CellWeights>& levels,
                         std::vector<bool>& released,
                         absl::FunctionRef<bool()> hides_rest);
 
-// Adds a site's cells to its answer to WEIGHTED.
+// Adds a site's cells to its answer to WEIGHTED. `permits` are for the sums of
+// the weights in each class.
 void SumWeightedCells(const ProductSite& site, const SiteColumn& weights,
                       const std::vector<int>& class_of_row,
+                      const std::vector<Permit>& permits,
                       std::vector<ExactSum>& sums);
 
 }  // namespace parley

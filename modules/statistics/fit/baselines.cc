@@ -177,6 +177,14 @@ absl::Status SetBaselines(const FitDesign& design,
     if (!std::isfinite(baseline->log_hazard())) return too_large();
     *fit.add_baselines() = *baseline;
   }
+  if (at.uniform_sites > 0) {
+    fit.mutable_baselines(0)->add_cautions(absl::StrCat(
+        "the baseline hazards are approximate at ", at.uniform_sites,
+        " of the sites, where fewer than min_rows rows are at risk at a "
+        "horizon, or have their event between it and another one. Those sites "
+        "average the scores of neighbouring rows, and report so few at risk as "
+        "0"));
+  }
   return absl::OkStatus();
 }
 

@@ -73,7 +73,7 @@ struct Derivatives {
   // With an intercept per site: the sites whose intercept is infinite, because
   // all their targets are alike; the other sites' rows; and the sum of those
   // rows' intercepts.
-  int64_t uniform_sites = 0;
+  int64_t uniform_sites = 0;  // For baselines: the sites that have merged rows.
   int64_t intercept_rows = 0;
   double intercept_sum = 0;
 

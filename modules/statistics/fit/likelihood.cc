@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
@@ -438,18 +437,79 @@ double Likelihood::OwnIntercept(absl::Span<const double> coefficients) {
                                   coefficients.data());
 }
 
+std::vector<double> Likelihood::InitialWeights() {
+  std::vector<double> scores = offsets_;
+  scores.resize(rows_.rows);
+  if (shape_.family != Family::kLogistic) {
+    const double largest = std::ranges::max(scores);
+    for (double& score : scores) score -= largest;
+  }
+  if (!risk_sets_) {
+    OfOutcomes(scores, 0);
+    return weights_;
+  }
+  // A row counts if it is ever at risk, and is not alone in its stratum.
+  OfSurvival(std::vector<double>(rows_.rows));
+  for (int64_t i = 0; i < rows_.rows; ++i)
+    scores[i] =
+        weights_[i] > 1e-12 * Weight(i) ? Weight(i) * std::exp(scores[i]) : 0;
+  for (const std::vector<int64_t>& rows : RowsByValue(strata_)) {
+    if (rows.size() == 1) scores[rows[0]] = 0;
+  }
+  return scores;
+}
+
+std::vector<BaselineStratum> Likelihood::Strata(int64_t min_rows) const {
+  const std::vector<double> keys =
+      shape_.stratum ? strata_ : std::vector<double>(rows_.rows);
+  std::vector<BaselineStratum> strata;
+  for (std::vector<int64_t>& rows : RowsByValue(keys)) {
+    double weight = 0, squares = 0;
+    for (const int64_t i : rows) {
+      weight += Weight(i);
+      squares += Weight(i) * Weight(i);
+    }
+    if (std::ssize(rows) == rows_.rows ||
+        weight * weight >= static_cast<double>(min_rows) * squares)
+      strata.push_back({keys[rows[0]], std::move(rows)});
+  }
+  return strata;
+}
+
 // The cumulative hazard is that of R's survfit.coxph for Efron's ties.
 std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
-    absl::Span<const double> coefficients, int64_t min_rows,
-    int64_t min_risk_set) {
+    absl::Span<const double> coefficients,
+    const std::vector<BaselineStratum>& strata) {
   using enum BaselineSums::Sum;
   const std::vector<double> scores = Scores(coefficients);
   risk_sets_->SetScores(scores);
   const double at_origin = std::exp(KernelsFor<double>().dot(
       shape_.terms(), origin_.data(), coefficients.data()));
-  std::vector<double> steps = risk_sets_->HazardSteps();
-  const auto sums_of = [&](const std::vector<int64_t>& stratum,
-                           double horizon) {
+  const std::vector<double> exact_steps = risk_sets_->HazardSteps();
+  // These steps depend on the rows' scores and weights only through the sums of
+  // the blocks.
+  std::vector<double> alike_scores = scores, alike_weights = row_weights_;
+  for (const BaselineStratum& stratum : strata) {
+    for (const std::vector<int64_t>& block : stratum.blocks) {
+      double weight = 0, risk = 0;
+      for (const int64_t i : block) {
+        weight += Weight(i);
+        risk += Weight(i) * std::exp(scores[i]);
+      }
+      for (const int64_t i : block) {
+        alike_scores[i] = std::log(risk / weight);
+        if (shape_.weights)
+          alike_weights[i] = weight / static_cast<double>(block.size());
+      }
+    }
+  }
+  RiskSets alike(times_,
+                 std::vector<bool>(rows_.target, rows_.target + rows_.rows),
+                 {alike_weights, entries_, strata_});
+  alike.SetScores(alike_scores);
+  const std::vector<double> merged_steps = alike.HazardSteps();
+  const auto sums_of = [&](const std::vector<int64_t>& stratum, double horizon,
+                           const std::vector<double>& steps) {
     BaselineSums sums;
     double hazard = 0, variance = 0, events = 0, last_event = 0,
            last_censoring = 0;
@@ -485,33 +545,14 @@ std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
       sums[kRowsWithFewAtRisk] = sums[kRows];
     return sums;
   };
-  const std::vector<double> keys =
-      shape_.stratum ? strata_ : std::vector<double>(rows_.rows);
   std::map<double, std::vector<BaselineSums>> baselines;
-  for (std::vector<int64_t>& stratum : RowsByValue(keys)) {
-    // The step at the last row's event would reveal that row's score.
-    if (const int64_t last = std::min(min_risk_set, std::ssize(stratum));
-        last > 1) {
-      std::ranges::sort(stratum, {}, [&](int64_t i) {
-        return std::tuple(-times_[i], rows_.target[i], scores[i]);
-      });
-      double mean = 0;
-      for (int64_t k = 0; k < last; ++k)
-        mean += std::exp(scores[stratum[k]]) / static_cast<double>(last);
-      for (int64_t k = 1; k < last; ++k)
-        steps[stratum[k - 1]] =
-            rows_.target[stratum[k - 1]] / (static_cast<double>(k) * mean);
+  for (const BaselineStratum& stratum : strata) {
+    for (size_t k = 0; k < shape_.horizons.size(); ++k) {
+      const bool merged = k < stratum.merged.size() && stratum.merged[k];
+      baselines[stratum.key].push_back(
+          sums_of(stratum.rows, shape_.horizons[k],
+                  merged ? merged_steps : exact_steps));
     }
-    double weight = 0, squares = 0;
-    for (const int64_t i : stratum) {
-      weight += Weight(i);
-      squares += Weight(i) * Weight(i);
-    }
-    if (std::ssize(stratum) < rows_.rows &&
-        weight * weight < static_cast<double>(min_rows) * squares)
-      continue;
-    for (const double horizon : shape_.horizons)
-      baselines[keys[stratum[0]]].push_back(sums_of(stratum, horizon));
   }
   return baselines;
 }

@@ -16,6 +16,15 @@
 
 namespace parley {
 
+// The rows of a Cox model's stratum, and how exactly its baseline is reported.
+struct BaselineStratum {
+  double key = 0;  // The value of the stratum's column, or else 0.
+  std::vector<int64_t> rows = {};
+  // At the horizons that are `merged`, the rows of each block count as alike.
+  std::vector<bool> merged = {};
+  std::vector<std::vector<int64_t>> blocks = {};
+};
+
 // An intercept per site is profiled out: the derivatives are those of the
 // log-likelihood at the site's best intercept for the given coefficients.
 // Thread-compatible.
@@ -37,13 +46,21 @@ class Likelihood {
   // With an intercept per site, returns this site's. If all its outcomes are
   // alike, the intercept is finite, but predicts them almost with certainty.
   double OwnIntercept(absl::Span<const double> coefficients);
-  // Returns a Cox model's sums for each horizon, by the value of the stratum's
-  // column or else by 0. Of several strata, it omits those of fewer than
-  // `min_rows` effective rows. A stratum's last `min_risk_set` rows count as
-  // alike.
+  // Returns the strata, without `merged` and `blocks`. Of several, it omits
+  // those of fewer than `min_rows` effective rows.
+  std::vector<BaselineStratum> Strata(int64_t min_rows) const;
+  // Returns the sums for each horizon, by the stratum's key.
   std::map<double, std::vector<BaselineSums>> Baselines(
-      absl::Span<const double> coefficients, int64_t min_rows,
-      int64_t min_risk_set);
+      absl::Span<const double> coefficients,
+      const std::vector<BaselineStratum>& strata);
+
+  // Returns the rough size of each row's term in the Hessian at coefficients of
+  // 0.
+  std::vector<double> InitialWeights();
+  // These have a number for each row, or are empty if the model has none.
+  const std::vector<double>& row_weights() const { return row_weights_; }
+  const std::vector<double>& offsets() const { return offsets_; }
+  const std::vector<double>& times() const { return times_; }
 
   // Of a Poisson model that fits each row exactly.
   double saturated_log_likelihood() const {

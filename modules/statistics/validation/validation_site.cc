@@ -71,10 +71,11 @@ absl::StatusOr<ValidationSite> ValidationSite::Create(
   ValidationSite site;
   site.settings_ = settings;
   site.rows_ = std::move(rows);
+  for (int64_t index = 0; PredictedRow & row : site.rows_) row.index = index++;
   if (!settings.time().empty()) {
     for (PredictedRow& row : site.rows_) {
       if (settings.has_horizon() && row.time > settings.horizon())
-        row = {row.prediction, 0, settings.horizon()};
+        row = {row.prediction, 0, settings.horizon(), 1, row.index};
     }
     std::ranges::sort(site.rows_, {}, FollowUpOrder);
     site.CountPairs();
@@ -167,7 +168,7 @@ void ValidationSite::CountPairs() {
 void ValidationSite::SumRows() {
   using enum ValidationSums::Total;
   auto& totals = sums_.totals;
-  for (const auto& [p, y, time, w] : rows_) {
+  for (const auto& [p, y, time, w, index] : rows_) {
     const double score = ScoreOfPrediction(settings_, p);
     const double error = w * (y - p) * (y - p);
     totals[kRows] += 1;
@@ -187,9 +188,9 @@ void ValidationSite::SumRows() {
 }
 
 // The groups depend on no question, so that two answers cannot be subtracted.
-// They end at the run's thresholds if they can.
+// They end at the thresholds if they can.
 std::vector<ValidationSite::Point> ValidationSite::Points(
-    int64_t min_rows) const {
+    int64_t min_rows, absl::Span<const double> thresholds) const {
   const int64_t size = std::ssize(rows_);
   std::set<int64_t> cuts = {0, size};
   const auto try_cut = [&](int64_t at) {
@@ -197,7 +198,7 @@ std::vector<ValidationSite::Point> ValidationSite::Points(
     if (*next - at >= min_rows && at - *std::prev(next) >= min_rows)
       cuts.insert(next, at);
   };
-  for (const double threshold : settings_.thresholds()) {
+  for (const double threshold : thresholds) {
     try_cut(std::ranges::lower_bound(rows_, threshold, {},
                                      &PredictedRow::prediction) -
             rows_.begin());
@@ -210,7 +211,7 @@ std::vector<ValidationSite::Point> ValidationSite::Points(
     const auto group =
         absl::MakeConstSpan(rows_).subspan(*cut, *std::next(cut) - *cut);
     PredictionBin sums;
-    for (const auto& [p, y, time, w] : group) {
+    for (const auto& [p, y, time, w, index] : group) {
       sums.Add({1, w * y, w * (1 - y), std::pow(w * y, 2),
                 std::pow(w * (1 - y), 2), p});
     }
@@ -220,6 +221,83 @@ std::vector<ValidationSite::Point> ValidationSite::Points(
          sums});
   }
   return points;
+}
+
+RowList ValidationSite::Indices(int64_t first, double count) const {
+  RowList rows(std::llround(count));
+  for (int64_t& row : rows) row = rows_[first++].index;
+  return rows;
+}
+
+absl::StatusOr<ValidationSite::Permits> ValidationSite::Declare(
+    const std::string& outcome, bool from_model, int64_t min_rows,
+    Declarations& site) const {
+  const size_t size = rows_.size();
+  std::vector<double> predictions(size), scores(size), outcomes(size);
+  RowList without_event, at_risk;
+  for (const auto& [p, y, time, w, index] : rows_) {
+    predictions[index] = p;
+    scores[index] = ScoreOfPrediction(settings_, p);
+    outcomes[index] = y;
+    if (y == 0) without_event.push_back(index);
+    if (time == settings_.horizon()) at_risk.push_back(index);
+  }
+  const RowList all = FirstRows(std::ssize(rows_));
+  const std::vector<std::string> both = {settings_.prediction(), outcome};
+  Permits permits;
+  for (const std::vector<double>* const x : {&predictions, &scores}) {
+    ProductSums products(site, all, {}, 3);
+    products.Add(std::vector<double>(size, 1));
+    products.Add(outcomes);
+    // The predictions of similar models differ most in unusual persons. That is
+    // the risk of any evaluation, and no reason to hold one.
+    if (from_model) products.Finish(both);
+    products.Add(*x);
+    permits.totals =
+        products.Finish(from_model ? std::vector<std::string>() : both);
+    if (!permits.totals) {
+      return site.RevealsPerson(
+          "the sums of the predictions and outcomes",
+          "validate on more rows and events, truncate extreme predictions");
+    }
+  }
+  GroupSums(site, both, {min_rows}).Require(all);
+  // The errors at two horizons differ by those of the rows that leave in
+  // between.
+  if (settings_.has_horizon()) {
+    GroupSums(site, {both[0]}, {min_rows, " without an event"})
+        .Require(without_event);
+    GroupSums(site, {both[0]}, {min_rows, " at risk"}).Require(at_risk);
+  }
+  std::vector<RowList> points;
+  if (int64_t first = 0; min_rows > 1) {
+    for (const Point& point : Points(min_rows, settings_.thresholds()))
+      first += std::ssize(points.emplace_back(Indices(first, point.sums.rows)));
+  }
+  permits.bins = site.FixedGroups(points, min_rows);
+  return permits;
+}
+
+bool ValidationSite::MergeGroups(absl::Span<const double> edges,
+                                 GroupSums& declared,
+                                 std::vector<PredictionBin>& groups) const {
+  bool merges = false;
+  PredictionBin waiting;
+  int64_t first = 0;
+  for (size_t i = 0, from = 0; i < groups.size(); ++i) {
+    if (groups[i].rows == 0) continue;
+    if (waiting.rows == 0) from = i;
+    waiting.Add(std::exchange(groups[i], {}));
+    const RowList rows = Indices(first, waiting.rows);
+    // The last group follows from the totals.
+    if (first + rows.size() < rows_.size() && !declared.Offer(rows)) continue;
+    merges = merges || from < i;
+    while (from < i && edges[from + 1] <= waiting.predictions / waiting.rows)
+      ++from;
+    groups[from] = std::exchange(waiting, {});
+    first += std::ssize(rows);
+  }
+  return merges;
 }
 
 Derivatives ValidationSite::Differentiate(
@@ -242,7 +320,8 @@ Derivatives ValidationSite::Differentiate(
 }
 
 absl::StatusOr<ValidationSums> ValidationSite::Answer(
-    const v1::ValidationQuestion& question, int64_t min_rows) const {
+    const v1::ValidationQuestion& question, int64_t min_rows,
+    GroupSums* declared) const {
   const auto fits = [this](absl::Span<const double> model, bool slope) {
     return model.empty() ||
            (std::ssize(model) == CalibrationShape(settings_, slope).terms() &&
@@ -257,10 +336,11 @@ absl::StatusOr<ValidationSums> ValidationSite::Answer(
         "protocol error (a bug or a Parley version mismatch): the question of "
         "the validation is invalid");
   }
-  const auto binned = [&](absl::Span<const double> edges) {
+  const auto binned = [&](absl::Span<const double> edges,
+                          absl::Span<const double> thresholds) {
     if (edges.empty()) return std::vector<PredictionBin>();
     std::vector<PredictionBin> bins(edges.size() - 1);
-    for (const Point& point : Points(min_rows)) {
+    for (const Point& point : Points(min_rows, thresholds)) {
       bins[std::ranges::upper_bound(edges, point.prediction) - edges.begin() -
            1]
           .Add(point.sums);
@@ -268,11 +348,15 @@ absl::StatusOr<ValidationSums> ValidationSite::Answer(
     return bins;
   };
   ValidationSums sums = sums_;
-  sums.totals[ValidationSums::kMergingSites] = min_rows > 1 ? 1 : 0;
-  sums.groups = binned(question.group_edges());
+  // These have exact sums of predictions, so no threshold may move their ends.
+  sums.groups = binned(question.group_edges(), {});
+  const bool merges =
+      declared != nullptr &&
+      MergeGroups(question.group_edges(), *declared, sums.groups);
+  sums.totals[ValidationSums::kMergingSites] = min_rows > 1 || merges ? 1 : 0;
   if (settings_.has_horizon()) EstimateWithinGroups(sums);
   sums.follow_up.resize(question.follow_up() ? 1 + sums.groups.size() : 0);
-  sums.bins = binned(question.bin_edges());
+  sums.bins = binned(question.bin_edges(), settings_.thresholds());
   if (!PredictsRisks(settings_)) {
     for (PredictionBin& bin : sums.bins) bin = {bin.rows};
   } else if (!sums.bins.empty()) {

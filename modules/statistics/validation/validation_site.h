@@ -3,12 +3,14 @@
 #define PARLEY_MODULES_STATISTICS_VALIDATION_VALIDATION_SITE_H_
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "modules/statistics/validation/validation_sums.h"
+#include "modules/tables/answers/declarations.h"
 
 namespace parley {
 
@@ -17,6 +19,7 @@ struct PredictedRow {
   double outcome = 0;  // 0 or 1, unless it is a quantity.
   double time = 0;
   double weight = 1;
+  int64_t index = 0;  // Create numbers the rows.
 };
 
 // Immutable and thread-safe.
@@ -28,9 +31,19 @@ class ValidationSite {
                                                std::vector<PredictedRow> rows);
 
   // Rows are merged into groups of at least `min_rows` before they are binned.
-  // Returns InvalidArgument if the question is malformed.
+  // Returns InvalidArgument if the question is malformed. If `declared` is not
+  // null, the calibration groups are offered to it, and merged until they pass.
   absl::StatusOr<ValidationSums> Answer(const v1::ValidationQuestion& question,
-                                        int64_t min_rows) const;
+                                        int64_t min_rows,
+                                        GroupSums* declared = nullptr) const;
+
+  struct Permits {
+    Permit totals, bins;
+  };
+  // Declares the sums that depend on no question. `from_model` says that the
+  // predictions are those of a saved model.
+  absl::StatusOr<Permits> Declare(const std::string& outcome, bool from_model,
+                                  int64_t min_rows, Declarations& site) const;
 
  private:
   // Rows that count as if they had the same prediction.
@@ -44,7 +57,13 @@ class ValidationSite {
   // Requires the rows in the order of their times, with events first.
   void CountPairs();
   void SumRows();
-  std::vector<Point> Points(int64_t min_rows) const;
+  std::vector<Point> Points(int64_t min_rows,
+                            absl::Span<const double> thresholds = {}) const;
+  // Returns the indices of the `count` rows from rows_[first] on.
+  RowList Indices(int64_t first, double count) const;
+  // Returns whether it had to merge any of the groups.
+  bool MergeGroups(absl::Span<const double> edges, GroupSums& declared,
+                   std::vector<PredictionBin>& groups) const;
   // Gives each of sums.groups its own Kaplan-Meier estimate and follow-up.
   void EstimateWithinGroups(ValidationSums& sums) const;
   Derivatives Differentiate(bool slope,

@@ -13,8 +13,6 @@
 namespace parley {
 namespace {
 
-constexpr char kValidationReals[] = "validation:reals";
-constexpr char kValidationBins[] = "validation:bins";
 constexpr double kBinUnit = 0x1p-20;
 
 // A bin has all but the last.

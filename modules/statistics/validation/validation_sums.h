@@ -18,6 +18,8 @@ namespace parley {
 
 inline constexpr char kValidationBlob[] = "validation";
 inline constexpr char kFollowUpBlob[] = "validation.follow_up";
+inline constexpr char kValidationReals[] = "validation:reals";
+inline constexpr char kValidationBins[] = "validation:bins";
 inline constexpr int kMaxValidationBins = 2500;
 inline constexpr int kCalibrationGroups = 10;
 

@@ -2,6 +2,7 @@
 
 #include <Eigen/Cholesky>
 #include <Eigen/Core>
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <map>
@@ -41,12 +42,14 @@ bool ColumnSpace::Isolates(absl::Span<const int64_t> persons,
                            double limit) const {
   limit += 1e-9;  // A leverage that equals the limit must pass.
   const int64_t rows = std::ssize(leverages_);
+  if (std::ranges::any_of(leverages_, [&](double x) { return x > limit; }))
+    return true;
+  if (persons.empty()) return false;
   // The trace of a person's block bounds its eigenvalues.
-  std::vector<double> traces(rows);
+  std::vector<double> traces(std::ranges::max(persons) + 1);
   for (int64_t i = 0; i < rows; ++i) traces[persons[i]] += leverages_[i];
   std::map<int64_t, std::vector<int64_t>> candidates;
   for (int64_t i = 0; i < rows; ++i) {
-    if (leverages_[i] > limit) return true;
     if (traces[persons[i]] > limit) candidates[persons[i]].push_back(i);
   }
   const Eigen::Map<const Eigen::MatrixXd> basis(basis_.data(), rows, rank_);

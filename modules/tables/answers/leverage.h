@@ -23,8 +23,10 @@ class ColumnSpace {
   void Add(absl::Span<const double> column);
 
   // Returns whether a person's leverage exceeds `limit`. `persons` has each
-  // row's person, as a number below that of the rows.
+  // row's person as a small number, or is empty if each row is one.
   bool Isolates(absl::Span<const int64_t> persons, double limit) const;
+
+  void Reserve(int64_t columns) { basis_.reserve(columns * leverages_.size()); }
 
   const std::vector<double>& leverages() const { return leverages_; }
   // The vectors, one after the other.

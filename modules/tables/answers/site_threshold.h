@@ -4,22 +4,12 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
-#include <set>
-#include <string>
-#include <vector>
 
 namespace parley {
 
 // A column with more categories at a site may hold identifiers or free text, so
 // RowsToName does not apply to it.
 inline constexpr size_t kMostHarmlessLevels = 20;
-
-// The gate's limit for weighted sums and those of pairs of columns.
-struct LeverageLimit {
-  double most = 1;
-  std::vector<int64_t> persons = {};  // Of each row.
-};
 
 // What a site withholds, whatever the run says.
 struct SiteThreshold {
@@ -28,8 +18,6 @@ struct SiteThreshold {
   bool pools = false;
   // It sends the means of its outer bins, which two descriptions can subtract.
   bool bin_means = true;
-  std::set<std::string> dominated = {};  // Columns whose sums reveal a person.
-  std::optional<LeverageLimit> leverage = {};
   // As `pools`, for a survey that PoolsCategories.
   bool pools_categories = false;
 };

@@ -309,7 +309,10 @@ void TablesModule::AddTo(SessionHooks& hooks) {
   hooks.datasets.select = SelectData;
   hooks.tables.answer_surveys_from = AnswerSurveysFrom;
   hooks.tables.count_units = CountOnlyUnits;
-  hooks.tables.summarize = SummarizeOwn;
+  hooks.tables.summarize = [](const std::string& spec,
+                              const v1::RunConfig& config) {
+    return SummarizeOwn(spec, config);
+  };
   hooks.tables.warnings = [](const std::string& spec,
                              const v1::RunConfig& config) {
     // Only a warning: a run that Parley 0.2 began must continue in this order.

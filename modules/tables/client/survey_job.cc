@@ -1,8 +1,6 @@
 #include "modules/tables/client/survey_job.h"
 
 #include <algorithm>
-#include <array>
-#include <filesystem>
 #include <memory>
 #include <utility>
 
@@ -11,15 +9,12 @@
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
-#include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
 #include "common/features/client_features.h"
-#include "common/setup/own_data_form.h"
 #include "common/wire/failure.h"
-#include "modules/tables/sources/table_file.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/rare_categories.h"
 #include "modules/tables/survey/secure_survey.h"
@@ -28,45 +23,40 @@
 namespace parley {
 namespace {
 
-// Answers the questions of a secure survey from one reading of the table, as
-// long as its file does not change. Thread-safe.
-class SummaryCache {
- public:
-  absl::StatusOr<v1::DataSummary> Get(const std::string& spec,
-                                      const v1::RunConfig& config) {
-    const auto form = ReadOwnDataForm(spec);
-    const auto* const csv =
-        form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-    std::error_code ignored;
-    if (!config.privacy().has_secure_sum() || csv == nullptr ||
-        !std::filesystem::is_regular_file(csv->path, ignored)) {
-      return SummarizeOwn(spec, config);
-    }
-    Key key = {spec, TableFileVersion(csv->path), config.SerializeAsString()};
-    if (MutexLock lock(mu_); key == key_) return summary_;
+// Answers all questions of a survey from one pass over the table.
+absl::StatusOr<v1::DataSummary> DeclaredSummary(
+    const v1::RunConfig& config, const SessionDriverOptions& options,
+    RunTable& table) {
+  if (options.table == nullptr || config.privacy().has_dp())
+    return options.survey(config);
+  const auto make = [&]() -> absl::StatusOr<v1::DataSummary> {
+    PARLEY_ASSIGN_OR_RETURN(const std::string spec, options.table(config));
     PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
-                            SummarizeOwn(spec, config));
-    MutexLock lock(mu_);
-    key_ = std::move(key);
-    return summary_ = std::move(summary);
-  }
-
- private:
-  using Key = std::array<std::string, 3>;
-
-  Mutex mu_;
-  Key key_ GUARDED_BY(mu_);
-  v1::DataSummary summary_ GUARDED_BY(mu_);
-};
+                            SummarizeOwn(spec, config, &table));
+    const Coverage coverage = table.TakeCoverage();
+    for (const auto* const list : {&summary.column(), &summary.response()}) {
+      for (const v1::ColumnSummary& column : *list) {
+        if (column.has_sum())
+          PARLEY_RETURN_IF_ERROR(coverage.Check(column.name()));
+      }
+    }
+    return summary;
+  };
+  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary* const summary,
+                          table.Cached<v1::DataSummary>(
+                              "summary " + config.SerializeAsString(), make));
+  return *summary;
+}
 
 absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
                                           const SessionDriverOptions& options,
-                                          const SiteThreshold& threshold) {
+                                          RunTable& table) {
   if (config.data().has_prepare()) {
     v1::Prepare& prepare = *config.mutable_data()->mutable_prepare();
-    prepare.set_min_rows(std::max(prepare.min_rows(), threshold.min_rows));
+    prepare.set_min_rows(
+        std::max(prepare.min_rows(), table.options().threshold.min_rows));
   }
-  if (options.survey) return options.survey(config);
+  if (options.survey) return DeclaredSummary(config, options, table);
   // This client can only count. If it refuses the run, it does so now, before
   // any site has spent its budget.
   v1::SurveyQuestion question;
@@ -80,8 +70,8 @@ absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
 
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
-                                    const SiteThreshold& threshold,
-                                    DpClient* dp, const NoiseSharing& sharing) {
+                                    RunTable& table, DpClient* dp,
+                                    const NoiseSharing& sharing) {
   const v1::RunConfig& config = survey.config();
   const std::string& asked = survey.task().question();
   v1::SurveyQuestion question;
@@ -94,10 +84,13 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
     const bool pools = question.rare() != v1::SurveyQuestion::WITHHOLD ||
                        (question.columns().empty() && PoolsCategories(config));
     if (pools && options.survey) {
-      return TallyRareCategories(question, config, threshold, options.survey);
+      return TallyRareCategories(question, config, table.options().threshold,
+                                 [&](const v1::RunConfig& run) {
+                                   return DeclaredSummary(run, options, table);
+                                 });
     }
     PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
-                            SummaryOf(config, options, threshold));
+                            SummaryOf(config, options, table));
     return TallySummary(question, summary);
   }
   if (options.count == nullptr) {
@@ -115,12 +108,10 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
 
 absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
-                                          const SiteThreshold& threshold,
-                                          DpClient* dp,
+                                          RunTable& table, DpClient* dp,
                                           const NoiseSharing& sharing) {
-  PARLEY_ASSIGN_OR_RETURN(
-      const Tally tally,
-      TallyQuestion(survey, options, threshold, dp, sharing));
+  PARLEY_ASSIGN_OR_RETURN(const Tally tally,
+                          TallyQuestion(survey, options, table, dp, sharing));
   TaskOutput output;
   output.answer.set_weight(1);
   *output.answer.mutable_tally() = tally.ToProto();
@@ -135,7 +126,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
     return DataForRun(site, spec, config, name);
   };
   options.survey =
-      [data_of, cache = std::make_shared<SummaryCache>()](
+      [data_of](
           const v1::RunConfig& config) -> absl::StatusOr<v1::DataSummary> {
     if (config.model().has_custom() && ProtectsRows(config)) {
       return Marked(absl::FailedPreconditionError(
@@ -144,7 +135,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
                     kPublicMark);
     }
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return cache->Get(data.spec, config);
+    return SummarizeOwn(data.spec, config);
   };
   options.count =
       [data_of](
@@ -162,7 +153,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
 
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
-                                          const SiteThreshold& threshold,
+                                          RunTable& table,
                                           RunPrivacy& privacy) {
   const v1::RunConfig& config = survey.config();
   PARLEY_RETURN_IF_ERROR(Marked(CheckKnownFields(config), kPublicMark));
@@ -196,9 +187,9 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
     v1::DataSummary& summary = *surveyed.mutable_summary();
     // Only the names are sent, so this can be the summary that the sums need.
     const bool pools = PoolsCategories(config) && options.survey;
-    PARLEY_ASSIGN_OR_RETURN(summary,
-                            pools ? options.survey(WithRareValues(config))
-                                  : SummaryOf(config, options, threshold));
+    PARLEY_ASSIGN_OR_RETURN(
+        summary, pools ? DeclaredSummary(WithRareValues(config), options, table)
+                       : SummaryOf(config, options, table));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
     if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;
@@ -206,10 +197,13 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
 
   absl::Status own_error;
   const auto compute = [&](const NoiseSharing& sharing) {
-    auto output = own ? own->answer(config, options, threshold)
-                      : AnswerQuestion(survey, options, threshold,
-                                       stages.dp.get(), sharing);
+    auto output =
+        own ? own->answer(config, options, table)
+            : AnswerQuestion(survey, options, table, stages.dp.get(), sharing);
     own_error = output.status();
+    const Coverage coverage = table.TakeCoverage();
+    if (own && output.ok()) own_error = coverage.Check(output->answer);
+    if (!own_error.ok()) output = own_error;
     return output;
   };
   if (stages.secure) stages.secure->Configure(config, ParameterSpec());

@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "modules/tables/csv/csv_line.h"
-#include "modules/tables/sources/table_file.h"
+#include "modules/tables/csv/table_snapshot.h"
 
 namespace parley {
 namespace {
@@ -69,7 +69,7 @@ bool IsBlank(absl::string_view line) {
 absl::StatusOr<CsvRecords> CsvRecords::Open(const std::string& path,
                                             char separator,
                                             const std::string& table) {
-  PARLEY_ASSIGN_OR_RETURN(auto file, OpenTableFile(path, table));
+  PARLEY_ASSIGN_OR_RETURN(auto file, TableSnapshot::Open(path, table));
   PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(std::move(file)));
   return CsvRecords(path, separator, std::move(lines));
 }

@@ -10,6 +10,7 @@
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 #include "modules/tables/csv/row_keys.h"
+#include "modules/tables/csv/table_snapshot.h"
 
 namespace parley {
 namespace {
@@ -45,6 +46,7 @@ CsvRows::CsvRows(const CsvOptions& options, CsvLayout layout,
     : layout_(std::move(layout)),
       records_(std::move(records)),
       edits_(std::move(edits)),
+      left_out_(TableSnapshot::LeftOut(options.path)),
       lenient_(options.lenient),
       outcome_(options.outcome),
       copies_(!edits_.empty() || !layout_.derived.empty() || lenient_) {
@@ -87,7 +89,7 @@ absl::StatusOr<bool> CsvRows::Next() {
           absl::MakeSpan(replaced_).last(layout_.derived.size()));
       if (!derived.ok()) return Error(derived.message());
     }
-    if (IsComplete()) return true;
+    if (IsComplete() && !(left_out_ && left_out_(*this))) return true;
     ++counts_.incomplete;
   }
   if (evaluator_) {

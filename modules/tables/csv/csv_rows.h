@@ -72,6 +72,7 @@ class CsvRows {
   CsvEdits edits_;
   std::optional<CsvEvaluator> evaluator_;
   std::function<uint64_t(const CsvRows&)> fold_key_;  // May be null.
+  std::function<bool(const CsvRows&)> left_out_;      // May be null.
   std::optional<CsvLeniency> lenient_;
   CsvOptions::Outcome outcome_;
   bool copies_;  // Whether the fields are in `replaced_`.

@@ -92,10 +92,10 @@ ColumnSummarizer::ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows)
                         as_.number().missing() == v1::PrepareNumber::MEDIAN),
       texts_wanted_(!as_.has_number() && !IsDeclared(as_)) {}
 
-void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
+double ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   if (IsMissing(field, form.keeps_none && !as_.has_number())) {
     ++missing_;
-    return;
+    return NAN;
   }
   double x = 0;
   const bool is_text =
@@ -104,8 +104,12 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
       is_text ? "" : ReadPrepared(field, form, as_.number().log(), x);
   if (wrong == nullptr) {
     AddNumber(x);
-    if (deferred_) return DeferText(field, form, x);
+    if (deferred_) {
+      DeferText(field, form, x);
+      return x;
+    }
   } else {
+    x = 0;
     StopDeferring();
     if (++others_ == 1) first_text_ = AsUtf8(Unmarked(field));
     if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
@@ -113,13 +117,14 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
           absl::StrCat(QuoteValue(AsUtf8(field.substr(0, 40))), " ", wrong);
     }
   }
-  if (!texts_wanted_) return;
+  if (!texts_wanted_) return x;
   AddText(field, form);
   // A wide table with few rows or few values needs no memory for deferring.
   constexpr int64_t kSample = 64;
   if (numbers_ == kSample && others_ == 0 && texts_.size() > kSample / 2) {
     deferred_ = {{}, {}, std::vector<bool>(kHashBits)};
   }
+  return x;
 }
 
 void ColumnSummarizer::AddNumber(double x) {

@@ -44,7 +44,9 @@ class ColumnSummarizer {
   // `as` specifies the preparation, and `min_rows` is Prepare.min_rows.
   ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows);
 
-  void Add(absl::string_view field, FieldForm form);
+  // Returns the number that it has summed, 0 for a text, or NaN if the value is
+  // missing.
+  double Add(absl::string_view field, FieldForm form);
 
   // Returns the first non-numeric value, if any. It must not leave the site.
   const std::string& first_text() const { return first_text_; }

@@ -59,14 +59,17 @@ ResponseSummarizer::ResponseSummarizer(const v1::RunConfig& config,
   }
 }
 
-void ResponseSummarizer::Add(const CsvRows& rows) {
+void ResponseSummarizer::Add(const CsvRows& rows,
+                             std::vector<std::vector<double>>* values) {
+  if (values != nullptr) values->resize(fields_.size());
   for (size_t i = 0; i < fields_.size(); ++i) {
     absl::string_view field = rows.fields()[fields_[i]];
     // One site's yes is another site's 1.
     if (const std::optional<bool> truth = TruthOf(field)) {
       field = *truth ? "1" : "0";
     }
-    columns_[i].Add(field, rows.layout().form());
+    const double x = columns_[i].Add(field, rows.layout().form());
+    if (values != nullptr) (*values)[i].push_back(x);
   }
 }
 

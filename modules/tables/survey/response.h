@@ -22,8 +22,10 @@ class ResponseSummarizer {
  public:
   ResponseSummarizer(const v1::RunConfig& config, const CsvLayout& layout);
 
-  // Adds the current row.
-  void Add(const CsvRows& rows);
+  // Adds the current row. If `values` is not null, appends the results of
+  // ColumnSummarizer::Add to it, column by column.
+  void Add(const CsvRows& rows,
+           std::vector<std::vector<double>>* values = nullptr);
   // Sets summary->response, of which the outcome comes first.
   void Finish(v1::DataSummary* summary) &&;
 

@@ -10,6 +10,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/survey_needs.h"
@@ -26,6 +27,7 @@
 #include "common/setup/own_data.h"
 #include "common/setup/sources.h"
 #include "common/wire/protocol.h"
+#include "modules/tables/answers/declarations.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared_order.h"
@@ -53,10 +55,14 @@ std::string SpelledAs(const std::vector<std::string>& names,
 class Summarizer final : public CsvListener {
  public:
   // `asked` is CsvOptions::columns, which a file may spell in another case.
-  Summarizer(const v1::RunConfig& config, std::vector<std::string> asked)
+  Summarizer(const v1::RunConfig& config, std::vector<std::string> asked,
+             Declarations* site)
       : config_(config),
         prepare_(config.data().prepare()),
-        asked_(std::move(asked)) {}
+        asked_(std::move(asked)),
+        site_(site),
+        keeps_values_(site != nullptr &&
+                      (site->compares() || site->options().max_leverage < 1)) {}
 
   void Begin(const std::vector<std::string>& columns, FieldForm form) override {
     form_ = form;
@@ -65,32 +71,52 @@ class Summarizer final : public CsvListener {
       columns_.push_back(way ? std::make_unique<ColumnSummarizer>(
                                    *std::move(way), prepare_.min_rows())
                              : nullptr);
+      values_.emplace_back().reserve(
+          keeps_values_ ? site_->options().training.size() : 0);
     }
   }
   void Take(absl::Span<const absl::string_view> fields) override {
     ++rows_;
     for (size_t i = 0; i < fields.size(); ++i) {
-      if (columns_[i]) columns_[i]->Add(fields[i], form_);
+      if (!columns_[i]) continue;
+      const double x = columns_[i]->Add(fields[i], form_);
+      if (keeps_values_) values_[i].push_back(x);
     }
   }
 
   void See(const CsvRows& rows) override {
     if (!response_) response_.emplace(config_, rows.layout());
-    response_->Add(rows);
+    response_->Add(rows, keeps_values_ ? &response_values_ : nullptr);
   }
 
-  absl::StatusOr<v1::DataSummary> Finish() && {
+  // It has heard the `training` rows or, if that is empty, all.
+  absl::StatusOr<v1::DataSummary> Finish(const RowList& training) && {
+    const auto dominated = [this](const std::string& name) {
+      return site_->RevealsPerson("the mean and variance of " + Printable(name),
+                                  "derive its logarithm, remove it");
+    };
     std::map<std::string, v1::ColumnSummary> by_name;
-    for (const auto& column : columns_) {
-      if (column == nullptr) continue;
+    for (size_t i = 0; i < columns_.size(); ++i) {
+      if (columns_[i] == nullptr) continue;
       PARLEY_ASSIGN_OR_RETURN(v1::ColumnSummary summary,
-                              std::move(*column).Finish());
+                              std::move(*columns_[i]).Finish());
       const std::string name = summary.name();
+      if (!Declare(summary, std::move(values_[i]), training))
+        return dominated(name);
       by_name.emplace(name, std::move(summary));
     }
     v1::DataSummary summary;
     summary.set_rows(rows_);
     if (response_) std::move(*response_).Finish(&summary);
+    response_values_.resize(summary.response_size());
+    for (int i = 0; i < summary.response_size(); ++i) {
+      v1::ColumnSummary& column = *summary.mutable_response(i);
+      if (Declare(column, std::move(response_values_[i]), training)) continue;
+      if (i == 0) return dominated(column.name());
+      // The sums of the times serve only to compare the sites.
+      column.clear_sum();
+      column.clear_square_sum();
+    }
     for (auto& [name, column] : by_name) {
       *summary.add_column() = std::move(column);
     }
@@ -98,9 +124,29 @@ class Summarizer final : public CsvListener {
   }
 
  private:
+  // Returns false if one person dominates the column.
+  bool Declare(const v1::ColumnSummary& column, std::vector<double> values,
+               const RowList& training) {
+    if (site_ == nullptr || column.numbers() + column.texts() == 0) return true;
+    if (keeps_values_ && !training.empty()) {
+      const std::vector<double> heard =
+          std::exchange(values, std::vector<double>(training.back() + 1, NAN));
+      for (size_t i = 0; i < heard.size(); ++i) values[training[i]] = heard[i];
+    }
+    GroupSums sums(*site_, {column.name()}, {});
+    sums.Require(RowsWithValues(values));
+    if (!column.has_sum()) values.clear();
+    const Permit permit = sums.Moments(values);
+    permit.Covers(column.name());
+    return static_cast<bool>(permit);
+  }
+
   const v1::RunConfig& config_;
   const v1::Prepare& prepare_;
   const std::vector<std::string> asked_;
+  Declarations* const site_;
+  const bool keeps_values_;
+  std::vector<std::vector<double>> values_, response_values_;
   FieldForm form_;
   std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null if unused
   std::optional<ResponseSummarizer> response_;
@@ -178,17 +224,20 @@ absl::Status PlaceLevels(const CsvOptions& csv, v1::DataSummary& summary) {
 }
 
 // Summarizes the `training` rows for data.prepare, or all if that is empty.
-absl::StatusOr<v1::DataSummary> SummarizeRows(
-    const CsvOptions& csv, const v1::RunConfig& config,
-    const std::vector<int64_t>& training) {
+absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
+                                              const v1::RunConfig& config,
+                                              const RowList& training,
+                                              Declarations* site = nullptr) {
   PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary names, NamesIn(csv));
-  Summarizer summarizer(config, csv.columns);
+  Summarizer summarizer(config, csv.columns, site);
   PARLEY_ASSIGN_OR_RETURN(
       const SourceTargets targets,
       ListenToCsv(csv, training.empty() ? RowFilter() : RowFilter(training),
                   summarizer));
+  if (site != nullptr)
+    PARLEY_RETURN_IF_ERROR(site->CheckRows(std::ssize(targets.values)));
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
-                          std::move(summarizer).Finish());
+                          std::move(summarizer).Finish(training));
   summary.set_outcome(names.outcome());
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
   PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
@@ -196,16 +245,17 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(
 }
 
 absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
-                                             const v1::RunConfig& config) {
+                                             const v1::RunConfig& config,
+                                             Declarations* site) {
   const v1::Data& data = config.data();
   if (config.privacy().has_dp()) return NamesIn(csv);
   if (data.has_prepare() && data.held_out() == 0) {
-    return SummarizeRows(csv, config, {});
+    return SummarizeRows(csv, config, {}, site);
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadCsvTargets(csv));
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
                           SplitOwn(data, targets, config.seed()));
-  if (data.has_prepare()) return SummarizeRows(csv, config, split.first);
+  if (data.has_prepare()) return SummarizeRows(csv, config, split.first, site);
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
   summary.set_rows(std::ssize(split.first));
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
@@ -333,14 +383,15 @@ absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
 }
 
 absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
-                                             const v1::RunConfig& config) {
+                                             const v1::RunConfig& config,
+                                             Declarations* site) {
   PARLEY_ASSIGN_OR_RETURN(const DataSource source,
                           SurveyedSource(spec, config));
   v1::DataSummary summary;
   if (ComparesColumns(config)) {
     PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));
   } else if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
-    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config));
+    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config, site));
   } else {
     PARLEY_ASSIGN_OR_RETURN(summary, SummarizeUnnamed(source, config));
   }

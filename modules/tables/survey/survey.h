@@ -15,6 +15,8 @@
 
 namespace parley {
 
+class Declarations;
+
 // Returns the number of clients that the survey waits for.
 int SurveyedClients(const v1::RunConfig& config);
 
@@ -24,9 +26,11 @@ absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
 
 // Summarizes that data's training rows. With privacy.dp, it only names columns.
 // Returns InvalidArgument if the data does not match the run or the summary is
-// too large to send. Other errors are as for LoadOwn.
+// too large to send. Other errors are as for LoadOwn. If `site` is not null,
+// the sums are declared to it, each under its column's name.
 absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
-                                             const v1::RunConfig& config);
+                                             const v1::RunConfig& config,
+                                             Declarations* site = nullptr);
 
 // Returns the part of a summary that is not a statistic. A run with `privacy`
 // gets nothing else from a single client.

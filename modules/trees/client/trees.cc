@@ -20,7 +20,9 @@
 #include "common/config/workload.h"
 #include "common/data/csv/syntax.h"
 #include "common/measures/model_measures.h"
+#include "modules/tables/answers/declarations.h"
 #include "modules/trees/model/grower.h"
+#include "modules/trees/model/steps.h"
 #include "modules/trees/model/tree_site.h"
 #include "modules/trees/rules/tree_options.h"
 #include "tools/modules/table.h"
@@ -126,6 +128,14 @@ class TreeSumTrainer final : public SumTrainer {
 
   double rows() const override { return effective_rows_; }
 
+  // A cell of a histogram may have a single row; see AllowsLeaves.
+  absl::Status Declare(Declarations& site) override {
+    for (const char* entry :
+         {kSumsEntry, kTreeRowsEntry, kTreeTargetsEntry, kTreeWeightsEntry})
+      site.PooledCells().Covers(entry);
+    return absl::OkStatus();
+  }
+
   absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {
     v1::TreeQuestion question;
     v1::TreeHistory history;
@@ -195,8 +205,7 @@ SumSettings TreeSumSettings(const v1::RunConfig& config) {
 
 void TreesModule::AddTo(SessionHooks& hooks) {
   hooks.workloads[kTreesSetting] = {.allows_settings = AllowsTreeSettings,
-                                    .sum_settings = TreeSumSettings,
-                                    .sums_by_bin = true};
+                                    .sum_settings = TreeSumSettings};
 }
 
 }  // namespace parley

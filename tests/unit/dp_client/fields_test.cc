@@ -318,8 +318,9 @@ TEST_P(DpSentFields, SummariesHaveNoWithheldFields) {
   v1::Survey survey;
   *survey.mutable_config() = Config();
   RunPrivacy stages;
+  RunTable table;
   ASSERT_OK_AND_ASSIGN(const auto sent,
-                       AnswerSurvey(survey, options, {}, stages));
+                       AnswerSurvey(survey, options, table, stages));
   EXPECT_EQ(sent.summary().column_size(), 1);
   EXPECT_THAT(WithheldFieldsIn(sent, Config().privacy()), testing::IsEmpty());
   if (!Config().privacy().has_dp()) return;
@@ -331,7 +332,8 @@ TEST_P(DpSentFields, SummariesHaveNoWithheldFields) {
   survey.mutable_task()->set_question(question.SerializeAsString());
   survey.mutable_config()->mutable_describe();
   EXPECT_THAT(
-      std::string(AnswerSurvey(survey, options, {}, stages).status().message()),
+      std::string(
+          AnswerSurvey(survey, options, table, stages).status().message()),
       testing::HasSubstr("describe cannot be combined with privacy.dp"));
 }
 

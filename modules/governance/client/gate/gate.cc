@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -14,17 +15,18 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "absl/time/time.h"
-#include "client/sdk/forwarding_trainer.h"
+#include "client/sdk/sum_trainer.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
-#include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/own_data_form.h"
+#include "modules/governance/client/gate/gated_trainer.h"
+#include "modules/governance/client/gate/plan_differences.h"
 #include "modules/governance/client/gate/site_gap.h"
 #include "modules/tables/csv/csv_columns.h"
 
@@ -64,49 +66,6 @@ absl::Status SuggestLacking(const absl::Status& error, const std::string& spec,
   return IsOverLimit(error) ? Marked(advised, kOverLimitMark) : advised;
 }
 
-void LogDifferences(const v1::RunConfig& config, const Holds& differences) {
-  for (const std::string& difference : differences) {
-    LogWarning("run ", Printable(config.name()), " could single people out. ",
-               difference);
-  }
-}
-
-// Relies on the number of rows that each result declares, so it also covers
-// data that only the trainer can read.
-class GatedTrainer final : public ForwardingTrainer {
- public:
-  GatedTrainer(std::unique_ptr<Trainer> trainer, DisclosureRules rules,
-               int64_t min_batch_rows)
-      : ForwardingTrainer(std::move(trainer)),
-        rules_(std::move(rules)),
-        min_batch_rows_(min_batch_rows) {}
-
-  absl::StatusOr<TrainResult> Train(const TrainTask& task,
-                                    ParameterVector& parameters) override {
-    TrainTask limited = task;
-    limited.min_batch_rows = min_batch_rows_;
-    return Checked(ForwardingTrainer::Train(limited, parameters), "update");
-  }
-  absl::StatusOr<TrainResult> Evaluate(
-      const TrainTask& task, const ParameterVector& parameters) override {
-    return Checked(ForwardingTrainer::Evaluate(task, parameters), "evaluation");
-  }
-
- private:
-  absl::StatusOr<TrainResult> Checked(absl::StatusOr<TrainResult> result,
-                                      const char* what) const {
-    if (!result.ok() || result->examples == 0 ||
-        result->examples >= static_cast<double>(rules_.min_persons))
-      return result;
-    return RefusedBySite(
-        absl::StrCat("this site's ", what, " would cover ", rules_.TooFew()),
-        "min_rows");
-  }
-
-  const DisclosureRules rules_;
-  const int64_t min_batch_rows_;
-};
-
 }  // namespace
 
 bool ChecksRows(const RunData& data, const v1::RunConfig& config) {
@@ -118,6 +77,20 @@ bool ChecksRows(const RunData& data, const v1::RunConfig& config) {
           !config.local().newton().cluster().empty() ||
           !rules.unit_column.empty() ||
           (rules.max_leverage < 1 && IsReadableTwice(data.spec)));
+}
+
+absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
+                                  const SiteThreshold& threshold) {
+  const v1::Describe& describe = config.describe();
+  if (!ClientsDescribe(config) || describe.weights().empty() ||
+      !describe.has_survival() || threshold.min_rows <= 1 ||
+      (threshold.pools && config.privacy().has_secure_sum()))
+    return absl::OkStatus();
+  return RefusedBySite(
+      "weighted curves would send the weights of single persons, which this "
+      "site puts only into a secure sum that it pools with pinned sites; leave "
+      "out --time, and compare survival with parley fit --weights --robust",
+      "min_rows");
 }
 
 Gate::Gate(std::shared_ptr<RowHistory> history)
@@ -216,13 +189,111 @@ absl::Status Gate::CheckBatches(const v1::RunConfig& config,
       "min_rows");
 }
 
+void Gate::SetDecisions(SiteDecisions decisions) {
+  if (decisions.plan != decisions_.plan ||
+      decisions.choice != decisions_.choice)
+    key_ = census_.key = "";
+  decisions_ = std::move(decisions);
+}
+
+absl::Status Gate::ApplyChoice() {
+  SmallDifferences found = decisions_.differences;
+  std::erase_if(found, [this](const v1::SmallDifference& one) {
+    return one.dataset() != config_.data().dataset();
+  });
+  if (decisions_.choice == v1::SmallDifference::ASK) return absl::OkStatus();
+  if (std::ranges::any_of(found, IsUnread))
+    found =
+        FindSmallDifferences(data_, decisions_.study, config_.data().dataset());
+  if (decisions_.choice == v1::SmallDifference::ACCEPT) {
+    accepted_ = std::move(found);
+    return absl::OkStatus();
+  }
+  std::set<uint64_t> persons;
+  for (const v1::SmallDifference& one : found) {
+    if (one.kind() != v1::SmallDifference::PARTS)
+      persons.insert(one.persons().begin(), one.persons().end());
+  }
+  PARLEY_ASSIGN_OR_RETURN(PersonHasher hash_of,
+                          PersonHasher::Create(data_.spec, rules_.unit_column));
+  snapshot_.LeaveOut([persons, hash_of](const CsvRows& rows) mutable {
+    return persons.contains(hash_of(rows));
+  });
+  return absl::OkStatus();
+}
+
+void Gate::MakeTable() {
+  Declarations::Options options = {
+      .threshold = threshold_,
+      .rule = {threshold_.min_rows > 0 && checks_rows_ ? rules_.min_persons
+                                                       : threshold_.min_rows},
+      .max_leverage =
+          checks_rows_ || IsReadableTwice(data_.spec) ? rules_.max_leverage : 1,
+      .complete = rules_.complete,
+      .pools = rules_.pools,
+      .refuse = RefusedBySite};
+  if (checks_rows_) {
+    if (!rules_.unit_column.empty()) options.persons = census_.persons;
+    options.training = RowCensus::ListOf(census_.trains);
+  }
+  if (checks_rows_ && rules_.complete) {
+    options.hashes = census_.hashes;
+    options.origins = census_.origins;
+    // Commit reports a history that cannot be read.
+    v1::RowHistory history = history_->Read().value_or(v1::RowHistory());
+    RunComparison(rules_, accepted_, history).Prepare(census_.sets[0], options);
+  }
+  table_ = std::make_unique<RunTable>(std::move(options));
+  // A formula's rows have all its columns, so a hold need not wait for the
+  // sums.
+  if (config_.data().formula().empty() || !table_->compares() ||
+      gap_.left_out())
+    return;
+  std::vector<std::string> columns;
+  for (const auto& [name, origin] : census_.origins) columns.push_back(name);
+  GroupSums(*table_, columns, {}).Require(table_->options().training);
+}
+
 absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
                          RowReader reader) {
-  gap_.Clear();
+  checks_rows_ = ChecksRows(data, config);
+  const auto form = ReadOwnDataForm(data.spec);
+  const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+  std::string key;
+  if (csv != nullptr && (checks_rows_ || reader == RowReader::kSurvey)) {
+    key =
+        absl::StrCat(snapshot_.Follow(csv->path, csv->table),
+                     reader == RowReader::kSurvey, data.spec, ";",
+                     data.site.SerializeAsString(), config.SerializeAsString());
+    if (key == key_) return absl::OkStatus();
+  } else {
+    snapshot_.FreeMemory();
+  }
+  key_.clear();
+  data_ = data;
+  config_ = config;
   rules_ = RulesFor(data.site, config);
+  accepted_.clear();
+  other_folds_.Clear();
+  committed_.reset();
+  is_held_ = false;
+  snapshot_.LeaveOut(nullptr);
+  const TableSnapshot::Scope scope(snapshot_);
+  if (checks_rows_) PARLEY_RETURN_IF_ERROR(ApplyChoice());
+  PARLEY_RETURN_IF_ERROR(CheckRows(reader));
+  PARLEY_RETURN_IF_ERROR(CheckOtherFolds(reader));
+  MakeTable();
+  key_ = std::move(key);
+  return absl::OkStatus();
+}
+
+absl::Status Gate::CheckRows(RowReader reader) {
+  const RunData& data = data_;
+  const v1::RunConfig& config = config_;
+  gap_.Clear();
   threshold_ = {.min_rows = data.site.min_rows(),
                 .bin_means = !rules_.complete};
-  if (!ChecksRows(data, config)) {
+  if (!checks_rows_) {
     if (!rules_.unit_column.empty()) {
       PARLEY_RETURN_IF_ERROR(AllowsSettings(data.site, config));
       return RefusedBySite(
@@ -230,12 +301,7 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
           "its client reads",
           "unit_column");
     }
-    PARLEY_RETURN_IF_ERROR(CheckBatches(config, 0));
-    if (rules_.max_leverage == 1 || config.model().has_custom() ||
-        !IsReadableTwice(data.spec))
-      return absl::OkStatus();
-    PARLEY_RETURN_IF_ERROR(CheckRun(config));
-    return CheckColumns(data.spec, config, reader, rules_, nullptr).status();
+    return CheckBatches(config, 0);
   }
   // A run that the site refuses anyway must learn nothing about its rows.
   PARLEY_RETURN_IF_ERROR(AllowsSettings(data.site, config));
@@ -244,10 +310,6 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   if (IsNoSuchColumn(is_new.status()))
     return SuggestLacking(is_new.status(), data.spec, config);
   PARLEY_RETURN_IF_ERROR(is_new.status());
-  if (*is_new) {
-    admitted_.reset();
-    columns_key_.clear();
-  }
   PARLEY_RETURN_IF_ERROR(CheckCluster(data.spec, config));
   const bool may_lack =
       config.local().newton().lacking() != 0 && !config.evaluation().only();
@@ -282,104 +344,45 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
     }
   }
   PARLEY_RETURN_IF_ERROR(CheckBatches(config, std::ssize(census_.persons)));
-  const std::string key =
-      absl::StrCat(reader == RowReader::kSurvey, config.SerializeAsString());
-  if (key != columns_key_) {
-    PARLEY_ASSIGN_OR_RETURN(
-        columns_, CheckColumns(data.spec, config, reader, rules_, &census_));
-    columns_key_ = key;
-    if (!columns_.sketches.empty()) admitted_.reset();
-  }
-  threshold_.dominated = columns_.dominated;
-  PARLEY_RETURN_IF_ERROR(LimitProducts(config, rules_, census_, threshold_));
+  PARLEY_RETURN_IF_ERROR(AllowsWeightedCurves(config, threshold_));
   // This comes last, because it also reveals which levels the site has.
   return may_lack && reader == RowReader::kTrainer
              ? FindLackingLevels(data.spec, config, gap_)
              : absl::OkStatus();
 }
 
-Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
-                    RowReader reader) {
-  previewed_.clear();
-  if (!ChecksRows(data, config) || !Check(data, config, reader).ok() ||
-      !ComparesRows())
-    return {};
-  absl::StatusOr<v1::RowHistory> history = history_->Read();
-  if (!history.ok()) return {};
-  Holds holds =
-      CompareAndRemember(census_, columns_.sketches, rules_, *history);
-  LogDifferences(config, holds);
-  return previewed_ = std::move(holds);
-}
-
 absl::StatusOr<Holds> Gate::Admit(const RunData& data,
                                   const v1::RunConfig& config, RowReader reader,
                                   const std::string& submitted_by) {
+  submitter_ = submitted_by;
   PARLEY_RETURN_IF_ERROR(Check(data, config, reader));
-  if (!ChecksRows(data, config) || !ComparesRows()) return Holds();
-  if (admitted_) return *admitted_;
-
-  const v1::Site::SimilarRows policy = rules_.similar_rows;
-  const std::string& run = census_.sets[0].run();
-  Holds differences;
-  bool refused = false;
-  const absl::Status recorded = history_->Update([&](v1::RowHistory& history) {
-    const int sets = history.sets_size(), sketches = history.sketches_size();
-    differences =
-        CompareAndRemember(census_, columns_.sketches, rules_, history);
-    if (rules_.complete && (differences.empty() || differences == previewed_))
-      AcceptRun(census_, columns_.sketches, history);
-    if (differences.empty()) return;
-    refused = policy == v1::Site::REFUSE;
-    if (refused) {
-      history.mutable_sets()->DeleteSubrange(sets, history.sets_size() - sets);
-      history.mutable_sketches()->DeleteSubrange(
-          sketches, history.sketches_size() - sketches);
-    } else if (std::ranges::any_of(
-                   history.similar(), [&](const v1::SimilarRun& listed) {
-                     return listed.run() == run && !listed.refused() &&
-                            std::ranges::equal(listed.differences(),
-                                               differences);
-                   })) {
-      return;
-    }
-    LogDifferences(config, differences);
-    v1::SimilarRun& similar = *history.add_similar();
-    similar.set_time(absl::ToUnixSeconds(absl::Now()));
-    similar.set_run(run);
-    similar.set_dataset(config.data().dataset());
-    similar.set_submitted_by(Printable(submitted_by));
-    similar.mutable_differences()->Add(differences.begin(), differences.end());
-    similar.set_refused(refused);
-  });
-  if (!recorded.ok()) {
-    LogWarning("cannot record the rows of run ", run, ": ", recorded.message());
-    if (policy != v1::Site::RECORD) {
-      return RefusedRows(
-          "this site cannot compare the run's rows with those of earlier runs "
-          "(similar_rows in its site file); its log has the reason");
-    }
-  }
-  if (refused) {
-    return RefusedBySite(
-        absl::StrCat("the run's rows ", rules_.complete ? "or groups " : "",
-                     "differ from those of an earlier run, or from the whole "
-                     "data set, by ",
-                     rules_.TooFew()),
-        "similar_rows");
-  }
-  admitted_ = policy == v1::Site::HOLD ? differences : Holds();
-  return *admitted_;
+  return Commit();
 }
 
 absl::StatusOr<std::unique_ptr<Trainer>> Gate::Guard(
-    absl::StatusOr<std::unique_ptr<Trainer>> trainer) const {
-  trainer = WithGap(gap_, std::move(trainer));
-  // A training loop counts steps or tokens, and knows nothing of rows.
-  if (!trainer.ok() || !rules_.complete || (*trainer)->AsLoop() != nullptr)
-    return trainer;
-  return std::make_unique<GatedTrainer>(*std::move(trainer), rules_,
-                                        threshold_.min_rows);
+    absl::StatusOr<std::unique_ptr<Trainer>> trainer, bool evaluates_only) {
+  if (gap_.left_out() || !trainer.ok())
+    return WithGap(gap_, std::move(trainer));
+  const TableSnapshot::Scope scope(snapshot_);
+  const bool trains = !evaluates_only && !config_.evaluation().only();
+  const bool checks = checks_rows_ && rules_.max_leverage < 1;
+  SumTrainer* const sums = (*trainer)->AsSums();
+  // A design includes the outcome of the training rows.
+  const bool has_design =
+      trains && (sums == nullptr || WorkloadOf(config_).is_exact_analysis);
+  if (checks && rules_.complete &&
+      TargetKindOf(config_.model()) == TargetKind::kReal &&
+      (!has_design || config_.data().held_out() > 0)) {
+    PARLEY_RETURN_IF_ERROR(
+        DeclareEvaluation(data_.spec, config_, census_, *table_));
+  }
+  if (trains && sums != nullptr) {
+    PARLEY_RETURN_IF_ERROR(sums->Declare(*table_));
+  } else if (trains && checks) {
+    PARLEY_RETURN_IF_ERROR(DeclareGradients(data_.spec, config_, *table_));
+  }
+  return WithGap(gap_, WithGate(*std::move(trainer), rules_,
+                                threshold_.min_rows, table_->TakeCoverage()));
 }
 
 }  // namespace parley

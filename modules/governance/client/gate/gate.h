@@ -11,11 +11,12 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
-#include "modules/governance/client/gate/column_checks.h"
+#include "modules/governance/client/gate/row_census.h"
 #include "modules/governance/client/gate/similar_runs.h"
 #include "modules/governance/client/row_history.h"
-#include "modules/statistics/description/description_counts.h"
+#include "modules/tables/answers/run_table.h"
 #include "modules/tables/client/datasets.h"
+#include "modules/tables/csv/table_snapshot.h"
 #include "parley/v1/fit.pb.h"
 #include "parley/v1/run.pb.h"
 
@@ -24,41 +25,75 @@ namespace parley {
 // Returns whether the gate reads the run's rows. This depends on no row.
 bool ChecksRows(const RunData& data, const v1::RunConfig& config);
 
+absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
+                                  const SiteThreshold& threshold);
+
+// What the site's administrator has decided about a run.
+struct SiteDecisions {
+  Holds approved = {};
+  // The study's plan in force, the ID of its request, and what that showed.
+  v1::StudyPlan study = {};
+  std::string plan = {};
+  v1::SmallDifference::Choice choice = v1::SmallDifference::ASK;
+  SmallDifferences differences = {};
+};
+
 // The gate of one session. It reads the whole file, unless neither it nor the
-// run has changed since the previous call. Thread-compatible.
+// run has changed since the previous call. An error means that the site refuses
+// the run, and may be sent to the coordinator. Thread-compatible.
 class Gate {
  public:
   // If `history` is null, the gate keeps its own in memory.
   explicit Gate(std::shared_ptr<RowHistory> history);
 
-  // Checks and records the run's rows. Returns holds only for Site.HOLD. An
-  // error means that the site refuses the run, and may be sent to the
-  // coordinator.
+  void SetDecisions(SiteDecisions decisions);
+
+  // Checks the run's rows, and then does what Commit does.
   absl::StatusOr<Holds> Admit(const RunData& data, const v1::RunConfig& config,
                               RowReader reader,
                               const std::string& submitted_by);
 
   // Returns what Admit would for Site.HOLD, or no holds instead of an error.
-  // Records nothing. Do not call Admit until these holds have been approved.
+  // Records only that the run is held.
   Holds Preview(const RunData& data, const v1::RunConfig& config,
-                RowReader reader);
+                RowReader reader, const std::string& submitted_by = "");
 
   // These apply to the run that has just been admitted.
 
-  // What its survey and its description must withhold.
-  const SiteThreshold& threshold() const { return threshold_; }
+  // Its workload must read the data in a scope of the snapshot, and declare its
+  // sums to the table.
+  TableSnapshot& snapshot() { return snapshot_; }
+  RunTable& table() { return *table_; }
   // With local.newton.lacking, what the site lacks. If it is left out, nothing
   // may be computed from its rows.
   const v1::SiteGap& gap() const { return gap_; }
-  // Returns a trainer that withholds the results of too few rows, and reports
-  // the gap.
+  // Declares the trainer's sums. Returns one that sends no others, withholds
+  // the results of too few rows, and reports the gap.
   absl::StatusOr<std::unique_ptr<Trainer>> Guard(
-      absl::StatusOr<std::unique_ptr<Trainer>> trainer) const;
+      absl::StatusOr<std::unique_ptr<Trainer>> trainer,
+      bool evaluates_only = false);
+
+  // Compares the rows and all that has been declared with earlier runs, and
+  // records them. Returns holds only for Site.HOLD. If one of them is not
+  // approved, nothing may be sent until it is, and this has been called again.
+  absl::StatusOr<Holds> Commit();
+  bool is_held() const { return is_held_; }
 
  private:
-  // Updates the members, and checks what does not depend on other runs.
+  // These two update the members, and check what does not depend on other runs.
   absl::Status Check(const RunData& data, const v1::RunConfig& config,
                      RowReader reader);
+  absl::Status CheckRows(RowReader reader);
+  // Finds the plan's differences for the run's data set, and leaves out any
+  // persons.
+  absl::Status ApplyChoice();
+  void MakeTable();
+  absl::Status CheckOtherFolds(RowReader reader);
+  absl::Status CheckAsFold(RowReader reader, bool trains);
+  // Returns all that Commit has to compare.
+  v1::RowHistory Entries() const;
+  void ListAsSimilar(const Holds& differences, bool refused, bool held,
+                     v1::RowHistory& history) const;
   absl::Status CheckCluster(const std::string& spec,
                             const v1::RunConfig& config) const;
   absl::Status CheckSize(const v1::RunConfig& config) const;
@@ -67,18 +102,28 @@ class Gate {
 
   // A site that is left out reveals nothing of its rows, except by its levels.
   bool ComparesRows() const {
-    return rules_.compares() && (!gap_.left_out() || !gap_.levels().empty());
+    return checks_rows_ && rules_.compares() &&
+           (!gap_.left_out() || !gap_.levels().empty());
   }
 
   const std::shared_ptr<RowHistory> history_;
+  SiteDecisions decisions_;
+  TableSnapshot snapshot_;
+  std::string submitter_;
+
+  std::string key_;  // Identifies the run and the file that the rest is for.
+  RunData data_;
+  v1::RunConfig config_;
+  bool checks_rows_ = false;
   DisclosureRules rules_;
+  SmallDifferences accepted_;
   SiteThreshold threshold_;
   RowCensus census_;
   v1::SiteGap gap_;
-  std::string columns_key_;  // What columns_ was computed for.
-  CheckedColumns columns_;
-  Holds previewed_;
-  std::optional<Holds> admitted_;  // Admit's result for census_ and columns_.
+  std::unique_ptr<RunTable> table_ = std::make_unique<RunTable>();
+  v1::RowHistory other_folds_;
+  std::optional<Holds> committed_;
+  bool is_held_ = false;
 };
 
 }  // namespace parley

@@ -35,7 +35,6 @@
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
 #include "modules/governance/client/gate/rare_values.h"
-#include "modules/governance/client/row_history.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/sources/table_file.h"
 #include "modules/tables/survey/survey.h"
@@ -68,42 +67,6 @@ std::string QuestionKey(const v1::RunConfig& config) {
   return asked.SerializeAsString();
 }
 
-// Hashes the fields, each followed by a zero byte. `text` is a buffer.
-uint64_t HashOfFields(const std::vector<absl::string_view>& fields,
-                      std::string& text) {
-  size_t size = 0;
-  for (const absl::string_view field : fields) size += field.size() + 1;
-  text.assign(size, '\0');
-  char* out = text.data();
-  for (const absl::string_view field : fields) {
-    out = std::ranges::copy(field, out).out + 1;
-  }
-  return Checksum(text);
-}
-
-// Adds the person of every row in the file to `all`, and returns the index of
-// the column that identifies them.
-absl::StatusOr<size_t> ReadPersons(const std::string& spec,
-                                   const std::string& unit_column,
-                                   v1::RowSet& all) {
-  CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
-  csv.unit = unit_column;
-  csv.without_target = true;
-  csv.skip_missing = false;
-  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
-  if (!rows.ok()) {
-    return absl::FailedPreconditionError(
-        "this site's data lacks the column that identifies persons "
-        "(unit_column in its site file)");
-  }
-  const size_t index = *rows->layout().unit;
-  for (;;) {
-    PARLEY_ASSIGN_OR_RETURN(const bool more, rows->Next());
-    if (!more) return index;
-    AddToRowSet(KeyOfId(rows->fields()[index]), all);
-  }
-}
-
 // Takes the held-out rows out of census.trains, and adds both sets of rows.
 absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
                          RowCensus& census) {
@@ -133,7 +96,69 @@ void CountRowsOfPersons(int64_t min_persons, RowCensus& census) {
   census.min_rows = std::accumulate(rows.begin(), rows.end(), int64_t{1});
 }
 
-// Equal rows are different persons, so they need different hashes.
+void FindOrigins(const CsvLayout& layout, const v1::Data& data,
+                 RowCensus& census) {
+  const std::vector<std::set<size_t>> sources = SourcesOfColumns(layout);
+  std::vector<size_t> read = layout.features;
+  read.insert(read.end(), layout.auxiliary.begin(), layout.auxiliary.end());
+  for (const auto& index : {layout.target, layout.duration}) {
+    if (index) read.push_back(*index);
+  }
+  census.origins.clear();
+  for (const size_t column : read) {
+    const std::string& name = layout.names[column];
+    ColumnOrigin& origin = census.origins[NameKey(name)];
+    for (const size_t source : sources[column])
+      origin.sources.insert(NameKey(layout.names[source]));
+    std::string definition;
+    for (const v1::DerivedColumn& derived : data.derive()) {
+      definition += derived.model();
+      if (derived.name() == name) definition += derived.expression();
+    }
+    origin.identity =
+        origin.sources.size() == 1
+            ? *origin.sources.begin()
+            : absl::StrCat(Checksum(definition.empty() ? name : definition));
+  }
+}
+
+}  // namespace
+
+absl::StatusOr<PersonHasher> PersonHasher::Create(
+    const std::string& spec, const std::string& unit_column, v1::RowSet* all) {
+  PersonHasher hasher;
+  if (unit_column.empty()) return hasher;
+  CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
+  csv.unit = unit_column;
+  csv.without_target = true;
+  csv.skip_missing = false;
+  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
+  if (!rows.ok()) {
+    return absl::FailedPreconditionError(
+        "this site's data lacks the column that identifies persons "
+        "(unit_column in its site file)");
+  }
+  hasher.unit_ = rows->layout().unit;
+  while (all != nullptr) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows->Next());
+    if (!more) break;
+    AddToRowSet(hasher(*rows), *all);
+  }
+  return hasher;
+}
+
+// Without an identifier, it hashes the fields, each followed by a zero byte.
+uint64_t PersonHasher::operator()(const CsvRows& rows) {
+  if (unit_) return KeyOfId(rows.fields()[*unit_]);
+  size_t size = 0;
+  for (const absl::string_view field : rows.written()) size += field.size() + 1;
+  text_.assign(size, '\0');
+  char* out = text_.data();
+  for (const absl::string_view field : rows.written())
+    out = std::ranges::copy(field, out).out + 1;
+  return Checksum(text_);
+}
+
 void SeparateEqualRows(std::vector<uint64_t>& hashes) {
   absl::flat_hash_map<uint64_t, uint64_t> seen(hashes.size());
   for (uint64_t& hash : hashes) {
@@ -142,24 +167,10 @@ void SeparateEqualRows(std::vector<uint64_t>& hashes) {
   }
 }
 
-void NameSources(const CsvLayout& layout, RowCensus& census) {
-  const std::vector<std::set<size_t>> sources = SourcesOfColumns(layout);
-  std::vector<size_t> read = layout.features;
-  if (layout.target) read.push_back(*layout.target);
-  census.sources.clear();
-  for (const size_t column : read) {
-    for (const size_t source : sources[column]) {
-      census.sources[NameKey(layout.names[column])].insert(
-          NameKey(layout.names[source]));
-    }
-  }
-}
-
-}  // namespace
-
-absl::Status RowsChangedError() {
-  return absl::FailedPreconditionError(
-      "this site's rows changed while it checked them; submit the run again");
+RowList RowCensus::ListOf(const std::vector<bool>& rows) {
+  RowList list = FirstRows(std::ssize(rows));
+  std::erase_if(list, [&](int64_t row) { return !rows[row]; });
+  return list;
 }
 
 int64_t RowCensus::PersonsIn(const std::vector<bool>& rows) const {
@@ -232,8 +243,8 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
     }
   }
   // With DP-SGD, only the trainer knows which rows are held out.
-  const bool splits = rules.complete && config.data().held_out() > 0 &&
-                      HasModel(config) && !ProtectsRows(config);
+  const bool splits =
+      config.data().held_out() > 0 && HasModel(config) && !ProtectsRows(config);
   RowCensus taken = {
       .key = absl::StrCat(
           state, ";", rules.TooFew(), rules.complete, splits, ";", rare.Key(),
@@ -243,22 +254,20 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
           csv.lenient ? config.SerializeAsString() : QuestionKey(config)),
       .sets = {EmptyRowSet()},
       .min_rows = rules.min_persons};
-  NameSources(layout, taken.key == census.key ? census : taken);
+  FindOrigins(layout, config.data(), taken.key == census.key ? census : taken);
   if (taken.key == census.key) return false;
 
-  std::optional<size_t> unit;
+  const bool unit = !rules.unit_column.empty();
   v1::RowSet all = EmptyRowSet();
-  if (!rules.unit_column.empty()) {
-    PARLEY_ASSIGN_OR_RETURN(unit, ReadPersons(spec, rules.unit_column, all));
-  }
+  PARLEY_ASSIGN_OR_RETURN(PersonHasher hash_of,
+                          PersonHasher::Create(spec, rules.unit_column, &all));
   // The largest weight that the trainer rounds to 0.
   const double zero = DTypeOf(config) == DType::kFloat32 ? 0x1p-150 : 0;
   absl::flat_hash_map<uint64_t, int64_t> numbers;
-  for (std::string text;;) {
+  while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    const uint64_t hash = unit ? KeyOfId(rows.fields()[*unit])
-                               : HashOfFields(rows.written(), text);
+    const uint64_t hash = hash_of(rows);
     const int64_t person =
         unit ? numbers.emplace(hash, std::ssize(numbers)).first->second
              : std::ssize(taken.persons);
@@ -278,9 +287,11 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   taken.trains = taken.used;
   if (splits && persons >= rules.min_persons) {
     PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, taken));
+    if (!rules.complete) taken.sets.resize(1);
   }
   taken.left_out =
-      unit ? PersonsApart(all, taken.sets[0]) : rows.counts().offered - persons;
+      unit ? DifferenceRule{.by_person = true}.Apart(all, taken.sets[0])
+           : rows.counts().offered - persons;
   if (unit) CountRowsOfPersons(rules.min_persons, taken);
   if (!unit && rules.complete) SeparateEqualRows(taken.hashes);
   if (const auto column = rare.Find())

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "client/session/disclosure_rules.h"
 #include "common/data/spelling.h"
+#include "modules/tables/answers/declarations.h"
 #include "modules/tables/csv/csv.h"
 #include "parley/v1/row_history.pb.h"
 #include "parley/v1/run.pb.h"
@@ -25,6 +27,7 @@ struct RowCensus {
   int64_t PersonsIn(const std::vector<bool>& rows) const;
   // Returns whether each row is used, and is held out.
   std::vector<bool> HeldOut() const;
+  static RowList ListOf(const std::vector<bool>& rows);
 
   std::string key;  // Identifies the file's state and the run's question.
   // These have an entry for each row that is selected and complete.
@@ -39,15 +42,30 @@ struct RowCensus {
   // Any so many rows belong to at least min_persons persons.
   int64_t min_rows = 0;
   int64_t most_rows_of_person = 1;
-  // The file's columns behind each column that the run reads, all as NameKeys.
-  std::map<std::string, std::set<std::string>> sources = {};
+  // For each column that the run reads, by its NameKey.
+  std::map<std::string, ColumnOrigin> origins = {};
   // A derived column that sets too few persons apart, or "".
   std::string rare_column = {};
   bool has_rare_label = false;
 };
 
-// The error for a later pass over the file that finds other rows.
-absl::Status RowsChangedError();
+// Returns the hash of the person in the current row. Thread-compatible.
+class PersonHasher {
+ public:
+  // If `unit_column` is empty, each row is a person. If `all` is not null, the
+  // file's identified persons are added to it.
+  static absl::StatusOr<PersonHasher> Create(const std::string& spec,
+                                             const std::string& unit_column,
+                                             v1::RowSet* all = nullptr);
+  uint64_t operator()(const CsvRows& rows);
+
+ private:
+  std::optional<size_t> unit_;
+  std::string text_;
+};
+
+// Equal rows are different persons, so they need different hashes.
+void SeparateEqualRows(std::vector<uint64_t>& hashes);
 
 // Returns the options with which `reader` reads `spec`, a valid --data value
 // for a CSV file.

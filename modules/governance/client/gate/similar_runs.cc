@@ -9,42 +9,52 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "common/base/printable.h"
+#include "modules/governance/client/gate/row_census.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kMaxNamedRuns = 3;
-constexpr int kSketchSize = RowHistory::kSketchBuckets;
-// With more columns, buckets would have a high leverage by chance.
-constexpr int64_t kMaxSketchedColumns = 100;
+// The buckets of more persons would stand for too many others.
+constexpr int kMaxAcceptedBuckets = 50;
 
 void AddSketch(const v1::ColumnSketch& sketch, ColumnSpace& space) {
-  for (int i = 0; i < sketch.basis_size(); i += kSketchSize) {
-    space.Add(absl::MakeConstSpan(sketch.basis()).subspan(i, kSketchSize));
+  for (int i = 0; i < sketch.basis_size(); i += kRowBuckets) {
+    space.Add(absl::MakeConstSpan(sketch.basis()).subspan(i, kRowBuckets));
   }
 }
 
-// Returns whether the sketches isolate a bucket that neither does alone.
-bool IsolateTogether(const v1::ColumnSketch& a, const v1::ColumnSketch& b,
-                     double limit) {
-  ColumnSpace first(kSketchSize), second(kSketchSize);
+bool Determines(const v1::ColumnSketch& wide, const v1::ColumnSketch& narrow) {
+  if (!wide.accepted() ||
+      !std::ranges::includes(wide.sources(), narrow.sources()))
+    return false;
+  ColumnSpace both(kRowBuckets);
+  AddSketch(wide, both);
+  AddSketch(narrow, both);
+  return std::ssize(both.basis()) == wide.basis_size();
+}
+
+// Returns the buckets that the sketches isolate together, and neither alone.
+std::vector<int> IsolatedTogether(const v1::ColumnSketch& a,
+                                  const v1::ColumnSketch& b, double limit) {
+  ColumnSpace first(kRowBuckets), second(kRowBuckets);
   AddSketch(a, first);
   AddSketch(b, second);
   ColumnSpace both = first;
   AddSketch(b, both);
-  for (int i = 0; i < kSketchSize; ++i) {
+  std::vector<int> buckets;
+  for (int i = 0; i < kRowBuckets; ++i) {
     // A person with many rows may have a high leverage in one sketch alone.
     const double rest =
         1 - std::max(first.leverages()[i], second.leverages()[i]);
     if (rest > 1e-9 && 1 - both.leverages()[i] < (1 - limit) * rest)
-      return true;
+      buckets.push_back(i);
   }
-  return false;
+  return buckets;
 }
 
 bool IsSameEntry(const v1::RowSet& a, const v1::RowSet& b) {
-  return a.run() == b.run() && RowsApart(a, b) == 0;
+  return a.run() == b.run() && std::ranges::equal(a.counts(), b.counts());
 }
 
 // Sketches are large, so runs share them.
@@ -62,136 +72,207 @@ int FindOrAppend(google::protobuf::RepeatedPtrField<T>& list, const T& entry) {
   return index;
 }
 
-class RunComparison {
- public:
-  RunComparison(const DisclosureRules& rules, v1::RowHistory& history)
-      : rules_(rules), history_(history) {}
-
-  // `left_out` is the set's distance from the whole data set, or 0 to ignore
-  // it.
-  void CompareRows(const v1::RowSet& rows, int64_t left_out) {
-    const int own = FindOrAppend(*history_.mutable_sets(), rows);
-    std::vector<std::pair<int64_t, int>> near;  // Distances and indices.
-    bool repeats = false;
-    for (int i = own - 1; i >= 0; --i) {
-      const v1::RowSet& set = history_.sets(i);
-      const int64_t apart = rules_.unit_column.empty()
-                                ? RowsApart(set, rows)
-                                : PersonsApart(set, rows);
-      repeats = repeats || (apart == 0 && set.accepted());
-      if (!IsSmall(apart)) continue;
-      near.emplace_back(apart, i);
-      near_runs_.insert(set.run());
-    }
-    if (rules_.complete && repeats) return;
-    // The oldest of the nearest rarely changes while a request waits.
-    if (rules_.complete && !near.empty()) near = {std::ranges::min(near)};
-    for (const auto& [apart, i] : near) {
-      if (holds_.size() >= kMaxNamedRuns) break;
-      const v1::RowSet& set = history_.sets(i);
-      Note(apart,
-           absl::StrCat("those of run ", set.run(),
-                        set.dataset().empty() ? "" : " on ", set.dataset()));
-    }
-    if (IsSmall(left_out)) Note(left_out, "the whole data set");
-  }
-
-  void CompareSums(const v1::ColumnSketch& sketch) {
-    const int own = FindOrAppend(*history_.mutable_sketches(), sketch);
-    const v1::ColumnSketch& first = history_.sketches(own);
-    if (first.accepted() && first.run() != sketch.run()) return;
-    const double limit = std::max(rules_.max_leverage, kDefaultMaxLeverage);
-    for (int i = 0; i < own && holds_.empty(); ++i) {
-      const v1::ColumnSketch& other = history_.sketches(i);
-      // Only sums over the same column can be subtracted.
-      if (!near_runs_.contains(other.run()) &&
-          std::ranges::find_first_of(sketch.sources(), other.sources()) !=
-              sketch.sources().end() &&
-          IsolateTogether(sketch, other, limit)) {
-        holds_.push_back(absl::StrCat("Its sums, combined with ",
-                                      other.run() == sketch.run()
-                                          ? "each other"
-                                          : "those of run " + other.run(),
-                                      ", could single out one person."));
-      }
-    }
-  }
-
-  const Holds& holds() const { return holds_; }
-
- private:
-  bool IsSmall(int64_t count) const {
-    return count > 0 && count < rules_.min_persons;
-  }
-
-  void Note(int64_t count, absl::string_view other) {
-    std::string text =
-        absl::StrCat("Its rows differ from ", other, " by ", count,
-                     rules_.unit_column.empty() ? " row" : " person",
-                     count == 1 ? "." : "s.");
-    if (rules_.complete && rules_.similar_rows == v1::Site::HOLD &&
-        holds_.empty()) {
-      text +=
-          " If you approve it, later runs on either set of rows are not held "
-          "for that.";
-    }
-    if (std::ranges::count(holds_, text) == 0)
-      holds_.push_back(std::move(text));
-  }
-
-  const DisclosureRules& rules_;
-  v1::RowHistory& history_;
-  std::set<std::string> near_runs_;  // CompareRows has decided about these.
-  Holds holds_;
-};
+template <typename Entry>
+std::string CombinedWith(const Entry& own, const Entry& other) {
+  return "Its sums, combined with " + (other.run() == own.run()
+                                           ? "each other"
+                                           : "those of run " + other.run());
+}
 
 }  // namespace
 
-void SketchBuilder::Add(const std::vector<double>& column) {
-  std::vector<double> buckets(kSketchSize);
-  for (size_t i = 0; i < census_.hashes.size(); ++i) {
-    const uint64_t hash = census_.hashes[i];
-    buckets[hash % kSketchSize] +=
-        hash / kSketchSize % 2 == 0 ? column[i] : -column[i];
+RunComparison::RunComparison(const DisclosureRules& rules,
+                             const SmallDifferences& accepted,
+                             v1::RowHistory& history)
+    : rules_(rules),
+      history_(history),
+      rule_{rules.min_persons, !rules.unit_column.empty()},
+      accepts_(!accepted.empty()) {
+  for (const v1::SmallDifference& difference : accepted) {
+    std::vector<uint64_t> persons(difference.persons().begin(),
+                                  difference.persons().end());
+    if (!rule_.by_person) SeparateEqualRows(persons);
+    for (const uint64_t person : persons) {
+      rule_.accepted.push_back(person);
+      if (persons.size() <= kMaxAcceptedBuckets)
+        accepted_buckets_.insert(person % kRowBuckets);
+    }
   }
-  space_.Add(buckets);
-}
-
-void SketchBuilder::Finish(const std::set<std::string>& sources,
-                           std::vector<v1::ColumnSketch>& sketches) const {
-  const std::vector<double>& basis = space_.basis();
-  if (basis.empty() || std::ssize(basis) > kMaxSketchedColumns * kSketchSize)
-    return;
-  v1::ColumnSketch& sketch = sketches.emplace_back();
-  sketch.set_run(census_.sets[0].run());
-  for (const std::string& name : sources) sketch.add_sources(Printable(name));
-  sketch.mutable_basis()->Assign(basis.begin(), basis.end());
-}
-
-Holds CompareAndRemember(const RowCensus& census,
-                         const std::vector<v1::ColumnSketch>& sketches,
-                         const DisclosureRules& rules,
-                         v1::RowHistory& history) {
-  RunComparison comparison(rules, history);
-  for (const v1::RowSet& rows : census.sets) {
-    const bool is_first = &rows == census.sets.data();
-    comparison.CompareRows(rows,
-                           is_first && !rules.has_plan ? census.left_out : 0);
+  for (const v1::RowSet& set : history.sets()) {
+    const v1::RowSet*& known = sets_[DigestOf(set)];
+    if (known == nullptr || set.approved()) known = &set;
   }
-  for (const v1::ColumnSketch& sketch : sketches)
-    comparison.CompareSums(sketch);
-  return comparison.holds();
 }
 
-void AcceptRun(const RowCensus& census,
-               const std::vector<v1::ColumnSketch>& sketches,
-               v1::RowHistory& history) {
-  const auto accept = [](auto& list, const auto& entries) {
-    for (const auto& entry : entries)
-      list[FindOrAppend(list, entry)].set_accepted(true);
-  };
-  accept(*history.mutable_sets(), census.sets);
-  accept(*history.mutable_sketches(), sketches);
+template <typename Entry>
+const v1::RowSet* RunComparison::RowsOf(const Entry& entry) const {
+  if (sets_.contains(entry.rows())) return sets_.at(entry.rows());
+  const auto named =
+      std::ranges::find(history_.sets(), entry.run(), &v1::RowSet::run);
+  return entry.rows() != 0 || named == history_.sets().end() ? nullptr
+                                                             : &*named;
+}
+
+bool RunComparison::AreDecided(const v1::RowSet& own,
+                               const v1::RowSet* other) const {
+  const int64_t apart = other == nullptr ? 0 : rule_.Apart(own, *other);
+  return rule_.IsSmall(apart) || (apart > 0 && own.approved());
+}
+
+void RunComparison::Prepare(const v1::RowSet& rows,
+                            Declarations::Options& options) const {
+  options.rule = rule_;
+  const uint64_t digest = DigestOf(rows);
+  for (const v1::GroupSketch& groups : history_.groups()) {
+    if (AreDecided(sets_.contains(digest) ? *sets_.at(digest) : rows,
+                   RowsOf(groups)))
+      continue;
+    // An administrator who decides each time also decides about other rows.
+    const bool avoids = rules_.similar_rows == v1::Site::REFUSE ||
+                        (rules_.similar_rows == v1::Site::HOLD &&
+                         (accepts_ || groups.rows() == digest));
+    (avoids ? options.avoided : options.others).push_back(groups);
+  }
+}
+
+Holds RunComparison::Add(const v1::RowHistory& run, int64_t left_out) {
+  for (const v1::RowSet& rows : run.sets())
+    CompareRows(rows, rules_.has_plan ? 0 : std::exchange(left_out, 0));
+  for (const v1::GroupSketch& sketch : run.groups()) CompareGroups(sketch);
+  for (const v1::ColumnSketch& sketch : run.sketches()) CompareSums(sketch);
+  return holds_;
+}
+
+void RunComparison::Accept(bool by_administrator) {
+  if (!rules_.complete) return;
+  for (const int i : own_sets_) {
+    history_.mutable_sets(i)->set_accepted(true);
+    if (by_administrator && differs_in_rows_)
+      history_.mutable_sets(i)->set_approved(true);
+  }
+  for (const int i : own_sketches_)
+    history_.mutable_sketches(i)->set_accepted(true);
+}
+
+void RunComparison::CompareRows(const v1::RowSet& rows, int64_t left_out) {
+  const int own =
+      own_sets_.emplace_back(FindOrAppend(*history_.mutable_sets(), rows));
+  sets_.emplace(DigestOf(rows), &history_.sets(own));
+  std::vector<std::pair<int64_t, int>> near;  // Distances and indices.
+  for (int i = own - 1; i >= 0; --i) {
+    const v1::RowSet& set = history_.sets(i);
+    const int64_t apart = rule_.Apart(set, rows);
+    if (rules_.complete && apart == 0 && set.accepted()) return;
+    if (rule_.IsSmall(apart) && rule_.AreTooClose(set, rows))
+      near.emplace_back(apart, i);
+  }
+  // The oldest of the nearest rarely changes while a request waits.
+  if (rules_.complete && !near.empty()) near = {std::ranges::min(near)};
+  for (const auto& [apart, i] : near) {
+    if (holds_.size() >= kMaxNamedRuns) break;
+    const v1::RowSet& set = history_.sets(i);
+    Note(apart,
+         absl::StrCat("those of run ", set.run(),
+                      set.dataset().empty() ? "" : " on ", set.dataset()));
+  }
+  if (rule_.IsSmall(left_out)) Note(left_out, "the whole data set");
+}
+
+// A hold for other rows covers all sums that differ in their rows.
+bool RunComparison::NeedsComparing(const v1::RowSet& own,
+                                   const v1::RowSet* other) const {
+  return !AreDecided(own, other) && !(differs_in_rows_ && other != nullptr &&
+                                      rule_.Apart(own, *other) > 0);
+}
+
+void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
+  auto& all = *history_.mutable_groups();
+  const auto same =
+      std::ranges::find_if(all, [&](const v1::GroupSketch& other) {
+        return other.rows() == sketch.rows() &&
+               std::ranges::equal(other.groups(), sketch.groups(), {}, DigestOf,
+                                  DigestOf);
+      });
+  v1::GroupSketch added = sketch;
+  added.clear_columns();
+  for (const std::string& column : sketch.columns()) {
+    if (same != all.end() && std::ranges::count(same->columns(), column) > 0)
+      continue;
+    added.add_columns(column);
+    std::vector<const v1::GroupSketch*> known;
+    for (const v1::GroupSketch& other : all) {
+      if (std::ranges::count(other.columns(), column) > 0 &&
+          NeedsComparing(*RowsOf(sketch), RowsOf(other)))
+        known.push_back(&other);
+    }
+    for (int size = 1; size <= sketch.groups_size(); ++size) {
+      const int close = rule_.FindTooClose(
+          absl::MakeConstSpan(sketch.groups().data(), size), known);
+      if (close < 0) continue;
+      Hold(absl::StrCat(CombinedWith(sketch, *known[close]),
+                        ", give sums over ", rules_.TooFew(), "."),
+           known[close]->rows() != sketch.rows());
+      break;
+    }
+  }
+  if (same == all.end()) {
+    all.Add(std::move(added));
+  } else {
+    same->mutable_columns()->MergeFrom(added.columns());
+  }
+}
+
+void RunComparison::CompareSums(const v1::ColumnSketch& sketch) {
+  const int own = own_sketches_.emplace_back(
+      FindOrAppend(*history_.mutable_sketches(), sketch));
+  if (history_.sketches(own).accepted()) return;
+  const double limit = std::max(rules_.max_leverage, kDefaultMaxLeverage);
+  const v1::RowSet& rows = *RowsOf(sketch);
+  for (int i = 0; i < own; ++i) {
+    const v1::ColumnSketch& other = history_.sketches(i);
+    const v1::RowSet* const other_rows = RowsOf(other);
+    // Only sums over the same column can be subtracted.
+    if (std::ranges::find_first_of(sketch.sources(), other.sources()) ==
+            sketch.sources().end() ||
+        !NeedsComparing(rows, other_rows))
+      continue;
+    const auto differs_in = [&](int bucket) {
+      return other_rows != nullptr &&
+             rows.counts(bucket) != other_rows->counts(bucket);
+    };
+    if (std::ranges::all_of(IsolatedTogether(sketch, other, limit),
+                            [&](int bucket) {
+                              return accepted_buckets_.contains(bucket) ||
+                                     (accepts_ && differs_in(bucket));
+                            }))
+      continue;
+    if (std::ranges::any_of(history_.sketches(), [&](const auto& wide) {
+          return Determines(wide, sketch);
+        }))
+      return;
+    const bool differs =
+        other_rows != nullptr && rule_.Apart(rows, *other_rows) > 0;
+    Hold(CombinedWith(sketch, other) + ", could single out one person.",
+         differs);
+    if (!differs) return;
+  }
+}
+
+void RunComparison::Note(int64_t count, absl::string_view other) {
+  const bool explains = rules_.complete &&
+                        rules_.similar_rows == v1::Site::HOLD && holds_.empty();
+  Hold(absl::StrCat("Its rows differ from ", other, " by ", count,
+                    rule_.by_person ? " person" : " row",
+                    count == 1 ? "." : "s.",
+                    explains ? " If you approve it, later runs on either set "
+                               "of rows are not held for that."
+                             : ""),
+       /*for_rows=*/true);
+}
+
+void RunComparison::Hold(std::string text, bool for_rows) {
+  differs_in_rows_ = differs_in_rows_ || for_rows;
+  if (std::ranges::count(holds_, text) == 0) holds_.push_back(std::move(text));
 }
 
 }  // namespace parley

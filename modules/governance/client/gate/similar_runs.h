@@ -3,52 +3,67 @@
 #ifndef PARLEY_MODULES_GOVERNANCE_CLIENT_GATE_SIMILAR_RUNS_H_
 #define PARLEY_MODULES_GOVERNANCE_CLIENT_GATE_SIMILAR_RUNS_H_
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "client/session/disclosure_rules.h"
-#include "modules/governance/client/gate/row_census.h"
-#include "modules/governance/client/row_history.h"
-#include "modules/tables/answers/leverage.h"
+#include "modules/tables/answers/declarations.h"
 #include "parley/v1/row_history.pb.h"
+#include "parley/v1/site.pb.h"
 
 namespace parley {
 
 // Why a run needs approval, for the site's administrator alone.
 using Holds = std::vector<std::string>;
 
-// Adds each person's values, with a random sign, into one of a few buckets.
-// That is linear, so a combination of columns that isolates a person also
-// isolates a bucket. Thread-compatible.
-class SketchBuilder {
- public:
-  // Borrows the census, whose rows the columns have.
-  explicit SketchBuilder(const RowCensus& census) : census_(census) {}
+using SmallDifferences = std::vector<v1::SmallDifference>;
 
-  void Add(const std::vector<double>& column);
-  // Appends the sketch, unless it is empty or has too many columns to be
-  // useful.
-  void Finish(const std::set<std::string>& sources,
-              std::vector<v1::ColumnSketch>& sketches) const;
+// Thread-compatible.
+class RunComparison {
+ public:
+  // Borrows the rules and the history. `accepted` has the differences of a plan
+  // that the administrator has accepted.
+  RunComparison(const DisclosureRules& rules, const SmallDifferences& accepted,
+                v1::RowHistory& history);
+
+  // Tells the workload of a run on these rows which groups to keep away from.
+  void Prepare(const v1::RowSet& rows, Declarations::Options& options) const;
+
+  // Adds a run's sets, groups and sketches to the history unless they are
+  // there, and compares them with the entries before them. Later runs do not
+  // count, so the result is the same if a run is resumed. `left_out` is the
+  // distance of its first set from the whole data set.
+  Holds Add(const v1::RowHistory& run, int64_t left_out);
+  // Lets other runs repeat what Add has added, if the rules are complete.
+  void Accept(bool by_administrator);
 
  private:
-  const RowCensus& census_;
-  ColumnSpace space_{RowHistory::kSketchBuckets};
+  // Returns the rows of the run that made an entry, or null if they are
+  // forgotten.
+  template <typename Entry>
+  const v1::RowSet* RowsOf(const Entry& entry) const;
+  // Returns whether a decision on these sets covers all sums over them.
+  bool AreDecided(const v1::RowSet& own, const v1::RowSet* other) const;
+  bool NeedsComparing(const v1::RowSet& own, const v1::RowSet* other) const;
+
+  void CompareRows(const v1::RowSet& rows, int64_t left_out);
+  void CompareGroups(const v1::GroupSketch& sketch);
+  void CompareSums(const v1::ColumnSketch& sketch);
+  void Note(int64_t count, absl::string_view other);
+  void Hold(std::string text, bool for_rows);
+
+  const DisclosureRules& rules_;
+  v1::RowHistory& history_;
+  DifferenceRule rule_;
+  const bool accepts_;
+  std::set<uint64_t> accepted_buckets_;  // Those of a few accepted persons.
+  std::map<uint64_t, const v1::RowSet*> sets_;  // By their digests.
+  std::vector<int> own_sets_, own_sketches_;
+  Holds holds_;
+  bool differs_in_rows_ = false;  // A hold is about a run with other rows.
 };
-
-// Adds the run's rows and sketches to `history` unless they are there, and
-// compares them with the entries before them. Later runs do not count, so the
-// result is the same if a run is resumed.
-Holds CompareAndRemember(const RowCensus& census,
-                         const std::vector<v1::ColumnSketch>& sketches,
-                         const DisclosureRules& rules, v1::RowHistory& history);
-
-// Marks the entries of a run that needs no further approval. With complete
-// rules, other runs may then repeat its rows and its sums.
-void AcceptRun(const RowCensus& census,
-               const std::vector<v1::ColumnSketch>& sketches,
-               v1::RowHistory& history);
 
 }  // namespace parley
 

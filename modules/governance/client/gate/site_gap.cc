@@ -50,9 +50,6 @@ class GapTrainer final : public Trainer, private SumTrainer {
   absl::Status CheckLimits(const v1::Site& site) const override {
     return inner_ ? inner_->AsSums()->CheckLimits(site) : absl::OkStatus();
   }
-  void SetMinGroupRows(int64_t rows) override {
-    if (inner_) inner_->AsSums()->SetMinGroupRows(rows);
-  }
   absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {
     // The protocol requires a positive weight.
     SumAnswer answer = {.result = {.examples = 1e-30}};

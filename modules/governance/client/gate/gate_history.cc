@@ -1,0 +1,113 @@
+// The part of the gate that compares a run with the site's history.
+#include <algorithm>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "client/session/site.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "modules/governance/client/gate/gate.h"
+
+namespace parley {
+
+v1::RowHistory Gate::Entries() const {
+  v1::RowHistory run = table_->pending();
+  run.mutable_sets()->Assign(census_.sets.begin(), census_.sets.end());
+  const auto label = [&rows = census_.sets[0]](auto& entry) {
+    entry.set_run(rows.run());
+    entry.set_rows(DigestOf(rows));
+  };
+  std::ranges::for_each(*run.mutable_groups(), label);
+  std::ranges::for_each(*run.mutable_sketches(), label);
+  run.MergeFrom(other_folds_);
+  return run;
+}
+
+void Gate::ListAsSimilar(const Holds& differences, bool refused, bool held,
+                         v1::RowHistory& history) const {
+  const std::string& run = census_.sets[0].run();
+  for (v1::SimilarRun& listed : *history.mutable_similar()) {
+    if (refused || listed.refused() || listed.run() != run ||
+        !std::ranges::equal(listed.differences(), differences))
+      continue;
+    return listed.set_held(listed.held() && held);
+  }
+  for (const std::string& difference : differences)
+    LogWarning("run ", run, " could single people out. ", difference);
+  v1::SimilarRun& similar = *history.add_similar();
+  similar.set_time(absl::ToUnixSeconds(absl::Now()));
+  similar.set_run(run);
+  similar.set_dataset(config_.data().dataset());
+  similar.set_submitted_by(Printable(submitter_));
+  similar.mutable_differences()->Add(differences.begin(), differences.end());
+  similar.set_refused(refused);
+  similar.set_held(held);
+}
+
+Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
+                    RowReader reader, const std::string& submitted_by) {
+  submitter_ = submitted_by;
+  if (!ChecksRows(data, config) || !Check(data, config, reader).ok() ||
+      !ComparesRows())
+    return {};
+  absl::StatusOr<v1::RowHistory> copy = history_->Read();
+  if (!copy.ok()) return {};
+  Holds holds =
+      RunComparison(rules_, accepted_, *copy).Add(Entries(), census_.left_out);
+  if (holds.empty()) return holds;
+  // Commit reports a history that cannot be written.
+  history_
+      ->Update([&](v1::RowHistory& history) {
+        ListAsSimilar(holds, /*refused=*/false, /*held=*/true, history);
+      })
+      .IgnoreError();
+  return holds;
+}
+
+absl::StatusOr<Holds> Gate::Commit() {
+  if (!ComparesRows()) return Holds();
+  if (committed_ && table_->pending().ByteSizeLong() == 0) return *committed_;
+  const v1::Site::SimilarRows policy = rules_.similar_rows;
+  Holds differences;
+  bool refused = false;
+  const absl::Status recorded = history_->Update([&](v1::RowHistory& history) {
+    v1::RowHistory next = history;
+    RunComparison comparison(rules_, accepted_, next);
+    differences = comparison.Add(Entries(), census_.left_out);
+    const bool approved =
+        std::ranges::all_of(differences, [this](const std::string& hold) {
+          return std::ranges::count(decisions_.approved, hold) > 0;
+        });
+    refused = policy == v1::Site::REFUSE && !differences.empty();
+    is_held_ = policy == v1::Site::HOLD && !approved;
+    if (approved) comparison.Accept(!differences.empty());
+    if (!refused && !is_held_) history.Swap(&next);
+    if (!differences.empty())
+      ListAsSimilar(differences, refused, is_held_, history);
+  });
+  if (!recorded.ok()) {
+    LogWarning("cannot record the rows of run ", census_.sets[0].run(), ": ",
+               recorded.message());
+    if (policy != v1::Site::RECORD) {
+      return RefusedBySite(
+          "this site cannot compare the run's rows with those of earlier runs, "
+          "and its log has the reason",
+          "similar_rows");
+    }
+  }
+  if (refused) {
+    return RefusedBySite(
+        absl::StrCat("the run's rows ", rules_.complete ? "or groups " : "",
+                     "differ from those of an earlier run, or from the whole "
+                     "data set, by ",
+                     rules_.TooFew()),
+        "similar_rows");
+  }
+  if (is_held_) return differences;
+  table_->pending().Clear();
+  committed_ = policy == v1::Site::HOLD ? differences : Holds();
+  return *committed_;
+}
+
+}  // namespace parley

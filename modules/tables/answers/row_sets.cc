@@ -1,0 +1,166 @@
+#include "modules/tables/answers/row_sets.h"
+
+#include <Eigen/Core>
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <cstdint>
+#include <vector>
+
+#include "common/wire/checksum.h"
+
+namespace parley {
+namespace {
+
+constexpr int kRowCounts = kRowTables * kRowBuckets;
+using RowCountVector = Eigen::VectorXd;
+
+RowCountVector CountsOf(const v1::RowSet& set) {
+  return Eigen::Map<const Eigen::VectorX<uint32_t>>(set.counts().data(),
+                                                    kRowCounts)
+      .cast<double>();
+}
+
+std::array<int, kRowTables> BucketsOf(uint64_t hash) {
+  std::array<int, kRowTables> buckets = {};
+  for (int table = 0; table < kRowTables; ++table, hash /= kRowBuckets)
+    buckets[table] = table * kRowBuckets + static_cast<int>(hash % kRowBuckets);
+  return buckets;
+}
+
+// Rows with opposite signs cancel if they share a bucket.
+int64_t SizeOfDifference(const RowCountVector& difference, bool by_person) {
+  double size = 0;
+  for (int first = 0; first < kRowCounts; first += kRowBuckets) {
+    size = std::max(size, difference.segment(first, kRowBuckets)
+                              .cwiseAbs()
+                              .cwiseMin(by_person ? 1 : 1e9)
+                              .sum());
+  }
+  return static_cast<int64_t>(size);
+}
+
+// Returns whether nothing remains once the rows of these persons are removed.
+// The second pass finds the rows that have cancelled in one table.
+bool ConsistsOf(RowCountVector difference,
+                const std::vector<uint64_t>& persons) {
+  for (const int needed : {kRowTables, kRowTables - 1}) {
+    for (const uint64_t person : persons) {
+      const auto buckets = BucketsOf(person);
+      for (const double sign : {1, -1}) {
+        const auto has_row = [&](int i) { return sign * difference[i] > 0; };
+        while (std::ranges::count_if(buckets, has_row) >= needed) {
+          for (const int i : buckets) difference[i] -= sign;
+        }
+      }
+    }
+  }
+  return difference.isZero();
+}
+
+// Returns the least-squares coefficients of the last set on the others. A set
+// that those before it determine gets 0.
+std::vector<double> RegressLast(const std::vector<RowCountVector>& sets) {
+  // A person with many rows must not count for more than the others.
+  RowCountVector weights = RowCountVector::Ones(kRowCounts);
+  for (const RowCountVector& set : sets) weights = weights.cwiseMax(set);
+  weights = weights.cwiseAbs2().cwiseInverse();
+  const int64_t last = std::ssize(sets) - 1;
+  Eigen::MatrixXd gram(last + 1, last + 1);
+  for (int64_t i = 0; i <= last; ++i) {
+    for (int64_t j = 0; j <= i; ++j)
+      gram(i, j) = gram(j, i) = sets[i].cwiseProduct(weights).dot(sets[j]);
+  }
+  const double rounding = 1e-13 * gram.trace();
+  for (int64_t i = 0; i < last; ++i) {
+    gram.col(i) *= gram(i, i) > rounding ? 1 / gram(i, i) : 0;
+    for (int64_t j = 0; j < last; ++j) {
+      const double factor = gram(i, j);
+      if (j != i) gram.col(j) -= factor * gram.col(i);
+    }
+  }
+  std::vector<double> coefficients(last);
+  for (int64_t i = 0; i < last; ++i) coefficients[i] = gram(last, i);
+  return coefficients;
+}
+
+// Returns the smallest difference that it finds between the last set and a
+// combination of the others with whole coefficients.
+RowCountVector SmallestDifference(const std::vector<RowCountVector>& sets,
+                                  bool by_person) {
+  RowCountVector best = sets.back();
+  const auto consider = [&](const RowCountVector& difference) {
+    if (SizeOfDifference(difference, by_person) <
+        SizeOfDifference(best, by_person))
+      best = difference;
+  };
+  const std::vector<double> coefficients = RegressLast(sets);
+  // If the groups are barely larger than the difference, a coefficient of 1 is
+  // estimated as about one half.
+  for (const double bias : {0.5, 0.7}) {
+    RowCountVector rest = sets.back();
+    for (size_t i = 0; i < coefficients.size(); ++i)
+      rest -=
+          std::trunc(coefficients[i] + std::copysign(bias, coefficients[i])) *
+          sets[i];
+    consider(rest);
+  }
+  for (size_t i = 0; i < coefficients.size(); ++i)
+    consider(sets.back() - sets[i]);
+  return best;
+}
+
+}  // namespace
+
+v1::RowSet EmptyRowSet() {
+  v1::RowSet set;
+  set.mutable_counts()->Resize(kRowCounts, 0);
+  return set;
+}
+
+void AddToRowSet(uint64_t hash, v1::RowSet& set) {
+  uint32_t* const counts = set.mutable_counts()->mutable_data();
+  for (const int bucket : BucketsOf(hash)) ++counts[bucket];
+}
+
+uint64_t DigestOf(const v1::RowSet& set) {
+  return Checksum(
+      absl::string_view(reinterpret_cast<const char*>(set.counts().data()),
+                        kRowCounts * sizeof(uint32_t)));
+}
+
+int64_t DifferenceRule::Apart(const v1::RowSet& a, const v1::RowSet& b) const {
+  return SizeOfDifference(CountsOf(a) - CountsOf(b), by_person);
+}
+
+bool DifferenceRule::AreTooClose(const v1::RowSet& a,
+                                 const v1::RowSet& b) const {
+  return IsSmall(Apart(a, b)) &&
+         !ConsistsOf(CountsOf(a) - CountsOf(b), accepted);
+}
+
+int DifferenceRule::FindTooClose(
+    absl::Span<const v1::RowSet* const> groups,
+    absl::Span<const v1::GroupSketch* const> known) const {
+  int found = -1;
+  for (int i = 0; i < std::ssize(known); ++i) {
+    std::vector<RowCountVector> sets;
+    for (const v1::RowSet& set : known[i]->groups())
+      sets.push_back(CountsOf(set));
+    for (const v1::RowSet* const set : groups) sets.push_back(CountsOf(*set));
+    const RowCountVector difference = SmallestDifference(sets, by_person);
+    if (difference.isZero()) return -1;
+    if (found < 0 && difference != sets.back() &&
+        IsSmall(SizeOfDifference(difference, by_person)) &&
+        !ConsistsOf(difference, accepted))
+      found = i;
+  }
+  return found;
+}
+
+bool ShareColumn(const v1::GroupSketch& a, const v1::GroupSketch& b) {
+  return std::ranges::find_first_of(a.columns(), b.columns()) !=
+         a.columns().end();
+}
+
+}  // namespace parley
