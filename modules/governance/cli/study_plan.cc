@@ -92,7 +92,7 @@ std::string PlanFileText(const v1::StudyPlan& plan) {
       fields, {{"\\\\", "\\\\"}, {"\\'", "'"}, {"\\n", "\\n\"\n       \""}});
   std::set<std::string> complete = ConditionsOf(plan.population());
   for (const auto* names :
-       {&plan.outcomes(), &plan.times(), &plan.covariates()}) {
+       {&plan.outcomes(), &plan.times(), &plan.covariates(), &plan.weights()}) {
     for (const std::string& name : *names) {
       complete.insert("!is.na(" +
                       Deparse({.kind = Syntax::Kind::kName, .text = name}) +

@@ -16,6 +16,10 @@
 namespace parley {
 namespace {
 
+constexpr char kUnlistedWeights[] =
+    "not listed, so any covariate may weight a model, and any described column "
+    "a Table 1. Survival curves are unweighted.";
+
 struct AnalysisText {
   const char* words;
   const char* run = nullptr;  // Null if it is an option of another analysis.
@@ -92,6 +96,9 @@ std::vector<PlanTerm> TermsOfPlan(const v1::StudyPlan& plan) {
           {"Outcomes", ItemsOf(plan.outcomes())},
           {"Times", ItemsOf(plan.times())},
           {"Covariates", ItemsOf(plan.covariates())},
+          {"Weights", plan.weights().empty()
+                          ? std::vector<std::string>{kUnlistedWeights}
+                          : ItemsOf(plan.weights())},
           {"Filter only", ItemsOf(plan.filter_only())},
           {"Derived", ItemsOf(plan.derive(), definition)},
           {"Declared", ItemsOf(plan.prepare(), OneLineText)}};
@@ -131,6 +138,8 @@ std::vector<v1::RunConfig> ExampleRunsOf(const v1::StudyPlan& plan) {
     if (analysis == v1::StudyPlan::DESCRIPTION &&
         analyses.contains(v1::StudyPlan::SURVIVAL_CURVES))
       run.mutable_describe()->mutable_survival();
+    if (analysis == v1::StudyPlan::DESCRIPTION && !plan.weights().empty())
+      run.mutable_describe()->set_weights(plan.weights(0));
     if (analysis == v1::StudyPlan::FIT &&
         analyses.contains(v1::StudyPlan::FIT_BY_SITE))
       run.mutable_local()->mutable_newton()->set_by_site(true);

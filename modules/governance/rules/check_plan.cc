@@ -28,7 +28,7 @@ class PlanCheck {
         config_(config),
         data_(config.data()),
         at_(at),
-        needs_(NeedsOf(config)) {}
+        needs_(NeedsOf(config, !plan.weights().empty())) {}
 
   std::vector<std::string> Run() && {
     CheckMembers();
@@ -108,7 +108,10 @@ class PlanCheck {
   }
 
   void CheckColumns() {
-    static constexpr const char* kLists[] = {"outcomes", "times", "covariates",
+    static constexpr const char* kLists[] = {"outcomes",
+                                             "times",
+                                             "covariates",
+                                             "weights",
                                              "filter_only columns",
                                              "outcomes, times and covariates"};
     for (const ColumnUse& use : needs_.uses) {

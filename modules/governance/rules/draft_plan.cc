@@ -38,6 +38,7 @@ void GiveRole(const std::string& column, ColumnUse::Role role,
   if (HasRole(plan, column, role)) return;
   *(role == ColumnUse::kOutcome      ? plan.add_outcomes()
     : role == ColumnUse::kTime       ? plan.add_times()
+    : role == ColumnUse::kWeight     ? plan.add_weights()
     : role == ColumnUse::kIdentifier ? plan.add_filter_only()
                                      : plan.add_covariates()) = column;
 }
@@ -121,10 +122,10 @@ absl::StatusOr<v1::StudyPlan> DraftPlan(absl::Span<const v1::RunConfig> runs) {
   plan.set_secure_sum(absl::c_all_of(
       runs, [](const auto& run) { return run.privacy().has_secure_sum(); }));
   DraftFilters(needs, plan);
-  // The last two roles are met by any of the first three.
+  // The last two roles are met by any of the first four.
   using enum ColumnUse::Role;
   for (const auto role :
-       {kOutcome, kTime, kCovariate, kDescribed, kIdentifier}) {
+       {kOutcome, kTime, kCovariate, kWeight, kDescribed, kIdentifier}) {
     for (const auto& [own, value] : uses) {
       if (own != role) continue;
       GiveRole(

@@ -128,7 +128,7 @@ class PlanRules {
           prefix_ + "filter_only",
           absl::StrCat("lacks ", Printable(name),
                        ", which the plan reads or derives; list it there, or "
-                       "in outcomes, times or covariates"));
+                       "in outcomes, times, covariates or weights"));
     }
   }
 

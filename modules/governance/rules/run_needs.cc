@@ -117,12 +117,12 @@ bool IsUnnamedTerm(const v1::RunConfig& config,
           column.name() == DescribedRolesOf(config).prediction);
 }
 
-RunNeeds NeedsOf(const v1::RunConfig& config) {
+RunNeeds NeedsOf(const v1::RunConfig& config, bool plan_lists_weights) {
   using enum ColumnUse::Role;
   const v1::Data& data = config.data();
   RunNeeds needs = {AnalysesOfRun(config), {}, ConditionsOf(data.where()), {}};
   const auto use = [&needs](ColumnUse::Role role, const Syntax& value) {
-    const Syntax& x = Untransformed(value);
+    const Syntax& x = role == kWeight ? value : Untransformed(value);
     if (x.kind == Syntax::Kind::kNumber || x.IsCall("site")) return;
     needs.uses.push_back({role, x});
   };
@@ -166,9 +166,11 @@ RunNeeds NeedsOf(const v1::RunConfig& config) {
       use_named(HasModel(config) ? kCovariate : kDescribed, name);
     }
   }
-  use_named(kCovariate, WeightsColumnOf(config));
+  use_named(plan_lists_weights ? kWeight : kCovariate, WeightsColumnOf(config));
   use_named(kDescribed, config.describe().by());
-  use_named(kDescribed, config.describe().weights());
+  use_named(plan_lists_weights || config.describe().has_survival() ? kWeight
+                                                                   : kDescribed,
+            config.describe().weights());
   use_named(kDescribed, config.describe().survival().by());
   use_named(kIdentifier, data.held_out_by_column());
   use_named(kIdentifier, config.local().newton().cluster());
@@ -204,7 +206,7 @@ std::set<std::string> ColumnsInDefinitions(const v1::StudyPlan& plan) {
 bool HasRole(const v1::StudyPlan& plan, const std::string& column,
              ColumnUse::Role role) {
   const std::array lists = {&plan.outcomes(), &plan.times(), &plan.covariates(),
-                            &plan.filter_only()};
+                            &plan.weights(), &plan.filter_only()};
   for (int list = 0; list <= ColumnUse::kIdentifier; ++list) {
     const bool allows = list == role || (role >= ColumnUse::kIdentifier &&
                                          list < ColumnUse::kIdentifier);

@@ -17,12 +17,13 @@ struct ColumnUse {
     kOutcome,
     kTime,
     kCovariate,
+    kWeight,
     kIdentifier,  // It only identifies persons, which any listed column may.
-    kDescribed,   // Any of the first three roles allows this.
+    kDescribed,   // Any of the first four roles allows this.
   };
   Role role;
   // A column's name or an expression, without transformations such as log() and
-  // factor(), which every plan allows.
+  // factor(), which every plan allows except in weights.
   Syntax value;
 };
 
@@ -35,8 +36,9 @@ struct RunNeeds {
 };
 
 // The run need not be valid or have its defaults. An invalid expression counts
-// as a name.
-RunNeeds NeedsOf(const v1::RunConfig& config);
+// as a name. Of a plan that lists no weights, only survival curves need
+// kWeight.
+RunNeeds NeedsOf(const v1::RunConfig& config, bool plan_lists_weights = true);
 
 // The derived column in which `parley validate` has the predictions.
 inline constexpr char kPredictionColumn[] = "(prediction)";

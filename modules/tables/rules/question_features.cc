@@ -113,6 +113,9 @@ std::vector<Feature> QuestionFeatures() {
       ClientOption(
           {"study.query", [](Run r) { return !r.study().query().empty(); }},
           {.by = By::kProgram, .advice = kNativeClient}),
+      ClientOption(
+          {"study.weights", [](Run r) { return !r.study().weights().empty(); }},
+          {.by = By::kProgram, .advice = kNativeClient}),
       ClientOption({"purpose", [](Run r) { return !r.purpose().empty(); }},
                    {.by = By::kProgram, .advice = kNativeClient}),
       ClientOption({"data.prepare.knots", HasKnots}, {By::kTrainer}),
