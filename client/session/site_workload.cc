@@ -18,8 +18,7 @@ absl::Status AllowsOpaqueMessages(const v1::Site& site,
         std::pair("max_epsilon", site.has_max_epsilon()),
         std::pair("unit_column", !site.unit_column().empty()),
         std::pair("max_parameters", site.has_max_parameters()),
-        std::pair("max_local_steps", site.has_max_local_steps()),
-        std::pair("disclosure", site.has_disclosure())}) {
+        std::pair("max_local_steps", site.has_max_local_steps())}) {
     if (!is_set) continue;
     return RefusedBySite(
         absl::StrCat("the run's messages are opaque, so this site cannot apply "

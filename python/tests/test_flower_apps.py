@@ -267,7 +267,8 @@ def test_sites_apply_their_rules(start):
     with pytest.raises(parley.Refused, match="the run uses messages"):  # as any older client is
         parley.Client(lambda *_: None).run(address, native=False)
 
-    north, south = site("north", "approval {} max_update_bytes: 1000"), site("south")
+    north = site("north", "approval {} disclosure {} max_update_bytes: 1000")
+    south = site("south")
     wait_until(lambda: "parley approve" in text("north.log"), logs=pathlib.Path())
     shown = command("approve", "--state=north", "probe", "--yes")
     assert "OPAQUE" in shown and '"scenario": "sites"' in " ".join(shown.split())
