@@ -45,7 +45,8 @@ def plan_request(purpose: bytes) -> bytes:
     name = field(b"\x0a", b"wards")
     config = name + field(b"\xc2\x01", name + field(b"\x12", purpose))
     run_id = b"\x09\x01" + bytes(7)
-    return run_id + field(b"\x1a", config) + field(b"\x3a", b"north") + b"\x80\x01\x01"
+    return (run_id + field(b"\x1a", config) + field(b"\x3a", b"north") + b"\x80\x01\x01"
+            + field(b"\xaa\x01", field(b"\x1a", b"3 patients lack chol.")))
 
 
 class SitePageTest(SiteCase):
@@ -133,12 +134,16 @@ class SitePageTest(SiteCase):
             digest = hashlib.sha256(request).hexdigest()[:32]
             (approvals / f"{1:016x}.{digest}.pending").write_bytes(request)
             page.wait_for(shows("requests", "Study plan: wards"))
+            page.evaluate("document.querySelector('#requests [value=leave-out]').click()")
             self.decide(page, "wards", "Approve")
-        self.assertEqual(page.evaluate("document.querySelectorAll('#studies details').length"), 1)
+        self.assertEqual(page.evaluate("document.querySelectorAll('#studies .entry').length"), 1)
         page.evaluate("document.querySelector('#studies details').open = true")
         self.look(page, "study")
-        page.evaluate("['#studies button', '#confirm']"
-                      ".forEach((one) => document.querySelector(one).click())")
+        page.wait_for("document.querySelector('#studies [value=leave-out]').checked")
+        click = ".forEach((one) => document.querySelector(one).click())"
+        page.evaluate("['#studies [value=accept]', '#studies fieldset button', '#confirm']" + click)
+        page.wait_for(shows("record", "Differences: accept"))
+        page.evaluate("['#studies .entry > .actions button', '#confirm']" + click)
         page.wait_for("document.getElementById('approved').hidden")
         self.assertEqual(list(approvals.glob(f"{1:016x}.*.approved")), [])
 

@@ -152,7 +152,7 @@ class ConsortiumTest(ConsortiumCase):
         self.assertCountEqual([row["question"].split()[-1] for row in record
                                if row["run"] == "treatment"],
                               ["approved.", "approved.", "withdrawn.", "rejected."])
-        fits = [row for row in record if row["run"].startswith("fit-")]
+        fits = [row for row in record if row["run"].startswith("fit-") and not row["held"]]
         self.assertTrue(fits[0]["within_plan"] and fits[-1]["rejected_by"], fits)
         os.mkfifo(self.folder / "rows")
         self.assertIn("is a pipe", self.call("parley join west --data csv:rows", code=2))

@@ -310,8 +310,11 @@ void CheckSecureSum(const Case& c) {
 }
 
 absl::StatusOr<RecordEntry> OnlyRecordEntry(const SiteTrace& site) {
-  PARLEY_ASSIGN_OR_RETURN(const SiteRecord record,
+  PARLEY_ASSIGN_OR_RETURN(SiteRecord record,
                           ReadSiteRecord(RecordFolder(site.state_folder)));
+  std::erase_if(record.entries, [](const RecordEntry& entry) {
+    return !entry.run.holds().empty();
+  });
   if (record.entries.size() == 1) return record.entries.front();
   return absl::InternalError(
       absl::StrCat("the record has ", record.entries.size(), " entries"));

@@ -74,7 +74,9 @@ class SiteCase(unittest.TestCase):
         return list(map(json.loads, self.parley(command, "--state", site, "--json").splitlines()))
 
     def entries(self, site: str, run: str) -> list[dict[str, Any]]:
-        return [entry for entry in self.objects("record", site) if entry["run"] == run]
+        """Returns a run's entries in the record, without those of its holds."""
+        return [entry for entry in self.objects("record", site)
+                if entry["run"] == run and not entry["held"]]
 
     def await_request(self, site: str, run: str) -> None:
         wait_until(lambda: any(request["run"] == run for request in self.objects("approve", site)))

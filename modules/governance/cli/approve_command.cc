@@ -46,6 +46,7 @@ struct FiledRequest {
 struct ApproveFlags {
   std::string state;
   std::string site;
+  DifferenceChoice differences = v1::SmallDifference::ASK;
   bool all = false;
   bool json = false;
   bool similar = false;
@@ -156,7 +157,9 @@ absl::Status ListSimilarRuns(const ApproveFlags& flags) {
     return text.empty() ? "-" : Printable(text, 64);
   };
   for (const v1::SimilarRun& run : history.similar()) {
-    const std::string status = run.refused() ? "refused" : "admitted";
+    const std::string status = run.refused() ? "refused"
+                               : run.held()  ? "held"
+                                             : "admitted";
     const std::string reason = absl::StrJoin(run.differences(), " ");
     if (flags.json) {
       const Json line = Json::Object()
@@ -180,12 +183,13 @@ absl::Status ListSimilarRuns(const ApproveFlags& flags) {
   return absl::OkStatus();
 }
 
-absl::Status DecideRequest(const ApprovalFolder& folder,
-                           const FiledRequest& filed, Decision decision,
-                           const std::string& state) {
+absl::Status DecideRequest(
+    const ApprovalFolder& folder, const FiledRequest& filed, Decision decision,
+    const std::string& state,
+    DifferenceChoice differences = v1::SmallDifference::ASK) {
   umask(022);  // The client must be able to read what root has written.
-  const absl::Status decided =
-      DecideAndRecord(folder, filed.entry, decision, ApprovingUser(), state);
+  const absl::Status decided = DecideAndRecord(
+      folder, filed.entry, decision, ApprovingUser(), state, differences);
   const std::string run = Printable(filed.request.config().name());
   if (absl::IsNotFound(decided)) {
     return absl::NotFoundError(absl::StrCat(
@@ -201,16 +205,44 @@ absl::Status DecideRequest(const ApprovalFolder& folder,
                decision == Decision::kPending ? "waiting for approval again"
                                               : DecisionName(decision),
                has_left ? "; restart the client if it has left the run" : "");
+  if (decision == Decision::kApproved && !filed.request.differences().empty())
+    absl::PrintF("%s\n", WordsOfChoice(differences).consequence);
   return absl::OkStatus();
+}
+
+std::string TypedAnswer() {
+  std::fflush(stdout);
+  std::string answer;
+  std::getline(std::cin, answer);
+  return absl::AsciiStrToLower(absl::StripAsciiWhitespace(answer));
+}
+
+DifferenceChoice AskAboutDifferences() {
+  while (true) {
+    absl::PrintF("Your choice for the differences? [accept/leave-out/ASK] ");
+    if (const auto choice = ChoiceNamed(TypedAnswer()); choice.ok())
+      return *choice;
+  }
+}
+
+void ListChoices() {
+  v1::RequestText text;
+  for (const ChoiceWords& words : kDifferenceChoices) {
+    v1::RequestText::Line& line = *text.add_leaves();
+    line.set_label(words.name);
+    line.set_text(words.consequence);
+  }
+  absl::PrintF(
+      "%s\n",
+      FormatRequest(text,
+                    "The choices for the differences above (--differences):")
+          .substr(1));
 }
 
 bool AdministratorAgrees(const v1::RunRequest& request) {
   absl::PrintF("Approve this %s%s? [y/N] ", request.plan() ? "plan" : "run",
                request.outside_budget() ? " outside the privacy budget" : "");
-  std::fflush(stdout);
-  std::string answer;
-  std::getline(std::cin, answer);
-  answer = absl::AsciiStrToLower(absl::StripAsciiWhitespace(answer));
+  const std::string answer = TypedAnswer();
   return answer == "y" || answer == "yes";
 }
 
@@ -243,9 +275,20 @@ absl::Status ReviewRequest(const ApprovalFolder& folder,
         "this run is an exact analysis outside the site's privacy budget; to "
         "approve it, add --outside-budget");
   }
-  if (flags.yes || (decision == Decision::kPending && isatty(STDIN_FILENO) &&
-                    AdministratorAgrees(shown))) {
-    return DecideRequest(folder, filed, Decision::kApproved, flags.state);
+  const bool asks =
+      !flags.yes && decision == Decision::kPending && isatty(STDIN_FILENO);
+  DifferenceChoice choice = flags.differences;
+  if (!flags.yes && !shown.differences().empty()) {
+    ListChoices();
+    if (asks) choice = AskAboutDifferences();
+    if (decision == Decision::kApproved)
+      absl::PrintF(
+          "The choice in force is %s.\n",
+          WordsOfChoice(folder.ApprovalOf(filed.entry).differences()).name);
+  }
+  if (flags.yes || (asks && AdministratorAgrees(shown))) {
+    return DecideRequest(folder, filed, Decision::kApproved, flags.state,
+                         choice);
   }
   absl::PrintF("Request %s is %s.%s\n", filed.entry.id, DecisionName(decision),
                decision == Decision::kPending
@@ -365,6 +408,11 @@ int ApproveCommand(int argc, const char* const* argv) {
   flags.Add("settings", &options.settings, "",
             "Also show all of the run's settings.");
   flags.Add("yes", &options.yes, "", "Approve the run or plan without asking.");
+  std::string differences;
+  flags.Add("differences", &differences, "CHOICE",
+            "Approve a plan, with this choice for the small\n"
+            "differences that it lists: accept, leave-out or ask.\n"
+            "--yes alone means ask.");
   flags.Add("outside-budget", &options.outside_budget, "",
             "Let --yes approve an exact analysis that the site's\n"
             "privacy budget does not cover.");
@@ -376,9 +424,14 @@ int ApproveCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const std::string name =
       flags.arguments().empty() ? "" : flags.arguments().front();
+  const absl::StatusOr<DifferenceChoice> choice = ChoiceNamed(differences);
+  if (!choice.ok()) return flags.UsageError(choice.status());
+  options.differences = *choice;
+  options.yes |= !differences.empty();
   const int decisions = options.yes + options.reject + options.withdraw;
   const char* wrong =
-      decisions > 1 ? "give only one of --yes, --reject and --withdraw"
+      decisions > 1
+          ? "give only one of --yes (or --differences), --reject and --withdraw"
       : options.outside_budget && !options.yes
           ? "--outside-budget requires --yes"
       : name.empty() && (decisions > 0 || options.settings)

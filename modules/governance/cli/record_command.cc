@@ -36,8 +36,9 @@ std::string RecordTable(const std::vector<RecordEntry>& entries) {
                                   "answers", "bytes", "approved_by"}) {
       cells.push_back(RecordCell(row, key));
     }
-    cells.push_back(*row.Find("outside_budget")->AsBool()
-                        ? "outside the budget"
+    cells.push_back(*row.Find("outside_budget")->AsBool() ? "outside the budget"
+                    : !entry.run.holds().empty()
+                        ? "held: " + RecordCell(row, "held")
                         : RecordCell(row, entry.run.request().plan()
                                               ? "question"
                                               : "errors"));
@@ -65,15 +66,22 @@ std::string RecordInFull(const RecordEntry& entry) {
         RecordCell(row, "rejected_at"));
   }
   if (entry.run.request().plan()) return FormatRequest(text);
-  add("Sent", entry.counts.answers, " answers and ", entry.counts.bytes,
-      " bytes, from ", RecordCell(row, "first_sent"), " to ",
-      RecordCell(row, "last_sent"));
+  if (entry.run.holds().empty()) {
+    add("Sent", entry.counts.answers, " answers and ", entry.counts.bytes,
+        " bytes, from ", RecordCell(row, "first_sent"), " to ",
+        RecordCell(row, "last_sent"));
+  } else {
+    add("Held at", RecordCell(row, "first_sent"));
+  }
   for (const std::string& error : entry.run.errors()) add("Error sent", error);
   if (entry.counts.answers > 0) {
     return FormatRequest(text, "What these answers could contain:");
   }
   text.clear_leaves();
-  return FormatRequest(text, "No values have left this site.");
+  text.clear_summary();
+  return FormatRequest(text, entry.run.holds().empty()
+                                 ? "No values have left this site."
+                                 : "No values leave this site during a hold.");
 }
 
 }  // namespace
@@ -81,7 +89,7 @@ std::string RecordInFull(const RecordEntry& entry) {
 int RecordCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley record", "[RUN]",
-       "Lists the runs for which a client on this machine has sent anything.\n"
+       "Lists the runs that a client on this machine has answered or held.\n"
        "Given a run's name, shows its submitter, data, columns and filter, "
        "the\n"
        "kinds of values, their size and privacy, and who approved it when.\n"

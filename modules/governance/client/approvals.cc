@@ -17,7 +17,6 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -58,17 +57,26 @@ std::optional<ApprovalFolder::Entry> ParseRequestName(absl::string_view name) {
 
 // The writer may be root, so it follows no link that the client's user has
 // left, and lets that user read the file whatever its umask is.
-absl::Status WriteApprover(const std::string& path, absl::string_view by) {
+absl::Status WriteApprover(const std::string& target, absl::string_view by,
+                           DifferenceChoice differences) {
+  // The client may be reading the choice that this replaces.
+  const std::string path = absl::StrCat(target, ".", gettid(), ".part");
   unlink(path.c_str());
   const int fd =
       open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
   if (fd < 0) return FileError("write", path);
-  const absl::Cleanup closer = [fd] { close(fd); };
+  const absl::Cleanup closer = [&] {
+    close(fd);
+    unlink(path.c_str());
+  };
   (void)fchmod(fd, 0644);
-  const std::string line =
+  std::string line =
       absl::StrCat(absl::ToUnixSeconds(absl::Now()), " ", Printable(by), "\n");
+  if (differences != v1::SmallDifference::ASK)
+    absl::StrAppend(&line, WordsOfChoice(differences).name, "\n");
   const bool written =
-      write(fd, line.data(), line.size()) == std::ssize(line) && fsync(fd) == 0;
+      write(fd, line.data(), line.size()) == std::ssize(line) &&
+      fsync(fd) == 0 && std::rename(path.c_str(), target.c_str()) == 0;
   return written ? absl::OkStatus() : FileError("write", path);
 }
 
@@ -78,6 +86,23 @@ absl::string_view DecisionName(Decision decision) {
   return decision == Decision::kPending    ? "pending"
          : decision == Decision::kApproved ? "approved"
                                            : "rejected";
+}
+
+const ChoiceWords& WordsOfChoice(DifferenceChoice choice) {
+  for (const ChoiceWords& words : kDifferenceChoices) {
+    if (words.choice == choice) return words;
+  }
+  return std::end(kDifferenceChoices)[-1];
+}
+
+absl::StatusOr<DifferenceChoice> ChoiceNamed(absl::string_view name) {
+  if (name.empty()) return v1::SmallDifference::ASK;
+  for (const ChoiceWords& words : kDifferenceChoices) {
+    if (words.name == name) return words.choice;
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat("the choice for the differences is \"", Printable(name),
+                   "\": must be accept, leave-out or ask"));
 }
 
 bool IsRequestId(absl::string_view text) {
@@ -168,16 +193,24 @@ absl::Status ApprovalFolder::Add(const v1::RunRequest& request) const {
   return ReplaceFile(PathOf(entry), bytes);
 }
 
+bool ApprovalFolder::Changes(const Entry& entry, Decision decision,
+                             DifferenceChoice differences) const {
+  return decision != entry.decision ||
+         (decision == Decision::kApproved &&
+          differences != ApprovalOf(entry).differences());
+}
+
 absl::Status ApprovalFolder::Decide(const Entry& entry, Decision decision,
-                                    absl::string_view by) const {
+                                    absl::string_view by,
+                                    DifferenceChoice differences) const {
   const std::string from = PathOf(entry);
   const std::string to = PathOf(entry, DecisionName(decision));
   if (entry.decision == Decision::kApproved && from != to)
     RemoveSupersededPlans(entry);
-  if (decision != Decision::kPending && from != to &&
+  if (decision != Decision::kPending && Changes(entry, decision, differences) &&
       access(from.c_str(), F_OK) == 0) {
     PARLEY_RETURN_IF_ERROR(
-        WriteApprover(PathOf(entry, kApproverExtension), by));
+        WriteApprover(PathOf(entry, kApproverExtension), by, differences));
   }
   if (std::rename(from.c_str(), to.c_str()) != 0) {
     return FileError("rename", from);
@@ -201,10 +234,10 @@ void ApprovalFolder::RemoveSupersededPlans(const Entry& entry) const {
 }
 
 v1::Approval ApprovalFolder::ApprovalOf(const Entry& entry) const {
-  const std::string line =
-      ReadWhole(PathOf(entry, kApproverExtension)).value_or("");
+  const std::pair<std::string, std::string> lines = absl::StrSplit(
+      ReadWhole(PathOf(entry, kApproverExtension)).value_or(""), '\n');
   const std::pair<absl::string_view, absl::string_view> words =
-      absl::StrSplit(absl::StripSuffix(line, "\n"), absl::MaxSplits(' ', 1));
+      absl::StrSplit(lines.first, absl::MaxSplits(' ', 1));
   int64_t seconds = 0;
   const bool known = absl::SimpleAtoi(words.first, &seconds);
   v1::Approval approval;
@@ -212,6 +245,9 @@ v1::Approval ApprovalFolder::ApprovalOf(const Entry& entry) const {
   if (known) approval.set_by(Printable(words.second));
   approval.set_unix_seconds(known ? seconds
                                   : absl::ToUnixSeconds(entry.changed));
+  if (entry.decision == Decision::kApproved)
+    approval.set_differences(
+        ChoiceNamed(lines.second).value_or(v1::SmallDifference::ASK));
   return approval;
 }
 

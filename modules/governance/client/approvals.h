@@ -25,6 +25,26 @@ enum class Decision { kPending, kApproved, kRejected };
 // Returns "pending", "approved" or "rejected".
 absl::string_view DecisionName(Decision decision);
 
+using DifferenceChoice = v1::SmallDifference::Choice;
+
+struct ChoiceWords {
+  DifferenceChoice choice;
+  const char* name;
+  const char* consequence;
+};
+inline constexpr ChoiceWords kDifferenceChoices[] = {
+    {v1::SmallDifference::ACCEPT, "accept",
+     "Runs are not held for these differences."},
+    {v1::SmallDifference::LEAVE_OUT, "leave-out",
+     "Those few patients are left out of the study's runs, and counted as "
+     "incomplete. Runs with other differences are still held."},
+    {v1::SmallDifference::ASK, "ask",
+     "Each run with such a difference is held for your decision."}};
+
+const ChoiceWords& WordsOfChoice(DifferenceChoice choice);
+// Returns InvalidArgument for an unknown name. An empty one means ASK.
+absl::StatusOr<DifferenceChoice> ChoiceNamed(absl::string_view name);
+
 // Returns whether `text` has the form of ApprovalFolder::Entry::id.
 bool IsRequestId(absl::string_view text);
 
@@ -59,9 +79,13 @@ class ApprovalFolder {
   // Adds a pending request, and removes the oldest beyond kMaxPending.
   absl::Status Add(const v1::RunRequest& request) const;
   // Returns NotFound if the entry has been removed or decided since List. `by`
-  // names the person who decides.
-  absl::Status Decide(const Entry& entry, Decision decision,
-                      absl::string_view by = "") const;
+  // names the person who decides. Approving again can change `differences`.
+  absl::Status Decide(
+      const Entry& entry, Decision decision, absl::string_view by = "",
+      DifferenceChoice differences = v1::SmallDifference::ASK) const;
+  // Returns whether Decide would change anything.
+  bool Changes(const Entry& entry, Decision decision,
+               DifferenceChoice differences) const;
   // Returns who has approved or rejected an entry, and when.
   v1::Approval ApprovalOf(const Entry& entry) const;
   // Returns the one of `entries` that was approved last, if any. Among the

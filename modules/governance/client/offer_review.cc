@@ -27,7 +27,9 @@
 #include "common/wire/spec.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/plan_review.h"
+#include "modules/governance/client/request_summary.h"
 #include "modules/governance/client/requested_files.h"
+#include "modules/governance/client/run_recorder.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/tables/client/datasets.h"
 
@@ -131,6 +133,18 @@ absl::Status AllowsOffer(const v1::Site& site, int64_t max_model_bytes,
   return absl::OkStatus();
 }
 
+// The coordinator shortens a long reason, so all subjects come first.
+std::string ObstaclesInReason(const PlanVerdict& plan) {
+  if (plan.obstacles.empty()) return "";
+  std::set<std::string> subjects;
+  for (const std::string& text : plan.obstacles)
+    subjects.insert(text.substr(0, text.find(':')));
+  return absl::StrCat(
+      "; parts of the plan cannot work here",
+      subjects.size() > 1 ? " (" + absl::StrJoin(subjects, ", ") + ")" : "",
+      ". ", absl::StrJoin(plan.obstacles, " "));
+}
+
 }  // namespace
 
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
@@ -140,6 +154,9 @@ bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
   }
   *offered.mutable_holds() = decided.holds();
   *offered.mutable_budget_shares() = decided.budget_shares();
+  offered.clear_thresholds();
+  if (decided.has_thresholds())
+    *offered.mutable_thresholds() = decided.thresholds();
   // A run may have fewer recipients than the request has shown.
   if (!decided.config().has_checkpoints())
     offered.mutable_config()->clear_checkpoints();
@@ -180,6 +197,7 @@ v1::RunRequest RequestFor(const SessionDriverOptions& options,
         request.add_sources(
             ToUtf8(dataset.name() + ": " + DefinitionOf(dataset)));
     }
+    AddThresholds(*data, run.config(), request);
     request.set_site_min_rows(data->site.min_rows());
     request.set_pools(RulesFor(data->site, run.config()).pools);
     request.set_outside_budget(IsOutsideBudget(data->site, run.config()));
@@ -331,7 +349,8 @@ absl::StatusOr<std::string> OfferReview::CheckQuery() {
   return Answer(rejection_           ? Decision::kRejected
                 : plan->approves_sql ? Decision::kApproved
                                      : Decision::kPending,
-                "waiting for approval of the study's plan and its SQL");
+                "waiting for approval of the study's plan and its SQL" +
+                    ObstaclesInReason(*plan));
 }
 
 absl::StatusOr<std::string> OfferReview::Check() {
@@ -380,6 +399,7 @@ absl::StatusOr<Decision> OfferReview::DecideInStudy(std::string& reason) {
             : plan.pending ? " of the study's plan"
                            : ", because the run's rows or groups are nearly "
                              "those of an earlier one";
+  if (plan.differences.empty()) reason += ObstaclesInReason(plan);
   PARLEY_ASSIGN_OR_RETURN(const Decision own, FindDecision(asks));
   if (asks || own != Decision::kPending || !plan.approval) return own;
   *approved_.emplace().mutable_approval() = *plan.approval;
@@ -414,6 +434,7 @@ absl::StatusOr<Decision> OfferReview::FindDecision(bool asks) {
   const bool files = asks && !found;
   if (files) {
     DescribeBudget(options_, request_);
+    PARLEY_RETURN_IF_ERROR(RecordHold(options_, request_));
     PARLEY_RETURN_IF_ERROR(folder_.Add(request_));
   }
   for (const ApprovalFolder::Entry& entry : outdated) folder_.Remove(entry);

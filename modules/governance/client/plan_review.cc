@@ -12,7 +12,9 @@
 #include "common/base/status_macros.h"
 #include "common/wire/checksum.h"
 #include "modules/governance/client/gate/plan_differences.h"
+#include "modules/governance/client/plan_obstacles.h"
 #include "modules/governance/client/plan_text.h"
+#include "modules/governance/client/request_summary.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/tables/client/datasets.h"
 
@@ -42,6 +44,7 @@ v1::RunRequest RequestForPlan(const SessionDriverOptions& options,
       example.mutable_data()->set_dataset(name);
       const auto data = DataForRun(options.site, options.own_data, example);
       if (!data.ok()) continue;
+      AddThresholds(*data, example, request);
       if (IsOutsideBudget(data->site, example))
         request.set_outside_budget(true);
       if (RulesFor(data->site, example).pools) request.set_pools(true);
@@ -70,8 +73,9 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
   const v1::StudyPlan& plan = run.config().study();
   v1::RunRequest request = RequestForPlan(options, run);
   PARLEY_ASSIGN_OR_RETURN(const auto listed, folder.List(request.run_id()));
-  std::vector<ApprovalFolder::Entry> versions;
+  std::vector<ApprovalFolder::Entry> versions, outdated;
   std::optional<ApprovalFolder::Entry> carried;
+  PlanVerdict verdict;
   for (const ApprovalFolder::Entry& entry : listed) {
     const absl::StatusOr<v1::RunRequest> filed = folder.Read(entry);
     // It has just been decided, and the next check will find the decision.
@@ -82,10 +86,17 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
         filed->config().name() != plan.name())
       continue;
     versions.push_back(entry);
-    if (filed->config().study().SerializeAsString() ==
-            plan.SerializeAsString() &&
-        ShowedRisksOf(*filed, request))
+    if (filed->config().study().SerializeAsString() != plan.SerializeAsString())
+      continue;
+    const bool pending = entry.decision == Decision::kPending;
+    if (pending) verdict.obstacles = ObstaclesToPlan(options, plan);
+    if (ShowedRisksOf(*filed, request) &&
+        (!pending ||
+         std::ranges::equal(filed->obstacles(), verdict.obstacles))) {
       carried = entry;
+    } else if (pending) {
+      outdated.push_back(entry);  // The site's file or data has changed.
+    }
   }
   const auto data = DataForRun(options.site, options.own_data, run.config());
   const RunAtSite at = {run.client(),
@@ -99,7 +110,6 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
     decision.set_of_plan(true);
     return decision;
   };
-  PlanVerdict verdict;
   if (const auto in_force = folder.LastApproved(versions)) {
     PARLEY_ASSIGN_OR_RETURN(const auto approved, folder.Read(*in_force));
     verdict.differences =
@@ -139,10 +149,15 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
     for (std::string& change : ChangesOfPlan(approved.config().study(), plan))
       request.add_holds(std::move(change));
   }
+  for (const ApprovalFolder::Entry& entry : outdated) folder.Remove(entry);
   verdict.needs_differences = !carried && !differences;
   if (!carried && differences) {
     request.mutable_differences()->Assign(differences->begin(),
                                           differences->end());
+
+    verdict.obstacles = ObstaclesToPlan(options, plan);
+    request.mutable_obstacles()->Assign(verdict.obstacles.begin(),
+                                        verdict.obstacles.end());
     PARLEY_RETURN_IF_ERROR(folder.Add(request));
     if (options.on_request) options.on_request(request);
   }

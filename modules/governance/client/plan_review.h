@@ -30,6 +30,8 @@ struct PlanVerdict {
   // The plan has not been filed, because its small differences are not known.
   bool needs_differences = false;
   SiteDecisions in_force = {};  // Without `approved`.
+  // What cannot work at this site, while the plan is pending.
+  std::vector<std::string> obstacles = {};
 };
 
 // `run` has a valid study, and its files. Files a request for its plan if the

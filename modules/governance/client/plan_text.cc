@@ -47,10 +47,8 @@ AnalysisText TextOfAnalysis(int analysis) {
               "name: 'Training' model { mlp {} } data { prepare {} held_out: "
               "0.2 }"};
     case v1::StudyPlan::EVALUATION:
-      return {
-          "evaluation of the analysts' own models, which can be made to single "
-          "out a person",
-          "model { mlp {} } evaluation { only: true }"};
+      return {"evaluation of the analysts' own models",
+              "model { mlp {} } evaluation { only: true }"};
     default:
       return {"an unknown kind"};
   }

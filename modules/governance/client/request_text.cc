@@ -25,7 +25,9 @@
 #include "common/features/descriptors/feature.h"
 #include "common/setup/own_data_form.h"
 #include "common/wire/checksum.h"
+#include "modules/governance/client/approvals.h"
 #include "modules/governance/client/plan_text.h"
+#include "modules/governance/client/request_summary.h"
 #include "modules/governance/rules/field_classes.h"
 #include "modules/governance/rules/run_needs.h"
 #include "modules/tables/question/column_model.h"
@@ -200,25 +202,6 @@ void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   }
 }
 
-std::string RecipientsOfRequest(const v1::RunRequest& request) {
-  const v1::RunConfig& config = request.config();
-  const std::string analysts =
-      request.plan() ? "The analysts"
-      : config.has_study() &&
-              std::ranges::count(config.study().analysts(), "") == 0
-          ? absl::StrCat("The submitter, the study's analysts (",
-                         absl::StrJoin(config.study().analysts(), ", "), ")")
-          : "All of the coordinator's analysts and viewers";
-  return absl::StrCat(analysts,
-                      " and the coordinator's operators get the results, "
-                      "including any by site. ",
-                      config.checkpoints().withhold_final_model()
-                          ? "The sites get only the model of each round."
-                      : request.plan()
-                          ? "So do the sites, unless a run withholds them."
-                          : "So do the sites that take part.");
-}
-
 const char* LabelOfTopic(features::Topic topic) {
   using enum features::Topic;
   switch (topic) {
@@ -259,8 +242,22 @@ void AddParties(const v1::RunRequest& request, RequestPage& page) {
   page.Add("Submitter", request.submitted_by().empty()
                             ? "unknown"
                             : Printable(request.submitted_by()));
-  page.Add("Recipients", RecipientsOfRequest(request));
+  if (request.config().checkpoints().withhold_final_model())
+    page.Add("Withheld", "The sites get only the model of each round.");
   page.Add("Client", request.client());
+}
+
+// Adds what the administrator must weigh besides the summary.
+void AddWarnings(const v1::RunRequest& request, RequestPage& page) {
+  std::set<std::string> said;
+  for (const v1::SmallDifference& difference : request.differences()) {
+    if (said.insert(difference.text()).second)
+      page.Add("Difference", difference.text());
+  }
+  for (const std::string& text : request.obstacles())
+    page.Add("Cannot work", text);
+  for (const std::string& hold : request.holds())
+    page.AddLines(request.plan() ? "Amendment" : "Held", hold);
   for (const std::string& share : request.budget_shares())
     page.Add("Budget", share);
   if (request.outside_budget()) {
@@ -274,12 +271,16 @@ v1::RequestText DescribePlan(const v1::RunRequest& request) {
   const v1::StudyPlan& plan = request.config().study();
   v1::RequestText text;
   RequestPage page(text.mutable_facts());
+  const bool names_analysts = SummarizeRequest(request, text);
+  AddWarnings(request, page);
   page.Add("Study",
            plan.name() +
                ". An approval covers any number of runs within this plan.");
-  for (const std::string& change : request.holds())
-    page.AddLines("Amendment", change);
   for (const auto& [label, items] : TermsOfPlan(plan)) {
+    // The summary has these.
+    if (absl::string_view(label) == "Secure sum" ||
+        (names_analysts && absl::string_view(label) == "Analysts"))
+      continue;
     if (absl::string_view(label) != "SQL") {
       page.Add(label, absl::StrJoin(items, "; "));
     } else if (!items.empty()) {
@@ -293,9 +294,6 @@ v1::RequestText DescribePlan(const v1::RunRequest& request) {
   page.Add("Data", request.data());
   AddParties(request, page);
   RequestPage leaves(text.mutable_leaves());
-  leaves.Add("Checks",
-             "Each run must pass this site's min_rows and max_leverage, which "
-             "count persons if it has a unit_column.");
   std::set<std::string> said;
   for (v1::RunConfig run : ExampleRunsOf(plan)) {
     if (Describes(run))
@@ -325,6 +323,8 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
   const v1::RunConfig& config = request.config();
   v1::RequestText text;
   RequestPage page(text.mutable_facts());
+  const bool names_analysts = SummarizeRequest(request, text);
+  AddWarnings(request, page);
   page.Add("Question", QuestionOf(config));
   page.Add("Purpose", config.purpose().empty() && !config.has_study()
                           ? "not stated"
@@ -345,9 +345,10 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
                      "it like any other expression of those columns."));
   }
   page.Add("Weights", WeightsColumnOf(config));
-  for (const std::string& hold : request.holds()) page.Add("Held", hold);
   page.Add("Run", config.name());
   AddParties(request, page);
+  if (!names_analysts)
+    page.Add("Analysts", absl::StrJoin(config.study().analysts(), ", "));
   page.Add("Sites", absl::StrJoin(config.cohort().clients(), ", "));
   // The question names the kind of model.
   if (const std::string model = ModelOfRequest(request);
@@ -375,7 +376,11 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
 
 std::string FormatRequest(const v1::RequestText& text,
                           absl::string_view heading) {
-  return absl::StrCat(FormatParagraphs(text.facts(), ""), "\n", heading, "\n",
+  std::string summary;
+  for (const v1::RequestText::Line& line : text.summary())
+    absl::StrAppendFormat(&summary, "%-8s%s\n", line.label(), line.text());
+  return absl::StrCat(summary, summary.empty() ? "" : "\n",
+                      FormatParagraphs(text.facts(), ""), "\n", heading, "\n",
                       FormatParagraphs(text.leaves(), "  "));
 }
 
@@ -386,6 +391,8 @@ Json RecordRow(const RecordEntry& entry) {
   RequestLines leaves = entry.run.text().leaves();
   const bool answered = entry.counts.answers > 0;
   if (!answered) leaves.Clear();
+  if (answered || request.plan()) facts.MergeFrom(entry.run.text().summary());
+  if (!entry.run.holds().empty()) TakeCell(facts, {"Held"});
   const std::string privacy = TakeCell(leaves, {"Privacy"});
   const std::string decision = TakeCell(facts, {"Decision"});
   const std::string model = TakeCell(facts, {"Model"});
@@ -427,7 +434,12 @@ Json RecordRow(const RecordEntry& entry) {
       .Set("rejected_by", entry.run.has_rejection() && rejection.by().empty()
                               ? "unknown"
                               : rejection.by())
-      .Set("rejected_at", RecordTime(rejection.unix_seconds()));
+      .Set("rejected_at", RecordTime(rejection.unix_seconds()))
+      .Set("held", VisibleText(absl::StrJoin(entry.run.holds(), " | ")))
+      .Set("differences",
+           approval.of_plan() || (request.plan() && entry.run.has_approval())
+               ? WordsOfChoice(approval.differences()).name
+               : "");
   return row;
 }
 

@@ -57,19 +57,29 @@ size_t AddedBytes(const v1::UpdateReady& update, const v1::Tally& tally) {
 absl::Status DecideAndRecord(const ApprovalFolder& folder,
                              const ApprovalFolder::Entry& entry,
                              Decision decision, const std::string& by,
-                             const std::string& state) {
+                             const std::string& state,
+                             DifferenceChoice differences) {
   v1::RecordedRun run;
   PARLEY_ASSIGN_OR_RETURN(*run.mutable_request(), folder.Read(entry));
-  const bool records = run.request().plan() && decision != entry.decision;
+  if (!run.request().plan() && differences != v1::SmallDifference::ASK) {
+    return absl::InvalidArgumentError(
+        "this request is for a run, and only a study's plan has a choice for "
+        "its differences");
+  }
+  for (auto& difference : *run.mutable_request()->mutable_differences())
+    difference.clear_persons();
+  const bool records =
+      run.request().plan() && folder.Changes(entry, decision, differences);
   if (records && state.empty()) {
     LogWarning(
         "this decision will not be in the site's record, which needs the "
         "client's --state");
   }
-  PARLEY_RETURN_IF_ERROR(folder.Decide(entry, decision, by));
+  PARLEY_RETURN_IF_ERROR(folder.Decide(entry, decision, by, differences));
   if (!records || state.empty()) return absl::OkStatus();
   v1::Approval made;
   made.set_request_id(entry.id);
+  made.set_differences(differences);
   made.set_by(Printable(by));
   made.set_unix_seconds(absl::ToUnixSeconds(absl::Now()));
   *(decision == Decision::kApproved ? run.mutable_approval()
@@ -81,11 +91,33 @@ absl::Status DecideAndRecord(const ApprovalFolder& folder,
       decision == Decision::kPending
           ? "The decision on the plan was withdrawn."
           : absl::StrCat("The plan was ", DecisionName(decision), "."));
+  if (decision == Decision::kApproved && !run.request().differences().empty())
+    absl::StrAppend(line.mutable_text(),
+                    " Differences: ", WordsOfChoice(differences).name, ".");
   const absl::Status added =
       RecordWriter(RecordFolder(state), std::move(run)).Add(0, 0);
   if (added.ok()) return added;
   return absl::DataLossError(absl::StrCat(
       "the decision holds, but is not in the record: ", added.message()));
+}
+
+absl::Status RecordHold(const SessionDriverOptions& options,
+                        const v1::RunRequest& request) {
+  if (!options.keeps_record) return absl::OkStatus();
+  v1::RecordedRun run;
+  *run.mutable_request() = request;
+  *run.mutable_text() = DescribeRequest(request);
+  *run.mutable_holds() = request.holds();
+  if (run.holds().empty()) {
+    run.add_holds(request.outside_budget()
+                      ? "The run is outside the privacy budget."
+                      : "This site approves each run.");
+    v1::RequestText::Line& line = *run.mutable_text()->add_facts();
+    line.set_label("Held");
+    line.set_text(run.holds(0));
+  }
+  return RecordWriter(RecordFolder(options.state_folder), std::move(run))
+      .Add(0, 0);
 }
 
 void RunRecorder::Serve(v1::RunRequest request) {

@@ -18,10 +18,14 @@ namespace parley {
 // Decides a request as ApprovalFolder::Decide does. If it is for a plan, also
 // enters the decision and the plan's text in the record of the client whose
 // folder is `state`.
-absl::Status DecideAndRecord(const ApprovalFolder& folder,
-                             const ApprovalFolder::Entry& entry,
-                             Decision decision, const std::string& by,
-                             const std::string& state);
+absl::Status DecideAndRecord(
+    const ApprovalFolder& folder, const ApprovalFolder::Entry& entry,
+    Decision decision, const std::string& by, const std::string& state,
+    DifferenceChoice differences = v1::SmallDifference::ASK);
+
+// Enters in the record, if there is one, that the run is held and why.
+absl::Status RecordHold(const SessionDriverOptions& options,
+                        const v1::RunRequest& request);
 
 // Does nothing unless options.keeps_record is set. Thread-compatible.
 class RunRecorder {

@@ -30,19 +30,39 @@ function showList(id, items, draw, emptyText = "") {
 }
 
 // The headings already name the run and the client.
-const terms = (pairs) => node("dl", "", ...pairs.flatMap(([label, text]) =>
+const terms = (pairs, className = "") => node("dl", className, ...pairs.flatMap(([label, text], i) =>
   label === "Run" || label === "Client" ? [] :
-  [node("dt", "", label), node("dd", label === "Budget" ? "bad" : "", text)]));
+  [node("dt", "", (label === "SQL" || label !== pairs[i - 1]?.[0]) && label),
+   node("dd", ["Budget", "Cannot work", "Held"].includes(label) ? "bad" : "", text)]));
+
+const folded = (title, pairs) => pairs.length && node("details", "", node("summary", "", title), terms(pairs));
 
 const button = (text, onclick, className = "") => Object.assign(node("button", className, text), {onclick});
 
+// The choices follow the differences that they are about.
+function drawText(request) {
+  const isDifference = ([label]) => label === "Difference";
+  const radio = ([value, consequence]) => node(
+      "label", "",
+      Object.assign(node("input"), {type: "radio", name: "differences", value,
+                                    checked: value === (request.differences ?? "ask")}),
+      node("b", "", value.replace("-", " ")), node("span", "", consequence));
+  return node("form", "", terms(request.summary, "lead"), terms(request.facts.filter(isDifference)),
+              request.choices.length && node("fieldset", "", node("legend", "", "Your choice for these differences"),
+                                             ...request.choices.map(radio)),
+              terms(request.facts.filter((line) => !isDifference(line))),
+              folded("Technical details of what would leave this site", request.leaves));
+}
+
+const choiceIn = (form) => form.elements.differences?.value ?? "";
+
 function drawRequest(request) {
+  const text = drawText(request);
   const decide = (approves) =>
-    button(actionName(request, approves), () => ask(request, approves), approves ? "primary" : "");
+    button(actionName(request, approves), () => ask(request, approves, choiceIn(text)), approves ? "primary" : "");
   return node("article", "request", node("h3", "", request.plan && "Study plan: ", request.run),
-              node("p", "quiet", `Received ${localTime(1000 * request.received)}`), terms(request.facts),
-              request.leaves.length && node("h4", "", "What would leave this site"),
-              terms(request.leaves), node("div", "actions", decide(true), decide(false)));
+              node("p", "quiet", `Received ${localTime(1000 * request.received)}`), text,
+              node("div", "actions", decide(true), decide(false)));
 }
 
 function drawStudy(plan) {
@@ -54,11 +74,13 @@ function drawStudy(plan) {
     route: 'withdraw',
     query: {id: plan.id}
   });
-  return node("details", "entry",
-              node("summary", "", node("b", "", plan.study), node("span", "quiet",
-                   `approved by ${plan.approved_by || "unknown"}, ${localTime(1000 * plan.approved)}`)),
-              terms(plan.facts), plan.leaves.length && node("h4", "", "What may leave this site"),
-              terms(plan.leaves), node("div", "actions", button("Withdraw", withdraw)));
+  const text = drawText(plan);
+  text.querySelector("fieldset")?.append(node("div", "actions", Object.assign(
+      button("Change the choice", () => ask({...plan, plan: true, run: plan.study}, true, choiceIn(text))),
+      {type: "button"})));
+  const title = node("summary", "", node("b", "", plan.study), node("span", "quiet",
+                     `approved by ${plan.approved_by || "unknown"}, ${localTime(1000 * plan.approved)}`));
+  return node("div", "entry", node("details", "", title, text), node("div", "actions", button("Withdraw", withdraw)));
 }
 
 const fetchFile = (name) => call("GET", `api/file?${new URLSearchParams({name})}`);
@@ -119,7 +141,8 @@ const openEntries = new Set();
 function drawEntry(entry) {
   const approval = entry.approved_at && `by ${entry.approved_by}, ${localTime(entry.approved_at)}`;
   const rejection = entry.rejected_at && `by ${entry.rejected_by}, ${localTime(entry.rejected_at)}`;
-  const history = [["Approved", approval], ["Rejected", rejection], ["Last sent", localTime(entry.last_sent)],
+  const history = [["Approved", approval], [entry.plan ? "Decided" : "Rejected", rejection],
+                   ["Last sent", entry.bytes && localTime(entry.last_sent)],
                    ["Errors sent", entry.errors]].filter(([, text]) => text);
   const details = node(
       "details", "entry",
@@ -127,16 +150,17 @@ function drawEntry(entry) {
            entry.question && node("span", "", entry.question),
            entry.study && node("span", "", `study ${entry.study}`),
            entry.submitter !== "unknown" && node("span", "", `from ${entry.submitter}`),
-           node("span", "", entry.answers === 0 ? "only a refusal or an error" :
+           !entry.plan && node("span", "", entry.held ? "held" : entry.answers === 0 ? "only a refusal or an error" :
                 `${count(entry.answers, "answer")}, ${count(entry.bytes, "byte")}`),
            approval && node("span", "quiet", `approved by ${entry.approved_by}`),
-           rejection && node("span", "quiet", `rejected by ${entry.rejected_by}`),
+           rejection && node("span", "quiet", `${entry.plan ? "by" : "rejected by"} ${entry.rejected_by}`),
            entry.outside_budget && node("span", "bad", "outside the budget")),
+      (entry.answers || entry.plan) && entry.summary.length && terms(entry.summary, "lead"),
       terms([...entry.facts, ...history]),
       entry.answers && node("h4", "", "What the answers could contain"),
       entry.answers && terms(entry.leaves));
   // An entry is drawn again whenever its counts grow.
-  const key = `${entry.run_id} ${entry.first_sent}`;
+  const key = `${entry.run_id} ${entry.first_sent} ${entry.held}`;
   details.open = openEntries.has(key);
   details.addEventListener("toggle", () => openEntries[details.open ? "add" : "delete"](key));
   return details;
@@ -203,12 +227,14 @@ async function refresh() {
 const actionName = (request, approves) =>
   !approves ? "Reject" : request.outside_budget ? "Approve outside the budget" : "Approve";
 
-function ask(request, approves) {
+function ask(request, approves, differences) {
+  const chosen = request.choices.find(([name]) => name === differences);
   const approval =
       (request.plan ?
            'Runs within the plan will need no further approval, unless their rows are ' +
                'nearly those of an earlier run. ' :
            '') +
+      (chosen ? `Your choice for the listed differences: ${chosen[1]} ` : '') +
       (request.outside_budget ? 'No privacy budget covers its results. ' : '') +
       'What has been sent cannot be taken back.';
   confirmAction({
@@ -219,7 +245,7 @@ function ask(request, approves) {
                             'This site will leave the run.',
     action: actionName(request, approves),
     route: approves ? 'approve' : 'reject',
-    query: {id: request.id, outside_budget: request.outside_budget}
+    query: {id: request.id, outside_budget: request.outside_budget, differences}
   });
 }
 

@@ -181,7 +181,8 @@ class SitePageServer final : public SitePage {
                .decision = approves ? Decision::kApproved : Decision::kRejected,
                .by = request.get_param_value("by"),
                .outside_budget =
-                   request.get_param_value("outside_budget") == "true"}));
+                   request.get_param_value("outside_budget") == "true",
+               .differences = request.get_param_value("differences")}));
   }
 
   const SessionDriverOptions client_;

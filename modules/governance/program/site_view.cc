@@ -77,8 +77,18 @@ Json WithText(Json object, const v1::RequestText& text) {
     }
     return list;
   };
-  object.Set("facts", pairs(text.facts())).Set("leaves", pairs(text.leaves()));
+  object.Set("summary", pairs(text.summary()))
+      .Set("facts", pairs(text.facts()))
+      .Set("leaves", pairs(text.leaves()));
   return object;
+}
+
+Json ViewChoices(const v1::RunRequest& request) {
+  Json list = Json::Array();
+  if (request.differences().empty()) return list;
+  for (const ChoiceWords& words : kDifferenceChoices)
+    list.Add(Json::Array().Add(words.name).Add(words.consequence));
+  return list;
 }
 
 Json ViewRequests(const SessionDriverOptions& client, Json& problems) {
@@ -93,6 +103,7 @@ Json ViewRequests(const SessionDriverOptions& client, Json& problems) {
                           .Set("id", entry.id)
                           .Set("run", Printable(request.config().name()))
                           .Set("plan", request.plan())
+                          .Set("choices", ViewChoices(request))
                           .Set("received", absl::ToUnixSeconds(entry.received))
                           .Set("outside_budget", request.outside_budget()),
                       DescribeRequest(request)));
@@ -101,29 +112,42 @@ Json ViewRequests(const SessionDriverOptions& client, Json& problems) {
 }
 
 // Returns the most recently approved version of each study's plan.
+absl::StatusOr<std::vector<FiledRequest>> PlansInForce(
+    const SessionDriverOptions& client) {
+  PARLEY_ASSIGN_OR_RETURN(auto approved,
+                          RequestsOf(client, Decision::kApproved));
+  std::map<std::string, std::vector<ApprovalFolder::Entry>> versions;
+  for (const auto& [entry, request] : approved) {
+    if (request.plan()) versions[request.config().name()].push_back(entry);
+  }
+  const ApprovalFolder folder = ApprovalsOf(client);
+  std::erase_if(approved, [&](const FiledRequest& filed) {
+    return !filed.request.plan() ||
+           folder.LastApproved(versions[filed.request.config().name()])->id !=
+               filed.entry.id;
+  });
+  return approved;
+}
+
 Json ViewStudies(const SessionDriverOptions& client, Json& problems) {
   Json list = Json::Array();
-  const auto approved = RequestsOf(client, Decision::kApproved);
+  const auto approved = PlansInForce(client);
   if (!approved.ok()) {
     problems.Add(approved.status().message());
     return list;
   }
-  const ApprovalFolder folder = ApprovalsOf(client);
-  std::map<std::string, std::vector<ApprovalFolder::Entry>> versions;
   for (const auto& [entry, request] : *approved) {
-    if (request.plan()) versions[request.config().name()].push_back(entry);
-  }
-  for (const auto& [entry, request] : *approved) {
-    const std::string& name = request.config().name();
-    if (!request.plan() || folder.LastApproved(versions[name])->id != entry.id)
-      continue;
-    const v1::Approval approval = folder.ApprovalOf(entry);
-    list.Add(WithText(Json::Object()
-                          .Set("id", entry.id)
-                          .Set("study", Printable(name))
-                          .Set("approved_by", approval.by())
-                          .Set("approved", approval.unix_seconds()),
-                      DescribeRequest(request)));
+    const v1::Approval approval = ApprovalsOf(client).ApprovalOf(entry);
+    list.Add(WithText(
+        Json::Object()
+            .Set("id", entry.id)
+            .Set("study", Printable(request.config().name()))
+            .Set("choices", ViewChoices(request))
+            .Set("differences", WordsOfChoice(approval.differences()).name)
+            .Set("outside_budget", request.outside_budget())
+            .Set("approved_by", approval.by())
+            .Set("approved", approval.unix_seconds()),
+        DescribeRequest(request)));
   }
   return list;
 }
@@ -245,7 +269,9 @@ Json ViewRecord(const std::string& state, Json& problems) {
   std::error_code ignored;
   Json entries = Json::Array();
   for (const RecordEntry& entry : record->entries) {
-    entries.Add(WithText(RecordRow(entry), entry.run.text()));
+    entries.Add(
+        WithText(RecordRow(entry).Set("plan", entry.run.request().plan()),
+                 entry.run.text()));
   }
   return Json::Object()
       .Set("entries", std::move(entries))
@@ -278,17 +304,22 @@ absl::Status DecideOnPage(const SessionDriverOptions& client,
   if (approves && absl::StripAsciiWhitespace(decision.by).empty()) {
     return absl::InvalidArgumentError("an approval needs your name");
   }
-  PARLEY_ASSIGN_OR_RETURN(const auto pending,
-                          RequestsOf(client, Decision::kPending));
-  for (const auto& [entry, request] : pending) {
+  PARLEY_ASSIGN_OR_RETURN(const DifferenceChoice choice,
+                          ChoiceNamed(approves ? decision.differences : ""));
+  PARLEY_ASSIGN_OR_RETURN(auto open, RequestsOf(client, Decision::kPending));
+  if (approves && !decision.differences.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(const auto plans, PlansInForce(client));
+    open.insert(open.end(), plans.begin(), plans.end());
+  }
+  for (const auto& [entry, request] : open) {
     if (entry.id != decision.id) continue;
     if (approves && request.outside_budget() && !decision.outside_budget) {
       return absl::InvalidArgumentError(
           "this run must be approved as outside the privacy budget");
     }
-    const absl::Status decided =
-        DecideAndRecord(ApprovalsOf(client), entry, decision.decision,
-                        SignatureOnPage(decision.by), client.state_folder);
+    const absl::Status decided = DecideAndRecord(
+        ApprovalsOf(client), entry, decision.decision,
+        SignatureOnPage(decision.by), client.state_folder, choice);
     if (absl::IsNotFound(decided)) break;
     PARLEY_RETURN_IF_ERROR(decided);
     LogInfo(request.plan() ? "the plan of study " : "run ",

@@ -22,12 +22,14 @@ Json ViewSite(const SessionDriverOptions& client);
 struct PageDecision {
   std::string id;
   Decision decision = Decision::kRejected;
-  std::string by;               // Required for an approval.
-  bool outside_budget = false;  // Required to approve such a request.
+  std::string by;                // Required for an approval.
+  bool outside_budget = false;   // Required to approve such a request.
+  std::string differences = {};  // The name of a choice for a plan.
 };
 
-// Returns NotFound unless the request is pending, InvalidArgument if a required
-// field is missing, or an error of the file system.
+// Returns NotFound unless the request is pending, or is a plan in force that is
+// approved with a choice. Returns InvalidArgument if a required field is
+// missing, or an error of the file system.
 absl::Status DecideOnPage(const SessionDriverOptions& client,
                           const PageDecision& decision);
 

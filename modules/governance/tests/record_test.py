@@ -80,7 +80,7 @@ class RecordTest(SiteCase):
         run = self.submit("long", TRAIN.replace("held_out", 'where: "-age < -30" held_out')
                           + "cohort { min: 1 } stop { rounds: 10000000 } checkpoints { every: 20 }")
         self.await_request("north", run)
-        self.assertEqual(self.objects("record", "north"), [])
+        self.assertEqual([entry["bytes"] for entry in self.objects("record", "north")], [0])
         shown = self.parley("approve", "--state", "north", run, "--yes")
         wait_until(lambda: any(entry["answers"] > 30 for entry in self.entries("north", run)))
         north.kill()
@@ -100,7 +100,7 @@ class RecordTest(SiteCase):
             self.assertIn(paragraphs.split("\n\n")[0], full)
         exported = self.parley("record", "--state", "north", "--csv")
         self.assertTrue(exported.startswith(header))
-        (row,) = csv.DictReader(io.StringIO(exported))
+        _, row = csv.DictReader(io.StringIO(exported))
         self.assertEqual(row["filter"], "'-age < -30")  # A spreadsheet must not evaluate it.
         self.assertIn(getpass.getuser(), row["approved_by"])
         age = datetime.datetime.now(datetime.timezone.utc) - datetime.datetime.fromisoformat(

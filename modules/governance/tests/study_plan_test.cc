@@ -13,6 +13,7 @@
 #include "common/config/text_format.h"
 #include "common/setup/load.h"
 #include "modules/governance/client/offer_review.h"
+#include "modules/governance/client/plan_obstacles.h"
 #include "modules/governance/client/request_text.h"
 #include "modules/governance/rules/field_classes.h"
 #include "tests/support/status_matchers.h"
@@ -22,6 +23,7 @@ namespace parley::study_plan_test {
 namespace {
 
 using google::protobuf::FieldDescriptor;
+using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::Not;
 using ::testing::SizeIs;
@@ -264,6 +266,46 @@ TEST_F(PlanReviewTest, ANewBudgetNeedsANewApproval) {
   EXPECT_THAT(Decide(true, Decision::kApproved),
               HasSubstr("OUTSIDE THE PRIVACY BUDGET"));
   EXPECT_EQ(Check(), "");
+}
+
+TEST_F(PlanReviewTest, ThresholdsAreOnlyForDisplay) {
+  ApprovePlan();
+  const Sets outside = {"data.formula=sbp ~ hiv"};
+  Check(outside);
+  EXPECT_THAT(Decide(false, Decision::kApproved), HasSubstr("90 %"));
+  options_.site.set_max_leverage(0.5);
+  EXPECT_EQ(Check(outside), "");
+  EXPECT_THAT(*folder_.List(), SizeIs(2));
+}
+
+TEST_F(PlanReviewTest, NamesWhatTheSiteWouldRefuse) {
+  options_.site.add_submitters("alice");
+  options_.site.add_models("linear_regression");
+  options_.site.mutable_secure_sum();
+  v1::StudyPlan plan = Fit().study();
+  plan.add_analysts("bob");
+  plan.add_analyses(v1::StudyPlan::TRAINING);
+  EXPECT_THAT(ObstaclesToPlan(options_, plan),
+              ElementsAre(HasSubstr("bob"), HasSubstr("3 sites")));
+  options_.site.set_models(0, "mlp");
+  EXPECT_THAT(ObstaclesToPlan(options_, plan)[1], HasSubstr("FIT: "));
+  plan.add_datasets("cohort");
+  EXPECT_THAT(ObstaclesToPlan(options_, plan),
+              ElementsAre(HasSubstr("cohort")));
+}
+
+TEST(RequestSummaryTest, ASitesOwnCodeIsAdmittedAsUnchecked) {
+  v1::Site site;
+  site.mutable_disclosure();
+  for (const char* set : {"loop={}", "messages={}"}) {
+    v1::RunRequest request;
+    request.mutable_config()->mutable_model()->mutable_custom();
+    ASSERT_OK(ApplyOverride(set, request.mutable_config()));
+    FillDefaults(request.mutable_config());
+    EXPECT_OK(AllowsSettings(site, request.config()));
+    EXPECT_THAT(FormatRequest(DescribeRequest(request)),
+                HasSubstr("this site installed, and is unchecked"));
+  }
 }
 
 // Calls `visit` with each field that has no fields, and its path for --set.
