@@ -62,7 +62,9 @@ bool CoversWeights(const v1::DescribeQuestion& question,
   double uncovered = 0;
   for (int i = static_cast<int>(question.power()) - 1;
        i < question.weight_totals_size(); i += 2) {
-    if (question.weight_totals(i) > 0) uncovered += kUnitsOfWeightTotal;
+    uncovered += kUnitsOfWeightTotal *
+                 table.products[kPlaceOfWeightTotals + i].ToDouble() /
+                 question.weight_totals(i);
   }
   for (const auto& [cell, units] : curves.counts)
     uncovered -= static_cast<double>(units);
@@ -301,9 +303,15 @@ absl::Status Describer::TakeProducts(DescriptionCounts sum) {
     return DescribedRowsChanged("sums");
   for (int i = 0; !options_.weights.empty() && i < 2 * question_.groups_size();
        ++i) {
-    question_.add_weight_totals(
-        sum_.products[kPlaceOfWeightTotals + i].ToDouble());
+    // The sites need only a scale. A small group's makes all of its cells 0.
+    int exponent = 300;
+    if (sum_.Get(Counted::kFollowed, 0, i / 2) >= options_.min_rows)
+      std::frexp(sum_.products[kPlaceOfWeightTotals + i].ToDouble(), &exponent);
+    question_.add_weight_totals(std::ldexp(1.0, exponent));
   }
+  if (question_.step() == v1::DescribeQuestion::PAIRS)
+    SuppressPairs(question_, IndexOfColumn(question_, options_.table_by),
+                  options_.min_rows, sum_);
   AskForCurves();
   return absl::OkStatus();
 }

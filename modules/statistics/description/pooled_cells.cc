@@ -1,5 +1,6 @@
 #include "modules/statistics/description/pooled_cells.h"
 
+#include <cmath>
 #include <string>
 #include <utility>
 #include <vector>
@@ -92,6 +93,42 @@ void SuppressPooledCells(const v1::DescribeQuestion& question, int by,
       SuppressSums(question, column, min_rows, sum);
     } else if (column != by) {
       SuppressLevels(column, shown, min_rows, sum);
+    }
+  }
+}
+
+bool ShowsAllValues(const v1::DescribeQuestion& question,
+                    const DescriptionCounts& sum, int column, int stratum) {
+  int64_t shown = question.categorical(column)
+                      ? 0
+                      : MomentsOf(question, sum, column, stratum).rows;
+  for (const auto& [level, rows] : sum.Texts(Counted::kLevel, column, stratum))
+    shown += rows;
+  return shown == sum.Present(column, stratum);
+}
+
+void SuppressPairs(const v1::DescribeQuestion& question, int by,
+                   int64_t min_rows, DescriptionCounts& sum) {
+  const auto reveals = [&](int groups, int x, int64_t paired) {
+    if (!question.categorical(groups)) return false;
+    for (int i = 1; groups == by && i <= question.classes_size(); ++i) {
+      if (!ShowsAllValues(question, sum, x, i)) return true;
+    }
+    const int64_t unpaired = sum.Present(x, 0) - paired;
+    return (unpaired > 0 && unpaired < min_rows) ||
+           !ShowsAllValues(question, sum, groups, 0);
+  };
+  // A pair's sums begin with the sites that withhold it, and its rows.
+  const int size = question.variables_size();
+  const size_t stride = (sum.products.size() - 1) / (size * (size - 1) / 2);
+  ExactSum* pair = &sum.products[1];
+  for (int i = 0; i < size; ++i) {
+    for (int j = i + 1; j < size; ++j, pair += stride) {
+      const auto x = static_cast<int>(question.variables(i).column()),
+                 y = static_cast<int>(question.variables(j).column());
+      const int64_t rows = std::llround(pair[1].ToDouble());
+      if (rows > 0 && (reveals(x, y, rows) || reveals(y, x, rows)))
+        pair[0].Add(1);
     }
   }
 }

@@ -14,6 +14,15 @@ namespace parley {
 void SuppressPooledCells(const v1::DescribeQuestion& question, int by,
                          int64_t min_rows, DescriptionCounts& sum);
 
+// Returns whether Table 1 accounts for all values of a column in the stratum.
+bool ShowsAllValues(const v1::DescribeQuestion& question,
+                    const DescriptionCounts& sum, int column, int stratum);
+
+// Marks the pairs in sum.products as withheld whose correlation would give what
+// a Table 1 by one of the two columns withholds.
+void SuppressPairs(const v1::DescribeQuestion& question, int by,
+                   int64_t min_rows, DescriptionCounts& sum);
+
 }  // namespace parley
 
 #endif  // PARLEY_MODULES_STATISTICS_DESCRIPTION_POOLED_CELLS_H_

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/types/span.h"
 #include "modules/statistics/math/distributions.h"
 
 namespace parley {
@@ -60,7 +61,89 @@ struct RiskMass {
     return *this;
   }
 
+  bool HasEffectiveRows(int64_t min_rows, double square_unit) const {
+    // A few units are mostly rounding.
+    return squares >= 10'000 &&
+           std::pow(weight, 2) / (static_cast<double>(squares) * square_unit) >
+               static_cast<double>(min_rows) - 1e-3;
+  }
+
   int64_t rows = 0, weight = 0, squares = 0;
+};
+
+// The events, or the censorings, at one time of the fixed grid or between two.
+// They have several cells if options.times splits that interval.
+struct TiedRows {
+  RiskMass sum;
+  std::vector<RiskMass*> cells;
+};
+
+// Gives each row the mean weight and squared weight of a block of min_rows
+// effective rows. Blocks come from halving, at places that depend on neither
+// the times nor min_rows, so two results differ only by whole blocks.
+struct WeightAverager {
+  using Rows = absl::Span<const TiedRows>;
+
+  static RiskMass Sum(Rows some, Rows more = {}) {
+    RiskMass sum;
+    for (const Rows rows : {some, more}) {
+      for (const TiedRows& tied : rows) sum += tied.sum;
+    }
+    return sum;
+  }
+
+  bool Hides(const RiskMass& mass) const {
+    return mass.rows >= min_rows &&
+           (mass.weight == 0 || mass.HasEffectiveRows(min_rows, square_unit));
+  }
+
+  // `few` join the last block of `rows`.
+  void Halve(Rows rows, Rows few = {}) const {
+    const int64_t count = Sum(rows).rows;
+    RiskMass first;
+    size_t cut = 0;
+    while (cut < rows.size() && 2 * first.rows + rows[cut].sum.rows < count)
+      first += rows[cut++].sum;
+    if (Hides(first) && Hides(Sum(rows.subspan(cut), few))) {
+      Halve(rows.first(cut));
+      return Halve(rows.subspan(cut), few);
+    }
+    const RiskMass block = Sum(rows, few);
+    for (const Rows part : {rows, few}) {
+      for (const TiedRows& tied : part) {
+        for (RiskMass* cell : tied.cells) {
+          cell->weight = block.weight / block.rows * cell->rows;
+          cell->squares = block.squares / block.rows * cell->rows;
+        }
+      }
+    }
+  }
+
+  void Average(const std::vector<GridTime>& grid,
+               std::vector<RiskMass>& cells) const {
+    const auto collect = [&](TimeCell before, TimeCell at) {
+      std::vector<TiedRows> rows(1);
+      for (size_t i = 0; i < grid.size(); ++i) {
+        for (const TimeCell kind : {before, at}) {
+          if (RiskMass& cell = cells[i * kTimeCells + kind]; cell.rows > 0) {
+            rows.back().sum += cell;
+            rows.back().cells.push_back(&cell);
+          }
+          if (grid[i].on_grid && rows.back().sum.rows > 0) rows.emplace_back();
+        }
+      }
+      return rows;
+    };
+    const auto events = collect(kEventsBefore, kEventsAt),
+               censored = collect(kCensoredBefore, kCensoredAt);
+    if (!Hides(Sum(censored))) return Halve(events, censored);
+    if (!Hides(Sum(events))) return Halve(censored, events);
+    Halve(events);
+    Halve(censored);
+  }
+
+  int64_t min_rows;
+  double square_unit;  // As in ProductLimit.
 };
 
 // The product-limit estimate (Kaplan and Meier 1958), and bounds on what the
@@ -84,11 +167,9 @@ class ProductLimit {
   bool Covers(int64_t min_rows) const {
     if (at_risk_.rows < min_rows) return false;
     if (!square_unit_) return true;
-    // Withheld rows may have any weight, and a few units are mostly rounding.
-    if (cut_short_ > 0 || at_risk_.squares < 10'000) return false;
-    const auto weight = static_cast<double>(at_risk_.weight);
-    return weight * weight / Squares(at_risk_) >
-           static_cast<double>(min_rows) - 1e-3;
+    // Withheld rows may have any weight.
+    return cut_short_ == 0 &&
+           at_risk_.HasEffectiveRows(min_rows, *square_unit_);
   }
 
   // Removes rows whose order is unknown. The estimate counts each censored one
@@ -282,11 +363,12 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
   const int size = static_cast<int>(grid.size());
   const bool weighted = !question.weight_totals().empty();
   const int stride = weighted ? size * kTimeCells * question.groups_size() : 0;
-  const auto mass = [&](int cell) -> RiskMass {
+  std::vector<RiskMass> masses;
+  for (int cell = 0; cell < size * kTimeCells; ++cell) {
     const int place = group * size * kTimeCells + cell;
-    return {counts.Cell(place), counts.Cell(place + stride),
-            counts.Cell(place + 2 * stride)};
-  };
+    masses.push_back({counts.Cell(place), counts.Cell(place + stride),
+                      counts.Cell(place + 2 * stride)});
+  }
   const auto plain = [&](Counted kind, int index) -> RiskMass {
     const int64_t rows = counts.Get(kind, index, group);
     return {rows, rows};
@@ -294,10 +376,12 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
   RiskMass all = plain(Counted::kFollowed, 0);
   std::optional<double> square_unit;
   if (weighted) {
-    all = {};
-    for (int cell = 0; cell < size * kTimeCells; ++cell) all += mass(cell);
     square_unit = kUnitsOfWeightTotal * question.weight_totals(2 * group + 1) /
                   std::pow(question.weight_totals(2 * group), 2);
+    if (options.min_rows > 1)
+      WeightAverager{options.min_rows, *square_unit}.Average(grid, masses);
+    all = {};
+    for (const RiskMass& mass : masses) all += mass;
   }
   // The state at the last time of the grid, and the rows that have left since.
   ProductLimit last(all,
@@ -315,7 +399,8 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
       cells[kCensoredBefore] = plain(Counted::kCensored, i);
       cells[kCutShortAfter] = plain(Counted::kCutShort, i + 1);
     } else {
-      for (int j = 0; j < kTimeCells; ++j) cells[j] = mass(i * kTimeCells + j);
+      for (int j = 0; j < kTimeCells; ++j)
+        cells[j] = masses[i * kTimeCells + j];
     }
     ProductLimit now = last;
     now.Pass(events += cells[kEventsBefore],

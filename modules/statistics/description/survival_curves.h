@@ -18,7 +18,7 @@ struct FollowUp {
 };
 
 inline constexpr int kMaxDecade = 15;
-// The weighted cells of a group add up to this, apart from their rounding.
+// A weighted cell has so many units for each of question.weight_totals.
 inline constexpr double kUnitsOfWeightTotal = 0x1p38;
 // An estimate is withheld if it may differ from that of the exact times by
 // more.
@@ -72,7 +72,8 @@ struct SurvivalPoint {
 // revision 0 the grid is options.times, and a row whose time is exactly on it
 // does not count as at risk there. With weights, `counts` has the cells of the
 // three powers one after the other. The estimates are then weighted, and need
-// min_rows effective rows at risk, while the counts remain those of rows.
+// min_rows effective rows at risk, while the counts remain those of rows. Each
+// row has the mean weight of a block of min_rows effective rows.
 std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
                                        const v1::DescribeQuestion& question,
                                        const DescriptionCounts& counts,

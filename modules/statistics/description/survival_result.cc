@@ -10,6 +10,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/data/csv/csv_number.h"
 #include "modules/statistics/description/site_rates.h"
 #include "modules/statistics/description/survival_curves.h"
 
@@ -68,6 +69,8 @@ class SurvivalWriter {
       }
       groups_.push_back({options.by.empty() ? name : by.Label(name), rows,
                          KaplanMeier(options, question, sum, i)});
+      if (!options.weights.empty() && options.min_rows > 1)
+        CheckWeightedCurve(i, groups_.back());
     }
   }
 
@@ -124,6 +127,69 @@ class SurvivalWriter {
     // Returns whether no row whose group is withheld can belong to this one.
     bool exact() const { return points.empty() || points[0].cut_short == 0; }
   };
+
+  // Returns whether the tables have sums of weights over a few more rows than
+  // the curve: in all, in its group, or among its events or censorings.
+  bool LacksFewRows(int index, const Group& group) const {
+    const int by = IndexOfColumn(question_, options_.by);
+    const std::string& name = question_.groups(index);
+    std::vector<int64_t> gaps = {sum_.Get(Counted::kIncomplete)};
+    int stratum = 0;
+    if (!options_.by.empty()) {
+      gaps.push_back(sum_.Get(Counted::kLevel, by, 0, name) - group.rows);
+      stratum = 1 + static_cast<int>(absl::c_find(question_.classes(), name) -
+                                     question_.classes().begin());
+    }
+    if (options_.by.empty() || options_.by == options_.table_by) {
+      const SurvivalPoint& end = group.points.back();
+      for (const auto& [level, rows] :
+           sum_.Texts(Counted::kLevel, question_.columns_size(), stratum))
+        gaps.push_back(rows - (TruthOf(level).value_or(level == "1")
+                                   ? end.events
+                                   : end.censored));
+    }
+    return absl::c_any_of(gaps, [&](int64_t rows) {
+      return rows > 0 && rows < options_.min_rows;
+    });
+  }
+
+  // Withholds the estimates, or says how far averaging has moved them.
+  void CheckWeightedCurve(int index, Group& group) {
+    const std::string curve =
+        options_.by.empty()
+            ? "the curve"
+            : absl::StrCat("the curve of ", options_.by, " = ", group.name);
+    if (LacksFewRows(index, group)) {
+      for (SurvivalPoint& point : group.points)
+        point.survival = point.low = point.high = point.least = point.most =
+            NAN;
+      notes_.push_back(
+          absl::StrCat("Caution: ", curve,
+                       " is withheld, because it would reveal the weights of a "
+                       "few rows that lack a time, an event or a group. Leave "
+                       "them out with a filter."));
+      return;
+    }
+    DescriptionOptions own_weights = options_;
+    own_weights.min_rows = 1;
+    const auto exact = KaplanMeier(own_weights, question_, sum_, index);
+    double distance = NAN, fall = 0;
+    for (size_t i = 0; i < exact.size(); ++i) {
+      const SurvivalPoint& point = group.points[i];
+      if (!point.on_grid || std::isnan(point.most + exact[i].most)) continue;
+      distance = std::fmax(distance, std::abs(point.most - exact[i].most));
+      fall = 1 - point.most;
+    }
+    if (std::isnan(distance)) return;
+    // A precise distance would say something about single weights.
+    double bound = 0.01;
+    while (bound < distance) bound *= 2;
+    notes_.push_back(
+        absl::StrCat(distance > fall / 10 ? "Caution: weights" : "Weights",
+                     " are averaged over at least ", options_.min_rows,
+                     " effective rows with similar times, which moves ", curve,
+                     " by less than ", bound, "."));
+  }
 
   double EndOfCurves() const {
     double end = 0;

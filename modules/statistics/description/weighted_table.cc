@@ -10,6 +10,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "modules/statistics/description/pooled_cells.h"
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/fit/site_effects.h"
 #include "modules/statistics/math/distributions.h"
@@ -94,6 +95,8 @@ class WeightedTableWriter {
     for (int i = 1; i <= question_.classes_size(); ++i) {
       if (sum_.Get(Counted::kRows, 0, i) > 0) AddGroup(i);
     }
+    HideUngroupedRows();
+    for (const Group& group : groups_) AddHeading(group);
     if (groups_.size() > 1)
       lines_[0].insert(lines_[0].end(), {"SMD before", "SMD after"});
     if (groups_.size() > 1 && sites_ > 1)
@@ -126,7 +129,56 @@ class WeightedTableWriter {
     bool exact;  // No row whose class is withheld can belong to it.
     const ExactSum* sums;
     bool weighted = true;  // Its weighted sums may be shown.
+    CellWeights all = {};
+    std::vector<CellWeights> shown = {};  // The cells of earlier lines.
   };
+
+  static CellWeights Without(const CellWeights& a, const CellWeights& b) {
+    return {a.rows - b.rows, a.sum - b.sum, a.squares - b.squares};
+  }
+
+  // Returns whether the cell is small, or gives a small one by subtraction. If
+  // it is an earlier cell but for one row, their squares differ by the square
+  // of that row's weight.
+  bool Reveals(const Group& group, const CellWeights& cell) const {
+    if (cell.IsSmall(options_.min_rows)) return true;
+    if (options_.min_rows <= 1 ||
+        group.all.effective_rows() > group.all.rows - 1e-9)
+      return false;
+    return absl::c_any_of(group.shown, [&](const CellWeights& other) {
+      const CellWeights gap = Without(cell, other);
+      return std::abs(gap.rows) == 1 && gap.rows * gap.sum > 0 &&
+             std::abs(gap.rows * gap.squares - gap.sum * gap.sum) <
+                 1e-13 * cell.squares;
+    });
+  }
+
+  // Returns whether Table 1 allows the stratum's sums of weights. If all but a
+  // few rows had one weight, the unweighted sums would give those rows' sums.
+  bool TableShowsWeights(int stratum) const {
+    const int column = IndexOfColumn(question_, options_.weights);
+    if (options_.min_rows <= 1 ||
+        ShowsAllValues(question_, sum_, column, stratum))
+      return true;
+    const StringCounts levels = sum_.Texts(Counted::kLevel, column, stratum);
+    return levels.size() > 1 ||
+           (levels.size() == 1 &&
+            sum_.IsExact(column, stratum, levels.begin()->first));
+  }
+
+  // Table 1 has the total weight, so the rows in no weighted group must not be
+  // few.
+  void HideUngroupedRows() {
+    int64_t rest = sum_.Get(Counted::kRows);
+    Group* least = nullptr;
+    for (Group& group : groups_) {
+      if (!group.weighted) continue;
+      rest -= std::llround(group.all.rows);
+      if (least == nullptr || group.all.rows < least->all.rows) least = &group;
+    }
+    if (least != nullptr && rest > 0 && rest < options_.min_rows)
+      least->weighted = false;
+  }
 
   // The sums are NaN unless the cell has all of its `rows` and is not small.
   CellWeights Released(const Group& group, size_t place, int64_t rows) const {
@@ -136,9 +188,16 @@ class WeightedTableWriter {
                               sums[kSumOfWW].ToDouble()};
     return group.exact && group.weighted &&
                    cell.rows == static_cast<double>(rows) &&
-                   !cell.IsSmall(options_.min_rows)
+                   !Reveals(group, cell)
                ? cell
                : CellWeights{0, NAN, NAN};
+  }
+
+  // The same for the rows with a value, which must not set the others apart.
+  CellWeights WithValue(const Group& group, size_t place, int64_t rows) const {
+    const CellWeights cell = Released(group, place, rows);
+    return Reveals(group, Without(group.all, cell)) ? CellWeights{0, NAN, NAN}
+                                                    : cell;
   }
 
   // Returns one of the sums of a cell's contrast, or NaN.
@@ -170,17 +229,25 @@ class WeightedTableWriter {
     const int index = std::max(stratum - 1, 0);
     const std::string level =
         stratum == 0 ? "Overall" : question_.classes(index);
-    const std::string name = columns_[by_].Label(level);
     const int64_t rows = sum_.Get(Counted::kRows, 0, stratum);
     Group group = {
         stratum,
         stratum == 0 || (sum_.IsExact(by_, 0, level) &&
                          rows == sum_.Get(Counted::kLevel, by_, 0, level)),
         &sum_.products[PlaceOfWeightedClass(question_, index)]};
-    const CellWeights all = Released(group, 0, rows);
-    group.weighted = !std::isnan(all.sum);
+    group.all = Released(group, 0, rows);
+    group.weighted = !std::isnan(group.all.sum) && TableShowsWeights(stratum);
     groups_.push_back(group);
     ungrouped_ -= rows;
+  }
+
+  void AddHeading(const Group& group) {
+    const int stratum = group.stratum;
+    const std::string name =
+        stratum == 0 ? "Overall"
+                     : columns_[by_].Label(question_.classes(stratum - 1));
+    const int64_t rows = sum_.Get(Counted::kRows, 0, stratum);
+    const CellWeights all = Released(group, 0, rows);
     lines_[0].push_back(
         stratum == 0 ? name : absl::StrCat(columns_[by_].name, " = ", name));
     lines_[1].push_back(absl::StrCat(group.exact ? "" : "≥", rows));
@@ -198,7 +265,7 @@ class WeightedTableWriter {
     const Moments plain = MomentsOf(question_, sum_, column, group.stratum);
     if (!group.exact || plain.rows != sum_.Present(column, group.stratum))
       return {};
-    const CellWeights cell = Released(group, place, plain.rows);
+    const CellWeights cell = WithValue(group, place, plain.rows);
     const ExactSum* const sums = group.sums + place;
     const double squares = CenteredProduct(sums[kSumOfW], sums[kSumOfWX],
                                            sums[kSumOfWX], sums[kSumOfWXX]);
@@ -209,11 +276,11 @@ class WeightedTableWriter {
   }
 
   std::vector<BalanceMoments> Shares(
-      const Group& group, const v1::DescribeQuestion::Variable& variable,
+      Group& group, const v1::DescribeQuestion::Variable& variable,
       size_t place) const {
     const auto column = static_cast<int>(variable.column());
     const int64_t present = sum_.Present(column, group.stratum);
-    const CellWeights all = Released(group, place, present);
+    const CellWeights all = WithValue(group, place, present);
     std::vector<BalanceMoments> shares;
     std::vector<CellWeights> levels;
     std::vector<bool> released;
@@ -232,14 +299,15 @@ class WeightedTableWriter {
     WithholdComplement(levels, released, [&] {
       CellWeights rest = all;
       for (size_t i = 0; i < levels.size(); ++i) {
-        if (!released[i]) continue;
-        rest = {rest.rows - levels[i].rows, rest.sum - levels[i].sum,
-                rest.squares - levels[i].squares};
+        if (released[i]) rest = Without(rest, levels[i]);
       }
-      return !rest.IsSmall(options_.min_rows);
+      return !Reveals(group, rest);
     });
     for (size_t i = 0; i < levels.size(); ++i) {
-      if (released[i]) shares[i].weighted_mean = levels[i].sum / all.sum;
+      if (!released[i] || std::isnan(all.sum)) continue;
+      shares[i].weighted_mean = levels[i].sum / all.sum;
+      group.shown.insert(group.shown.end(),
+                         {levels[i], Without(all, levels[i])});
     }
     return shares;
   }
@@ -250,7 +318,7 @@ class WeightedTableWriter {
     const bool categorical = question_.categorical(column);
     std::vector<std::vector<BalanceMoments>> lines(
         categorical ? variable.levels_size() : 1);
-    for (const Group& group : groups_) {
+    for (Group& group : groups_) {
       const auto found = categorical
                              ? Shares(group, variable, place)
                              : std::vector{Numbers(group, column, place)};
@@ -261,6 +329,9 @@ class WeightedTableWriter {
             Contrast(group, cell, kSumOfHD) / Contrast(group, cell, kSumOfH);
         one.precision = Contrast(group, cell, kSumOfK);
         one.within_squared = Contrast(group, cell, kSumOfKDD) / one.precision;
+        // Two groups of min_rows effective rows have a precision of half that.
+        if (2 * one.precision + 1e-6 < static_cast<double>(options_.min_rows))
+          one.within = one.within_squared = NAN;
       }
     }
     for (int i = 0; i < std::ssize(lines); ++i) {

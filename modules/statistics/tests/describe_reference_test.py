@@ -245,7 +245,7 @@ class DescribeReferenceTest(unittest.TestCase):
         for time, times, tolerance in (("months", "12,60,96", 1e-6),
                                        ("days", "365,1826,2922", 0.005)):
             found = self.rotterdam("--weights", "w", "--by", "hormon", "--time", time,
-                                   "--times", times)["survival"]
+                                   "--times", times, "--min-rows=1")["survival"]
             self.assertNotIn("log_rank", found)
             for curve, expected in zip(found["curves"], self.weighted[time], strict=True):
                 self.assert_all_close(
@@ -253,6 +253,15 @@ class DescribeReferenceTest(unittest.TestCase):
                     expected["steps"], tolerance)
             self.assert_all_close([found["curves"][0]["median"]["value"]],
                                   [self.weighted[time][0]["median"]], tolerance)
+
+    def test_averaged_weights_move_a_curve_little(self):
+        found = self.rotterdam("--weights", "w", "--by", "hormon", "--time", "months",
+                               "--times", "12,60,96")["survival"]
+        bounds = [float(note.split()[-1][:-1]) for note in found["notes"] if "averaged" in note]
+        for curve, expected, bound in zip(found["curves"], self.weighted["months"], bounds,
+                                          strict=True):
+            for step, survival in zip(curve["steps"], expected["steps"][::3], strict=True):
+                self.assertAlmostEqual(step["survival"], survival, delta=min(bound, 0.03))
 
     def test_correlations(self):
         columns = [f"--column={name}" for name in ("meno", "nodes", "pgr", "stamp")]

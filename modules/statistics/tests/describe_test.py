@@ -386,7 +386,8 @@ class DescribeTest(unittest.TestCase):
 
     def test_weights_do_not_single_out_rows(self):
         self.write("a.csv", "kind,x,gap,fair,heavy,odd,zero\n" + "".join(
-            f"{'abbccc'[i % 6]},{i},{i or ''},{1 + i % 7 / 9},{9 if i in (0, 6) else 1},"
+            f"{'abbccc'[i % 6]},{i},{i or ''},{1 + i % 7 / 9},"
+            f"{9 if i in (0, 6) else 1 + i % 7 / 99},"
             f"{1 + (i == 0) / 1000},{int(i > 2)}\n" for i in range(90)))
         for name in "bc":
             self.write(f"{name}.csv", "kind,fair,heavy,odd,zero\n" + "c,1,1,1,1\n" * 20)
@@ -397,10 +398,42 @@ class DescribeTest(unittest.TestCase):
 
         self.assertEqual(shown("fair"), [True] * 4 + [False])
         self.assertEqual(shown("fair", "--secure-sum"), [True] * 5)
-        self.assertEqual(shown("odd"), [False] * 5)
         for way in ([], ["--secure-sum"]):
+            self.assertEqual(shown("odd", *way), [False] * 5)
             self.assertEqual(shown("heavy", *way)[:3], [False, False, True])
             self.assertEqual(shown("zero", *way), [False] * 5)
+
+    def test_weighted_sums_cannot_be_subtracted(self):
+        self.table = self.table.assign(w=self.table.stamp - 1e9 + 1, code=1 + self.table.age % 2,
+                                       old=self.table.age > 60, twin=self.table.age > 60)
+        self.table.loc[0, ["arm", "days", "twin"]] = None, np.nan, not self.table.old[0]
+        self.write_sites()
+        for way in ([], ["--secure-sum"]):
+            for weights in ("w", "code"):
+                groups = self.local("--weights", weights, "--by", "arm", *way)["weighted"]["strata"]
+                self.assertIn(None, [group["sum_of_weights"] for group in groups])
+            found = self.local("--weights", "w", "--time", "days", *way)
+            self.assertEqual(found["survival"]["curves"][0]["points"], [])
+            self.assertEqual({line[0] for line in found["weighted"]["table"] if "-" in line[2:4]},
+                             {"arm", "twin"})
+
+    def test_weighted_curves_have_only_the_weights_of_blocks(self):
+        self.write("a.csv", "days,died,w\n" + "".join(
+            f"{1000.5 + 2 * i},{int(i < 197)},{100 + i * i % 41 + i / 7}\n" for i in range(200)))
+
+        def cuts(min_rows, first=0):
+            """Returns the rows at which the height of the steps changes."""
+            found = self.local("--weights=w", "--time=days", f"--min-rows={min_rows}", "--times",
+                               ",".join(str(1001 + 2 * i) for i in range(first, 165)),
+                               files=["a.csv"])["survival"]["curves"][0]["steps"]
+            changes = np.diff([step["survival"] for step in found], 2)
+            return list(first + np.flatnonzero(abs(changes) > 1e-9))
+
+        self.assertGreater(len(cuts(1)), 150)
+        usual = cuts(10)
+        self.assertGreaterEqual(min(np.diff(usual)), 10)
+        self.assertEqual(cuts(10, first=3), usual)
+        self.assertLess(set(cuts(30)), set(usual))
 
     def test_pairs_do_not_single_out_rows(self):
         for name in "abc":
@@ -415,6 +448,9 @@ class DescribeTest(unittest.TestCase):
 
         self.assertEqual(pairs(False), [("x", "odd"), ("x", "near")])
         self.assertEqual(pairs(True, "--secure-sum"), [("odd", "near")])
+        # Beside a table by these columns, r would give the sum of x over three rows.
+        for groups in ("ifelse(x > 0, odd, NA)", "ifelse(x > 0, x %% 3, 3)"):
+            self.assertIn(("x", "g"), pairs(True, "--secure-sum", "--derive", f"g={groups}"))
 
     def test_the_gate_checks_weights_by_person(self):
         self.write("a.csv", "id,x,fair,odd,days,died\n" + "".join(
