@@ -23,6 +23,7 @@
 #include "common/report/site_status.h"
 #include "common/wire/failure.h"
 #include "modules/governance/rules/study_plan.h"
+#include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/rules/workloads.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/await_run.h"
@@ -312,14 +313,25 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
   return reply.run();
 }
 
-int ComplainOfRun(const absl::Status& status) {
-  if (absl::IsInvalidArgument(status)) {
-    return Complain(
-        absl::InvalidArgumentError(InTermsOfFlags(status.message())),
-        kExitUsage);
+int ComplainOfRun(const absl::Status& status, const v1::StudyPlan& plan) {
+  const bool invalid = absl::IsInvalidArgument(status);
+  std::string text = invalid ? InTermsOfFlags(status.message())
+                             : std::string(status.message());
+  if (const std::string advice = AdviceOutsidePlan(
+          plan, absl::StrReplaceAll(status.message(),
+                                    {{"local.newton.by_site", "--by-site"}}));
+      !advice.empty())
+    absl::StrAppend(&text, "\n", advice);
+  if (absl::StrContains(text, "the run has no privacy.secure_sum")) {
+    absl::StrAppend(&text,
+                    "\nadd --secure-sum. For fits or validations by site, a "
+                    "site with pins must approve a plan, or an amendment, that "
+                    "lists FIT_BY_SITE or EVALUATION");
   }
-  return Complain(status,
-                  absl::IsCancelled(status) ? kExitStopped : kExitFailed);
+  return Complain(absl::Status(status.code(), text), invalid ? kExitUsage
+                                                     : absl::IsCancelled(status)
+                                                         ? kExitStopped
+                                                         : kExitFailed);
 }
 
 }  // namespace parley

@@ -32,7 +32,7 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
                                      const EventPrinter& events = {});
 
 // Prints an error of AskSites, and returns the exit code for it.
-int ComplainOfRun(const absl::Status& status);
+int ComplainOfRun(const absl::Status& status, const v1::StudyPlan& plan = {});
 
 // The steps of AskSites follow.
 

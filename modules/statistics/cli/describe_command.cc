@@ -22,6 +22,7 @@
 #include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/description_output.h"
 #include "modules/statistics/cli/file_sites.h"
+#include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/cli/question_flags.h"
 #include "modules/statistics/cli/saved_model.h"
 #include "modules/statistics/data/describe_data.h"
@@ -293,8 +294,11 @@ int DescribeCommand(int argc, const char* const* argv) {
         "--dir needs files; a queue keeps its runs in its own folder");
   }
   const auto name = AskSites(*found, *written, what.sets, events);
-  if (!name.ok()) return ComplainOfRun(name.status());
-  return print(FetchDescription({*found, *name}));
+  if (!name.ok()) return ComplainOfRun(name.status(), written->study());
+  const auto result = FetchDescription({*found, *name});
+  const int code = print(result);
+  if (result.ok()) WarnOfAdvice(written->study(), result->ToString(), events);
+  return code;
 }
 
 }  // namespace parley

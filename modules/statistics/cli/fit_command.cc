@@ -168,8 +168,9 @@ int FitCommand(int argc, const char* const* argv) {
     if (!column.empty()) folds.cluster = column;
   }
   output.events = sites.events();
+  output.plan = config->study();
   const absl::Status done = FitAndPrint(*config, sites, folds, output);
-  return done.ok() ? kExitOk : ComplainOfRun(done);
+  return done.ok() ? kExitOk : ComplainOfRun(done, output.plan);
 }
 
 }  // namespace parley

@@ -10,6 +10,7 @@
 #include "common/report/csv_writer.h"
 #include "common/report/description_file.h"
 #include "modules/statistics/cli/description_output.h"
+#include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/fit/fit_file.h"
 #include "modules/statistics/report/fit_report.h"
 #include "modules/statistics/report/sections.h"
@@ -60,6 +61,7 @@ void PrintModel(PrintedModel model, const FitOutput& output,
     if (output.json || output.events->json || line.starts_with("Merged: "))
       output.events->Warning(line);
   }
+  WarnOfAdvice(output.plan, model.text + folds, *output.events);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "common/base/flags.h"
 #include "modules/statistics/cli/run_place.h"
 #include "modules/statistics/fit/fit_summary.h"
+#include "parley/v1/run.pb.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/event_printer.h"
 
@@ -32,6 +33,7 @@ struct FitOutput {
   bool csv = false;
   bool json = false;
   std::optional<EventPrinter> events;  // It gets the result's warnings.
+  v1::StudyPlan plan;                  // That of --study, if any.
 };
 
 // Prints the summary to standard output, and the notes on a CSV table to

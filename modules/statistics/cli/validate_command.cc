@@ -11,6 +11,7 @@
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/description_output.h"
+#include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/cli/validation_run.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/survey/provenance.h"
@@ -129,10 +130,11 @@ int ValidateCommand(int argc, const char* const* argv) {
         absl::InvalidArgumentError("--json and --csv cannot be used together");
   if (usable.ok()) usable = sites.Open(flags, config);
   if (!usable.ok()) return flags.UsageError(usable);
-  const auto result =
-      Validate(flags.arguments()[0], what, sites, std::move(config));
-  if (!result.ok()) return ComplainOfRun(result.status());
-  return PrintDescription(result, json, csv);
+  const auto result = Validate(flags.arguments()[0], what, sites, config);
+  if (!result.ok()) return ComplainOfRun(result.status(), config.study());
+  const int code = PrintDescription(result, json, csv);
+  WarnOfAdvice(config.study(), result->ToString(), sites.events());
+  return code;
 }
 
 }  // namespace parley
