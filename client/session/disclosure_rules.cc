@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
@@ -43,7 +44,8 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
           WorkloadOf(config).selects_columns || !config.describe().by().empty(),
       .has_plan = site.has_approval() && config.has_study(),
       .pools = site.disclosure().pool_with_pinned_sites() &&
-               !site.secure_sum().sites().empty(),
+               !site.secure_sum().sites().empty() &&
+               !WaivesSecureSum(site, config),
       .limits_levels = site.has_min_rows(),
       .min_persons =
           site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
@@ -57,6 +59,27 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   }
 
   return rules;
+}
+
+bool WaivesSecureSum(const v1::Site& site, const v1::RunConfig& config) {
+  using Plan = v1::StudyPlan;
+  // Anything but the pins is the administrator's own requirement.
+  if (!site.has_approval() || site.secure_sum().sites().empty() ||
+      site.secure_sum().has_min_other_sites() ||
+      absl::c_any_of(site.dataset(), [](const v1::SiteDataset& dataset) {
+        return dataset.limits().has_secure_sum();
+      }))
+    return false;
+  const Plan& plan = config.study();
+  if (plan.secure_sum() || config.privacy().has_secure_sum() ||
+      config.privacy().has_dp() || config.has_gossip())
+    return false;
+  // A Table 1 by site could be subtracted from the pooled one.
+  const Plan::Analysis analysis = WorkloadOf(config).analysis;
+  return (analysis == Plan::EVALUATION ||
+          (analysis == Plan::FIT && !config.has_describe())) &&
+         (absl::c_linear_search(plan.analyses(), Plan::FIT_BY_SITE) ||
+          absl::c_linear_search(plan.analyses(), Plan::EVALUATION));
 }
 
 }  // namespace parley

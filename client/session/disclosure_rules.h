@@ -38,9 +38,19 @@ struct DisclosureRules {
   v1::Site::SimilarRows similar_rows = v1::Site::RECORD;
 };
 
-// In these two, `site` is the run's, from DataForRun.
+// In these, `site` is the run's, from DataForRun.
 std::string UnitColumnOf(const v1::Site& site);
 DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config);
+
+// Returns whether a site with pins would answer the run without a secure sum,
+// because its plan has results by site. That needs an approval of a request
+// that has kSecureSumWaiver among its holds.
+bool WaivesSecureSum(const v1::Site& site, const v1::RunConfig& config);
+// Approvals store this text, so a change makes sites ask again.
+inline constexpr char kSecureSumWaiver[] =
+    "Although this site has pinned its partners, this study's regressions and "
+    "validations may run without a secure sum. The coordinator then sees this "
+    "site's own sums.";
 
 }  // namespace parley
 

@@ -55,11 +55,15 @@ absl::StatusOr<KeysByName> FetchKeysToPin(const std::string& path,
 
 // Returns a site's file with these pins in place of the earlier ones. All other
 // text stays as its administrator wrote it.
-std::string WithPins(const std::string& text, const KeysByName& keys) {
+std::string WithPins(const std::string& text, const v1::Site& site,
+                     const KeysByName& keys) {
   std::vector<std::string> lines = absl::StrSplit(text, '\n');
   std::erase_if(lines,
                 [](const auto& line) { return line.ends_with(kPinMark); });
   std::string pins;
+  // A plan can waive pins alone, so an earlier requirement must stay visible.
+  if (site.has_secure_sum() && site.secure_sum().ByteSizeLong() == 0)
+    pins = "\n  min_other_sites: 2";
   for (const auto& [name, key] : keys) {
     absl::StrAppend(&pins, "\n  sites { name: \"", name, "\" key: \"", key,
                     "\" }", kPinMark);
@@ -75,11 +79,11 @@ std::string WithPins(const std::string& text, const KeysByName& keys) {
 }
 
 absl::Status WritePins(const std::string& path, const KeysByName& keys) {
-  PARLEY_RETURN_IF_ERROR(LoadSite(path).status());
+  PARLEY_ASSIGN_OR_RETURN(const v1::Site before, LoadSite(path));
   PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
   // The site's file is replaced only by one that the client will accept.
   const std::string trial = path + ".pinned";
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(trial, WithPins(text, keys)));
+  PARLEY_RETURN_IF_ERROR(ReplaceFile(trial, WithPins(text, before, keys)));
   const absl::StatusOr<v1::Site> site = LoadSite(trial);
   absl::Status status = site.status();
   if (site.ok() && site->secure_sum().sites_size() != std::ssize(keys)) {
@@ -144,7 +148,8 @@ absl::Status PinSites(const std::string& folder, const std::string& expected) {
   PARLEY_RETURN_IF_ERROR(WritePins(site, keys));
   absl::PrintF(
       "Pinned %d sites in %s. After a restart, this site takes part only in "
-      "secure sums with them.\n",
+      "secure sums with them, unless it approves a plan that asks for an "
+      "exception.\n",
       keys.size(), site);
   return absl::OkStatus();
 }
@@ -167,6 +172,8 @@ int PinCommand(int argc, const char* const* argv) {
        "The keys replace earlier pins in the site's file. After a restart, "
        "the\n"
        "site refuses runs without a secure sum, or with any other site.\n"
+       "It can approve an exception for a study with results by site, unless\n"
+       "its file sets secure_sum.min_other_sites.\n"
        "\n"
        "Example:\n"
        "  $ parley pin north\n",
