@@ -213,7 +213,8 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
                         gossip ? ", which gossip runs do not support"
                                : absl::StrCat(", but the run has no ", field));
   };
-  if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum())) {
+  if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum()) &&
+      !WaivesSecureSum(site, config)) {
     return RefusedBySite(lacks("secure aggregation", "privacy.secure_sum"),
                          "secure_sum");
   }

@@ -391,6 +391,10 @@ absl::StatusOr<Decision> OfferReview::DecideInStudy(std::string& reason) {
   holds.Add(row_holds_.begin(), row_holds_.end());
   const bool asks = !holds.empty();
   if (!asks) Cancel();
+  if (const auto data =
+          DataForRun(options_.site, options_.own_data, request_.config());
+      asks && data.ok() && WaivesSecureSum(data->site, request_.config()))
+    request_.add_holds(kSecureSumWaiver);
   // So a withdrawal also stops the runs that were approved one by one.
   if (plan.pending)
     request_.add_holds("This site has not approved the study's plan.");

@@ -21,6 +21,10 @@
 namespace parley {
 namespace {
 
+bool ShowsWaiver(const v1::RunRequest& request) {
+  return std::ranges::count(request.holds(), kSecureSumWaiver) > 0;
+}
+
 // States the weakest of the rules of the plan's data sets.
 v1::RunRequest RequestForPlan(const SessionDriverOptions& options,
                               const v1::RunRequest& run) {
@@ -47,7 +51,11 @@ v1::RunRequest RequestForPlan(const SessionDriverOptions& options,
       AddThresholds(*data, example, request);
       if (IsOutsideBudget(data->site, example))
         request.set_outside_budget(true);
-      if (RulesFor(data->site, example).pools) request.set_pools(true);
+      if (WaivesSecureSum(data->site, example) && !ShowsWaiver(request))
+        request.add_holds(kSecureSumWaiver);
+      v1::RunConfig masked = example;
+      masked.mutable_privacy()->mutable_secure_sum();
+      if (RulesFor(data->site, masked).pools) request.set_pools(true);
       request.set_site_min_rows(
           std::min(request.site_min_rows(), data->site.min_rows()));
     }
@@ -73,6 +81,8 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
   const v1::StudyPlan& plan = run.config().study();
   v1::RunRequest request = RequestForPlan(options, run);
   PARLEY_ASSIGN_OR_RETURN(const auto listed, folder.List(request.run_id()));
+  const auto data = DataForRun(options.site, options.own_data, run.config());
+  const bool waives = data.ok() && WaivesSecureSum(data->site, run.config());
   std::vector<ApprovalFolder::Entry> versions, outdated;
   std::optional<ApprovalFolder::Entry> carried;
   PlanVerdict verdict;
@@ -91,6 +101,8 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
     const bool pending = entry.decision == Decision::kPending;
     if (pending) verdict.obstacles = ObstaclesToPlan(options, plan);
     if (ShowedRisksOf(*filed, request) &&
+        (!waives || ShowsWaiver(*filed) || !ShowsWaiver(request) ||
+         entry.decision == Decision::kRejected) &&
         (!pending ||
          std::ranges::equal(filed->obstacles(), verdict.obstacles))) {
       carried = entry;
@@ -98,7 +110,6 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
       outdated.push_back(entry);  // The site's file or data has changed.
     }
   }
-  const auto data = DataForRun(options.site, options.own_data, run.config());
   const RunAtSite at = {run.client(),
                         run.submitted_by(),
                         run.files().empty() ? "" : run.files(0).target(),
@@ -123,6 +134,9 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
     if (!ShowedRisksOf(approved, run))
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");
+    if (waives && !ShowsWaiver(approved))
+      verdict.differences.emplace_back(
+          "The site has approved the plan only for secure sums.");
     if (verdict.differences.empty()) verdict.approval = decision_on(*in_force);
     verdict.in_force = {.study = approved.config().study(),
                         .plan = in_force->id,

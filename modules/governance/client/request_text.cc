@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/site_workload.h"
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
@@ -257,7 +258,10 @@ void AddWarnings(const v1::RunRequest& request, RequestPage& page) {
   for (const std::string& text : request.obstacles())
     page.Add("Cannot work", text);
   for (const std::string& hold : request.holds())
-    page.AddLines(request.plan() ? "Amendment" : "Held", hold);
+    page.AddLines(hold == kSecureSumWaiver ? "Caution"
+                  : request.plan()         ? "Amendment"
+                                           : "Held",
+                  hold);
   for (const std::string& share : request.budget_shares())
     page.Add("Budget", share);
   if (request.outside_budget()) {
