@@ -10,7 +10,6 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
@@ -22,7 +21,6 @@
 #include "common/config/text_format.h"
 #include "common/report/description_file.h"
 #include "common/setup/load.h"
-#include "modules/governance/rules/run_needs.h"
 #include "modules/tables/report/provenance_file.h"
 #include "modules/tables/sources/sql_text.h"
 #include "server/store/run_store.h"
@@ -90,21 +88,7 @@ std::string PlanFileText(const v1::StudyPlan& plan) {
   // Each line of SQL gets a line of the file.
   fields = absl::StrReplaceAll(
       fields, {{"\\\\", "\\\\"}, {"\\'", "'"}, {"\\n", "\\n\"\n       \""}});
-  std::set<std::string> complete = ConditionsOf(plan.population());
-  for (const auto* names :
-       {&plan.outcomes(), &plan.times(), &plan.covariates(), &plan.weights()}) {
-    for (const std::string& name : *names) {
-      complete.insert("!is.na(" +
-                      Deparse({.kind = Syntax::Kind::kName, .text = name}) +
-                      ")");
-    }
-  }
-  return absl::StrCat(
-      text, fields,
-      "# Sites hold runs whose rows differ by a few missing values. To avoid\n"
-      "# that, limit the whole study to complete rows:\n"
-      "# population: \"",
-      absl::Utf8SafeCEscape(JoinConditions(complete)), "\"\n");
+  return text + fields;
 }
 
 }  // namespace

@@ -195,8 +195,11 @@ SmallDifferences FindDifferencesOfPlan(const SessionDriverOptions& options,
     const auto data =
         DataForRun(options.site, options.own_data, config, options.name);
     if (!data.ok()) continue;
-    std::ranges::move(FindSmallDifferences(*data, config.study(), name),
-                      std::back_inserter(all));
+    for (v1::SmallDifference& one :
+         FindSmallDifferences(*data, config.study(), name)) {
+      if (names.size() > 1) one.set_text(name + ": " + one.text());
+      all.push_back(std::move(one));
+    }
   }
   return all;
 }

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -262,6 +263,14 @@ void AddWarnings(const v1::RunRequest& request, RequestPage& page) {
                   : request.plan()         ? "Amendment"
                                            : "Held",
                   hold);
+  // The gate's holds begin so. Approvals store their text, which must not
+  // change.
+  if (std::ranges::any_of(request.holds(), [](const std::string& hold) {
+        return absl::StartsWith(hold, "Its ");
+      }))
+    page.Add("Held",
+             "By subtracting the results, an analyst could learn the values of "
+             "those few patients.");
   for (const std::string& share : request.budget_shares())
     page.Add("Budget", share);
   if (request.outside_budget()) {

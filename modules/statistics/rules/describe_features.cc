@@ -45,7 +45,7 @@ std::string DataDescription(const Request& request) {
     if (run.describe().has_survival()) {
       text +=
           " The sum of the weights at each time of the curves, which is often "
-          "one person's weight, and shows in the result.";
+          "one person's weight. The coordinator averages it with others.";
     }
   }
   if (!run.describe().has_survival()) return text;

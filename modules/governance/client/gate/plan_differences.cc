@@ -185,6 +185,7 @@ class DifferenceFinder {
            std::string text) {
     v1::SmallDifference& added = found_.emplace_back();
     added.set_kind(kind);
+    if (kind == v1::SmallDifference::PARTS) text += " They are never left out.";
     added.set_text(std::move(text));
     std::vector<uint64_t> persons = PersonsOf(rows);
     persons.resize(std::min(persons.size(), kMaxListedPersons));
