@@ -43,9 +43,9 @@ class QueuedSites final : public SiteRunner {
                                    status.clients() >= std::ssize(run.sites)));
     };
     std::string last_detail;
-    const auto on_event = [&](const RunEvent& event) {
+    const auto on_event = [&](const WaitEvent& event) {
       EventPrinter().ConnectionChange(event);
-      if (event.kind != RunEvent::kStatus) return true;
+      if (event.kind != WaitEvent::kStatus) return true;
       const v1::RunStatus& status = event.status;
       if (is_impossible(status) || HasEnded(status.state())) return false;
       const bool waits = status.state() == v1::QUEUED || status.awaited() > 0 ||

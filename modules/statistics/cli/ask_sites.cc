@@ -139,13 +139,13 @@ absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
   // AwaitRun's connection must not be replaced while it is in use.
   CoordinatorConnection for_sites(coordinator.target());
   std::string obstacle, shown;
-  const auto on_event = [&](const RunEvent& event) {
+  const auto on_event = [&](const WaitEvent& event) {
     events.ConnectionChange(event);
-    if (event.kind == RunEvent::kReconnected) {
+    if (event.kind == WaitEvent::kReconnected) {
       sites_due = absl::Now() + kSitesReturnWithin;
     }
     const v1::RunStatus& status = event.status;
-    if (event.kind != RunEvent::kStatus || HasEnded(status.state()))
+    if (event.kind != WaitEvent::kStatus || HasEnded(status.state()))
       return true;
     obstacle = WhyHopeless(status, cohort.min(), spare);
     if (obstacle.empty() && absl::Now() >= sites_due &&

@@ -15,9 +15,9 @@ class AwaitRunTest : public testing::Test {
   absl::StatusOr<v1::RunStatus> Await(const AdminTarget& target,
                                       const AwaitOptions& options = {}) {
     CoordinatorConnection coordinator(target);
-    const auto on_event = [this](const RunEvent& event) {
+    const auto on_event = [this](const WaitEvent& event) {
       events_.push_back(event.kind);
-      if (event.kind == RunEvent::kRetryFailed) EndRun();
+      if (event.kind == WaitEvent::kRetryFailed) EndRun();
       return true;
     };
     return AwaitRun(coordinator, "ours", on_event, options);
@@ -33,7 +33,7 @@ class AwaitRunTest : public testing::Test {
   }
 
   TempFolder temp_;
-  std::vector<RunEvent::Kind> events_;
+  std::vector<WaitEvent::Kind> events_;
 };
 
 TEST_F(AwaitRunTest, WaitsOnlyForATakeoverIfNoAddressHasEverResponded) {
@@ -56,7 +56,7 @@ TEST_F(AwaitRunTest, GivesUpOnAnAbsentCoordinator) {
   EXPECT_THAT(Await({Address("none")}, {.patience = absl::Milliseconds(1),
                                         .await_first_response = true}),
               StatusIs(absl::StatusCode::kUnavailable, "did not return"));
-  EXPECT_THAT(events_, testing::ElementsAre(RunEvent::kDisconnected));
+  EXPECT_THAT(events_, testing::ElementsAre(WaitEvent::kDisconnected));
 }
 
 TEST_F(AwaitRunTest, ReadsAnEndThatItMissedFromTheFolder) {
@@ -64,9 +64,9 @@ TEST_F(AwaitRunTest, ReadsAnEndThatItMissedFromTheFolder) {
   ASSERT_OK_AND_ASSIGN(const v1::RunStatus last,
                        Await({temp_.path()}, {.await_first_response = true}));
   EXPECT_EQ(last.state(), v1::FINISHED);
-  EXPECT_THAT(events_,
-              testing::ElementsAre(RunEvent::kDisconnected,
-                                   RunEvent::kRetryFailed, RunEvent::kStatus));
+  EXPECT_THAT(events_, testing::ElementsAre(WaitEvent::kDisconnected,
+                                            WaitEvent::kRetryFailed,
+                                            WaitEvent::kStatus));
 }
 
 }  // namespace

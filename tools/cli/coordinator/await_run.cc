@@ -32,7 +32,7 @@ bool IsAnotherRun(const v1::RunStatus& before, const v1::RunStatus& now) {
 class RunFollower {
  public:
   RunFollower(CoordinatorConnection* coordinator, const std::string& run,
-              absl::FunctionRef<bool(const RunEvent&)> on_event,
+              absl::FunctionRef<bool(const WaitEvent&)> on_event,
               const AwaitOptions& options)
       : coordinator_(coordinator),
         on_event_(on_event),
@@ -54,10 +54,10 @@ class RunFollower {
   }
 
  private:
-  void Emit(RunEvent::Kind kind, std::string message = "") {
+  void Emit(WaitEvent::Kind kind, std::string message = "") {
     if (done_) return;
     done_ = !on_event_({kind, last_, std::move(message)}) ||
-            (kind == RunEvent::kStatus && HasEnded(last_.state()));
+            (kind == WaitEvent::kStatus && HasEnded(last_.state()));
   }
 
   absl::Status CheckFolder() {
@@ -70,7 +70,7 @@ class RunFollower {
                        end->run(), ", not ", last_.run()));
     }
     last_ = *end;
-    Emit(RunEvent::kStatus);
+    Emit(WaitEvent::kStatus);
     done_ = true;
     return absl::OkStatus();
   }
@@ -91,9 +91,9 @@ class RunFollower {
       last_ = status;
       may_retry_ = true;
       if (std::exchange(lost_at_, std::nullopt)) {
-        Emit(RunEvent::kReconnected, "the coordinator is responding again");
+        Emit(WaitEvent::kReconnected, "the coordinator is responding again");
       }
-      Emit(RunEvent::kStatus);
+      Emit(WaitEvent::kStatus);
       return !done_;
     };
     PARLEY_RETURN_IF_ERROR(
@@ -108,12 +108,12 @@ class RunFollower {
     const absl::Time now = absl::Now();
     if (!lost_at_) {
       lost_at_ = now;
-      Emit(RunEvent::kDisconnected,
+      Emit(WaitEvent::kDisconnected,
            absl::StrCat("waiting up to ",
                         absl::FormatDuration(options_.patience),
                         " for the coordinator to return: ", error.message()));
     } else if (now - *lost_at_ < options_.patience) {
-      Emit(RunEvent::kRetryFailed, std::string(error.message()));
+      Emit(WaitEvent::kRetryFailed, std::string(error.message()));
     } else {
       return absl::UnavailableError(absl::StrCat(
           "the coordinator disconnected before run ", last_.run(),
@@ -128,7 +128,7 @@ class RunFollower {
   }
 
   CoordinatorConnection* const coordinator_;
-  const absl::FunctionRef<bool(const RunEvent&)> on_event_;
+  const absl::FunctionRef<bool(const WaitEvent&)> on_event_;
   const AwaitOptions options_;
   bool may_retry_;
   v1::RunStatus last_;
@@ -140,7 +140,7 @@ class RunFollower {
 
 absl::StatusOr<v1::RunStatus> AwaitRun(
     CoordinatorConnection& coordinator, const std::string& run,
-    absl::FunctionRef<bool(const RunEvent&)> on_event,
+    absl::FunctionRef<bool(const WaitEvent&)> on_event,
     const AwaitOptions& options) {
   return RunFollower(&coordinator, run, on_event, options).Follow();
 }

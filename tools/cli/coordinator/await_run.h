@@ -33,7 +33,7 @@ struct AwaitOptions {
 // have the run or has another one of that name, and otherwise its refusal.
 absl::StatusOr<v1::RunStatus> AwaitRun(
     CoordinatorConnection& coordinator, const std::string& run,
-    absl::FunctionRef<bool(const RunEvent&)> on_event,
+    absl::FunctionRef<bool(const WaitEvent&)> on_event,
     const AwaitOptions& options = {});
 
 // Returns the last status if `target` is the folder of a run that has ended,

@@ -48,10 +48,10 @@ void EventPrinter::Progress(absl::string_view message) const {
   PrintEvent(json, "progress", "", message);
 }
 
-void EventPrinter::ConnectionChange(const RunEvent& event) const {
-  if (event.kind == RunEvent::kDisconnected) {
+void EventPrinter::ConnectionChange(const WaitEvent& event) const {
+  if (event.kind == WaitEvent::kDisconnected) {
     PrintEvent(json, "disconnected", event.status.run(), event.message);
-  } else if (event.kind == RunEvent::kReconnected) {
+  } else if (event.kind == WaitEvent::kReconnected) {
     PrintEvent(json, "reconnected", event.status.run(), event.message);
   }
 }

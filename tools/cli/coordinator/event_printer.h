@@ -18,7 +18,7 @@ struct EventPrinter {
   void Warning(absl::string_view message) const;
   void Progress(absl::string_view message) const;
   // Prints the loss and the return of the coordinator, and no other event.
-  void ConnectionChange(const RunEvent& event) const;
+  void ConnectionChange(const WaitEvent& event) const;
 
   bool json = false;
   bool names_runs = true;  // If it is false, Submitted prints nothing.

@@ -8,7 +8,7 @@
 
 namespace parley {
 
-struct RunEvent {
+struct WaitEvent {
   enum Kind {
     kStatus,        // The first status, or a change.
     kDisconnected,  // The coordinator is lost, and is being looked for.

@@ -266,17 +266,17 @@ void LocalRun::Follow() {
         LogOf(kServerName)));
   };
   absl::Time warn_at = absl::Now() + kSayFailure;
-  const auto on_event = [&](const RunEvent& event) {
-    if (event.kind == RunEvent::kStatus) {
+  const auto on_event = [&](const WaitEvent& event) {
+    if (event.kind == WaitEvent::kStatus) {
       printer_->Update(event.status);
       run_ended_ = HasEnded(event.status.state());
       MutexLock lock(mu_);
       status_ = event.status;
       return true;
     }
-    if (event.kind == RunEvent::kReconnected) return true;
+    if (event.kind == WaitEvent::kReconnected) return true;
     if (server_gone_) return false;  // Run reports that.
-    if (event.kind == RunEvent::kRetryFailed && absl::Now() >= warn_at) {
+    if (event.kind == WaitEvent::kRetryFailed && absl::Now() >= warn_at) {
       warn_at = absl::Now() + kSayEvery;
       warn(event.message);
     }

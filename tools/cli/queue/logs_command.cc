@@ -78,7 +78,7 @@ absl::Status Follow(Printer& printer, CoordinatorConnection& coordinator,
       last = true;
     }
   });
-  const auto watched = AwaitRun(coordinator, run, [&](const RunEvent& event) {
+  const auto watched = AwaitRun(coordinator, run, [&](const WaitEvent& event) {
     EventPrinter().ConnectionChange(event);
     MutexLock lock(mu);
     return printed.ok();

@@ -15,9 +15,9 @@ namespace {
 absl::StatusOr<v1::RunStatus> ShowProgress(CoordinatorConnection& coordinator,
                                            const std::string& run, bool json) {
   ProgressPrinter printer(stdout);
-  return AwaitRun(coordinator, run, [&](const RunEvent& event) {
-    if (event.kind != RunEvent::kStatus) {
-      if (event.kind == RunEvent::kDisconnected) printer.EndLine();
+  return AwaitRun(coordinator, run, [&](const WaitEvent& event) {
+    if (event.kind != WaitEvent::kStatus) {
+      if (event.kind == WaitEvent::kDisconnected) printer.EndLine();
       EventPrinter().ConnectionChange(event);
     } else if (json) {
       absl::PrintF("%s\n", StatusLine(event.status));
