@@ -5,8 +5,8 @@ left as they are.
     new_files_test.py clang-format|clang-tidy|clang-analyzer|flake8 BUILD_FOLDER
 
 clang-analyzer runs the slow clang-analyzer-* checks of .clang-tidy, and
-clang-tidy all the others. If PARLEY_LINT_BASE names a commit, both check only
-the files that have changed since then, and those that include them.
+clang-tidy all the others. If PARLEY_LINT_BASE names a commit, each tool checks
+only the files that have changed since then, and these two also their includers.
 
 Exit code 77, skipped, where the repository's history does not tell which files
 are new: in a source archive, or a shallow clone.
@@ -25,7 +25,7 @@ import tempfile
 
 from clang_sources import ROOT, Source, Unit, at_once, sources_of, units_of
 from combined_units import batches, combine
-from selection import TIDY_INPUTS, affected, in_history, new_files
+from selection import LAYOUT_INPUTS, TIDY_INPUTS, affected, in_history, new_files
 
 SINCE = "6d9ac993a7b401bdb2dd13b879d16cdb0ae18388"
 # Earlier versions of clang-tidy also search the system's headers, which takes most of their time.
@@ -102,7 +102,8 @@ def main() -> None:
     names = [name for name in new_files(SINCE)
              if name.endswith(".py" if tool == "flake8" else (".cc", ".h"))]
     new = [ROOT / name for name in names]
-    files = [ROOT / name for name in affected(names, TIDY_INPUTS)] if mode in TOOLS else new
+    inputs = TIDY_INPUTS if mode in TOOLS else LAYOUT_INPUTS
+    files = [ROOT / name for name in affected(names, inputs, includers=mode in TOOLS)]
     if not files:
         said = ""
     elif mode in TOOLS:

@@ -21,6 +21,8 @@ SHARED_INPUTS = (r"CMakeLists\.txt|CMakePresets\.json|cmake/|common/precompiled/
                  r"|tests/style/selection\.py")
 TIDY_INPUTS = (SHARED_INPUTS + r"|\.clang-tidy|docker/packages\.txt"
                r"|tests/style/(clang_sources|combined_units|new_files_test)\.py")
+LAYOUT_INPUTS = (r"(.*/)?\.clang-format|docker/packages\.txt"
+                 r"|tests/style/(selection|new_files_test)\.py")
 LIBRARY_INPUTS = (SHARED_INPUTS + r"|packaging/(conda/|dependencies\.sh)|proto/"
                   r"|tests/style/current_libraries|(?!(.*/)?tests/).*(CMakeLists\.txt|\.cmake)$")
 INCLUDE = re.compile(r'^\s*(?:#\s*include|import(?: public)?)\s*["<][./]*([^">]+)', re.MULTILINE)
@@ -94,7 +96,7 @@ def with_includers(changed: set[str]) -> set[str]:
     return found
 
 
-def affected(files: list[str], inputs: str) -> list[str]:
+def affected(files: list[str], inputs: str, includers: bool = True) -> list[str]:
     """Returns the files to check, given that the commit $PARLEY_LINT_BASE has passed.
 
     `inputs` matches the paths that affect all files. Prints the reason to standard error."""
@@ -109,8 +111,9 @@ def affected(files: list[str], inputs: str) -> list[str]:
         if shared := sorted(name for name in changed if re.match(inputs, name)):
             reason = f"{shared[0]} has changed {since}"
         else:
-            selected = sorted(with_includers(changed).intersection(files))
-            reason = f"the others and their includes are unchanged {since}"
+            changed = with_includers(changed) if includers else changed
+            selected = sorted(changed.intersection(files))
+            reason = f"the others{' and their includes' if includers else ''} are unchanged {since}"
             reason += "".join(f"\n  {name}" for name in selected)
     print(f"Selected {len(selected)} of {len(files)} files: {reason}", file=sys.stderr)
     return selected

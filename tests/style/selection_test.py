@@ -65,6 +65,14 @@ class SelectionTest(unittest.TestCase):
                     commit()
                 self.assertEqual(self.affected(inputs), expected)
 
+    def test_layout_ignores_includers_but_not_its_settings(self):
+        os.environ["PARLEY_LINT_BASE"] = self.base
+        for name, expected in (("common/b.h", []), ("common/other.cc", SOURCES[:1]),
+                               (".clang-format", SOURCES)):
+            write(name)
+            self.assertEqual(
+                selection.affected(SOURCES, selection.LAYOUT_INPUTS, includers=False), expected)
+
     def test_untracked_and_deleted_files(self):
         write("new.cc")
         (selection.ROOT / "common/b.h").unlink()
