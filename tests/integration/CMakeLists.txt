@@ -3,7 +3,7 @@
 # Federated runs and queues.
 parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
-parley_process_tests(advice reconnect)
+parley_process_tests(advice cores reconnect)
 
 # Gossip.
 parley_process_tests(direct gossip gossip_end gossip_nat gossip_outage
