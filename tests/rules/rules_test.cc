@@ -5,9 +5,14 @@
 #include <cstdlib>
 #include <utility>
 
+#include "client/session/hooks.h"
 #include "common/base/log.h"
+#include "common/config/hooks.h"
 #include "common/config/workload.h"
+#include "common/report/hooks.h"
+#include "common/setup/hooks.h"
 #include "common/setup/load.h"
+#include "server/algorithms/hooks.h"
 #include "tests/rules/table.h"
 #include "tests/support/status_matchers.h"
 
@@ -27,6 +32,18 @@ TEST(Table, HasARowForEveryWorkload) {
   for (const Workload& workload : AllWorkloads()) {
     EXPECT_TRUE(covered.contains(workload.setting))
         << "table.cc has no row for the workload of " << workload.setting;
+  }
+}
+
+// A layer would treat a missing row as training. An empty row states that.
+TEST(Table, EveryLayerHasARowForAModulesWorkload) {
+  for (const Workload& workload : HooksOf<RunHooks>().workloads) {
+    SCOPED_TRACE(workload.setting);
+    EXPECT_TRUE(HooksOf<SessionHooks>().workloads.contains(workload.setting));
+    if (!workload.has_model) continue;  // The others are about its rounds.
+    EXPECT_TRUE(HooksOf<SetupHooks>().workloads.contains(workload.setting));
+    EXPECT_TRUE(HooksOf<ReportHooks>().workloads.contains(workload.setting));
+    EXPECT_TRUE(HooksOf<ServerHooks>().programs.contains(workload.setting));
   }
 }
 
