@@ -91,7 +91,6 @@ struct SetupHooks {
     Hook<absl::StatusOr<std::optional<DataFacts>>(Run)> fit_preparation;
     // These order the classes as R does, and as the source and the formula
     // declare them.
-    Hook<void(Texts& classes)> sort_as_factor;
     Hook<absl::Status(Run, const DataSource&, Texts& classes)> sort_classes;
     Hook<absl::Status(v1::RunConfig&)> put_reference_first;
     // These return the warnings about data.train, and those in a run's folder.

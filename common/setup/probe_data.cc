@@ -143,8 +143,6 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& config) {
   if (names.empty() && GoesByName(config.data()) &&
       !config.data().train().has_text() && !model.has_embedding_mlp()) {
     names = ClassNamesOf(kind, targets, model.classes());
-    if (!config.data().formula().empty())
-      HooksOf<SetupHooks>().tables.sort_as_factor(names);
     // A run that has begun has by_name, and keeps the names that it has.
     if (kind == TargetKind::kSign && names.empty() &&
         config.data().train().has_csv() && !config.data().has_by_name()) {

@@ -50,11 +50,14 @@ void ApplyWholeQuestion(const v1::RunConfig& config, CsvOptions& csv) {
   ReplaceLackingVariables(config, csv);
 }
 
-// Sorts the classes as the source declares them. With privacy.dp it does not,
-// because sites do not either.
+// Sorts a formula's classes in data.train as R does, and then any classes as
+// the source declares them, except with privacy.dp, because sites do not
+// either.
 absl::Status SortClassesAsDeclared(const v1::RunConfig& config,
                                    const DataSource& source,
                                    std::vector<std::string>& names) {
+  if (config.data().has_train() && !config.data().formula().empty())
+    SortLevels(names);
   const auto* const csv = std::get_if<CsvOptions>(&source.kind);
   if (csv == nullptr || names.empty() || config.privacy().has_dp())
     return absl::OkStatus();
@@ -117,9 +120,6 @@ void TablesModule::AddTo(SetupHooks& hooks) {
   hooks.tables.make_features = MakePreparedFeatures;
   hooks.tables.apply_question = ApplyWholeQuestion;
   hooks.tables.fit_preparation = FitPreparation;
-  hooks.tables.sort_as_factor = [](std::vector<std::string>& classes) {
-    SortLevels(classes);
-  };
   hooks.tables.sort_classes = SortClassesAsDeclared;
   hooks.tables.put_reference_first = PutOutcomeReferenceFirst;
   hooks.tables.train_warnings = TrainWarnings;
