@@ -1,5 +1,6 @@
 // Secure sums and differential privacy.
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 #include "common/features/descriptors/tables.h"
 
 namespace parley::features {
@@ -32,7 +33,7 @@ std::vector<Feature> PrivacyFeatures() {
        .needs = Claims{{kTraining, "it plans its budget for a run that trains",
                         "evaluate on data.test, or remove privacy.dp"},
                        {kGradientSteps, "it clips gradient steps", "",
-                        [](Run r) { return !r.model().has_trees(); }}},
+                        [](Run r) { return WorkloadOf(r).samples_rows; }}},
        .removes =
            Claims{{kNoiselessReports,
                    "only clipped and noised values may leave a client"},

@@ -99,7 +99,7 @@ class SettingWarnings {
   void CheckData() {
     const v1::Data& data = config_.data();
     // A run inherits the preparation of the model that it starts from.
-    if (!data.has_prepare() && !config_.has_describe() &&
+    if (!data.has_prepare() && !Describes(config_) &&
         !config_.start().has_file() && !config_.start().has_run()) {
       WarnIfSet({"data.train.csv.dates", "data.test.csv.dates"},
                 "without data.prepare, which converts dates to numbers");
