@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/string_view.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/child_process.h"
@@ -57,11 +58,15 @@ absl::Status RunDatasetSql(const RunData& data, int index,
   const std::string& sql = data.site.dataset(index).sql();
   const bool planned = data.planned && index == 0;
   const SqlText text(sql);
+  // The site's own SQL confirms a header by naming each column that it reads.
+  const bool names_columns =
+      !planned && absl::StrReplaceAll(sql, {{"(*)", ""}}).find('*') == sql.npos;
   std::vector<SqlTable> tables;
   for (int i = index + 1; i < data.site.dataset_size(); ++i) {
     const v1::SiteDataset& input = data.site.dataset(i);
     if (!text.Reads(input.name()) || (planned && input.hidden())) continue;
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, TableOfDataset(input));
+    if (names_columns && !csv.header.has_value()) csv.header = true;
     tables.push_back({input.name(), std::move(csv)});
   }
   const absl::Status ran = RunSqlQuery(sql, tables, limits, output).status();

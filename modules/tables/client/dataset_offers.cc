@@ -28,6 +28,7 @@
 #include "common/wire/checksum.h"
 #include "modules/tables/client/dataset_copy.h"
 #include "modules/tables/client/load_datasets.h"
+#include "modules/tables/csv/header_guard.h"
 #include "modules/tables/sources/column_types.h"
 
 namespace parley {
@@ -37,8 +38,8 @@ constexpr int64_t kRowsForTypes = 1000;
 constexpr size_t kMaxOfferedLevels = 50;
 
 // A file's labels may have been made from its values, such as names, so a level
-// is shown only if enough persons have it. With a privacy budget, no row is
-// read.
+// is shown only if enough persons have it, and no run would need an approval
+// to learn that. With a privacy budget, no row is read.
 absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(SpecOf(dataset)));
   auto* const csv = std::get_if<CsvOptions>(&kind);
@@ -49,8 +50,8 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   const DisclosureRules rules = RulesFor(site, {});
   const bool has_budget =
       site.has_max_epsilon() || dataset.limits().has_max_epsilon();
-  const bool shows_levels =
-      !site.has_secure_sum() && AllowsSubmitter(site, "").ok();
+  const bool shows_levels = !site.has_approval() && !site.has_secure_sum() &&
+                            AllowsSubmitter(site, "").ok();
   csv->ignore.clear();
   PARLEY_ASSIGN_OR_RETURN(
       CsvRows rows,
@@ -99,7 +100,8 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
 // name.
 std::string VersionOfQueries(const std::string& site_file,
                              const RunData& data) {
-  std::string version;
+  // Offers that Parley 0.5 has cached may contain a row.
+  std::string version = "2";
   const auto add_file = [&version](const std::filesystem::path& path) {
     std::error_code ignored;
     if (std::filesystem::is_regular_file(path, ignored))
@@ -160,11 +162,18 @@ absl::Status OpenSiteDataset(const std::string& site_file, v1::Site& site,
   PARLEY_ASSIGN_OR_RETURN(
       const RunData data,
       DataOfDataset(site, index, CopyFolder(site, getpid())));
-  PARLEY_ASSIGN_OR_RETURN(const auto opened,
-                          ReadOffer(site_file, data, inspect));
+  const auto opened = ReadOffer(site_file, data, inspect);
+  if (!inspect && IsDoubtfulHeader(opened.status())) {
+    LogWarning(
+        "data set \"", dataset.name(),
+        "\" is offered without its header, and runs cannot read it yet: ",
+        opened.status().message());
+    return CheckNotRenamed(site_file, site, dataset);
+  }
+  PARLEY_RETURN_IF_ERROR(opened.status());
   if (dataset.hidden()) return absl::OkStatus();
-  *dataset.mutable_columns() = opened.columns();
-  *dataset.mutable_resolved()->mutable_details() = opened.resolved().details();
+  *dataset.mutable_columns() = opened->columns();
+  *dataset.mutable_resolved()->mutable_details() = opened->resolved().details();
   return CheckNotRenamed(site_file, site, dataset);
 }
 

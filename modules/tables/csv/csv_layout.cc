@@ -19,9 +19,13 @@
 #include "modules/tables/csv/csv_edits.h"
 #include "modules/tables/csv/csv_records.h"
 #include "modules/tables/csv/csv_sample.h"
+#include "modules/tables/csv/header_guard.h"
 
 namespace parley {
 namespace {
+
+// The note with which convert_table.py marks a sheet, which declares no names.
+constexpr char kGuessedHeaderNote[] = "guessed header";
 
 constexpr struct {
   char separator;
@@ -180,6 +184,10 @@ class Finder {
                                   ? CsvRowSeems::kNames
                                   : LookAtCsvRow(sample_.rows, at);
     if (seems == CsvRowSeems::kData) return Error(header.line, IsData(header));
+    if (!typed || std::erase(layout_.notes, kGuessedHeaderNote) > 0) {
+      PARLEY_RETURN_IF_ERROR(CheckHeaderIsEvident(
+          options_, absl::MakeConstSpan(sample_.rows).subspan(at)));
+    }
     if (seems == CsvRowSeems::kPerhaps) {
       layout_.doubts.push_back(absl::StrCat(
           "using line ", header.line, " (", First(header),
@@ -267,6 +275,8 @@ class Finder {
       return Error(first.line, absl::StrCat("cannot find column ", anchor, ": ",
                                             IsData(first)));
     }
+    PARLEY_RETURN_IF_ERROR(CheckHeaderIsEvident(
+        options_, absl::MakeConstSpan(best->rows).subspan(at)));
     std::vector<std::string> names;
     for (const std::string& name : first.fields) names.push_back(AsUtf8(name));
     return Error(first.line,

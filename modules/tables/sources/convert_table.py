@@ -187,6 +187,7 @@ def convert_excel(table: str) -> None:
     at = texts.index(max(texts))
     if any(type(x) not in (str, type(None)) and not plain(x).isdigit() for x in rows[at]):
         fail(f"expected a header with column names, but row {at + 1} looks like data")
+    line("#parley-note", "guessed header")  # For csv_layout.cc.
     if at:
         line("#parley-note", f"using row {at + 1} as the header and skipping the rows above it")
     filled = (row for row in rows[at:] if any(x is not None for x in row))

@@ -21,6 +21,7 @@
 #include "common/base/utf8.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
+#include "modules/tables/csv/header_guard.h"
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/sources/sql_database.h"
 #include "modules/tables/sources/sql_text.h"
@@ -35,7 +36,7 @@ std::string SqlIdentifier(const std::string& name) {
 // A reader's errors may quote data, so they get a code that says so.
 template <typename T>
 absl::StatusOr<T> FromReader(absl::StatusOr<T> read) {
-  if (read.ok()) return read;
+  if (read.ok() || IsDoubtfulHeader(read.status())) return read;
   return absl::UnknownError(read.status().message());
 }
 

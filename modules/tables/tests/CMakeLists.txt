@@ -16,8 +16,8 @@ parley_test(survey_machine_test MACHINES
   SOURCES survey_machine_test.cc survey_questions_test.cc
   LIBS parley_server_algorithms parley_client_session parley_test_support)
 
-parley_process_tests(data data_doubts datasets expressions prepare private_survey provenance queries
-  table_checks)
+parley_process_tests(data data_doubts datasets expressions headers prepare private_survey provenance
+  queries table_checks)
 parley_process_tests(postgres SERVERS)
 # Each is one test, because importing pandas or starting R takes longer than any of its cases.
 parley_script_test(declared_levels_test)

@@ -181,6 +181,20 @@ class SitesTest(QuerySitesCase):
     bin = BIN
     assert_fit = TableFilesTest.assert_fit
 
+    def test_a_sheets_first_row_is_not_offered(self) -> None:
+        os.environ["PARLEY_PYTHON"] = sys.executable
+        (self.cwd / "a/data").mkdir(parents=True)
+        for name, first in ("bare", ["Secret", 57]), ("named", ["Surname", "Age"]):
+            book = openpyxl.Workbook()
+            for row in first, ["Miller", 40], ["Smith", 41]:
+                book.active.append(row)
+            book.save(self.cwd / f"a/data/{name}.xlsx")
+        self.site("a", 'dataset { name: "bare" data: "table:data/bare.xlsx" } '
+                       'dataset { name: "named" data: "table:data/named.xlsx" }')
+        offers = self.parley(f"sites {self.address}")
+        self.assertIn("Surname, Age", offers)
+        self.assertNotIn("Secret", offers)
+
     def test_postgres_gives_the_same_fit_also_beside_files(self) -> None:
         self.start_postgres()
         self.psql("a", "CREATE SCHEMA a; CREATE TABLE t(low int, age int, kg float, race text, "
@@ -196,7 +210,7 @@ class SitesTest(QuerySitesCase):
         self.site("c", 'dataset { name: "raw" data: "table:data/t" hidden: true } '
                        'dataset { name: "t" sql: "SELECT * FROM raw" }')
         self.assertRegex(self.parley(f"sites {self.address} --dataset t"),
-                         r"b, c +category +\[black \| other \| white\]")
+                         r"  c +category +\[black \| other \| white\]")
         with concurrent.futures.ThreadPoolExecutor() as pool:
             fit = pool.submit(self.assert_fit, EXPECTED["three"], self.address, "--dataset", "t")
             self.approve("b", "fit-2")
