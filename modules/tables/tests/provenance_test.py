@@ -95,6 +95,16 @@ class ProvenanceTest(unittest.TestCase):
         (self.folder / "run/provenance.json").unlink()  # As in a folder of Parley 0.3.
         self.assertIn("Rows: not counted", self.parley("summary", "run").stdout)
 
+    def test_a_run_without_a_survey_warns_of_unchecked_outcomes(self) -> None:
+        (self.folder / "rows.csv").write_text("age,died,left\n" + "1,0,1\n2,1,0\n" * 20)
+        server = self.serve('model { logistic {} features: 1 } data { columns: "age" } '
+                            "local { gd {} step_size { initial: 1 } } cohort { min: 2 } "
+                            "stop { rounds: 1 }")
+        self.client(server, "a")
+        self.client(server, "b", "left")
+        self.assertEqual(server.wait(), 0)
+        self.assertIn("names were not compared", (self.folder / "run/report.html").read_text())
+
     def test_the_coordinator_counts_data_train(self) -> None:
         self.simulate(FIT, DATA + " held_out: 0.2")
         self.assertEqual(self.recorded()["flow"], {"offered": 80, "filtered_out": 12,
