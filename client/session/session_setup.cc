@@ -16,6 +16,7 @@
 #include "client/tasks/loop_model.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/hooks.h"
 #include "common/config/run_queries.h"
 #include "common/features/client_features.h"
 #include "common/features/client_state.h"
@@ -162,6 +163,8 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
     add(TrainerIndependentFeatureNames());
   }
   if (!all) add(*options.trainer_features);
+  if (HooksOf<RunHooks>().find_unavailable)
+    hello.add_features(kNoModulesFeature);
   hello.set_software(options.software);
   *hello.mutable_datasets() = OffersOf(options.site);
   hello.set_only_datasets(HasOnlyDatasets(options));

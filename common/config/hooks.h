@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_CONFIG_HOOKS_H_
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/hooks.h"
@@ -15,6 +16,9 @@ namespace features {
 struct Feature;
 }  // namespace features
 
+// The entry in Register.features of a client that was built without modules.
+inline constexpr char kNoModulesFeature[] = "no_modules";
+
 struct RunHooks {
   using Run = const v1::RunConfig&;
   using Rules = std::vector<void (*)(Run, Complaints&)>;
@@ -24,8 +28,9 @@ struct RunHooks {
   Hook<std::vector<Problem>(const google::protobuf::Message&)> find_unavailable;
 
   std::vector<Workload> workloads;  // A later one takes precedence.
-  // Each inserts descriptors into the list of features.
-  std::vector<void (*)(std::vector<features::Feature>&)> features;
+  // A module's name, and what inserts its descriptors into the features.
+  std::vector<std::pair<const char*, void (*)(std::vector<features::Feature>&)>>
+      features;
   // These run before and after the defaults of run.proto are filled in.
   Hook<void(v1::RunConfig*)> imply_settings, derive_defaults;
   // These follow the framework's rules on the data, on combinations of

@@ -60,6 +60,20 @@ std::string FindUnknown(const google::protobuf::Message& message,
   return "";
 }
 
+// Returns the module that describes the feature, or null.
+const char* ModuleOfFeature(const std::string& name) {
+  const auto matches = [&name](const features::Feature& feature) {
+    return ClientFeatureOf(feature).name == name;
+  };
+  for (const auto& [owner, add] : HooksOf<RunHooks>().features) {
+    std::vector<features::Feature> all = features::AllFeatures();
+    const auto before = absl::c_count_if(all, matches);
+    add(all);
+    if (absl::c_count_if(all, matches) > before) return owner;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 const std::vector<std::string>& ClientFeatureNames() {
@@ -118,6 +132,13 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
     if (feature.only_with_part && !client.wants_part()) continue;
     if (listed(feature.name) || absl::c_any_of(feature.bundles, listed)) {
       continue;
+    }
+    if (const char* const owner = listed(kNoModulesFeature)
+                                      ? ModuleOfFeature(feature.name)
+                                      : nullptr) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(feature.name, " needs the module ", owner,
+                       ", which this client's build of Parley lacks"));
     }
     return absl::FailedPreconditionError(absl::StrCat(
         "the run uses ", feature.name,

@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/hooks.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/privacy/sum_names.h"
@@ -41,6 +42,9 @@ absl::Status CheckAbilities(const v1::Register& request,
           v1::Encoding_Name(needed), ", which the client does not support"));
     }
   }
+  // A missing module explains any other ability that the client lacks.
+  if (Has(request, kNoModulesFeature))
+    PARLEY_RETURN_IF_ERROR(CheckFeatures(options.required_features, request));
   if (options.admits) {
     PARLEY_RETURN_IF_ERROR(options.admits(request));
   } else if (!absl::c_linear_search(request.kinds(), v1::TRAIN)) {

@@ -66,6 +66,20 @@ class CoreTest(SiteCase):
             "--run", "run", "--dir", "out", "--listen", self.address, code=1,
             program="parley-server"))
 
+    def test_a_full_coordinator_names_the_module_that_a_client_lacks(self):
+        if not (BIN / "parley").exists():
+            return
+        self.write("own", "1 1:1\n0 1:2\n")
+        for i, (module, text) in enumerate((
+                ("trees", f"model {{ trees {{}} }} {DATA} stop {{ rounds: 1 }}"),
+                ("statistics", f"model {{ logistic {{}} }} {DATA} local {{ newton {{}} }}"),
+                ("statistics", "describe {} cohort { min: 1 }"), ("tables", OWN_DATA))):
+            with self.subTest(text), Server(BIN, self.write("run", text),
+                                            self.folder / f"out{i}") as server:
+                self.assertIn(f"needs the module {module}", self.parley(
+                    "--server", server.address, "--name", "a", "--data",
+                    "part:auto" if DATA in text else "libsvm:own", code=1, program="parley-client"))
+
     def test_a_site_with_a_modules_rule_does_not_start(self):
         site = re.search(r"^message Site {(.*?)^}",
                          (TOP / "proto/parley/v1/site.proto").read_text(), re.M | re.S)[1]

@@ -15,7 +15,7 @@ const std::vector<Feature>& AllFeatures() {
     for (const auto table : kTables) {
       for (Feature& feature : table()) features->push_back(std::move(feature));
     }
-    for (const auto add : HooksOf<RunHooks>().features) add(*features);
+    for (const auto& [name, add] : HooksOf<RunHooks>().features) add(*features);
     return features;
   }();
   return all;

@@ -65,7 +65,7 @@ void StatisticsModule::AddTo(RunHooks& hooks) {
   hooks.workloads.insert(
       hooks.workloads.end(),
       {FitWorkload(), DescriptionWorkload(), ValidationWorkload()});
-  hooks.features.push_back([](std::vector<features::Feature>& all) {
+  hooks.features.emplace_back(kName, [](std::vector<features::Feature>& all) {
     InsertBefore("local.step_size", {features::NewtonFeature()}, all);
     InsertBefore("aggregation", features::FitFeatures(), all);
     InsertBefore("messages", features::DescribeFeatures(), all);

@@ -57,7 +57,7 @@ void DeriveFromFormula(v1::RunConfig* config) {
 }  // namespace
 
 void TablesModule::AddTo(RunHooks& hooks) {
-  hooks.features.push_back([](std::vector<features::Feature>& all) {
+  hooks.features.emplace_back(kName, [](std::vector<features::Feature>& all) {
     InsertBefore("data.images", features::PrepareFeatures(), all);
     for (auto& one : features::QuestionFeatures())
       all.push_back(std::move(one));

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/hooks.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
@@ -84,9 +85,12 @@ class Survey final : public Inquiry {
     if (names_only_ || absl::c_linear_search(client.kinds(), v1::SURVEY)) {
       return absl::OkStatus();
     }
-    return absl::FailedPreconditionError(
+    return absl::FailedPreconditionError(absl::StrCat(
         "this run starts by collecting column names and statistics, which this "
-        "client does not support; use parley-client 0.2 or later");
+        "client does not support; ",
+        absl::c_linear_search(client.features(), kNoModulesFeature)
+            ? "it needs the module tables"
+            : "use parley-client 0.2 or later"));
   }
 
   absl::Status CheckColumns(const v1::UpdateReady& answer) const override {

@@ -132,7 +132,7 @@ bool GrowsTrees(const v1::RunConfig& config) {
 
 void TreesModule::AddTo(RunHooks& hooks) {
   hooks.workloads.push_back(TreesWorkload());
-  hooks.features.push_back([](std::vector<features::Feature>& all) {
+  hooks.features.emplace_back(kName, [](std::vector<features::Feature>& all) {
     InsertBefore("aggregation", features::TreeFeatures(), all);
   });
 }
