@@ -18,9 +18,9 @@ namespace parley {
 class RunPrivacy;
 
 // One reading of the site's data. Use it on the session's executor for work.
-class Admission {
+class RowAdmission {
  public:
-  virtual ~Admission() = default;
+  virtual ~RowAdmission() = default;
 
   // Returns what makes the run's trainer with `factory`, which it borrows.
   // `options` are from OptionsForRun. An error means that the site refuses.
@@ -64,8 +64,8 @@ class Oversight {
   // if the site's rules ask for reviews.
   virtual void Review() { PARLEY_CHECK(false); }
   virtual void CancelReview() {}
-  virtual std::unique_ptr<Admission> BeginReading(const v1::Registered&) {
-    return std::make_unique<Admission>();
+  virtual std::unique_ptr<RowAdmission> BeginReading(const v1::Registered&) {
+    return std::make_unique<RowAdmission>();
   }
 
   // If this returns false, it has replaced an answer with a failure.

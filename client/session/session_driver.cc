@@ -320,7 +320,7 @@ class SessionDriver::Impl final : private Oversight::Session {
                       !e.registered.config().personal().has_ditto();
     if (options_.on_joined) options_.on_joined(e.registered);
     const uint64_t trainer = e.trainer;
-    std::unique_ptr<Admission> admission =
+    std::unique_ptr<RowAdmission> admission =
         oversight_->BeginReading(e.registered);
     absl::StatusOr<ParameterSpec> spec =
         ReadSpec(e.registered, options_.max_model_bytes);
@@ -383,7 +383,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     *run.mutable_config() = e.request.config();
     run.set_run_id(e.request.run_id());
     run.set_submitted_by(e.request.submitted_by());
-    std::unique_ptr<Admission> admission = oversight_->BeginReading(run);
+    std::unique_ptr<RowAdmission> admission = oversight_->BeginReading(run);
     if (!options_.survey && !options_.count) {
       return Post(session_event::Surveyed{
           e.survey, Marked(absl::FailedPreconditionError(

@@ -92,7 +92,8 @@ class SiteOversight final : public Oversight {
     run_is_over_ = true;
   }
 
-  std::unique_ptr<Admission> BeginReading(const v1::Registered& run) override {
+  std::unique_ptr<RowAdmission> BeginReading(
+      const v1::Registered& run) override {
     v1::RunRequest request;
     if (options_.keeps_record) {
       request = review_ ? review_->request() : RequestFor(options_, run);
@@ -119,7 +120,7 @@ class SiteOversight final : public Oversight {
   }
 
  private:
-  class Reading final : public Admission {
+  class Reading final : public RowAdmission {
    public:
     Reading(SiteOversight* site, v1::RunRequest request)
         : site_(*site),
