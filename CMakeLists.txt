@@ -45,6 +45,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     tree-slp-vectorize tree-vrp)
   list(TRANSFORM PARLEY_CONTROL_OPTIONS PREPEND -fno-)
   list(APPEND PARLEY_CONTROL_OPTIONS --param=max-inline-insns-single=20)
+  # Without those passes, GCC warns of paths that cannot be taken.
+  list(APPEND PARLEY_CONTROL_OPTIONS -Wno-maybe-uninitialized -Wno-array-bounds)
   # The linker may keep these libraries' std::vector<float>::resize, which must still use memset.
   list(APPEND PARLEY_WARM_OPTIONS -ftree-loop-distribute-patterns)
   # With -Og, GCC 15 warns of correct protobuf code.

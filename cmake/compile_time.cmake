@@ -76,7 +76,7 @@ endif()
 parley_add_options("${PARLEY_CONTROL_OPTIONS}" parley_proto parley_rpc parley_report
   parley_server_round_machine parley_server_assembly parley_server_host parley_server_rpc
   parley_client_stages parley_client_session parley_client_gossip parley_client_rpc
-  parley_client_program parley_modules_server parley_cli)
+  parley_client_program parley_modules_server parley_modules_client parley_cli)
 
 # No round spends its time in these libraries, but they do some work in each round or for each
 # row. They get -O1.

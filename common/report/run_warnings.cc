@@ -11,6 +11,7 @@
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
+#include "common/config/weights_column.h"
 #include "common/features/client_state.h"
 #include "common/report/evaluations.h"
 
@@ -64,10 +65,10 @@ std::string CompareWithShares(const EvaluationReport& found, double accuracy,
 RunWarnings::RunWarnings(const v1::RunConfig& config)
     : classes_(StatedFacts(config.model()).classes),
       weighs_classes_(HasClassWeights(config.local())),
-      has_cross_entropy_(TargetKindOf(config.model()) != TargetKind::kReal &&
-                         !config.model().has_exported() &&
-                         config.model().logistic().loss() !=
-                             v1::Logistic::EXPONENTIAL),
+      has_cross_entropy_(
+          TargetKindOf(config.model()) != TargetKind::kReal &&
+          !config.model().has_exported() && WeightsColumnOf(config).empty() &&
+          config.model().logistic().loss() != v1::Logistic::EXPONENTIAL),
       has_squared_loss_(HasSquaredLoss(config.model())),
       dp_(config.privacy().dp()),
       divergence_(config),

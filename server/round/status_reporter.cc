@@ -77,6 +77,10 @@ void StatusReporter::ReportStatus() {
     status.set_detail(Explain());
   }
   if (!phases.empty()) phases[0]->DescribeClients(status);
+  // A site may hold a run after it has got a task.
+  for (v1::ClientStatus& row : *status.mutable_client()) {
+    if (misfits.Holds(row.name())) row.set_state("waiting");
+  }
   for (const auto& [name, reason] : misfits.refusals()) {
     if (!phases.empty() && phases[0]->tasks().Find(name)) continue;
     if (status.client_size() >= kMaxRowsWithAbsent) break;

@@ -37,7 +37,7 @@ def measure(bin_dir: pathlib.Path, table: pathlib.Path, run: str,
         folder = pathlib.Path(name)
         (folder / "run").write_text(run + " cohort { min: 1 }")
         (folder / "site").write_text("min_rows: 10 disclosure {}")
-        with Server(bin_dir, folder / "run", folder / "out") as server:
+        with Server(bin_dir, folder / "run", folder / "out", "--log", folder / "hub") as server:
             site = subprocess.Popen(
                 [bin_dir / "parley-client", "--server", server.address, "--name", "north",
                  "--state", folder / "state", "--data", f"csv:{table},target=y", "--log",

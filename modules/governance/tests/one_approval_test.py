@@ -152,6 +152,20 @@ class OneApprovalTest(ConsortiumCase):
         self.ask(LOGIT + " + sex + thalach'")
         self.assertEqual(self.holds, [])
 
+    def test_a_large_table_is_held_once_its_sums_are_declared(self):
+        (self.folder / "big.csv").write_text("age,sbp\n97,150\n" + "".join(
+            f"{30 + i % 57},{100 + i / 2000}\n" for i in range(100_001)))
+        self.begin(["big"], 'outcomes: "sbp" covariates: ["age", "capped"] '
+                   'derive { name: "capped" expression: "pmin(age, 96)" }', "ask")
+        self.ask("fit sbp~age")
+        self.assertEqual(self.holds, [])
+        self.ask("fit sbp~capped")
+        self.assertIn("1 patient differs between age and capped", self.plans[0])
+        self.assertIn("could single out one person", self.holds[0])
+        self.holds.clear()
+        self.ask("fit sbp~capped")
+        self.assertEqual(self.holds, [])
+
     def test_the_first_fold_answers_for_all(self):
         self.begin_heart(["switzerland"], "ask")
         self.assertRegex(self.ask(LOGIT + "' --folds 5", code=1), r"in fold \d, the sums")

@@ -40,6 +40,10 @@ std::vector<std::vector<double>> OutcomesOf(
   std::vector<double> y(rows.target, rows.target + rows.rows);
   for (size_t i = 0; i < offsets.size() && model.has_linear_regression(); ++i)
     y[i] -= offsets[i];
+  // Two classes give the same column however they are coded.
+  if (TargetKindOf(model) == TargetKind::kSign) {
+    for (double& x : y) x = x == rows.target[0] ? 1 : 0;
+  }
   if (TargetKindOf(model) != TargetKind::kClass) return {y};
   std::vector<std::vector<double>> classes;
   for (const double label : std::set(y.begin(), y.end())) {

@@ -244,6 +244,9 @@ absl::StatusOr<ValidationSite::Permits> ValidationSite::Declare(
   }
   const RowList all = FirstRows(std::ssize(rows_));
   const std::vector<std::string> both = {settings_.prediction(), outcome};
+  // Whether an event precedes the horizon is another column than the outcome.
+  const std::string compared =
+      settings_.has_horizon() ? outcome + " by a horizon" : outcome;
   Permits permits;
   for (const std::vector<double>* const x : {&predictions, &scores}) {
     ProductSums products(site, all, {}, 3);
@@ -251,10 +254,11 @@ absl::StatusOr<ValidationSite::Permits> ValidationSite::Declare(
     products.Add(outcomes);
     // The predictions of similar models differ most in unusual persons. That is
     // the risk of any evaluation, and no reason to hold one.
-    if (from_model) products.Finish(both);
+    if (from_model) products.Finish({compared});
     products.Add(*x);
     permits.totals =
-        products.Finish(from_model ? std::vector<std::string>() : both);
+        products.Finish(from_model ? std::vector<std::string>()
+                                   : std::vector{both[0], compared});
     if (!permits.totals) {
       return site.RevealsPerson(
           "the sums of the predictions and outcomes",

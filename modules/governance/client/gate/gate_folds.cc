@@ -58,7 +58,7 @@ absl::Status Gate::CheckAsFold(RowReader reader, bool trains) {
   products.Add(std::vector<double>(rows.size(), 1));
   if (!products.Add(targets.values))
     return table_->RevealsPerson("the sums of the outcome", "use fewer folds");
-  products.Finish({config_.data().outcome()});
+  if (!config_.model().has_cox()) products.Finish({config_.data().outcome()});
   return absl::OkStatus();
 }
 

@@ -7,7 +7,9 @@
 #include "client/session/site.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/config/workload.h"
 #include "modules/governance/client/gate/gate.h"
+#include "modules/governance/client/gate/gated_trainer.h"
 
 namespace parley {
 
@@ -51,6 +53,18 @@ Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
   if (!ChecksRows(data, config) || !Check(data, config, reader).ok() ||
       !ComparesRows())
     return {};
+  // Otherwise a hold for the model's terms comes when the site has joined the
+  // first round, which then waits. That is only worth it for a large table.
+  constexpr size_t kMaxPreviewedRows = 100'000;
+  const Workload& workload = WorkloadOf(config);
+  if (reader == RowReader::kTrainer && table_->compares() && !gap_.left_out() &&
+      census_.persons.size() <= kMaxPreviewedRows &&
+      !config.evaluation().only() &&
+      (workload.is_exact_analysis ||
+       workload.answers == Workload::Answers::kUpdates)) {
+    const TableSnapshot::Scope scope(snapshot_);
+    if (!DeclareGradients(data.spec, config, *table_).ok()) return {};
+  }
   absl::StatusOr<v1::RowHistory> copy = history_->Read();
   if (!copy.ok()) return {};
   Holds holds =
