@@ -91,7 +91,8 @@ target_sources(parley_cli PRIVATE
   consortium/backup_command.cc
   consortium/restore_command.cc
 )
-set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+  COMPILE_OPTIONS $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overflow>)  # GCC 12 errs in std::string.
 target_link_libraries(parley_cli PUBLIC
   parley_cli_run parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)

@@ -62,6 +62,7 @@ class OfferReview {
   void FollowPlan();
   // As of the last check.
   SiteDecisions decisions() const;
+  v1::SmallDifference::Choice choice() const { return in_force_.choice; }
 
   // Whether the site holds runs with similar rows, and SetHolds has yet to be
   // called. Do not call Check until then. A new decision on the plan sets it

@@ -104,7 +104,8 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
         (!waives || ShowsWaiver(*filed) || !ShowsWaiver(request) ||
          entry.decision == Decision::kRejected) &&
         (!pending ||
-         std::ranges::equal(filed->obstacles(), verdict.obstacles))) {
+         (filed->has_thresholds() == request.has_thresholds() &&
+          std::ranges::equal(filed->obstacles(), verdict.obstacles)))) {
       carried = entry;
     } else if (pending) {
       outdated.push_back(entry);  // The site's file or data has changed.
@@ -142,7 +143,8 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
                         .plan = in_force->id,
                         .choice = folder.ApprovalOf(*in_force).differences(),
                         .differences = {approved.differences().begin(),
-                                        approved.differences().end()}};
+                                        approved.differences().end()},
+                        .unread = !approved.has_thresholds()};
     // Differences are accepted only for runs within the plan.
     if (!verdict.approval &&
         verdict.in_force.choice == v1::SmallDifference::ACCEPT)

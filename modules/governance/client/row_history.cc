@@ -84,7 +84,9 @@ absl::StatusOr<v1::RowHistory> RowHistory::Read() const {
   if (header == RowHistoryHeader(body) && history.ParseFromString(body) &&
       std::ranges::all_of(history.sketches(),
                           [](const auto& sketch) {
-                            return sketch.basis_size() % kRowBuckets == 0;
+                            return sketch.basis_size() % kRowBuckets == 0 &&
+                                   sketch.second_basis_size() % kRowBuckets ==
+                                       0;
                           }) &&
       are_whole(history.sets()) &&
       std::ranges::all_of(history.groups(), [&](const auto& sketch) {

@@ -179,9 +179,12 @@ class SiteOversight final : public Oversight {
       if (is_last_) site_.gate_.snapshot().FreeMemory();
       return [&site = site_, offer = offer_, holds = holds_,
               is_held = site_.gate_.is_held(),
+              has_all = is_last_ &&
+                        decisions_.choice != v1::SmallDifference::LEAVE_OUT,
               served = std::move(request_)]() mutable {
         site.recorder_.Serve(std::move(served));
         site.is_held_ = is_held;
+        site.trains_on_all_ = has_all;
         site.ReviewAfterReading(offer, holds);
       };
     }
@@ -207,6 +210,12 @@ class SiteOversight final : public Oversight {
   session_event::Reviewed CheckOffer(uint64_t offer) {
     absl::StatusOr<std::string> awaits =
         refusal_.ok() ? review_->Check() : refusal_;
+    if (trains_on_all_ && review_->choice() == v1::SmallDifference::LEAVE_OUT) {
+      awaits = Marked(absl::FailedPreconditionError(
+                          "this site has changed which patients the study "
+                          "includes; submit the run again"),
+                      kPublicMark);
+    }
     recorder_.SetRejection(review_->rejection());
     if (awaits.ok() && awaits->empty())
       recorder_.SetApproved(review_->approved());
@@ -287,9 +296,10 @@ class SiteOversight final : public Oversight {
   const SessionDriverOptions& options_;
   Session& session_;
   Sequence* const sequence_;
-  Gate gate_;             // Only the work uses it.
-  bool is_held_ = false;  // As Gate::is_held.
-  absl::Status refusal_;  // Of a run whose hold has been approved.
+  Gate gate_;                   // Only the work uses it.
+  bool is_held_ = false;        // As Gate::is_held.
+  absl::Status refusal_;        // Of a run whose hold has been approved.
+  bool trains_on_all_ = false;  // A trainer exists, and leaves nobody out.
   bool stopped_ = false;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;

@@ -461,6 +461,7 @@ TEST_F(GuardedSessionTest, WithholdsASurveyIfASimilarRunWasFaster) {
     EXPECT_FALSE(message.has_surveyed());
   }
   EXPECT_THAT(Approve().holds(), SizeIs(1));
+  Work();  // The approved rows are recorded.
   Survey("id <= 53");
   EXPECT_TRUE(last_sent().surveyed().has_summary());
 }

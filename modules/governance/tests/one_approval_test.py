@@ -140,6 +140,8 @@ class OneApprovalTest(ConsortiumCase):
         # One patient lacks trestbps, thalach and exang, and eight lack fbs.
         for terms in ("", " + trestbps", " + fbs"):
             self.assertIn("9 incomplete, 285 used", self.ask(f"{LOGIT}{terms}'"))
+        table = self.folder / "hungarian.csv"
+        table.write_text(table.read_text().replace("\n", ",1\n").replace("num,1", "num,new"))
         self.assertIn("285", self.ask("describe --column age"))
         self.assertEqual(self.holds, [])
 
@@ -159,6 +161,12 @@ class OneApprovalTest(ConsortiumCase):
                    'derive { name: "capped" expression: "pmin(age, 96)" }', "ask")
         self.ask("fit sbp~age")
         self.assertEqual(self.holds, [])
+        # The trainer that was held has the patient, and so must not answer.
+        asking = self.start("parley fit sbp~capped --study plan", "waiting for approval")
+        self.call("parley approve --dir big study --differences leave-out")
+        self.assertEqual(asking.wait(120), 1)
+        self.assertIn("changed which patients", self.log.read_text())
+        self.call("parley approve --dir big study --differences ask")
         self.ask("fit sbp~capped")
         self.assertIn("1 patient differs between age and capped", self.plans[0])
         self.assertIn("could single out one person", self.holds[0])

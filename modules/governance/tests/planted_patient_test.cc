@@ -159,8 +159,8 @@ std::string RandomQuestion(int kind, Rng& rng) {
         "age + capped>' } model { linear_regression {} } precision: FLOAT64"}},
       &text);
   absl::StrReplaceAll({{"GROUP", "<sex|ward|smoker|band|old|retired>"}}, &text);
-  for (size_t at = 0; (at = text.find('<')) != text.npos;) {
-    const size_t size = text.find('>') - at;
+  for (size_t at = 0; (at = text.rfind('<')) != text.npos;) {
+    const size_t size = text.find('>', at) - at;
     const std::vector<std::string> choices =
         absl::StrSplit(text.substr(at + 1, size - 1), '|');
     text.replace(at, size + 1, choices[rng.Below(choices.size())]);

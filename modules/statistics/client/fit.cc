@@ -87,8 +87,8 @@ class FitSumTrainer final : public SumTrainer {
     if (!shape_.horizons.empty() && site.options().threshold.min_rows > 0) {
       min_at_risk_ = site.options().rule.min_persons;
       strata_ = likelihood_.Strata(min_at_risk_);
-      permit = DeclareBaselines(shape_, rows_.All(), likelihood_.times(),
-                                strata_, site);
+      permit =
+          DeclareBaselines(shape_, rows_.All(), likelihood_, strata_, site);
     }
     permit.Covers("fit:extras");
     permit.Covers("fit:texts");

@@ -1,6 +1,5 @@
 #include "modules/statistics/data/validate_data.h"
 
-#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -128,12 +127,8 @@ absl::StatusOr<v1::UpdateReady> ValidateOwn(
     }
     PARLEY_ASSIGN_OR_RETURN(ValidationSite site,
                             ValidationSite::Create(settings, std::move(rows)));
-    const bool from_model = std::ranges::any_of(
-        config.data().derive(),
-        [](const auto& column) { return !column.model().empty(); });
-    PARLEY_ASSIGN_OR_RETURN(
-        const auto permits,
-        site.Declare(table.target_name, from_model, min_rows, run));
+    PARLEY_ASSIGN_OR_RETURN(const auto permits,
+                            site.Declare(table.target_name, min_rows, run));
     return Declared(std::move(site), permits);
   };
   PARLEY_ASSIGN_OR_RETURN(const Declared* const declared,

@@ -286,12 +286,7 @@ class SiteDescriber {
     Permit permit = sums.Moments(values, is_weight || options_.correlations);
     if (min_rows_ == 1 && !groups.is_close) {
       groups.rows = std::move(members);
-      const auto is_dominated = [&](const RowList& rows) {
-        return site_.IsDominated(values, rows);
-      };
-      permit = permit && absl::c_none_of(groups.rows, is_dominated)
-                   ? site_.PooledCells()
-                   : Permit();
+      if (permit) permit = site_.PooledSums(NameAt(index), values, groups.rows);
     }
     for (int i = 0; i <= classes_; ++i) {
       if (!groups.rows[i].empty()) groups.permits[i] = permit;

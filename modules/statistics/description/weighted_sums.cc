@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <deque>
 #include <iterator>
 #include <string>
 #include <utility>
@@ -31,14 +32,15 @@ class WeightedClassSummer {
                            ? rows_
                            : Rows())) {}
 
-  void Sum(const Permit& permit, ExactSum* cell) {
+  // `sums` has an entry for each variable, which all classes share.
+  void Sum(const Permit& permit, std::deque<GroupSums>& sums, ExactSum* cell) {
     if (!permit || !Hides(rows_)) return;
     Add(permit, rows_, nullptr, cell);
     cell += kSumsOfCell;
     for (int i = 0; i < site_.question.variables_size(); ++i) {
       const auto& variable = site_.question.variables(i);
       if (site_.columns[i] != nullptr)
-        AddVariable(variable, *site_.columns[i], cell);
+        AddVariable(variable, *site_.columns[i], sums[i], cell);
       cell += size_t{kSumsOfCell} * (1 + variable.levels_size());
     }
   }
@@ -83,7 +85,7 @@ class WeightedClassSummer {
   }
 
   void AddVariable(const v1::DescribeQuestion::Variable& variable,
-                   const SiteColumn& column, ExactSum* cell) {
+                   const SiteColumn& column, GroupSums& sums, ExactSum* cell) {
     const auto index = static_cast<int>(variable.column());
     const bool categorical = site_.question.categorical(index);
     const auto x = [&](int64_t row) { return column.number(row); };
@@ -94,11 +96,6 @@ class WeightedClassSummer {
     const Rows present = Where(std::not_fn(lacks));
     if (!Hides(present) || !Hides(Where(lacks)) || !joint_.Admit({lacks}))
       return;
-    GroupSums sums(site_.declarations, {site_.options.weights},
-                   {.least = site_.min_rows,
-                    .scope = stratum_ == 0 ? ""
-                                           : " in " + site_.question.classes(
-                                                          stratum_ - 1)});
     const Permit permit = site_.Offer(sums, present);
     if (!permit) return;
     if (categorical) {
@@ -258,10 +255,26 @@ void SumWeightedCells(const ProductSite& site, const SiteColumn& weights,
     sums[kPlaceOfZeroWeights].Add(weights.number(row) == 0);
   }
   site.declarations.Totals().Covers(kDescribedSums, kPlaceOfZeroWeights, 1);
+  std::deque<GroupSums> declared;
+  for (int i = 0; i < site.question.variables_size(); ++i) {
+    declared.emplace_back(site.declarations, std::vector{site.options.weights},
+                          GroupSums::Options{site.min_rows});
+    if (site.min_rows > 1 || !site.declarations.compares() ||
+        site.columns[i] == nullptr ||
+        site.question.variables(i).levels().empty())
+      continue;
+    const SiteColumn::Levels levels = site.columns[i]->ToLevels();
+    std::vector<RowList> members(levels.names.size() + 1);
+    for (int64_t row = 0; row < std::ssize(class_of_row); ++row)
+      members[levels.of_row[row] + 1].push_back(row);
+    if (members.size() <= kMostHarmlessLevels)
+      site.declarations.PooledSums(site.options.weights, {}, members);
+  }
   for (int i = 0; i < std::max(classes, 1); ++i) {
     WeightedClassSummer(site, weights, classes == 0 ? 0 : i + 1,
                         std::move(rows[i]), sums.data())
-        .Sum(permits[i], &sums[PlaceOfWeightedClass(site.question, i)]);
+        .Sum(permits[i], declared,
+             &sums[PlaceOfWeightedClass(site.question, i)]);
     const auto contrasts = [&](int group) {
       return PlaceOfContrast(site.question,
                              PlaceOfWeightedClass(site.question, group));

@@ -148,11 +148,12 @@ void CoverDerivatives(const Permit& permit) {
 }
 
 Permit DeclareBaselines(const FitShape& shape, const Batch<double>& rows,
-                        const std::vector<double>& times,
+                        const Likelihood& likelihood,
                         std::vector<BaselineStratum>& strata,
                         Declarations& site) {
   const int64_t least = site.options().threshold.min_rows;
   if (least <= 1) return site.PooledCells();
+  const std::vector<double>& times = likelihood.times();
   const auto in_run = [&training = site.options().training](RowList some) {
     for (int64_t& row : some) row = training.empty() ? row : training[row];
     return some;
@@ -182,7 +183,10 @@ Permit DeclareBaselines(const FitShape& shape, const Batch<double>& rows,
     for (const double horizon : shape.horizons) {
       RowList earlier = events, at_risk = order;
       std::erase_if(earlier, [&](int64_t i) { return times[i] > horizon; });
-      std::erase_if(at_risk, [&](int64_t i) { return times[i] < horizon; });
+      std::erase_if(at_risk, [&](int64_t i) {
+        return times[i] < horizon ||
+               (shape.entry && likelihood.entries()[i] >= horizon);
+      });
       const int64_t count = std::ssize(earlier);
       const bool is_apart =
           exact.contains(count) ||

@@ -26,7 +26,7 @@ void CoverDerivatives(const Permit& permit);
 // the start or from another horizon, also of an earlier run. Strata of too few
 // persons are removed.
 Permit DeclareBaselines(const FitShape& shape, const Batch<double>& rows,
-                        const std::vector<double>& times,
+                        const Likelihood& likelihood,
                         std::vector<BaselineStratum>& strata,
                         Declarations& site);
 

@@ -61,6 +61,7 @@ class Likelihood {
   const std::vector<double>& row_weights() const { return row_weights_; }
   const std::vector<double>& offsets() const { return offsets_; }
   const std::vector<double>& times() const { return times_; }
+  const std::vector<double>& entries() const { return entries_; }
 
   // Of a Poisson model that fits each row exactly.
   double saturated_log_likelihood() const {

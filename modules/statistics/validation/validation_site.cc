@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -230,20 +231,22 @@ RowList ValidationSite::Indices(int64_t first, double count) const {
 }
 
 absl::StatusOr<ValidationSite::Permits> ValidationSite::Declare(
-    const std::string& outcome, bool from_model, int64_t min_rows,
-    Declarations& site) const {
+    const std::string& outcome, int64_t min_rows, Declarations& site) const {
   const size_t size = rows_.size();
   std::vector<double> predictions(size), scores(size), outcomes(size);
-  RowList without_event, at_risk;
+  std::map<std::string, RowList> by_horizon;
   for (const auto& [p, y, time, w, index] : rows_) {
     predictions[index] = p;
     scores[index] = ScoreOfPrediction(settings_, p);
     outcomes[index] = y;
-    if (y == 0) without_event.push_back(index);
-    if (time == settings_.horizon()) at_risk.push_back(index);
+    if (!settings_.has_horizon()) continue;
+    by_horizon[y == 0 ? " without an event" : " with an event"].push_back(
+        index);
+    by_horizon[time < settings_.horizon() ? " gone" : " at risk"].push_back(
+        index);
   }
   const RowList all = FirstRows(std::ssize(rows_));
-  const std::vector<std::string> both = {settings_.prediction(), outcome};
+
   // Whether an event precedes the horizon is another column than the outcome.
   const std::string compared =
       settings_.has_horizon() ? outcome + " by a horizon" : outcome;
@@ -252,27 +255,24 @@ absl::StatusOr<ValidationSite::Permits> ValidationSite::Declare(
     ProductSums products(site, all, {}, 3);
     products.Add(std::vector<double>(size, 1));
     products.Add(outcomes);
-    // The predictions of similar models differ most in unusual persons. That is
-    // the risk of any evaluation, and no reason to hold one.
-    if (from_model) products.Finish({compared});
+    products.Finish({compared});
     products.Add(*x);
-    permits.totals =
-        products.Finish(from_model ? std::vector<std::string>()
-                                   : std::vector{both[0], compared});
+    permits.totals = products.Finish({});
     if (!permits.totals) {
       return site.RevealsPerson(
           "the sums of the predictions and outcomes",
           "validate on more rows and events, truncate extreme predictions");
     }
   }
-  GroupSums(site, both, {min_rows}).Require(all);
+  GroupSums(site, {outcome}, {min_rows}).Require(all);
+  GroupSums predicted(site, {settings_.prediction()}, {min_rows});
+  predicted.Require(all);
+  predicted.Moments(predictions, /*multiplies=*/true);
   // The errors at two horizons differ by those of the rows that leave in
   // between.
-  if (settings_.has_horizon()) {
-    GroupSums(site, {both[0]}, {min_rows, " without an event"})
-        .Require(without_event);
-    GroupSums(site, {both[0]}, {min_rows, " at risk"}).Require(at_risk);
-  }
+  // If one of these groups is too small to be compared, its complement is not.
+  for (const auto& [scope, rows] : by_horizon)
+    GroupSums(site, {settings_.prediction()}, {min_rows, scope}).Require(rows);
   std::vector<RowList> points;
   if (int64_t first = 0; min_rows > 1) {
     for (const Point& point : Points(min_rows, settings_.thresholds()))

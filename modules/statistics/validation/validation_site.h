@@ -40,10 +40,9 @@ class ValidationSite {
   struct Permits {
     Permit totals, bins;
   };
-  // Declares the sums that depend on no question. `from_model` says that the
-  // predictions are those of a saved model.
-  absl::StatusOr<Permits> Declare(const std::string& outcome, bool from_model,
-                                  int64_t min_rows, Declarations& site) const;
+  // Declares the sums that depend on no question.
+  absl::StatusOr<Permits> Declare(const std::string& outcome, int64_t min_rows,
+                                  Declarations& site) const;
 
  private:
   // Rows that count as if they had the same prediction.

@@ -16,21 +16,6 @@ namespace {
 // With more columns, buckets would have a high leverage by chance.
 constexpr size_t kMaxSketchedColumns = 100;
 
-// Adds each person's value(i), with a random sign, into one of a few buckets.
-// That is linear, so a combination of columns that isolates a person also
-// isolates a bucket.
-template <typename Value>
-void SketchColumn(const std::vector<uint64_t>& hashes, const RowList& rows,
-                  Value value, ColumnSpace& sketch) {
-  if (hashes.empty()) return;
-  constexpr size_t kSignedBuckets = size_t{2} * kRowBuckets;
-  std::vector<double> buckets(kSignedBuckets);
-  for (size_t i = 0; i < rows.size(); ++i)
-    buckets[hashes[rows[i]] % kSignedBuckets] += value(i);
-  for (int i = 0; i < kRowBuckets; ++i) buckets[i] -= buckets[kRowBuckets + i];
-  sketch.Add(absl::MakeConstSpan(buckets).first(kRowBuckets));
-}
-
 bool AreMeasurements(absl::Span<const double> values) {
   return std::ranges::any_of(
       values, [](double x) { return std::abs(x) > 10 || x > std::floor(x); });
@@ -178,9 +163,43 @@ ColumnOrigin Declarations::OriginOf(const std::string& column) const {
                                          : found->second;
 }
 
+// Adds each person's value(i), with a random sign, into one of a few buckets.
+// That is linear, so a combination of columns that isolates a person also
+// isolates a bucket.
+template <typename Value>
+void Declarations::SketchColumn(const RowList& rows, Value value,
+                                Sketch& sketch) const {
+  const auto add = [&](int shift, ColumnSpace& space) {
+    constexpr size_t kSignedBuckets = size_t{2} * kRowBuckets;
+    std::vector<double> buckets(kSignedBuckets);
+    for (size_t i = 0; i < rows.size(); ++i)
+      buckets[(options_.hashes[rows[i]] >> shift) % kSignedBuckets] += value(i);
+    for (int i = 0; i < kRowBuckets; ++i)
+      buckets[i] -= buckets[kRowBuckets + i];
+    space.Add(absl::MakeConstSpan(buckets).first(kRowBuckets));
+  };
+  if (!compares()) return;
+  add(0, sketch.first);
+  if (!options_.rule.accepted.empty()) add(kSecondSketchShift, sketch.second);
+}
+
+Permit Declarations::PooledSums(const std::string& column,
+                                absl::Span<const double> values,
+                                absl::Span<const RowList> groups) {
+  Sketch sketch;
+  for (const RowList& rows : groups) {
+    if (IsDominated(values, rows)) return {};
+    if (options_.max_leverage < 1)
+      SketchColumn(
+          rows, [](size_t) { return 1.0; }, sketch);
+  }
+  AddSketch({column}, sketch);
+  return PooledCells();
+}
+
 void Declarations::AddSketch(const std::vector<std::string>& columns,
-                             const ColumnSpace& sketch) {
-  const std::vector<double>& basis = sketch.basis();
+                             const Sketch& sketch) {
+  const std::vector<double>& basis = sketch.first.basis();
   if (columns.empty() || basis.empty() ||
       basis.size() > kMaxSketchedColumns * kRowBuckets)
     return;
@@ -190,6 +209,8 @@ void Declarations::AddSketch(const std::vector<std::string>& columns,
   v1::ColumnSketch entry;
   for (const std::string& name : sources) entry.add_sources(Printable(name));
   entry.mutable_basis()->Assign(basis.begin(), basis.end());
+  entry.mutable_second_basis()->Assign(sketch.second.basis().begin(),
+                                       sketch.second.basis().end());
   if (seen_.insert(Checksum(entry.SerializeAsString())).second)
     *pending_.add_sketches() = std::move(entry);
 }
@@ -252,15 +273,14 @@ bool GroupSums::LastIsTooClose() const {
 }
 
 Permit GroupSums::Moments(absl::Span<const double> values, bool multiplies) {
-  const std::vector<uint64_t>& hashes = site_.options_.hashes;
-  ColumnSpace sketch(kRowBuckets);
+  Declarations::Sketch sketch;
   for (const RowList& rows : groups_) {
     if (site_.IsDominated(values, rows)) return {};
-    SketchColumn(
-        hashes, rows, [](size_t) { return 1.0; }, sketch);
+    site_.SketchColumn(
+        rows, [](size_t) { return 1.0; }, sketch);
     if (multiplies || AreMeasurements(values))
-      SketchColumn(
-          hashes, rows, [&](size_t i) { return values[rows[i]]; }, sketch);
+      site_.SketchColumn(
+          rows, [&](size_t i) { return values[rows[i]]; }, sketch);
   }
   site_.AddSketch(columns_, sketch);
   return site_.Grant(true);
@@ -278,8 +298,8 @@ ProductSums::ProductSums(Declarations& declarations, const RowList& rows,
 
 bool ProductSums::Add(std::vector<double> column) {
   if (site_.options_.max_leverage >= 1) return true;
-  SketchColumn(
-      site_.options_.hashes, rows_,
+  site_.SketchColumn(
+      rows_,
       [&](size_t i) {
         return weights_.empty() ? column[i] : weights_[i] * column[i];
       },

@@ -27,6 +27,9 @@ using RowList = std::vector<int64_t>;
 RowList FirstRows(int64_t count);
 RowList RowsWithValues(absl::Span<const double> values);  // Other than NaN.
 
+// ColumnSketch.second_basis uses the hashes without their lowest bits.
+inline constexpr int kSecondSketchShift = 10;
+
 // The places in an answer that may have numbers. An entry is one of its tally
 // or a blob, without any suffix such as ":2". The checks return Internal.
 class Coverage {
@@ -124,6 +127,12 @@ class Declarations {
                  options_.threshold.min_rows <= 1);
   }
 
+  // The same for a column's sums, unless one person dominates a large group.
+  // The
+  // gate compares them with earlier sums only for differences of one person.
+  Permit PooledSums(const std::string& column, absl::Span<const double> values,
+                    absl::Span<const RowList> groups);
+
   // Returns what the permits have covered since the last call.
   Coverage TakeCoverage() { return std::exchange(coverage_, {}); }
   // The groups and sketches that the gate has yet to compare and record.
@@ -133,11 +142,16 @@ class Declarations {
   friend class GroupSums;
   friend class ProductSums;
 
+  struct Sketch {
+    ColumnSpace first{kRowBuckets}, second{kRowBuckets};
+  };
+  template <typename Value>
+  void SketchColumn(const RowList& rows, Value value, Sketch& sketch) const;
+
   Permit Grant(bool passes) { return Permit(passes ? &coverage_ : nullptr); }
   ColumnOrigin OriginOf(const std::string& column) const;
   std::vector<int64_t> PersonsOf(const RowList& rows) const;
-  void AddSketch(const std::vector<std::string>& columns,
-                 const ColumnSpace& sketch);
+  void AddSketch(const std::vector<std::string>& columns, const Sketch& sketch);
 
   Options options_;
   Coverage coverage_;
@@ -209,7 +223,8 @@ class ProductSums {
   const RowList& rows_;
   const std::vector<double> weights_;
   const std::vector<int64_t> persons_;
-  ColumnSpace space_, sketch_{kRowBuckets};
+  ColumnSpace space_;
+  Declarations::Sketch sketch_;
   bool passes_ = true;
 };
 

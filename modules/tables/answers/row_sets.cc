@@ -133,10 +133,8 @@ int64_t DifferenceRule::Apart(const v1::RowSet& a, const v1::RowSet& b) const {
   return SizeOfDifference(CountsOf(a) - CountsOf(b), by_person);
 }
 
-bool DifferenceRule::AreTooClose(const v1::RowSet& a,
-                                 const v1::RowSet& b) const {
-  return IsSmall(Apart(a, b)) &&
-         !ConsistsOf(CountsOf(a) - CountsOf(b), accepted);
+bool DifferenceRule::Accepts(const v1::RowSet& a, const v1::RowSet& b) const {
+  return ConsistsOf(CountsOf(a) - CountsOf(b), accepted);
 }
 
 int DifferenceRule::FindTooClose(

@@ -32,8 +32,8 @@ struct DifferenceRule {
     return persons > 0 && persons < min_persons;
   }
 
-  // Returns whether the sets differ in too few persons, not all `accepted`.
-  bool AreTooClose(const v1::RowSet& a, const v1::RowSet& b) const;
+  // Returns whether the sets differ only in a few `accepted` persons.
+  bool Accepts(const v1::RowSet& a, const v1::RowSet& b) const;
 
   // Compares the last of `groups` with all sums and differences of the others
   // and of the groups of one of the `known` answers. Returns the index of an

@@ -24,6 +24,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/features/rules/validate.h"
+#include "common/measures/model_measures.h"
 #include "common/setup/own_data_form.h"
 #include "modules/governance/client/gate/gated_trainer.h"
 #include "modules/governance/client/gate/plan_differences.h"
@@ -66,19 +67,6 @@ absl::Status SuggestLacking(const absl::Status& error, const std::string& spec,
   return IsOverLimit(error) ? Marked(advised, kOverLimitMark) : advised;
 }
 
-}  // namespace
-
-bool ChecksRows(const RunData& data, const v1::RunConfig& config) {
-  const DisclosureRules rules = RulesFor(data.site, config);
-  const auto form = ReadOwnDataForm(data.spec);
-  return form.ok() && std::holds_alternative<CsvOptions>(*form) &&
-         !config.model().has_custom() &&
-         (rules.has_question || rules.complete ||
-          !config.local().newton().cluster().empty() ||
-          !rules.unit_column.empty() ||
-          (rules.max_leverage < 1 && IsReadableTwice(data.spec)));
-}
-
 absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
                                   const SiteThreshold& threshold) {
   const v1::Describe& describe = config.describe();
@@ -93,18 +81,30 @@ absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
       "min_rows");
 }
 
+}  // namespace
+
+bool ChecksRows(const RunData& data, const v1::RunConfig& config) {
+  const DisclosureRules rules = RulesFor(data.site, config);
+  const auto form = ReadOwnDataForm(data.spec);
+  return form.ok() && std::holds_alternative<CsvOptions>(*form) &&
+         !config.model().has_custom() &&
+         (rules.has_question || rules.complete ||
+          !config.local().newton().cluster().empty() ||
+          !rules.unit_column.empty() ||
+          (rules.max_leverage < 1 && IsReadableTwice(data.spec)));
+}
+
 Gate::Gate(std::shared_ptr<RowHistory> history)
     : history_(history ? std::move(history) : std::make_shared<RowHistory>()) {}
 
 // The sums tell how the clusters' residuals differ, and two runs with nearly
 // the same clusters would reveal the rows that have moved.
-absl::Status Gate::CheckCluster(const std::string& spec,
-                                const v1::RunConfig& config) const {
-  const std::string& name = config.local().newton().cluster();
+absl::Status Gate::CheckCluster() const {
+  const std::string& name = config_.local().newton().cluster();
   if (name.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(
       const CsvLayout layout,
-      FindCsvLayout(ReaderOptions(spec, config, RowReader::kSurvey)));
+      FindCsvLayout(ReaderOptions(data_.spec, config_, RowReader::kSurvey)));
   const Expression& id = layout.derived.back().expression.args[0];
   if (id.op == Expression::Op::kDerived) {
     if (!rules_.complete) return absl::OkStatus();
@@ -120,12 +120,12 @@ absl::Status Gate::CheckCluster(const std::string& spec,
       "unit_column");
 }
 
-absl::Status Gate::CheckSize(const v1::RunConfig& config) const {
+absl::Status Gate::CheckSize() const {
   DisclosureRules raised = rules_;
   if (rules_.has_question) {
     raised.min_persons =
-        std::max({rules_.min_persons, config.data().prepare().min_rows(),
-                  config.describe().min_rows()});
+        std::max({rules_.min_persons, config_.data().prepare().min_rows(),
+                  config_.describe().min_rows()});
   }
   const int64_t persons = census_.PersonsIn(census_.used);
   if (persons < raised.min_persons) {
@@ -139,12 +139,12 @@ absl::Status Gate::CheckSize(const v1::RunConfig& config) const {
   return absl::OkStatus();
 }
 
-absl::Status Gate::CheckGroups(const v1::RunConfig& config) const {
+absl::Status Gate::CheckGroups() const {
   const int64_t persons = census_.PersonsIn(census_.used);
-  if (const double share = config.data().held_out();
-      rules_.complete && share > 0 && HasModel(config)) {
+  if (const double share = config_.data().held_out();
+      rules_.complete && share > 0 && HasModel(config_)) {
     const std::vector<bool> held_out = census_.HeldOut();
-    const int64_t fewest = ProtectsRows(config)
+    const int64_t fewest = ProtectsRows(config_)
                                ? std::llround(std::min(share, 1 - share) *
                                               static_cast<double>(persons))
                                : std::min(census_.PersonsIn(census_.trains),
@@ -159,7 +159,7 @@ absl::Status Gate::CheckGroups(const v1::RunConfig& config) const {
                      "min_rows); choose larger groups, or leave the site out"));
   }
   if (!census_.has_rare_label) return absl::OkStatus();
-  const std::string& outcome = config.data().outcome();
+  const std::string& outcome = config_.data().outcome();
   return RefusedRows(absl::StrCat(
       "the model treats each value of the outcome", outcome.empty() ? "" : " ",
       Printable(outcome), " as a class, but some values occur in ",
@@ -169,14 +169,13 @@ absl::Status Gate::CheckGroups(const v1::RunConfig& config) const {
 }
 
 // `rows` is 0 if the gate does not read them.
-absl::Status Gate::CheckBatches(const v1::RunConfig& config,
-                                int64_t rows) const {
-  if (!rules_.complete || !config.local().has_sgd() ||
-      config.evaluation().only())
+absl::Status Gate::CheckBatches(int64_t rows) const {
+  if (!rules_.complete || !config_.local().has_sgd() ||
+      config_.evaluation().only())
     return absl::OkStatus();
-  auto batch = static_cast<double>(config.local().sgd().batch_size());
+  auto batch = static_cast<double>(config_.local().sgd().batch_size());
   // DP-SGD samples at a rate that follows from the rows that the run claims.
-  if (const int64_t claimed = config.privacy().dp().rows();
+  if (const int64_t claimed = config_.privacy().dp().rows();
       rows > 0 && claimed > 0) {
     batch *= static_cast<double>(rows) / static_cast<double>(claimed);
   }
@@ -197,15 +196,22 @@ void Gate::SetDecisions(SiteDecisions decisions) {
 }
 
 absl::Status Gate::ApplyChoice() {
+  accepted_.clear();
+  snapshot_.LeaveOut(nullptr);
   SmallDifferences found = decisions_.differences;
   std::erase_if(found, [this](const v1::SmallDifference& one) {
     return one.dataset() != config_.data().dataset();
   });
-  if (decisions_.choice == v1::SmallDifference::ASK) return absl::OkStatus();
-  if (std::ranges::any_of(found, IsUnread))
-    found =
-        FindSmallDifferences(data_, decisions_.study, config_.data().dataset());
-  if (decisions_.choice == v1::SmallDifference::ACCEPT) {
+  if (!checks_rows_ || decisions_.choice == v1::SmallDifference::ASK)
+    return absl::OkStatus();
+  // A new export may have changed the hashes of those who are left out.
+  const bool accepts = decisions_.choice == v1::SmallDifference::ACCEPT;
+  if (!accepts || decisions_.unread || std::ranges::any_of(found, IsUnread)) {
+    std::ranges::move(
+        FindSmallDifferences(data_, decisions_.study, config_.data().dataset()),
+        std::back_inserter(found));
+  }
+  if (accepts) {
     accepted_ = std::move(found);
     return absl::OkStatus();
   }
@@ -256,14 +262,16 @@ void Gate::MakeTable() {
 
 absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
                          RowReader reader) {
+  has_trainer_ = false;
   checks_rows_ = ChecksRows(data, config);
   const auto form = ReadOwnDataForm(data.spec);
   const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
   std::string key;
   if (csv != nullptr && (checks_rows_ || reader == RowReader::kSurvey)) {
+    const std::string version = snapshot_.Follow(csv->path, csv->table);
+    if (std::exchange(version_, version) != version) census_.key.clear();
     key =
-        absl::StrCat(snapshot_.Follow(csv->path, csv->table),
-                     reader == RowReader::kSurvey, data.spec, ";",
+        absl::StrCat(version, reader == RowReader::kSurvey, data.spec, ";",
                      data.site.SerializeAsString(), config.SerializeAsString());
     if (key == key_) return absl::OkStatus();
   } else {
@@ -273,13 +281,11 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   data_ = data;
   config_ = config;
   rules_ = RulesFor(data.site, config);
-  accepted_.clear();
   other_folds_.Clear();
   committed_.reset();
   is_held_ = false;
-  snapshot_.LeaveOut(nullptr);
   const TableSnapshot::Scope scope(snapshot_);
-  if (checks_rows_) PARLEY_RETURN_IF_ERROR(ApplyChoice());
+  PARLEY_RETURN_IF_ERROR(ApplyChoice());
   PARLEY_RETURN_IF_ERROR(CheckRows(reader));
   PARLEY_RETURN_IF_ERROR(CheckOtherFolds(reader));
   MakeTable();
@@ -288,53 +294,50 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
 }
 
 absl::Status Gate::CheckRows(RowReader reader) {
-  const RunData& data = data_;
-  const v1::RunConfig& config = config_;
   gap_.Clear();
-  threshold_ = {.min_rows = data.site.min_rows(),
+  threshold_ = {.min_rows = data_.site.min_rows(),
                 .bin_means = !rules_.complete};
   if (!checks_rows_) {
     if (!rules_.unit_column.empty()) {
-      PARLEY_RETURN_IF_ERROR(AllowsSettings(data.site, config));
+      PARLEY_RETURN_IF_ERROR(AllowsSettings(data_.site, config_));
       return RefusedBySite(
           "this site counts persons, which it can do only in a CSV file that "
           "its client reads",
           "unit_column");
     }
-    return CheckBatches(config, 0);
+    return CheckBatches(0);
   }
   // A run that the site refuses anyway must learn nothing about its rows.
-  PARLEY_RETURN_IF_ERROR(AllowsSettings(data.site, config));
-  const absl::StatusOr<bool> is_new =
-      UpdateCensus(data.spec, config, reader, rules_, census_);
-  if (IsNoSuchColumn(is_new.status()))
-    return SuggestLacking(is_new.status(), data.spec, config);
-  PARLEY_RETURN_IF_ERROR(is_new.status());
-  PARLEY_RETURN_IF_ERROR(CheckCluster(data.spec, config));
+  PARLEY_RETURN_IF_ERROR(AllowsSettings(data_.site, config_));
+  const absl::Status read =
+      UpdateCensus(data_.spec, config_, reader, rules_, census_).status();
+  if (IsNoSuchColumn(read)) return SuggestLacking(read, data_.spec, config_);
+  PARLEY_RETURN_IF_ERROR(read);
+  PARLEY_RETURN_IF_ERROR(CheckCluster());
   const bool may_lack =
-      config.local().newton().lacking() != 0 && !config.evaluation().only();
-  if (const absl::Status size = CheckSize(config); !size.ok()) {
-    if (!may_lack) return SuggestLacking(size, data.spec, config);
+      config_.local().newton().lacking() != 0 && !config_.evaluation().only();
+  if (const absl::Status size = CheckSize(); !size.ok()) {
+    if (!may_lack) return SuggestLacking(size, data_.spec, config_);
     gap_.set_rows(true);
     gap_.set_left_out(true);
   } else if (may_lack) {
-    FindLackingVariables(data.spec, config, gap_);
+    FindLackingVariables(data_.spec, config_, gap_);
   }
   if (gap_.left_out()) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(CheckGroups(config));
+  PARLEY_RETURN_IF_ERROR(CheckGroups());
   // A total over several sites may consist of each one's largest persons.
   const int64_t pooled_rows =
       (rules_.min_persons - 1) * census_.most_rows_of_person + 1;
   threshold_.pools =
-      rules_.pools && config.describe().min_rows() >= pooled_rows;
+      rules_.pools && config_.describe().min_rows() >= pooled_rows;
   threshold_.pools_categories =
-      rules_.pools && config.data().prepare().min_rows() >= pooled_rows;
+      rules_.pools && config_.data().prepare().min_rows() >= pooled_rows;
   if (!rules_.unit_column.empty()) {
     threshold_.min_rows = census_.min_rows;
-    v1::Site in_rows = data.site;
+    v1::Site in_rows = data_.site;
     in_rows.set_min_rows(pooled_rows);
     // That refusal would reveal the rows of one person.
-    if (!AllowsSettings(in_rows, config).ok()) {
+    if (!AllowsSettings(in_rows, config_).ok()) {
       return RefusedBySite(
           absl::StrCat("the model's bins or leaves could have ",
                        rules_.TooFew(),
@@ -343,11 +346,11 @@ absl::Status Gate::CheckRows(RowReader reader) {
           "unit_column");
     }
   }
-  PARLEY_RETURN_IF_ERROR(CheckBatches(config, std::ssize(census_.persons)));
-  PARLEY_RETURN_IF_ERROR(AllowsWeightedCurves(config, threshold_));
+  PARLEY_RETURN_IF_ERROR(CheckBatches(std::ssize(census_.persons)));
+  PARLEY_RETURN_IF_ERROR(AllowsWeightedCurves(config_, threshold_));
   // This comes last, because it also reveals which levels the site has.
   return may_lack && reader == RowReader::kTrainer
-             ? FindLackingLevels(data.spec, config, gap_)
+             ? FindLackingLevels(data_.spec, config_, gap_)
              : absl::OkStatus();
 }
 
@@ -381,6 +384,10 @@ absl::StatusOr<std::unique_ptr<Trainer>> Gate::Guard(
   } else if (trains && checks) {
     PARLEY_RETURN_IF_ERROR(DeclareGradients(data_.spec, config_, *table_));
   }
+  // These are over all training rows, or all held-out rows.
+  for (const char* entry : {"loss", "accuracy", kMeasuresBlob})
+    table_->Totals().Covers(entry);
+  has_trainer_ = true;
   return WithGap(gap_, WithGate(*std::move(trainer), rules_,
                                 threshold_.min_rows, table_->TakeCoverage()));
 }

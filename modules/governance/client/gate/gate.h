@@ -25,9 +25,6 @@ namespace parley {
 // Returns whether the gate reads the run's rows. This depends on no row.
 bool ChecksRows(const RunData& data, const v1::RunConfig& config);
 
-absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
-                                  const SiteThreshold& threshold);
-
 // What the site's administrator has decided about a run.
 struct SiteDecisions {
   Holds approved = {};
@@ -36,6 +33,7 @@ struct SiteDecisions {
   std::string plan = {};
   v1::SmallDifference::Choice choice = v1::SmallDifference::ASK;
   SmallDifferences differences = {};
+  bool unread = false;  // The request is older than such lists.
 };
 
 // The gate of one session. It reads the whole file, unless neither it nor the
@@ -94,11 +92,10 @@ class Gate {
   v1::RowHistory Entries() const;
   void ListAsSimilar(const Holds& differences, bool refused, bool held,
                      v1::RowHistory& history) const;
-  absl::Status CheckCluster(const std::string& spec,
-                            const v1::RunConfig& config) const;
-  absl::Status CheckSize(const v1::RunConfig& config) const;
-  absl::Status CheckGroups(const v1::RunConfig& config) const;
-  absl::Status CheckBatches(const v1::RunConfig& config, int64_t rows) const;
+  absl::Status CheckCluster() const;
+  absl::Status CheckSize() const;
+  absl::Status CheckGroups() const;
+  absl::Status CheckBatches(int64_t rows) const;
 
   // A site that is left out reveals nothing of its rows, except by its levels.
   bool ComparesRows() const {
@@ -109,6 +106,7 @@ class Gate {
   const std::shared_ptr<RowHistory> history_;
   SiteDecisions decisions_;
   TableSnapshot snapshot_;
+  std::string version_;  // Of the snapshot.
   std::string submitter_;
 
   std::string key_;  // Identifies the run and the file that the rest is for.
@@ -124,6 +122,7 @@ class Gate {
   v1::RowHistory other_folds_;
   std::optional<Holds> committed_;
   bool is_held_ = false;
+  bool has_trainer_ = false;  // It has the rows that were checked.
 };
 
 }  // namespace parley

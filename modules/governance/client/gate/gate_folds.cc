@@ -35,7 +35,7 @@ absl::Status Gate::CheckAsFold(RowReader reader, bool trains) {
     PARLEY_RETURN_IF_ERROR(
         UpdateCensus(data_.spec, config_, RowReader::kSurvey, rules_, census_)
             .status());
-    PARLEY_RETURN_IF_ERROR(CheckSize(config_));
+    PARLEY_RETURN_IF_ERROR(CheckSize());
     std::erase_if(census_.origins, [this](const auto& column) {
       return column.first != NameKey(config_.data().outcome());
     });

@@ -50,15 +50,18 @@ void Gate::ListAsSimilar(const Holds& differences, bool refused, bool held,
 Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
                     RowReader reader, const std::string& submitted_by) {
   submitter_ = submitted_by;
-  if (!ChecksRows(data, config) || !Check(data, config, reader).ok() ||
+  // A session keeps its trainer, and so its rows, if the run is offered again.
+  const bool keeps_rows = has_trainer_ && reader == RowReader::kTrainer;
+  if (!ChecksRows(data, config) ||
+      !(keeps_rows ? ApplyChoice() : Check(data, config, reader)).ok() ||
       !ComparesRows())
     return {};
   // Otherwise a hold for the model's terms comes when the site has joined the
   // first round, which then waits. That is only worth it for a large table.
   constexpr size_t kMaxPreviewedRows = 100'000;
   const Workload& workload = WorkloadOf(config);
-  if (reader == RowReader::kTrainer && table_->compares() && !gap_.left_out() &&
-      census_.persons.size() <= kMaxPreviewedRows &&
+  if (reader == RowReader::kTrainer && !keeps_rows && table_->compares() &&
+      !gap_.left_out() && census_.persons.size() <= kMaxPreviewedRows &&
       !config.evaluation().only() &&
       (workload.is_exact_analysis ||
        workload.answers == Workload::Answers::kUpdates)) {

@@ -46,6 +46,10 @@ class GatedTrainer final : public ForwardingTrainer, private SumTrainer {
   absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {
     PARLEY_ASSIGN_OR_RETURN(SumAnswer answer, sums_->Answer(request));
     if (answer.sums) PARLEY_RETURN_IF_ERROR(coverage_.Check(*answer.sums));
+    for (const auto& [name, number] : answer.result.metrics)
+      PARLEY_RETURN_IF_ERROR(coverage_.Check(name));
+    for (const auto& [name, blob] : answer.result.blobs)
+      PARLEY_RETURN_IF_ERROR(coverage_.Check(name));
     if (request.packed == nullptr) return answer;
     for (const v1::Tally::Entry& entry : request.packed->entries())
       PARLEY_RETURN_IF_ERROR(coverage_.Check(entry.name()));

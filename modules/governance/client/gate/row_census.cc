@@ -35,6 +35,7 @@
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
 #include "modules/governance/client/gate/rare_values.h"
+#include "modules/governance/rules/run_needs.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/sources/table_file.h"
 #include "modules/tables/survey/survey.h"
@@ -111,9 +112,12 @@ void FindOrigins(const CsvLayout& layout, const v1::Data& data,
     for (const size_t source : sources[column])
       origin.sources.insert(NameKey(layout.names[source]));
     std::string definition;
-    for (const v1::DerivedColumn& derived : data.derive()) {
-      definition += derived.model();
-      if (derived.name() == name) definition += derived.expression();
+    std::set<std::string> inputs = {name};
+    for (int i = data.derive_size(); i-- > 0;) {
+      if (!inputs.contains(data.derive(i).name())) continue;
+      const Syntax x = ParseOrName(data.derive(i).expression());
+      definition += Deparse(x) + data.derive(i).model();
+      for (std::string& input : ColumnsOf(x)) inputs.insert(std::move(input));
     }
     origin.identity =
         origin.sources.size() == 1

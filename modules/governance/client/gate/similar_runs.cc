@@ -15,28 +15,31 @@ namespace parley {
 namespace {
 
 constexpr size_t kMaxNamedRuns = 3;
-// The buckets of more persons would stand for too many others.
-constexpr int kMaxAcceptedBuckets = 50;
+// The persons of a larger difference are accepted only where the rows differ.
+constexpr size_t kMaxFewPersons = 50;
 
-void AddSketch(const v1::ColumnSketch& sketch, ColumnSpace& space) {
-  for (int i = 0; i < sketch.basis_size(); i += kRowBuckets) {
-    space.Add(absl::MakeConstSpan(sketch.basis()).subspan(i, kRowBuckets));
+void AddSketch(absl::Span<const double> basis, ColumnSpace& space) {
+  for (size_t i = 0; i < basis.size(); i += kRowBuckets) {
+    space.Add(basis.subspan(i, kRowBuckets));
   }
 }
 
 bool Determines(const v1::ColumnSketch& wide, const v1::ColumnSketch& narrow) {
+  // Parley 0.5 did not list times, weights and strata.
   if (!wide.accepted() ||
-      !std::ranges::includes(wide.sources(), narrow.sources()))
+      !(std::ranges::includes(wide.sources(), narrow.sources()) ||
+        (wide.rows() == 0 &&
+         std::ranges::includes(narrow.sources(), wide.sources()))))
     return false;
   ColumnSpace both(kRowBuckets);
-  AddSketch(wide, both);
-  AddSketch(narrow, both);
+  AddSketch(wide.basis(), both);
+  AddSketch(narrow.basis(), both);
   return std::ssize(both.basis()) == wide.basis_size();
 }
 
 // Returns the buckets that the sketches isolate together, and neither alone.
-std::vector<int> IsolatedTogether(const v1::ColumnSketch& a,
-                                  const v1::ColumnSketch& b, double limit) {
+std::vector<int> IsolatedTogether(absl::Span<const double> a,
+                                  absl::Span<const double> b, double limit) {
   ColumnSpace first(kRowBuckets), second(kRowBuckets);
   AddSketch(a, first);
   AddSketch(b, second);
@@ -94,19 +97,19 @@ RunComparison::RunComparison(const DisclosureRules& rules,
     if (!rule_.by_person) SeparateEqualRows(persons);
     for (const uint64_t person : persons) {
       rule_.accepted.push_back(person);
-      if (persons.size() <= kMaxAcceptedBuckets)
-        accepted_buckets_.insert(person % kRowBuckets);
+      if (persons.size() <= kMaxFewPersons) few_.push_back(person);
     }
   }
-  for (const v1::RowSet& set : history.sets()) {
-    const v1::RowSet*& known = sets_[DigestOf(set)];
-    if (known == nullptr || set.approved()) known = &set;
+  for (int i = 0; i < history.sets_size(); ++i) {
+    first_.emplace(DigestOf(history.sets(i)), i);
+    if (history.sets(i).approved()) approved_[DigestOf(history.sets(i))] = i;
   }
 }
 
 template <typename Entry>
 const v1::RowSet* RunComparison::RowsOf(const Entry& entry) const {
-  if (sets_.contains(entry.rows())) return sets_.at(entry.rows());
+  if (first_.contains(entry.rows()))
+    return &history_.sets(first_.at(entry.rows()));
   const auto named =
       std::ranges::find(history_.sets(), entry.run(), &v1::RowSet::run);
   return entry.rows() != 0 || named == history_.sets().end() ? nullptr
@@ -116,7 +119,16 @@ const v1::RowSet* RunComparison::RowsOf(const Entry& entry) const {
 bool RunComparison::AreDecided(const v1::RowSet& own,
                                const v1::RowSet* other) const {
   const int64_t apart = other == nullptr ? 0 : rule_.Apart(own, *other);
-  return rule_.IsSmall(apart) || (apart > 0 && own.approved());
+  if (apart < rule_.min_persons) return apart > 0;
+  // An approval covers the sets that existed then.
+  const auto precedes_approval = [this](const v1::RowSet& a,
+                                        const v1::RowSet& b) {
+    const auto first = first_.find(DigestOf(a)),
+               approved = approved_.find(DigestOf(b));
+    return first != first_.end() && approved != approved_.end() &&
+           first->second < approved->second;
+  };
+  return precedes_approval(*other, own) || precedes_approval(own, *other);
 }
 
 void RunComparison::Prepare(const v1::RowSet& rows,
@@ -124,9 +136,7 @@ void RunComparison::Prepare(const v1::RowSet& rows,
   options.rule = rule_;
   const uint64_t digest = DigestOf(rows);
   for (const v1::GroupSketch& groups : history_.groups()) {
-    if (AreDecided(sets_.contains(digest) ? *sets_.at(digest) : rows,
-                   RowsOf(groups)))
-      continue;
+    if (AreDecided(rows, RowsOf(groups))) continue;
     // An administrator who decides each time also decides about other rows.
     const bool avoids = rules_.similar_rows == v1::Site::REFUSE ||
                         (rules_.similar_rows == v1::Site::HOLD &&
@@ -157,13 +167,13 @@ void RunComparison::Accept(bool by_administrator) {
 void RunComparison::CompareRows(const v1::RowSet& rows, int64_t left_out) {
   const int own =
       own_sets_.emplace_back(FindOrAppend(*history_.mutable_sets(), rows));
-  sets_.emplace(DigestOf(rows), &history_.sets(own));
+  first_.emplace(DigestOf(rows), own);
   std::vector<std::pair<int64_t, int>> near;  // Distances and indices.
   for (int i = own - 1; i >= 0; --i) {
     const v1::RowSet& set = history_.sets(i);
     const int64_t apart = rule_.Apart(set, rows);
     if (rules_.complete && apart == 0 && set.accepted()) return;
-    if (rule_.IsSmall(apart) && rule_.AreTooClose(set, rows))
+    if (rule_.IsSmall(apart) && !rule_.Accepts(set, rows))
       near.emplace_back(apart, i);
   }
   // The oldest of the nearest rarely changes while a request waits.
@@ -222,6 +232,22 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
   }
 }
 
+// Several persons share a bucket, so the second sketches must confirm the
+// person.
+bool RunComparison::IsolatesAccepted(const v1::ColumnSketch& a,
+                                     const v1::ColumnSketch& b, int bucket,
+                                     double limit) const {
+  const std::vector<int> second =
+      IsolatedTogether(a.second_basis(), b.second_basis(), limit);
+  return std::ranges::any_of(few_, [&](uint64_t person) {
+    return std::cmp_equal(person % kRowBuckets, bucket) &&
+           (second.empty() ||
+            std::ranges::count(second,
+                               static_cast<int>((person >> kSecondSketchShift) %
+                                                kRowBuckets)) > 0);
+  });
+}
+
 void RunComparison::CompareSums(const v1::ColumnSketch& sketch) {
   const int own = own_sketches_.emplace_back(
       FindOrAppend(*history_.mutable_sketches(), sketch));
@@ -240,11 +266,12 @@ void RunComparison::CompareSums(const v1::ColumnSketch& sketch) {
       return other_rows != nullptr &&
              rows.counts(bucket) != other_rows->counts(bucket);
     };
-    if (std::ranges::all_of(IsolatedTogether(sketch, other, limit),
-                            [&](int bucket) {
-                              return accepted_buckets_.contains(bucket) ||
-                                     (accepts_ && differs_in(bucket));
-                            }))
+    if (std::ranges::all_of(
+            IsolatedTogether(sketch.basis(), other.basis(), limit),
+            [&](int bucket) {
+              return (accepts_ && differs_in(bucket)) ||
+                     IsolatesAccepted(sketch, other, bucket, limit);
+            }))
       continue;
     if (std::ranges::any_of(history_.sketches(), [&](const auto& wide) {
           return Determines(wide, sketch);

@@ -51,6 +51,8 @@ class RunComparison {
   void CompareRows(const v1::RowSet& rows, int64_t left_out);
   void CompareGroups(const v1::GroupSketch& sketch);
   void CompareSums(const v1::ColumnSketch& sketch);
+  bool IsolatesAccepted(const v1::ColumnSketch& a, const v1::ColumnSketch& b,
+                        int bucket, double limit) const;
   void Note(int64_t count, absl::string_view other);
   void Hold(std::string text, bool for_rows);
 
@@ -58,8 +60,10 @@ class RunComparison {
   v1::RowHistory& history_;
   DifferenceRule rule_;
   const bool accepts_;
-  std::set<uint64_t> accepted_buckets_;  // Those of a few accepted persons.
-  std::map<uint64_t, const v1::RowSet*> sets_;  // By their digests.
+  std::vector<uint64_t> few_;  // The persons of the small accepted differences.
+  // By their digests, where each set first stands in the history, and where it
+  // was last approved.
+  std::map<uint64_t, int> first_, approved_;
   std::vector<int> own_sets_, own_sketches_;
   Holds holds_;
   bool differs_in_rows_ = false;  // A hold is about a run with other rows.
