@@ -74,12 +74,16 @@ bool WaivesSecureSum(const v1::Site& site, const v1::RunConfig& config) {
   if (plan.secure_sum() || config.privacy().has_secure_sum() ||
       config.privacy().has_dp() || config.has_gossip())
     return false;
-  // A Table 1 by site could be subtracted from the pooled one.
-  const Plan::Analysis analysis = WorkloadOf(config).analysis;
-  return (analysis == Plan::EVALUATION ||
-          (analysis == Plan::FIT && !config.has_describe())) &&
+  return MayWaiveSecureSum(config) &&
          (absl::c_linear_search(plan.analyses(), Plan::FIT_BY_SITE) ||
           absl::c_linear_search(plan.analyses(), Plan::EVALUATION));
+}
+
+// A Table 1 by site could be subtracted from the pooled one.
+bool MayWaiveSecureSum(const v1::RunConfig& config) {
+  const v1::StudyPlan::Analysis analysis = WorkloadOf(config).analysis;
+  return analysis == v1::StudyPlan::EVALUATION ||
+         (analysis == v1::StudyPlan::FIT && !config.has_describe());
 }
 
 }  // namespace parley

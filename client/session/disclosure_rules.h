@@ -46,6 +46,7 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config);
 // because its plan has results by site. That needs an approval of a request
 // that has kSecureSumWaiver among its holds.
 bool WaivesSecureSum(const v1::Site& site, const v1::RunConfig& config);
+bool MayWaiveSecureSum(const v1::RunConfig& config);  // By its kind alone.
 // Approvals store this text, so a change makes sites ask again.
 inline constexpr char kSecureSumWaiver[] =
     "Although this site has pinned its partners, this study's regressions and "

@@ -115,7 +115,20 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
     if (found.ok()) run->description = *std::move(found);
   }
   if (!HasModel(config)) return absl::OkStatus();
-  return HooksOf<ReportHooks>().add_provenance(folder, config, counted, run);
+  PARLEY_RETURN_IF_ERROR(
+      HooksOf<ReportHooks>().add_provenance(folder, config, counted, run));
+  // Without a survey, the sites send no names that could be compared.
+  const v1::Data& data = config.data();
+  if ((!run->provenance || run->provenance->sites().empty()) &&
+      data.outcome().empty() && counted.sites().size() > 1 &&
+      !data.columns().empty() && !data.has_train() &&
+      !config.model().has_custom()) {
+    run->warnings.push_back(absl::StrCat(
+        "each site chose its own outcome column, and their names were not "
+        "compared",
+        run->provenance ? "; set data.outcome to require the same one" : ""));
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,

@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "common/base/printable.h"
 #include "common/config/goals.h"
+#include "common/config/hooks.h"
 #include "common/config/survey_needs.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
@@ -90,7 +91,8 @@ void SurveyMachine::TranslateIn(event::MessageReceived& e,
   if (message.has_register_()) {
     v1::Register& hello = *message.mutable_register_();
     // Any client that can protect its rows can also count them.
-    if (NeedsRowCount(config_) ||
+    if ((NeedsRowCount(config_) &&
+         !absl::c_linear_search(hello.features(), kNoModulesFeature)) ||
         absl::c_linear_search(hello.features(), kSurveyFeature)) {
       hello.add_kinds(v1::SURVEY);
     }

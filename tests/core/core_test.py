@@ -13,6 +13,7 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/support"))
 from processes import Server, rounds_of  # noqa: E402
 from site_case import LOCAL, SiteCase  # noqa: E402
+from waiting import wait_for_text  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 DATA = "data { train { mixture { rows: 300 features: 4 classes: 2 } } partition { parts: 3 } }"
@@ -73,12 +74,36 @@ class CoreTest(SiteCase):
         for i, (module, text) in enumerate((
                 ("trees", f"model {{ trees {{}} }} {DATA} stop {{ rounds: 1 }}"),
                 ("statistics", f"model {{ logistic {{}} }} {DATA} local {{ newton {{}} }}"),
-                ("statistics", "describe {} cohort { min: 1 }"), ("tables", OWN_DATA))):
+                ("statistics", "describe {} cohort { min: 1 }"), ("tables", OWN_DATA),
+                ("governance", RUN + 'purpose: "A test."'))):
             with self.subTest(text), Server(BIN, self.write("run", text),
                                             self.folder / f"out{i}") as server:
                 self.assertIn(f"needs the module {module}", self.parley(
                     "--server", server.address, "--name", "a", "--data",
                     "part:auto" if DATA in text else "libsvm:own", code=1, program="parley-client"))
+
+    def test_a_client_without_names_does_not_stop_their_comparison(self):
+        if not (BIN / "parley").exists():
+            return
+        self.write("own", "1 1:1 2:0\n0 1:2 2:1\n")
+        self.write("named.csv", "b,a,y\n1,0,1\n2,1,0\n")
+        run = self.write("run", OWN_DATA.replace("logistic {}", "logistic {} features: 2"))
+        for i, first in enumerate((self.bin, BIN)):
+            log = self.folder / f"log{i}"
+            with Server(BIN, run, self.folder / f"out{i}", "--log", log) as server:
+                flags = ("--server", server.address, "--name")
+                self.start(first / "parley-client", *flags, "a", "--data", "libsvm:own")
+                wait_for_text(log, "a joined")
+                self.parley(*flags, "b", "--data", "csv:named.csv,target=y",
+                            program=BIN / "parley-client")
+            self.assertRegex((self.folder / f"out{i}/data_warnings.txt").read_text(),
+                             "data of a has no column names.*: a, b")
+
+    def test_a_site_leaves_no_gap_in_its_record(self):
+        (self.folder / "state/record").mkdir(parents=True)
+        self.write("state/record/a.run", "")
+        self.assertIn("needs the module governance", self.parley(
+            "--server", self.address, "--state", "state", code=2, program="parley-client"))
 
     def test_a_site_with_a_modules_rule_does_not_start(self):
         site = re.search(r"^message Site {(.*?)^}",

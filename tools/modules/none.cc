@@ -1,4 +1,5 @@
 // The hooks of a program without modules, which refuses what would need one.
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -75,6 +76,13 @@ absl::Status RefuseModuleFlags(const ClientSettings& settings) {
       {settings.onnx_threads != 1, "--onnx-threads ", OnnxModule::kName}};
   for (const auto& [is_set, flag, name] : flags) {
     if (is_set) return absl::InvalidArgumentError(flag + NeedsModule(name));
+  }
+  if (std::error_code error;
+      !settings.state.empty() &&
+      !std::filesystem::is_empty(settings.state + "/record", error) && !error) {
+    return absl::InvalidArgumentError(
+        "--state has a record of what the site has sent, and continuing it " +
+        NeedsModule(GovernanceModule::kName));
   }
   if (!settings.site_file.empty() || !settings.state.empty()) {
     LogWarning("this client keeps no record of what it sends: that ",

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/str_cat.h"
 #include "client/session/disclosure_rules.h"
 #include "client/session/site.h"
 #include "common/base/status_macros.h"
@@ -164,6 +165,13 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
     }
     for (std::string& change : ChangesOfPlan(approved.config().study(), plan))
       request.add_holds(std::move(change));
+    if (differences && !differences->empty()) {
+      request.add_holds(absl::StrCat(
+          "Choose again for the differences; so far it is \"",
+          WordsOfChoice(folder.ApprovalOf(*in_force).differences()).name,
+          "\". Changing who is left out can reveal them through earlier "
+          "results."));
+    }
   }
   for (const ApprovalFolder::Entry& entry : outdated) folder.Remove(entry);
   verdict.needs_differences = !carried && !differences;

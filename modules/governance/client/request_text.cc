@@ -312,7 +312,10 @@ v1::RequestText DescribePlan(const v1::RunRequest& request) {
     if (Describes(run))
       run.mutable_describe()->set_min_rows(request.site_min_rows());
     run.mutable_cohort()->set_min(plan.sites_size());
-    if (request.pools()) run.mutable_privacy()->mutable_secure_sum();
+    if (request.pools() &&
+        (std::ranges::count(request.holds(), kSecureSumWaiver) == 0 ||
+         !MayWaiveSecureSum(run)))
+      run.mutable_privacy()->mutable_secure_sum();
     for (const auto& [topic, words] : WhatLeaves(request, run)) {
       if (!said.insert(words).second) continue;
       leaves.Add(topic == features::Topic::kEachRound ? run.name().c_str()

@@ -90,7 +90,8 @@ absl::StatusOr<v1::RowHistory> RowHistory::Read() const {
                           }) &&
       are_whole(history.sets()) &&
       std::ranges::all_of(history.groups(), [&](const auto& sketch) {
-        return are_whole(sketch.groups());
+        return !sketch.groups().empty() && are_whole(sketch.groups()) &&
+               are_whole(sketch.pooled());
       })) {
     return history;
   }

@@ -13,6 +13,7 @@
 #include "common/base/printable.h"
 #include "common/config/hooks.h"
 #include "common/data/spelling.h"
+#include "common/features/descriptors/tables.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/rules.h"
 #include "common/features/rules/wanted_clients.h"
@@ -194,7 +195,30 @@ void CheckPlanRules(const v1::RunConfig& config, Complaints& complaints) {
   }
 }
 
+namespace features {
+namespace {
+
+void AddPlanFeatures(std::vector<Feature>& all) {
+  InsertBefore(
+      "data.prepare.knots",
+      {ClientOption({"study", [](Run r) { return r.has_study(); }},
+                    {.by = By::kProgram, .advice = kNativeClient}),
+       ClientOption(
+           {"study.query", [](Run r) { return !r.study().query().empty(); }},
+           {.by = By::kProgram, .advice = kNativeClient}),
+       ClientOption({"study.weights",
+                     [](Run r) { return !r.study().weights().empty(); }},
+                    {.by = By::kProgram, .advice = kNativeClient}),
+       ClientOption({"purpose", [](Run r) { return !r.purpose().empty(); }},
+                    {.by = By::kProgram, .advice = kNativeClient})},
+      all);
+}
+
+}  // namespace
+}  // namespace features
+
 void GovernanceModule::AddTo(RunHooks& hooks) {
+  hooks.features.emplace_back(kName, features::AddPlanFeatures);
   hooks.question_rules.push_back(CheckPlanRules);
 }
 

@@ -6,6 +6,7 @@ usage: one_approval_test.py BIN_DIR
 
 import json
 import pathlib
+import random
 import shutil
 import subprocess
 import sys
@@ -68,7 +69,7 @@ HEART_STUDY = [
 
 
 class OneApprovalTest(ConsortiumCase):
-    def begin(self, sites, plan, choice):
+    def begin(self, sites, plan, choice, pins=False):
         self.sites, self.choice, self.plans, self.holds = sites, choice, [], []
         (self.folder / "plan").write_text(
             f'name: "study" purpose: "A test." analysts: "alice" sites: {json.dumps(sites)} '
@@ -80,6 +81,10 @@ class OneApprovalTest(ConsortiumCase):
             self.call(f"parley join {self.invite(site)} --data csv:{site}.csv --no-start")
             with open(self.folder / site / "site.textproto", "a") as file:
                 file.write("approval {}\n")
+        for site in sites:
+            if pins:
+                digest = self.call(f"parley pin {site}").split("digest ")[1].split()[0]
+                self.call(f"parley pin {site} --digest {digest}")
             self.site(f"parley join {site}")
 
     def begin_heart(self, sites, choice):
@@ -173,6 +178,33 @@ class OneApprovalTest(ConsortiumCase):
         self.holds.clear()
         self.ask("fit sbp~capped")
         self.assertEqual(self.holds, [])
+
+    def test_indirect_differences_are_held(self):
+        # At north, one patient lacks c, two lack dbp and pp, and three differ between e and f.
+        draw = random.Random(1)
+        for site, share in (("north", 0.3), ("south", 0.8), ("west", 0.8)):
+            lines = ["age,sbp,dbp,pp,c,e,f"]
+            for i in range(120):
+                odd = i if site == "north" else -1
+                dbp, pp = draw.randint(60, 100), draw.randint(30, 70)
+                c = "" if odd == 0 else int(draw.random() < share)
+                lines.append(f"{draw.randint(30, 90)},{dbp + pp},"
+                             + ("," if odd in (1, 2) else f"{dbp},{pp}")
+                             + f",{c},{i % 2},{0 if odd in (3, 5, 7) else i % 2}")
+            (self.folder / f"{site}.csv").write_text("\n".join(lines))
+        self.begin(["north", "south", "west"], """outcomes: "age" secure_sum: true
+            covariates: ["sbp", "dbp", "pp", "c", "e", "f"]
+            filter { name: "c0" expression: "c == 0" }""", "ask", pins=True)
+        for first, second in (
+                ("fit age~e", "fit age~f"),
+                ("describe --column sbp", "describe --column dbp --column pp"),
+                ("describe --column age --table-by c", "describe --column age --where c0")):
+            with self.subTest(second):
+                self.holds.clear()
+                self.ask(first)
+                self.assertEqual(self.holds, [])
+                self.ask(second)
+                self.assertIn("sums over fewer than 10 rows", "".join(self.holds))
 
     def test_the_first_fold_answers_for_all(self):
         self.begin_heart(["switzerland"], "ask")

@@ -135,7 +135,8 @@ constexpr const char* kQuestions[] = {
     "formula: 'Surv(months, died) ~ log(sbp)<| + strata(sex)>' } model { cox "
     "{} } local { newton { <|hazards_test: LOG> horizons: <[30.2, 30.6, "
     "30.8]|30.2|30.6|30.8> } }",
-    "LINEAR local { <gd {|sgd { batch_size: 1|sgd { batch_size: 32> steps: 1 } "
+    "LINEAR local { <gd {|gd {|gd {|sgd { batch_size: 1|sgd { batch_size: 32> "
+    "steps: 1 } "
     "step_size { initial: 1 } } stop { rounds: 1 }",
     "LINEAR evaluation { only: true } start { file: 'zeros' }",
     "outcome: 'sbp' columns: ['age', 'dose'] } stop { rounds: 1 } model { "
@@ -368,8 +369,7 @@ std::string Investigate(int seed, bool gated, std::map<int, int>& answered,
   WriteAll(file, Patients(rng, visits));
   Analyst analyst(file, visits > 1, gated);
   for (int i = 0; i < (only_kind < 0 ? 4 * kKinds : 16); ++i) {
-    const int kind =
-        only_kind < 0 ? static_cast<int>(rng.Below(kKinds)) : only_kind;
+    const int kind = only_kind < 0 ? (5 * seed + i) % kKinds : only_kind;
     const std::string question = RandomQuestion(kind, rng);
     const auto run = LoadRunText(question + kPlan, absl::StrCat("run", i));
     EXPECT_OK(run);

@@ -286,6 +286,7 @@ class SiteDescriber {
     Permit permit = sums.Moments(values, is_weight || options_.correlations);
     if (min_rows_ == 1 && !groups.is_close) {
       groups.rows = std::move(members);
+      if (index != by_) sums.Pool(groups.rows);
       if (permit) permit = site_.PooledSums(NameAt(index), values, groups.rows);
     }
     for (int i = 0; i <= classes_; ++i) {

@@ -1,6 +1,7 @@
 #include "modules/statistics/fit/fit_declaration.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <string>
 
@@ -18,6 +19,7 @@ namespace {
 // Gradient training with more features is checked in blocks of this many.
 constexpr int64_t kMaxJointFeatures = 256;
 constexpr size_t kMaxCheckedClasses = 100;
+constexpr int kMaxComparedTerms = 20;
 
 std::vector<double> FeatureOf(const Batch<double>& rows, int64_t j) {
   std::vector<double> values(rows.rows);
@@ -65,6 +67,28 @@ std::vector<std::string> ComparedColumns(const v1::Data& data,
       names.push_back(name);
   }
   return names;
+}
+
+// A term with two values gives the sums of all columns over two groups. Smaller
+// groups than these are often close to others by chance.
+void DeclareTerms(const Batch<double>& rows, int64_t features,
+                  const std::vector<std::string>& columns, Declarations& site) {
+  if (!site.compares() || rows.sparse()) return;
+  const RowList& training = site.options().training;
+  GroupSums sums(site, columns, {.terms = true});
+  for (int64_t j = 0, count = 0; j < features && count < kMaxComparedTerms;
+       ++j) {
+    std::map<double, RowList> sides;
+    for (int64_t i = 0; i < rows.rows && sides.size() <= 2; ++i)
+      sides[rows.dense[i * rows.features + j]].push_back(training[i]);
+    if (sides.size() != 2 || !std::ranges::all_of(sides, [&](const auto& side) {
+          return site.IsLarge(side.second,
+                              2 * site.options().threshold.min_rows);
+        }))
+      continue;
+    if (count++ == 0) sums.Require(training);
+    sums.Require(sides.rbegin()->second);
+  }
 }
 
 // Appends blocks of consecutive rows. The last one also takes the remainder.
@@ -133,6 +157,7 @@ absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(
       const Permit permit,
       declare(likelihood.row_weights(), ComparedColumns(config.data(), site)));
+  DeclareTerms(rows, features, ComparedColumns(config.data(), site), site);
   // Offsets, exposures and risk sets can switch rows off as weights do.
   if (likelihood.offsets().empty() && likelihood.times().empty()) return permit;
   std::vector<double> weights = likelihood.row_weights();

@@ -103,6 +103,12 @@ bool Declarations::IsLarge(const RowList& rows, int64_t least) const {
   });
 }
 
+v1::RowSet Declarations::SetOf(const RowList& rows) const {
+  v1::RowSet set = EmptyRowSet();
+  for (const int64_t row : rows) AddToRowSet(options_.hashes[row], set);
+  return set;
+}
+
 std::vector<int64_t> Declarations::PersonsOf(const RowList& rows) const {
   std::vector<int64_t> persons(options_.persons.empty() ? 0 : rows.size());
   for (size_t i = 0; i < persons.size(); ++i)
@@ -222,6 +228,7 @@ GroupSums::GroupSums(Declarations& declarations,
       options_(std::move(options)) {
   for (const std::string& column : columns_)
     sketch_.add_columns(site_.OriginOf(column).identity + options_.scope);
+  sketch_.set_terms(options_.terms);
 }
 
 GroupSums::~GroupSums() {
@@ -241,8 +248,7 @@ Permit GroupSums::Add(const RowList& rows, bool is_needed) {
   if (!site_.IsLarge(rows, site_.options_.rule.min_persons))
     return site_.PooledCells();
   if (site_.compares()) {
-    v1::RowSet& set = *sketch_.add_groups() = EmptyRowSet();
-    for (const int64_t row : rows) AddToRowSet(site_.options_.hashes[row], set);
+    *sketch_.add_groups() = site_.SetOf(rows);
     if (!is_needed && LastIsTooClose()) {
       sketch_.mutable_groups()->RemoveLast();
       return {};
@@ -250,6 +256,20 @@ Permit GroupSums::Add(const RowList& rows, bool is_needed) {
   }
   if (site_.options_.max_leverage < 1) groups_.push_back(rows);
   return site_.Grant(true);
+}
+
+void GroupSums::Pool(absl::Span<const RowList> classes) {
+  if (sketch_.groups().empty()) return;
+  const int64_t least = site_.options_.rule.min_persons;
+  RowList few;
+  for (const RowList& rows : classes) {
+    if (site_.IsLarge(rows, least)) {
+      *sketch_.add_pooled() = site_.SetOf(rows);
+    } else {
+      few.insert(few.end(), rows.begin(), rows.end());
+    }
+  }
+  if (few.empty() || site_.IsLarge(few, least)) sketch_.clear_pooled();
 }
 
 bool GroupSums::LastIsTooClose() const {

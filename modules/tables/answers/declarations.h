@@ -150,6 +150,7 @@ class Declarations {
 
   Permit Grant(bool passes) { return Permit(passes ? &coverage_ : nullptr); }
   ColumnOrigin OriginOf(const std::string& column) const;
+  v1::RowSet SetOf(const RowList& rows) const;
   std::vector<int64_t> PersonsOf(const RowList& rows) const;
   void AddSketch(const std::vector<std::string>& columns, const Sketch& sketch);
 
@@ -173,6 +174,7 @@ class GroupSums {
     std::string scope = {};
     // Merging loses so little that the run should never be held instead.
     bool merges_freely = false;
+    bool terms = false;  // As in GroupSketch.
   };
   GroupSums(Declarations& declarations, std::vector<std::string> columns,
             Options options);
@@ -184,6 +186,9 @@ class GroupSums {
   // Adds a group that it needs, unless that is small. If it is too close to one
   // of another answer, the gate holds or refuses the run.
   Permit Require(const RowList& rows);
+
+  // Says that these classes of the first group enter a pooled sum as they are.
+  void Pool(absl::Span<const RowList> classes);
 
   // Declares the sums and squares of `values` over all the groups so far,
   // unless one person dominates a group. The sums of codes such as 0 and 1 are

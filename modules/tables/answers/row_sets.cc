@@ -148,12 +148,36 @@ int DifferenceRule::FindTooClose(
     for (const v1::RowSet* const set : groups) sets.push_back(CountsOf(*set));
     const RowCountVector difference = SmallestDifference(sets, by_person);
     if (difference.isZero()) return -1;
-    if (found < 0 && difference != sets.back() &&
-        IsSmall(SizeOfDifference(difference, by_person)) &&
-        !ConsistsOf(difference, accepted))
+    if (found >= 0 || difference == sets.back() ||
+        !IsSmall(SizeOfDifference(difference, by_person)) ||
+        ConsistsOf(difference, accepted))
+      continue;
+    // The terms of one model may be close to each other without that answer.
+    sets.erase(sets.begin(), sets.begin() + known[i]->groups_size());
+    if (known[i]->groups().empty() ||
+        SmallestDifference(sets, by_person) != difference)
       found = i;
   }
   return found;
+}
+
+bool DifferenceRule::CouldComplete(const v1::GroupSketch& table,
+                                   const v1::GroupSketch& other) const {
+  if (table.pooled().empty()) return false;
+  RowCountVector few = CountsOf(table.groups(0));
+  std::vector<RowCountVector> sets;
+  for (const v1::RowSet& set : table.pooled())
+    few -= sets.emplace_back(CountsOf(set));
+  if (ConsistsOf(few, accepted)) return false;
+  sets.emplace_back();
+  const auto completes = [&](const v1::RowSet& group) {
+    sets.back() = CountsOf(group);
+    return Apart(group, table.groups(0)) > 0 &&
+           SizeOfDifference(SmallestDifference(sets, by_person), by_person) <
+               min_persons;
+  };
+  return std::ranges::any_of(other.groups(), completes) ||
+         std::ranges::any_of(other.pooled(), completes);
 }
 
 bool ShareColumn(const v1::GroupSketch& a, const v1::GroupSketch& b) {

@@ -42,6 +42,13 @@ struct DifferenceRule {
   int FindTooClose(absl::Span<const v1::RowSet* const> groups,
                    absl::Span<const v1::GroupSketch* const> known) const;
 
+  // Returns whether a group of `other` is nearly a union of some of
+  // table.pooled,
+  // and so could be what the coordinator has withheld to hide the few other
+  // rows.
+  bool CouldComplete(const v1::GroupSketch& table,
+                     const v1::GroupSketch& other) const;
+
   int64_t min_persons = 1;
   bool by_person = false;               // All rows of a person have one hash.
   std::vector<uint64_t> accepted = {};  // The hashes of some persons.

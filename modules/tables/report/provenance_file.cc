@@ -57,13 +57,6 @@ absl::Status AddProvenance(const std::string& folder,
   const v1::Provenance& provenance = *run->provenance;
   if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
     run->warnings.insert(run->warnings.begin(), std::move(warning));
-  } else if (provenance.outcome().empty() && provenance.sites().empty() &&
-             counted.sites().size() > 1 && !config.data().columns().empty() &&
-             !config.data().has_train() && !config.model().has_custom()) {
-    // Without a survey, the sites send no names that could be compared.
-    run->warnings.emplace_back(
-        "each site chose its own outcome column, and their names were not "
-        "compared; set data.outcome to require the same one");
   }
   run->warnings.insert(run->warnings.end(), provenance.warnings().begin(),
                        provenance.warnings().end());

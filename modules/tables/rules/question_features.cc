@@ -108,16 +108,6 @@ std::vector<Feature> QuestionFeatures() {
       QuestionOption(
           {"data.formula", [](Run r) { return !r.data().formula().empty(); }},
           {kBuiltinTrainer, "it computes the model's features"}),
-      ClientOption({"study", [](Run r) { return r.has_study(); }},
-                   {.by = By::kProgram, .advice = kNativeClient}),
-      ClientOption(
-          {"study.query", [](Run r) { return !r.study().query().empty(); }},
-          {.by = By::kProgram, .advice = kNativeClient}),
-      ClientOption(
-          {"study.weights", [](Run r) { return !r.study().weights().empty(); }},
-          {.by = By::kProgram, .advice = kNativeClient}),
-      ClientOption({"purpose", [](Run r) { return !r.purpose().empty(); }},
-                   {.by = By::kProgram, .advice = kNativeClient}),
       ClientOption({"data.prepare.knots", HasKnots}, {By::kTrainer}),
       FunctionOption("startsWith"),
       FunctionOption("year"),

@@ -2,6 +2,7 @@
 #include "modules/tables/survey/survey.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -76,6 +77,8 @@ class Survey final : public Inquiry {
   }
 
   absl::Status Admits(const v1::Register& client) const override {
+    if (absl::c_linear_search(client.features(), kNoModulesFeature))
+      core_clients_.insert(client.name());
     if (!absl::c_linear_search(client.kinds(), v1::TRAIN)) {
       return config_.has_gossip()
                  ? absl::FailedPreconditionError(
@@ -101,12 +104,11 @@ class Survey final : public Inquiry {
         "and statistics) is missing or unreadable");
   }
 
-  // A client without column names does not wait for a comparison of names.
+  // A client that knows no surveys does not wait for a comparison of names.
   bool IsSettled(const RollCall::Answers& answers) const override {
-    return names_only_ && absl::c_any_of(answers, [](const auto& answer) {
-             v1::DataSummary summary;
-             return !ParseSummary(answer.second, summary) ||
-                    summary.column().empty();
+    return names_only_ && absl::c_any_of(answers, [this](const auto& answer) {
+             return !answer.second.blobs().contains(kSummaryBlob) &&
+                    !core_clients_.contains(answer.first);
            });
   }
 
@@ -184,6 +186,20 @@ class Survey final : public Inquiry {
     }
     for (const std::string& note : notes) out_.Warn(note);
     std::vector<std::string> warnings = SurveyWarnings(summaries_, completed);
+    std::vector<std::string> unnamed;
+    for (const auto& [client, summary] : summaries_) {
+      if (summary.column().empty()) unnamed.push_back(client);
+    }
+    if (const auto& columns = completed.data().columns();
+        names_only_ && !unnamed.empty() && !columns.empty()) {
+      warnings.push_back(Printable(
+          absl::StrCat(
+              "the data of ", ListNames(unnamed),
+              " has no column names, so the model is wrong unless its features "
+              "are in this order, which data.columns can change: ",
+              absl::StrJoin(columns, ", ")),
+          2000));
+    }
     for (const std::string& warning : warnings) {
       provenance.add_warnings(warning);
     }
@@ -202,6 +218,7 @@ class Survey final : public Inquiry {
   const v1::RunConfig& config_;
   Outbox& out_;
   const bool names_only_;
+  mutable std::set<std::string> core_clients_;
   std::vector<ClientSummary> summaries_;
   std::unique_ptr<Questionnaire> questions_;  // It may be null.
   int answered_ = 0;

@@ -78,6 +78,7 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   v1::Provenance provenance;
   provenance.set_dataset(data.dataset());
+  if (config.has_study()) provenance.set_study(config.study().name());
   for (const v1::PlannedQuery& query : config.study().query()) {
     if (query.name() == data.dataset()) provenance.set_sql(query.sql());
   }
@@ -284,6 +285,9 @@ std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {
         absl::StrJoin(spline.knots(), ", "));
   }
   add("Rows: ", FlowText(provenance));
+  if (provenance.has_study() && provenance.flow().incomplete() > 0)
+    add("Incomplete: rows with missing values, and any that a site has left "
+        "out of the study");
   for (const std::string& line : ProvenanceCautions(provenance)) add(line);
   return lines;
 }

@@ -185,7 +185,8 @@ class DifferenceFinder {
            std::string text) {
     v1::SmallDifference& added = found_.emplace_back();
     added.set_kind(kind);
-    if (kind == v1::SmallDifference::PARTS) text += " They are never left out.";
+    if (kind == v1::SmallDifference::PARTS)
+      text += " Leaving out does not cover this.";
     added.set_text(std::move(text));
     std::vector<uint64_t> persons = PersonsOf(rows);
     persons.resize(std::min(persons.size(), kMaxListedPersons));
@@ -198,7 +199,7 @@ class DifferenceFinder {
                 const std::string& text = "") {
     if (!AreFew(rows)) return;
     const bool names = !text.empty() && found_.size() < kMaxNamedDifferences;
-    if (names && named_.emplace(kind, rows).second)
+    if (names)
       Add(kind, rows,
           absl::StrCat(Count(rows, singular, plural), " ", text,
                        " could reveal their values."));
@@ -211,12 +212,18 @@ class DifferenceFinder {
   // The complete rows of two models differ by whole patterns of missing values.
   // Returns all incomplete rows, those with the rarest patterns first.
   RowList FindMissingValues() {
+    std::map<RowList, std::vector<std::string>> lacking;
     for (const PlannedColumn& column : table_.columns) {
-      AddIfFew(v1::SmallDifference::ROWS, Where([&](int64_t row) {
-                 return column.values[row] == PlannedColumn::kMissing;
-               }),
-               "lacks", "lack",
-               column.name + "; comparing models with and without it");
+      const RowList rows = Where([&](int64_t row) {
+        return column.values[row] == PlannedColumn::kMissing;
+      });
+      if (AreFew(rows)) lacking[rows].push_back(column.name);
+    }
+    for (const auto& [rows, names] : lacking) {
+      AddIfFew(
+          v1::SmallDifference::ROWS, rows, "lacks", "lack",
+          absl::StrCat(ListNames(names), "; comparing models with and without ",
+                       names.size() == 1 ? "it" : "them"));
     }
     RowList incomplete;
     for (const RowList& rows :
@@ -350,7 +357,7 @@ class DifferenceFinder {
   const DisclosureRules rules_;
   SmallDifferences found_;
   std::vector<bool> is_few_;  // Whether a row is in an entry other than PARTS.
-  std::set<std::pair<int, RowList>> named_;
+
   RowList unnamed_;
 };
 

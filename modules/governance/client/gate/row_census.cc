@@ -35,6 +35,7 @@
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
 #include "modules/governance/client/gate/rare_values.h"
+#include "modules/governance/client/gate/related_columns.h"
 #include "modules/governance/rules/run_needs.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/sources/table_file.h"
@@ -98,7 +99,7 @@ void CountRowsOfPersons(int64_t min_persons, RowCensus& census) {
 }
 
 void FindOrigins(const CsvLayout& layout, const v1::Data& data,
-                 RowCensus& census) {
+                 const std::vector<size_t>& related, RowCensus& census) {
   const std::vector<std::set<size_t>> sources = SourcesOfColumns(layout);
   std::vector<size_t> read = layout.features;
   read.insert(read.end(), layout.auxiliary.begin(), layout.auxiliary.end());
@@ -109,8 +110,13 @@ void FindOrigins(const CsvLayout& layout, const v1::Data& data,
   for (const size_t column : read) {
     const std::string& name = layout.names[column];
     ColumnOrigin& origin = census.origins[NameKey(name)];
-    for (const size_t source : sources[column])
+    std::set<std::string> families;
+    for (const size_t source : sources[column]) {
       origin.sources.insert(NameKey(layout.names[source]));
+      families.insert(NameKey(
+          layout.names[source < related.size() ? related[source] : source]));
+    }
+    origin.sources.insert(families.begin(), families.end());
     std::string definition;
     std::set<std::string> inputs = {name};
     for (int i = data.derive_size(); i-- > 0;) {
@@ -120,8 +126,8 @@ void FindOrigins(const CsvLayout& layout, const v1::Data& data,
       for (std::string& input : ColumnsOf(x)) inputs.insert(std::move(input));
     }
     origin.identity =
-        origin.sources.size() == 1
-            ? *origin.sources.begin()
+        families.size() == 1
+            ? *families.begin()
             : absl::StrCat(Checksum(definition.empty() ? name : definition));
   }
 }
@@ -258,7 +264,12 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
           csv.lenient ? config.SerializeAsString() : QuestionKey(config)),
       .sets = {EmptyRowSet()},
       .min_rows = rules.min_persons};
-  FindOrigins(layout, config.data(), taken.key == census.key ? census : taken);
+  if (rules.complete) {
+    FindOrigins(
+        layout, config.data(),
+        FindRelatedColumns(std::get<CsvOptions>(*ReadOwnDataForm(spec))),
+        taken.key == census.key ? census : taken);
+  }
   if (taken.key == census.key) return false;
 
   const bool unit = !rules.unit_column.empty();

@@ -136,7 +136,9 @@ void RunComparison::Prepare(const v1::RowSet& rows,
   options.rule = rule_;
   const uint64_t digest = DigestOf(rows);
   for (const v1::GroupSketch& groups : history_.groups()) {
-    if (AreDecided(rows, RowsOf(groups))) continue;
+    if (AreDecided(rows, RowsOf(groups)) ||
+        (groups.terms() && groups.rows() != digest))
+      continue;
     // An administrator who decides each time also decides about other rows.
     const bool avoids = rules_.similar_rows == v1::Site::REFUSE ||
                         (rules_.similar_rows == v1::Site::HOLD &&
@@ -200,11 +202,15 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
   const auto same =
       std::ranges::find_if(all, [&](const v1::GroupSketch& other) {
         return other.rows() == sketch.rows() &&
+               other.terms() == sketch.terms() &&
+               std::ranges::equal(other.pooled(), sketch.pooled(), {}, DigestOf,
+                                  DigestOf) &&
                std::ranges::equal(other.groups(), sketch.groups(), {}, DigestOf,
                                   DigestOf);
       });
   v1::GroupSketch added = sketch;
   added.clear_columns();
+  std::set<std::vector<const v1::GroupSketch*>> compared;
   for (const std::string& column : sketch.columns()) {
     if (same != all.end() && std::ranges::count(same->columns(), column) > 0)
       continue;
@@ -212,18 +218,25 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
     std::vector<const v1::GroupSketch*> known;
     for (const v1::GroupSketch& other : all) {
       if (std::ranges::count(other.columns(), column) > 0 &&
+          (other.rows() == sketch.rows() ||
+           !(other.terms() || sketch.terms())) &&
           NeedsComparing(*RowsOf(sketch), RowsOf(other)))
         known.push_back(&other);
     }
-    for (int size = 1; size <= sketch.groups_size(); ++size) {
-      const int close = rule_.FindTooClose(
-          absl::MakeConstSpan(sketch.groups().data(), size), known);
-      if (close < 0) continue;
-      Hold(absl::StrCat(CombinedWith(sketch, *known[close]),
-                        ", give sums over ", rules_.TooFew(), "."),
-           known[close]->rows() != sketch.rows());
-      break;
+    if (!compared.insert(known).second) continue;
+    int close = -1;
+    for (int i = 0; i < std::ssize(known) && close < 0; ++i) {
+      if (rule_.CouldComplete(sketch, *known[i]) ||
+          rule_.CouldComplete(*known[i], sketch))
+        close = i;
     }
+    for (int size = 1; size <= sketch.groups_size() && close < 0; ++size)
+      close = rule_.FindTooClose(
+          absl::MakeConstSpan(sketch.groups().data(), size), known);
+    if (close < 0) continue;
+    Hold(absl::StrCat(CombinedWith(sketch, *known[close]), ", give sums over ",
+                      rules_.TooFew(), "."),
+         known[close]->rows() != sketch.rows());
   }
   if (same == all.end()) {
     all.Add(std::move(added));
