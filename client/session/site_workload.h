@@ -26,13 +26,13 @@ struct SumSettings {
 };
 
 struct SessionDriverOptions;
-class RunTable;
+class DeclaredTable;
 
 // A question that a workload asks before the first round.
 struct SiteQuestion {
   bool is_summed;  // Otherwise it asks for names, which are not masked.
   std::function<absl::StatusOr<TaskOutput>(
-      const v1::RunConfig&, const SessionDriverOptions&, RunTable&)>
+      const v1::RunConfig&, const SessionDriverOptions&, DeclaredTable&)>
       answer;
 };
 

@@ -220,7 +220,7 @@ TEST_F(ColumnChecksTest, ADescriptionPoolsOnlyAtTheSitesThreshold) {
         "step: TABLE revision: 1 chunks: 99 columns: 'ward' categorical: "
         "[true, true] levels { names: 'icu' } levels {}",
         &question));
-    RunTable table({threshold});
+    DeclaredTable table({threshold});
     const auto answer =
         DescribeOwn(*ReadOwnTable(spec_, run_), run_, table, question);
     return DecodeDescription(question, *answer, true)

@@ -162,21 +162,22 @@ class OneApprovalTest(ConsortiumCase):
     def test_a_large_table_is_held_once_its_sums_are_declared(self):
         (self.folder / "big.csv").write_text("age,sbp\n97,150\n" + "".join(
             f"{30 + i % 57},{100 + i / 2000}\n" for i in range(100_001)))
-        self.begin(["big"], 'outcomes: "sbp" covariates: ["age", "capped"] '
-                   'derive { name: "capped" expression: "pmin(age, 96)" }', "ask")
-        self.ask("fit sbp~age")
+        self.begin(["big"], 'outcomes: "sbp" covariates: ["old", "retired"] filter_only: "age" '
+                   'derive { name: "old" expression: "age > 65" } '
+                   'derive { name: "retired" expression: "age > 65 & age < 96" }', "ask")
+        self.ask("fit sbp~old")
         self.assertEqual(self.holds, [])
         # The trainer that was held has the patient, and so must not answer.
-        asking = self.start("parley fit sbp~capped --study plan", "waiting for approval")
+        asking = self.start("parley fit sbp~retired --study plan", "waiting for approval")
         self.call("parley approve --dir big study --differences leave-out")
         self.assertEqual(asking.wait(120), 1)
         self.assertIn("changed which patients", self.log.read_text())
         self.call("parley approve --dir big study --differences ask")
-        self.ask("fit sbp~capped")
-        self.assertIn("1 patient differs between age and capped", self.plans[0])
+        self.ask("fit sbp~retired")
+        self.assertIn("1 patient differs between old and retired", self.plans[0])
         self.assertIn("could single out one person", self.holds[0])
         self.holds.clear()
-        self.ask("fit sbp~capped")
+        self.ask("fit sbp~retired")
         self.assertEqual(self.holds, [])
 
     def test_indirect_differences_are_held(self):

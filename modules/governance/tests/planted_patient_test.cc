@@ -218,10 +218,10 @@ class Analyst {
   }
 
  private:
-  RunTable& table() { return gated_ ? gate_.table() : *ungated_; }
+  DeclaredTable& table() { return gated_ ? gate_.table() : *ungated_; }
 
   absl::Status Pass(const v1::RunConfig& run, RowReader reader) {
-    ungated_ = std::make_unique<RunTable>();
+    ungated_ = std::make_unique<DeclaredTable>();
     if (!gated_) return absl::OkStatus();
     PARLEY_RETURN_IF_ERROR(
         gate_.Admit(*DataForRun(site_, spec_, run), run, reader, "alice")
@@ -355,7 +355,7 @@ class Analyst {
   const bool gated_;
   v1::Site site_;
   Gate gate_{nullptr};
-  std::unique_ptr<RunTable> ungated_;
+  std::unique_ptr<DeclaredTable> ungated_;
   std::vector<double> numbers_, hazards_;
   std::map<double, std::string> sent_ = {{0, "nothing"}};
 };

@@ -25,7 +25,7 @@ template <typename Question, typename Answer>
 auto AnswerFromTable(Question question, const char* series, Answer answer) {
   return [question = std::move(question), series, answer](
              const v1::RunConfig& config, const SessionDriverOptions& options,
-             RunTable& run) -> absl::StatusOr<TaskOutput> {
+             DeclaredTable& run) -> absl::StatusOr<TaskOutput> {
     if (options.table == nullptr) {
       return absl::FailedPreconditionError(
           "the run uses describe, which needs a client that reads a CSV file");

@@ -236,7 +236,7 @@ absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
 
 absl::StatusOr<const SiteTable*> TableOfRun(const std::string& spec,
                                             const v1::RunConfig& config,
-                                            RunTable& run) {
+                                            DeclaredTable& run) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   PARLEY_ASSIGN_OR_RETURN(const SiteTable* const table,
                           run.Cached<SiteTable>("table", [&] {
@@ -247,7 +247,7 @@ absl::StatusOr<const SiteTable*> TableOfRun(const std::string& spec,
 }
 
 absl::StatusOr<v1::UpdateReady> DescribeOwn(
-    const SiteTable& table, const v1::RunConfig& config, RunTable& run,
+    const SiteTable& table, const v1::RunConfig& config, DeclaredTable& run,
     const v1::DescribeQuestion& question) {
   const SiteThreshold& threshold = run.options().threshold;
   if (!ClientsDescribe(config)) {

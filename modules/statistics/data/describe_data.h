@@ -9,7 +9,7 @@
 #include "common/base/json.h"
 #include "modules/statistics/description/description_counts.h"
 #include "modules/statistics/description/site_table.h"
-#include "modules/tables/answers/run_table.h"
+#include "modules/tables/answers/declared_table.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -25,12 +25,12 @@ absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
 // Like ReadOwnTable, but reads the rows only once for each run.
 absl::StatusOr<const SiteTable*> TableOfRun(const std::string& spec,
                                             const v1::RunConfig& config,
-                                            RunTable& run);
+                                            DeclaredTable& run);
 uint64_t HashOfTable(const SiteTable& table);
 
 // Returns a client's answer to a question of the run's description.
 absl::StatusOr<v1::UpdateReady> DescribeOwn(
-    const SiteTable& table, const v1::RunConfig& config, RunTable& run,
+    const SiteTable& table, const v1::RunConfig& config, DeclaredTable& run,
     const v1::DescribeQuestion& question);
 
 // Returns the description of data.train, with its partitions as the sites.

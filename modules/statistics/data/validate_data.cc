@@ -109,7 +109,7 @@ absl::StatusOr<std::vector<PredictedRow>> PredictedRowsOf(
 }  // namespace
 
 absl::StatusOr<v1::UpdateReady> ValidateOwn(
-    const SiteTable& table, const v1::RunConfig& config, RunTable& run,
+    const SiteTable& table, const v1::RunConfig& config, DeclaredTable& run,
     const v1::ValidationQuestion& question) {
   const SiteThreshold& threshold = run.options().threshold;
   const v1::Validation& settings = config.describe().validation();

@@ -4,7 +4,7 @@
 
 #include "absl/status/statusor.h"
 #include "modules/statistics/description/site_table.h"
-#include "modules/tables/answers/run_table.h"
+#include "modules/tables/answers/declared_table.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/validation.pb.h"
 
@@ -13,7 +13,7 @@ namespace parley {
 // Returns a client's answer to a question of the run's validation, or
 // InvalidArgument if the table has no rows or a value that does not suit it.
 absl::StatusOr<v1::UpdateReady> ValidateOwn(
-    const SiteTable& table, const v1::RunConfig& config, RunTable& run,
+    const SiteTable& table, const v1::RunConfig& config, DeclaredTable& run,
     const v1::ValidationQuestion& question);
 
 }  // namespace parley

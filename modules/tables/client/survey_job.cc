@@ -26,7 +26,7 @@ namespace {
 // Answers all questions of a survey from one pass over the table.
 absl::StatusOr<v1::DataSummary> DeclaredSummary(
     const v1::RunConfig& config, const SessionDriverOptions& options,
-    RunTable& table) {
+    DeclaredTable& table) {
   if (options.table == nullptr || config.privacy().has_dp())
     return options.survey(config);
   const auto make = [&]() -> absl::StatusOr<v1::DataSummary> {
@@ -50,7 +50,7 @@ absl::StatusOr<v1::DataSummary> DeclaredSummary(
 
 absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
                                           const SessionDriverOptions& options,
-                                          RunTable& table) {
+                                          DeclaredTable& table) {
   if (config.data().has_prepare()) {
     v1::Prepare& prepare = *config.mutable_data()->mutable_prepare();
     prepare.set_min_rows(
@@ -70,7 +70,7 @@ absl::StatusOr<v1::DataSummary> SummaryOf(v1::RunConfig config,
 
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
-                                    RunTable& table, DpClient* dp,
+                                    DeclaredTable& table, DpClient* dp,
                                     const NoiseSharing& sharing) {
   const v1::RunConfig& config = survey.config();
   const std::string& asked = survey.task().question();
@@ -108,7 +108,7 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
 
 absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
-                                          RunTable& table, DpClient* dp,
+                                          DeclaredTable& table, DpClient* dp,
                                           const NoiseSharing& sharing) {
   PARLEY_ASSIGN_OR_RETURN(const Tally tally,
                           TallyQuestion(survey, options, table, dp, sharing));
@@ -153,7 +153,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
 
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
-                                          RunTable& table,
+                                          DeclaredTable& table,
                                           RunPrivacy& privacy) {
   const v1::RunConfig& config = survey.config();
   PARLEY_RETURN_IF_ERROR(Marked(CheckKnownFields(config), kPublicMark));

@@ -7,7 +7,7 @@
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
-#include "modules/tables/answers/run_table.h"
+#include "modules/tables/answers/declared_table.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
@@ -20,7 +20,7 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 // After an error, the client leaves the run.
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
-                                          RunTable& table, RunPrivacy& privacy);
+                                          DeclaredTable& table, RunPrivacy& privacy);
 
 }  // namespace parley
 

@@ -318,7 +318,7 @@ TEST_P(DpSentFields, SummariesHaveNoWithheldFields) {
   v1::Survey survey;
   *survey.mutable_config() = Config();
   RunPrivacy stages;
-  RunTable table;
+  DeclaredTable table;
   ASSERT_OK_AND_ASSIGN(const auto sent,
                        AnswerSurvey(survey, options, table, stages));
   EXPECT_EQ(sent.summary().column_size(), 1);

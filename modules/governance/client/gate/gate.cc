@@ -249,7 +249,7 @@ void Gate::MakeTable() {
     v1::RowHistory history = history_->Read().value_or(v1::RowHistory());
     RunComparison(rules_, accepted_, history).Prepare(census_.sets[0], options);
   }
-  table_ = std::make_unique<RunTable>(std::move(options));
+  table_ = std::make_unique<DeclaredTable>(std::move(options));
   // A formula's rows have all its columns, so a hold need not wait for the
   // sums.
   if (config_.data().formula().empty() || !table_->compares() ||

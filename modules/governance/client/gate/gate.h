@@ -14,7 +14,7 @@
 #include "modules/governance/client/gate/row_census.h"
 #include "modules/governance/client/gate/similar_runs.h"
 #include "modules/governance/client/row_history.h"
-#include "modules/tables/answers/run_table.h"
+#include "modules/tables/answers/declared_table.h"
 #include "modules/tables/client/datasets.h"
 #include "modules/tables/csv/table_snapshot.h"
 #include "parley/v1/fit.pb.h"
@@ -61,7 +61,7 @@ class Gate {
   // Its workload must read the data in a scope of the snapshot, and declare its
   // sums to the table.
   TableSnapshot& snapshot() { return snapshot_; }
-  RunTable& table() { return *table_; }
+  DeclaredTable& table() { return *table_; }
   // With local.newton.lacking, what the site lacks. If it is left out, nothing
   // may be computed from its rows.
   const v1::SiteGap& gap() const { return gap_; }
@@ -118,7 +118,7 @@ class Gate {
   SiteThreshold threshold_;
   RowCensus census_;
   v1::SiteGap gap_;
-  std::unique_ptr<RunTable> table_ = std::make_unique<RunTable>();
+  std::unique_ptr<DeclaredTable> table_ = std::make_unique<DeclaredTable>();
   v1::RowHistory other_folds_;
   std::optional<Holds> committed_;
   bool is_held_ = false;

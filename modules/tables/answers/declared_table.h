@@ -1,6 +1,6 @@
 // What a site keeps between the questions of one run.
-#ifndef PARLEY_MODULES_TABLES_ANSWERS_RUN_TABLE_H_
-#define PARLEY_MODULES_TABLES_ANSWERS_RUN_TABLE_H_
+#ifndef PARLEY_MODULES_TABLES_ANSWERS_DECLARED_TABLE_H_
+#define PARLEY_MODULES_TABLES_ANSWERS_DECLARED_TABLE_H_
 
 #include <map>
 #include <memory>
@@ -15,7 +15,7 @@ namespace parley {
 
 // The gate makes a new one whenever the run or the file changes.
 // Thread-compatible.
-class RunTable : public Declarations {
+class DeclaredTable : public Declarations {
  public:
   using Declarations::Declarations;
 
@@ -37,4 +37,4 @@ class RunTable : public Declarations {
 
 }  // namespace parley
 
-#endif  // PARLEY_MODULES_TABLES_ANSWERS_RUN_TABLE_H_
+#endif  // PARLEY_MODULES_TABLES_ANSWERS_DECLARED_TABLE_H_
