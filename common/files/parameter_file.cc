@@ -125,6 +125,12 @@ absl::StatusOr<ParameterVector> LoadParameters(
     const std::string& path, const ParameterSpec& expected,
     absl::Span<const TensorSpec> passed_over) {
   PARLEY_ASSIGN_OR_RETURN(auto file, OpenTensorFile(path));
+  return LoadParameters(std::move(file), path, expected, passed_over);
+}
+
+absl::StatusOr<ParameterVector> LoadParameters(
+    std::unique_ptr<TensorFile> file, const std::string& path,
+    const ParameterSpec& expected, absl::Span<const TensorSpec> passed_over) {
   const auto wrong = [&](absl::string_view what) {
     return absl::InvalidArgumentError(absl::StrCat(path, ": ", what));
   };

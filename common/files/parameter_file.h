@@ -41,6 +41,11 @@ absl::StatusOr<NamedParameters> ReadParameters(const std::string& path);
 absl::StatusOr<ParameterVector> LoadParameters(
     const std::string& path, const ParameterSpec& expected,
     absl::Span<const TensorSpec> passed_over = {});
+// The same for an open file, which need not be in the data root.
+absl::StatusOr<ParameterVector> LoadParameters(
+    std::unique_ptr<TensorFile> file, const std::string& path,
+    const ParameterSpec& expected,
+    absl::Span<const TensorSpec> passed_over = {});
 
 // Replaces the file, which is never seen half-written. `values` must be of the
 // spec's type and size. InvalidArgument: the ending is unknown.

@@ -207,6 +207,11 @@ absl::Status DecideRequest(
                has_left ? "; restart the client if it has left the run" : "");
   if (decision == Decision::kApproved && !filed.request.differences().empty())
     absl::PrintF("%s\n", WordsOfChoice(differences).consequence);
+  if (differences != v1::SmallDifference::ASK &&
+      !filed.request.has_thresholds())
+    absl::PrintF(
+        "Parley 0.5 filed this request. The choice for the differences takes "
+        "effect only once the client is upgraded.\n");
   return absl::OkStatus();
 }
 

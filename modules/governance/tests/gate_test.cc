@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "client/session/discretion.h"
 #include "common/base/random.h"
 #include "common/setup/load.h"
@@ -269,6 +270,20 @@ TEST_F(GateTest, AsksOnceForEachSetOfRows) {
   EXPECT_THAT(*Filter("id <= 50", "third"), IsEmpty());
   EXPECT_THAT(*Filter("id <= 51", "fourth"), IsEmpty());
   EXPECT_THAT(*Filter("id <= 52", "fifth"), SizeIs(1));
+}
+
+TEST_F(GateTest, ComparesSizesAfterEveryRowHasChanged) {
+  data_.site.mutable_disclosure();
+  data_.site.set_min_rows(10);
+  data_.site.set_similar_rows(v1::Site::HOLD);
+  ASSERT_THAT(*Filter("id <= 40", "first"), IsEmpty());
+  EXPECT_THAT(*Filter("id > 58", "disjoint"), IsEmpty());
+  WriteAll(file_, absl::StrReplaceAll(Patients(1, 100),
+                                      {{"y\n", "y,new\n"}, {"\n", ",1\n"}}));
+  EXPECT_THAT(*Filter("id <= 39"),
+              ElementsAre(HasSubstr("rewritten since run first")));
+  EXPECT_THAT(*Filter("id <= 40"), IsEmpty());
+  EXPECT_THAT(*Filter("id <= 80"), IsEmpty());
 }
 
 TEST_F(GateTest, ALaterRunDoesNotHoldAnEarlierOne) {

@@ -128,6 +128,17 @@ class OneApprovalTest(ConsortiumCase):
         self.assertEqual(len(COLON_STUDY), 30)
         self.run_study(COLON_STUDY)
 
+    def test_pinned_sites_validate_subgroups_and_hold_out_rows(self):
+        subprocess.run(["Rscript", "-e", COLON], cwd=self.folder, check=True)
+        self.begin(["north", "south", "west"], COLON_PLAN + " secure_sum: true analyses: TREES",
+                   "accept", pins=True)
+        self.run_study([
+            COX + "rx + age + nodes' --horizon 1825",
+            *("validate fit-1 --horizon 1825" + where
+              for where in ("", " --where older", " --where men")),
+            "fit 'status ~ age + nodes' --family binomial --trees 3 --folds 3 "
+            "--set stop.patience=1 --set model.trees.min_child_weight=3"])
+
     def test_heart(self):
         self.begin_heart(["cleveland", "hungarian", "switzerland", "va"], "accept")
         self.assertEqual(len(HEART_STUDY), 20)

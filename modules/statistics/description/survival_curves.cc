@@ -8,6 +8,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/types/span.h"
+#include "modules/statistics/math/coarse_weight.h"
 #include "modules/statistics/math/distributions.h"
 
 namespace parley {
@@ -109,11 +110,19 @@ struct WeightAverager {
       return Halve(rows.subspan(cut), few);
     }
     const RiskMass block = Sum(rows, few);
+    if (block.weight <= 0) return;
+    const auto size = static_cast<double>(block.rows);
+    const double mean = static_cast<double>(block.weight) / size;
+    const double weight = CoarseWeight(mean);
+    // Rounding the ratio keeps the effective rows of equal weights.
+    const double square = weight * weight / square_unit *
+                          CoarseWeight(static_cast<double>(block.squares) /
+                                       size * square_unit / (mean * mean));
     for (const Rows part : {rows, few}) {
       for (const TiedRows& tied : part) {
         for (RiskMass* cell : tied.cells) {
-          cell->weight = block.weight / block.rows * cell->rows;
-          cell->squares = block.squares / block.rows * cell->rows;
+          cell->weight = std::llround(weight) * cell->rows;
+          cell->squares = std::llround(square) * cell->rows;
         }
       }
     }

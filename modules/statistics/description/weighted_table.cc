@@ -395,6 +395,8 @@ class WeightedTableWriter {
     notes.emplace_back(
         "The last column is the SMD after weighting among the rows of the same "
         "site, which a Cox model compares.");
+    // Nobody balances the rows with an event against those without.
+    if (by_ == question_.columns_size() && !options_.time.empty()) return;
     if (SharesDifferBetweenSites()) {
       notes.push_back(absl::StrCat(
           "Caution: after weighting, the share of ", columns_[by_].name,

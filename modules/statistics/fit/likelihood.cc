@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "common/kernels/kernels.h"
+#include "modules/statistics/math/coarse_weight.h"
 
 namespace parley {
 namespace {
@@ -499,7 +500,8 @@ std::map<double, std::vector<BaselineSums>> Likelihood::Baselines(
       for (const int64_t i : block) {
         alike_scores[i] = std::log(risk / weight);
         if (shape_.weights)
-          alike_weights[i] = weight / static_cast<double>(block.size());
+          alike_weights[i] =
+              CoarseWeight(weight / static_cast<double>(block.size()));
       }
     }
   }

@@ -419,7 +419,7 @@ class DescribeTest(unittest.TestCase):
 
     def test_weighted_curves_have_only_the_weights_of_blocks(self):
         self.write("a.csv", "days,died,w\n" + "".join(
-            f"{1000.5 + 2 * i},{int(i < 197)},{100 + i * i % 41 + i / 7}\n" for i in range(200)))
+            f"{1000.5 + 2 * i},{int(i < 197)},{100 + i * i % 41 + 3 * i}\n" for i in range(200)))
 
         def cuts(min_rows, first=0):
             """Returns the rows at which the height of the steps changes."""
@@ -427,6 +427,10 @@ class DescribeTest(unittest.TestCase):
                                ",".join(str(1001 + 2 * i) for i in range(first, 165)),
                                files=["a.csv"])["survival"]["curves"][0]["steps"]
             changes = np.diff([step["survival"] for step in found], 2)
+            if min_rows > 1:  # The weights of the blocks are rounded.
+                heights = np.diff([step["survival"] for step in found])
+                powers = 16 * np.log2(heights / heights[0])
+                np.testing.assert_allclose(powers, powers.round(), atol=1e-4)
             return list(first + np.flatnonzero(abs(changes) > 1e-9))
 
         self.assertGreater(len(cuts(1)), 150)

@@ -282,10 +282,9 @@ absl::StatusOr<ValidationSite::Permits> ValidationSite::Declare(
   return permits;
 }
 
-bool ValidationSite::MergeGroups(absl::Span<const double> edges,
+void ValidationSite::MergeGroups(absl::Span<const double> edges,
                                  GroupSums& declared,
                                  std::vector<PredictionBin>& groups) const {
-  bool merges = false;
   PredictionBin waiting;
   int64_t first = 0;
   for (size_t i = 0, from = 0; i < groups.size(); ++i) {
@@ -295,13 +294,11 @@ bool ValidationSite::MergeGroups(absl::Span<const double> edges,
     const RowList rows = Indices(first, waiting.rows);
     // The last group follows from the totals.
     if (first + rows.size() < rows_.size() && !declared.Offer(rows)) continue;
-    merges = merges || from < i;
     while (from < i && edges[from + 1] <= waiting.predictions / waiting.rows)
       ++from;
     groups[from] = std::exchange(waiting, {});
     first += std::ssize(rows);
   }
-  return merges;
 }
 
 Derivatives ValidationSite::Differentiate(
@@ -354,10 +351,9 @@ absl::StatusOr<ValidationSums> ValidationSite::Answer(
   ValidationSums sums = sums_;
   // These have exact sums of predictions, so no threshold may move their ends.
   sums.groups = binned(question.group_edges(), {});
-  const bool merges =
-      declared != nullptr &&
-      MergeGroups(question.group_edges(), *declared, sums.groups);
-  sums.totals[ValidationSums::kMergingSites] = min_rows > 1 || merges ? 1 : 0;
+  if (declared != nullptr)
+    MergeGroups(question.group_edges(), *declared, sums.groups);
+  sums.totals[ValidationSums::kMergingSites] = min_rows > 1 ? 1 : 0;
   if (settings_.has_horizon()) EstimateWithinGroups(sums);
   sums.follow_up.resize(question.follow_up() ? 1 + sums.groups.size() : 0);
   sums.bins = binned(question.bin_edges(), settings_.thresholds());

@@ -60,8 +60,8 @@ class ValidationSite {
                             absl::Span<const double> thresholds = {}) const;
   // Returns the indices of the `count` rows from rows_[first] on.
   RowList Indices(int64_t first, double count) const;
-  // Returns whether it had to merge any of the groups.
-  bool MergeGroups(absl::Span<const double> edges, GroupSums& declared,
+  // Merges each group that `declared` rejects with the next.
+  void MergeGroups(absl::Span<const double> edges, GroupSums& declared,
                    std::vector<PredictionBin>& groups) const;
   // Gives each of sums.groups its own Kaplan-Meier estimate and follow-up.
   void EstimateWithinGroups(ValidationSums& sums) const;

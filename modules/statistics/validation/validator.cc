@@ -1,5 +1,6 @@
 #include "modules/statistics/validation/validator.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <utility>
@@ -53,6 +54,25 @@ void Validator::Step(bool slope, const Derivatives& at) {
   }
 }
 
+// Sites may have moved rows to a neighbouring group, and left too few behind.
+void Validator::TakeGroups(const ValidationSums& sums) {
+  const auto least = static_cast<double>(std::max<int64_t>(min_rows_, 1));
+  const bool has_follow_up = !sums.follow_up.empty();
+  if (has_follow_up) sums_.follow_up = {sums.follow_up[0]};
+  double remaining = total(ValidationSums::kRows);
+  for (size_t i = 0; i < sums.groups.size(); ++i) {
+    if (i == 0 || std::min(sums_.groups.back().rows, remaining) >= least) {
+      sums_.groups.emplace_back();
+      if (has_follow_up) sums_.follow_up.emplace_back();
+    }
+    sums_.groups.back().Add(sums.groups[i]);
+    remaining -= sums.groups[i].rows;
+    if (!has_follow_up) continue;
+    sums_.follow_up.back().at_risk += sums.follow_up[i + 1].at_risk;
+    sums_.follow_up.back().cut_short += sums.follow_up[i + 1].cut_short;
+  }
+}
+
 absl::Status Validator::Take(const ValidationSums& sums) {
   if (question_.step() == 1) sums_.totals = sums.totals;
   if (total(ValidationSums::kRows) < static_cast<double>(min_rows_)) {
@@ -77,8 +97,7 @@ absl::Status Validator::Take(const ValidationSums& sums) {
     for (const double edge : histogram_->group_edges())
       question_.add_group_edges(edge);
   } else if (!sums.groups.empty()) {
-    sums_.groups = sums.groups;
-    sums_.follow_up = sums.follow_up;
+    TakeGroups(sums);
     question_.clear_group_edges();
   }
   question_.set_step(question_.step() + 1);

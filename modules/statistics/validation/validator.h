@@ -52,6 +52,7 @@ class Validator {
 
   // Takes a Newton step, and sets the next point, or none if the fit has
   // converged or failed.
+  void TakeGroups(const ValidationSums& sums);
   void Step(bool slope, const Derivatives& at);
 
   v1::Validation settings_;

@@ -229,6 +229,7 @@ GroupSums::GroupSums(Declarations& declarations,
   for (const std::string& column : columns_)
     sketch_.add_columns(site_.OriginOf(column).identity + options_.scope);
   sketch_.set_terms(options_.terms);
+  sketch_.set_predicted(options_.merges_freely);
 }
 
 GroupSums::~GroupSums() {

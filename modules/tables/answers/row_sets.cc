@@ -129,6 +129,16 @@ uint64_t DigestOf(const v1::RowSet& set) {
                         kRowCounts * sizeof(uint32_t)));
 }
 
+int64_t SizeOf(const v1::RowSet& set) {
+  return std::llround(CountsOf(set).head(kRowBuckets).sum());
+}
+
+// For sets of similar size, a table's sum of squares estimates the number of
+// rows in only one of them (Alon, Matias and Szegedy 1996).
+bool ShareFewRows(const v1::RowSet& a, const v1::RowSet& b) {
+  return (CountsOf(a) - CountsOf(b)).squaredNorm() > CountsOf(a).sum();
+}
+
 int64_t DifferenceRule::Apart(const v1::RowSet& a, const v1::RowSet& b) const {
   return SizeOfDifference(CountsOf(a) - CountsOf(b), by_person);
 }

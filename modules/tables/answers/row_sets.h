@@ -21,6 +21,10 @@ v1::RowSet EmptyRowSet();
 void AddToRowSet(uint64_t hash, v1::RowSet& set);
 
 uint64_t DigestOf(const v1::RowSet& set);
+int64_t SizeOf(const v1::RowSet& set);
+
+// Estimates whether the sets share less than half of their rows.
+bool ShareFewRows(const v1::RowSet& a, const v1::RowSet& b);
 
 // Decides whether sums over some groups, subtracted from each other, would
 // leave a sum over too few persons. Distances are lower bounds, which are exact

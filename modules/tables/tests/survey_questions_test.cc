@@ -7,6 +7,7 @@
 #include "client/session/session_setup.h"
 #include "common/config/text_format.h"
 #include "common/wire/protocol.h"
+#include "modules/tables/answers/declared_table.h"
 #include "modules/tables/client/survey_job.h"
 #include "modules/tables/tests/surveyed_sites.h"
 #include "server/aggregators/masked_sum.h"
@@ -125,7 +126,8 @@ class PrivateSurveyTest : public SurveyedSites {
         ++site.questions == site.leaves_at) {
       return events_.push_back(event::SessionClosed{session, absl::OkStatus()});
     }
-    const auto answer = AnswerSurvey(survey, site.options, {}, site.privacy);
+    DeclaredTable table;
+    const auto answer = AnswerSurvey(survey, site.options, table, site.privacy);
     ASSERT_OK(answer);
     if (answer->has_summary()) {
       // These two only announce what the client supports.
@@ -273,7 +275,8 @@ TEST_F(PrivateSurveyTest, WithNoiseErrorsStayAtTheSite) {
   question.set_share(1);
   survey.mutable_task()->set_kind(v1::SURVEY);
   survey.mutable_task()->set_question(question.SerializeAsString());
-  const auto answer = AnswerSurvey(survey, site.options, {}, site.privacy);
+  DeclaredTable table;
+  const auto answer = AnswerSurvey(survey, site.options, table, site.privacy);
   EXPECT_THAT(std::string(ReasonToReport(config_, answer.status())),
               testing::AllOf(HasSubstr("its own log"),
                              testing::Not(HasSubstr(".csv"))));

@@ -8,6 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
+#include "common/files/safetensors.h"
 #include "common/report/hooks.h"
 #include "common/report/metrics_log.h"
 #include "common/report/round_ranking.h"
@@ -52,9 +53,10 @@ absl::Status ReadTrees(const std::string& folder, const v1::RunConfig& config,
                })
       .IgnoreError();
   PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(config));
-  PARLEY_ASSIGN_OR_RETURN(
-      const ParameterVector values,
-      LoadParameters(absl::StrCat(folder, "/", kBestFile), spec));
+  const std::string best = absl::StrCat(folder, "/", kBestFile);
+  PARLEY_ASSIGN_OR_RETURN(auto file, OpenSafetensors(best));
+  PARLEY_ASSIGN_OR_RETURN(const ParameterVector values,
+                          LoadParameters(std::move(file), best, spec));
   PARLEY_RETURN_IF_ERROR(CountSplits(config, values.As<float>(), trees));
   if (const Json* const rows = run->result.Find("rows")) {
     trees.set_rows(rows->AsInt64().value_or(0));

@@ -125,7 +125,9 @@ class TreesTest(SiteCase):
 
     def test_everybody_gets_the_best_round(self) -> None:
         text = run_file("cohort { min: 1 }", "held_out: 0.3", "learning_rate: 0.8", rounds=100)
-        server = self.coordinator(text, "--set", "stop.patience=3")
+        (self.folder / "root").mkdir()  # The report reads the best model from outside it.
+        server = self.coordinator(text, "--set", "stop.patience=3",
+                                  "--data-root", str(self.folder / "root"))
         site = self.client("all", "--data", "csv:rows.csv,target=ill", own_data=False)
         self.assertEqual([server.wait(), site.wait()], [0, 0])
         run, lines = server.folder, rounds_of(server.folder)

@@ -84,7 +84,9 @@ absl::Status Gate::CheckOtherFolds(RowReader reader) {
       other.data_ = data_;
       other.config_ = config_;
       other.config_.mutable_data()->set_where(JoinConditions(own));
+      if (!trains) other.config_.mutable_data()->clear_held_out();
       other.rules_ = rules_;
+      other.accepted_ = accepted_;
       other.checks_rows_ = true;
 
       const absl::Status status = other.CheckAsFold(reader, trains);

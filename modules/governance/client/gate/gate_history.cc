@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/session/site.h"
@@ -15,7 +16,13 @@ namespace parley {
 
 v1::RowHistory Gate::Entries() const {
   v1::RowHistory run = table_->pending();
-  run.mutable_sets()->Assign(census_.sets.begin(), census_.sets.end());
+  // The folds' held-out rows are close to each other, which is part of what has
+  // been accepted.
+  const bool is_accepted_fold =
+      !accepted_.empty() && absl::StrContains(config_.data().where(), "fold(");
+  run.mutable_sets()->Assign(
+      census_.sets.begin(),
+      is_accepted_fold ? census_.sets.begin() + 1 : census_.sets.end());
   const auto label = [&rows = census_.sets[0]](auto& entry) {
     entry.set_run(rows.run());
     entry.set_rows(DigestOf(rows));

@@ -98,6 +98,14 @@ void CountRowsOfPersons(int64_t min_persons, RowCensus& census) {
   census.min_rows = std::accumulate(rows.begin(), rows.end(), int64_t{1});
 }
 
+uint64_t HashOfFirstRow(const std::string& spec, PersonHasher& hash_of) {
+  CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
+  csv.without_target = true;
+  csv.skip_missing = false;
+  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
+  return rows.ok() && rows->Next().value_or(false) ? hash_of(*rows) : 0;
+}
+
 void FindOrigins(const CsvLayout& layout, const v1::Data& data,
                  const std::vector<size_t>& related, RowCensus& census) {
   const std::vector<std::set<size_t>> sources = SourcesOfColumns(layout);
@@ -312,7 +320,9 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   if (const auto column = rare.Find())
     taken.rare_column = layout.names[*column];
   taken.has_rare_label = rare.HasRareLabel();
+  const uint64_t first_row = rules.complete ? HashOfFirstRow(spec, hash_of) : 0;
   for (v1::RowSet& set : taken.sets) {
+    set.set_first_row(first_row);
     set.set_run(Printable(config.name()));
     set.set_dataset(config.data().dataset());
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <cstdlib>
 #include <set>
 #include <string>
 #include <utility>
@@ -188,6 +189,33 @@ void RunComparison::CompareRows(const v1::RowSet& rows, int64_t left_out) {
                       set.dataset().empty() ? "" : " on ", set.dataset()));
   }
   if (rule_.IsSmall(left_out)) Note(left_out, "the whole data set");
+  if (near.empty()) CompareSizes(own);
+}
+
+// A new column or date in every row changes all hashes, which leaves only the
+// sizes to compare. Equal sizes count as the same rows.
+void RunComparison::CompareSizes(int own) {
+  const v1::RowSet& rows = history_.sets(own);
+  std::map<int64_t, const v1::RowSet*> unmatched;
+  for (int i = 0; i < own && rows.first_row() != 0; ++i) {
+    const v1::RowSet& set = history_.sets(i);
+    if (set.dataset() != rows.dataset()) continue;
+    if (set.first_row() == rows.first_row()) {
+      unmatched.erase(SizeOf(set));
+    } else if (set.first_row() != 0 && ShareFewRows(rows, set)) {
+      unmatched.emplace(SizeOf(set), &set);
+    }
+  }
+  if (unmatched.contains(SizeOf(rows))) return;
+  for (const auto& [size, set] : unmatched) {
+    const int64_t apart = std::abs(size - SizeOf(rows));
+    if (!rule_.IsSmall(apart)) continue;
+    return Hold(
+        absl::StrCat("The table has been rewritten since run ", set->run(),
+                     ", whose rows may differ from this run's by only ", apart,
+                     "."),
+        /*for_rows=*/true);
+  }
 }
 
 // A hold for other rows covers all sums that differ in their rows.
@@ -219,7 +247,8 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
     for (const v1::GroupSketch& other : all) {
       if (std::ranges::count(other.columns(), column) > 0 &&
           (other.rows() == sketch.rows() ||
-           !(other.terms() || sketch.terms())) &&
+           !(other.terms() || sketch.terms() ||
+             (accepts_ && other.predicted()))) &&
           NeedsComparing(*RowsOf(sketch), RowsOf(other)))
         known.push_back(&other);
     }
