@@ -33,6 +33,9 @@ if [ "${1-}" = --prepare ]; then
   exit
 fi
 
+[ -z "${PEER_HOST-}${PEER_PORT-}" ] || set -- "$@" --peer-listen=0.0.0.0:7071 \
+  --peer-address="${PEER_HOST:?it is missing in .env}:${PEER_PORT:?it is missing in .env}"
+
 site=/config/site.textproto
 if [ -n "$invited" ]; then
   [ "${1-}" != --check ] || { shift; check=--no-start; }

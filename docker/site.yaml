@@ -9,6 +9,9 @@
 # how to get the invitation and approve runs. A site whose credentials are files in
 # certificates/ sets COORDINATOR and NAME in place of INVITATION. With SELinux, the
 # option z makes Docker label a mounted folder, also FOLDER, for containers.
+#
+# The coordinator relays gossip. For direct links, also set PEER_HOST to a name by
+# which the other sites reach this host, and PEER_PORT to a port to publish.
 services:
   prepare:  # creates the site file and, without an invitation, a certificate request
     image: parley-client
@@ -17,6 +20,8 @@ services:
       PARLEY_INVITATION: ${INVITATION:-}
       COORDINATOR: ${COORDINATOR:-}
       NAME: ${NAME:-}
+      PEER_HOST: ${PEER_HOST:-}
+      PEER_PORT: ${PEER_PORT:-}
       DATA: ${DATA:?DATA is missing in .env}
     working_dir: /here
     volumes: [".:/here:z"]
@@ -31,6 +36,7 @@ services:
       - ./config:/config:ro,z
       - ./certificates:/certificates:ro,z
       - state:/state
+    ports: ["${PEER_PORT:-127.0.0.1:}:7071"]  # Without PEER_PORT, nothing listens there.
     depends_on:
       prepare: {condition: service_completed_successfully}
     restart: unless-stopped

@@ -5,8 +5,8 @@ find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
 set(messages model run measures summary privacy coordinator peer admin journal event_file study
     decentralization access site bridge ledger survey fit description provenance row_history
-    site_record enrolment trees validation)
-set(services coordinator peer admin enrolment)
+    site_record enrolment trees validation relay)
+set(services coordinator peer admin enrolment relay)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 
 list(TRANSFORM messages REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/\\0.proto"
@@ -54,7 +54,7 @@ target_include_directories(parley_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
 target_link_libraries(parley_proto PUBLIC protobuf::libprotobuf)
 # No round reads or writes these messages.
 set(cold run admin event_file study decentralization access site survey fit description provenance
-    row_history site_record enrolment summary ledger validation)
+    row_history site_record enrolment summary ledger validation relay)
 set(hot ${messages})
 list(REMOVE_ITEM hot ${cold})
 # Generated sources have names in common. Those of protobuf 3.21 are known, so a unity build

@@ -129,7 +129,12 @@ class GossipDriver::Impl {
         e != nullptr && pairs_) {
       epoch_to_average_ = e->membership;
     }
-    const absl::Time now = seams_.clock->Now();
+    // A peer that is told to go must not wait for the coordinator.
+    is_leaving_ = is_leaving_ ||
+                  std::holds_alternative<gossip_event::StopRequested>(event) ||
+                  std::holds_alternative<gossip_event::LeaveRequested>(event);
+    if (seams_.outage && !is_leaving_) outage_ = seams_.outage();
+    const absl::Time now = now_ = std::max(now_, seams_.clock->Now() - outage_);
     for (GossipEffect& effect : pairs_ ? pairwise_->Step(std::move(event), now)
                                        : machine_.Step(std::move(event), now)) {
       std::visit([this](auto& e) { Perform(e); }, effect);
@@ -421,7 +426,8 @@ class GossipDriver::Impl {
 
   void SetTimer() {
     if (exit_) return timer_.Cancel();
-    timer_.SetBy(pairs_ ? pairwise_->wake_at() : machine_.wake_at());
+    timer_.SetBy((pairs_ ? pairwise_->wake_at() : machine_.wake_at()) +
+                 outage_);
   }
   void Wake() {
     gossip_event::TimerFired fired;
@@ -467,6 +473,10 @@ class GossipDriver::Impl {
   absl::Time round_began_;
   int64_t last_saved_ = 0;  // It may not be in the store yet.
   bool rows_vary_ = false;
+  absl::Time now_ =
+      absl::InfinitePast();  // The machines' time, without outages.
+  absl::Duration outage_;
+  bool is_leaving_ = false;
   LogBudget log_budget_;
   WakeTimer timer_;
 

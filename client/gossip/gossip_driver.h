@@ -87,6 +87,9 @@ struct GossipDriverSeams {
   Trainer* trainer = nullptr;
   RoundWatcher* watcher = nullptr;         // may be null
   CheckpointStore* checkpoints = nullptr;  // may be null
+  // Returns for how long the transport has been waiting for its relay. That
+  // time does not count towards timeouts. It may be null.
+  std::function<absl::Duration()> outage = nullptr;
 };
 
 // Create the driver, pass it to the transport that accepts links, Start it, and

@@ -152,12 +152,23 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
       return ReadKit(tls.kit).value_or(Kit()).servers;
     };
   }
+  // The relay of a gossip run follows the sessions to a standby.
+  Mutex server_mu;
+  std::string server;
+  const auto on_dial = [&](const std::string& address) {
+    MutexLock lock(server_mu);
+    server = address;
+  };
+  settings.peer.coordinator = [&] {
+    MutexLock lock(server_mu);
+    return server;
+  };
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<ClientRuns> runs,
       ClientRuns::Create(
           std::move(settings.session),
-          {[dial = settings.dial] {
-             return std::make_unique<CoordinatorClient>(dial);
+          {[dial = settings.dial, &on_dial] {
+             return std::make_unique<CoordinatorClient>(dial, on_dial);
            },
            clock.get(), &control, &work,
            [peer = settings.peer] { return MakeRendezvousPeer(peer); }},
@@ -210,6 +221,7 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
                  settings.session.name);
   if (!data.ok()) return flags.UsageError(data.status());
   part->site = data->site;
+  part->dial.pinned_keys = PinnedKeysOf(data->site);
   part->own_data = data->spec;
   TrainerFactory factory = program.factory(settings);
   ProgramHooks::Services services;

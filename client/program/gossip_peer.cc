@@ -157,7 +157,7 @@ class ListedPeer {
              .lookahead_bytes = part_.dial.lookahead_bytes,
              // A link that it dials may have a direct connection, too.
              .max_connections = 2 * peers + kFurtherConnections},
-            &gate_));
+            &gate_, PeerStream::kHelloTimeout, part_.dial.pinned_keys));
     LogInfo("peer ", part_.index, " of ", peers, ", ", hello_.name(),
             ", listening on ", part_.listen);
     ServiceBeat beat(manager, &control_, [this] { return said_.text(); });

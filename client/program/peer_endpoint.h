@@ -2,15 +2,19 @@
 #ifndef PARLEY_CLIENT_PROGRAM_PEER_ENDPOINT_H_
 #define PARLEY_CLIENT_PROGRAM_PEER_ENDPOINT_H_
 
+#include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "client/gossip/peer_link.h"
 #include "common/base/mutex.h"
 #include "common/rpc/channel.h"
 #include "parley/v1/coordinator.pb.h"
+#include "parley/v1/site.pb.h"
 
 namespace parley {
 
@@ -23,13 +27,25 @@ class PeerEndpoint : public PeerTransport {
   virtual void StopListening() = 0;
   virtual void Update(const v1::Membership& membership) = 0;
   virtual std::string AddressOf(const std::string& name) = 0;
+
+  // Connects to the coordinator's relay, unless it has done so. Call it after
+  // Listen, and before Update and Dial.
+  virtual absl::Status AttachToRelay(const v1::Registered& /*run*/,
+                                     const v1::Membership::Member& /*self*/) {
+    return absl::OkStatus();
+  }
+  // These two are as in RelayRoutes.
+  virtual absl::Duration RelayOutage() { return absl::ZeroDuration(); }
+  virtual std::set<std::string> EverRelayed() { return {}; }
 };
 
 // Returns the endpoint over gRPC. The arguments are as in
 // RendezvousPeerOptions.
-std::unique_ptr<PeerEndpoint> MakeGrpcPeerEndpoint(std::string listen,
-                                                   std::string address,
-                                                   DialOptions dial);
+std::unique_ptr<PeerEndpoint> MakeGrpcPeerEndpoint(
+    std::string listen, std::string address, DialOptions dial,
+    const v1::Site& site, std::function<std::string()> coordinator);
+
+PinnedKeys PinnedKeysOf(const v1::Site& site);
 
 // Passes links on to the current driver, so that one port can serve several in
 // turn. Thread-safe.

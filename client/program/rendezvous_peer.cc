@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "client/gossip/checkpoints/restore_state.h"
 #include "client/gossip/gossip_driver.h"
 #include "client/gossip/gossip_run.h"
 #include "client/gossip/peer_report.h"
@@ -17,6 +18,7 @@
 #include "client/program/peer_watcher.h"
 #include "client/program/shared_trainer.h"
 #include "client/program/unreachable_text.h"
+#include "client/session/site.h"
 #include "common/base/log.h"
 #include "common/base/mutex.h"
 #include "common/base/random.h"
@@ -27,7 +29,6 @@
 #include "common/report/measured_peers.h"
 #include "common/topology/schedule.h"
 #include "common/wire/protocol.h"
-#include "client/gossip/checkpoints/restore_state.h"
 
 namespace parley {
 namespace {
@@ -56,7 +57,8 @@ class RendezvousPeer final : public PeerHost {
         endpoint_(options_.make_endpoint
                       ? options_.make_endpoint()
                       : MakeGrpcPeerEndpoint(options_.listen, options_.address,
-                                             options_.dial)) {}
+                                             options_.dial, options_.site,
+                                             options_.coordinator)) {}
 
   ~RendezvousPeer() override {
     gate_.Open(nullptr);
@@ -112,6 +114,7 @@ class RendezvousPeer final : public PeerHost {
       if (member.name() == setup.name) self = index;
       members.peers.push_back({member.name(), member.name()});
     }
+    PARLEY_RETURN_IF_ERROR(CheckPins(setup.membership, setup.name));
     // Of a peer that has begun before, where it was dropped.
     gate_.Open(nullptr);
     node_.reset();
@@ -128,6 +131,8 @@ class RendezvousPeer final : public PeerHost {
           "the coordinator's model differs from this peer's; use the same "
           "Parley version on both");
     }
+    PARLEY_RETURN_IF_ERROR(endpoint_->AttachToRelay(
+        setup.registered, setup.membership.member(self)));
     endpoint_->Update(setup.membership);
     // The node's three lanes, and evaluations.
     Executor* const work = options_.work ? options_.work : &work_.emplace(4);
@@ -227,6 +232,7 @@ class RendezvousPeer final : public PeerHost {
                                    options_.max_model_bytes, options_.site},
                                   run, seams));
     seams.watcher = watcher_.get();
+    seams.outage = [this] { return endpoint_->RelayOutage(); };
     PARLEY_ASSIGN_OR_RETURN(node_,
                             GossipDriver::Create(std::move(run.node), seams));
     if (options_.at_work != nullptr) ++*options_.at_work;
@@ -240,6 +246,11 @@ class RendezvousPeer final : public PeerHost {
   }
 
   void Update(const v1::Membership& membership) override {
+    if (const absl::Status pins = CheckPins(membership, results_.name);
+        !pins.ok()) {
+      LogWarning(pins.message());
+      return Stop(std::string(pins.message()));
+    }
     endpoint_->Update(membership);
     const v1::RunConfig& config = results_.config;
     GossipMembership next;
@@ -310,6 +321,22 @@ class RendezvousPeer final : public PeerHost {
  private:
   using OnReport = std::function<void(v1::PeerReport)>;
 
+  // The links check the keys. This only explains early why some would fail.
+  absl::Status CheckPins(const v1::Membership& membership,
+                         const std::string& self) const {
+    const auto& pins = options_.site.secure_sum().sites();
+    for (const v1::Membership::Member& member : membership.member()) {
+      if (pins.empty() || member.name() == self ||
+          std::ranges::count(pins, member.name(), &v1::PinnedSite::name) > 0)
+        continue;
+      return RefusedBySite(
+          absl::StrCat("the run includes ", Printable(member.name()),
+                       ", whose key this site has not pinned"),
+          "secure_sum.sites");
+    }
+    return absl::OkStatus();
+  }
+
   void Follow(const v1::Membership& membership) {
     if (membership.last_round() > 0) node_->EndAfter(membership.last_round());
     node_->SetMinimum(
@@ -374,6 +401,8 @@ class RendezvousPeer final : public PeerHost {
     const auto best = settings_.keeps_best() ? state.best() : nullptr;
     v1::PeerDone done;
     done.set_since(since_);
+    for (const std::string& name : endpoint_->EverRelayed())
+      done.add_relayed(name);
     done.set_model_hash(model->Hash());
     done.set_averaged(machine.committed_average() > machine.rounds());
     if (TraitsOf(AlgorithmOptionsOf(results_.config)).robust) {

@@ -45,6 +45,9 @@ struct RendezvousPeerOptions {
   std::function<std::unique_ptr<PeerEndpoint>()> make_endpoint = nullptr;
   Executor* control = nullptr;
   Executor* work = nullptr;
+  // Returns the coordinator's current address. If it is null, no link is
+  // relayed.
+  std::function<std::string()> coordinator = nullptr;
 };
 
 // Where TLS is used, a peer has to prove the name that the membership says.

@@ -20,7 +20,7 @@ inline std::string UnreachableText(
   const gossip_effect::Unreachable::Neighbour& first = report.neighbours[0];
   std::string text = absl::StrCat("cannot reach its neighbour ", first.name,
                                   " at ", Printable(address_of(first.name)),
-                                  " (", Printable(first.error, 200), ")");
+                                  " (", Printable(first.error, 420), ")");
   for (size_t i = 1; i < report.neighbours.size(); ++i) {
     absl::StrAppend(&text, ", nor ", report.neighbours[i].name);
   }

@@ -6,11 +6,14 @@ add_library(parley_client_rpc STATIC
   direct_payloads.cc
   direct_transfers.cc
   failed_dial.cc
+  peer_router.cc
   peer_service.cc
   peer_stream.cc
   peer_stream_direct.cc
   peer_transport.cc
+  peer_tunnels.cc
   peer_turns.cc
+  relay_routes.cc
   session_stream.cc
   transfers.cc
   watched_call.cc

@@ -21,6 +21,7 @@ constexpr absl::Duration kFileTime = absl::Seconds(30);
 
 std::unique_ptr<ClientSession> CoordinatorClient::OpenSession(
     const std::string& address, SessionListener* listener) {
+  if (on_dial_) on_dial_(address);
   absl::StatusOr<std::shared_ptr<grpc::Channel>> channel =
       Dial(address, options_);
   if (!channel.ok()) {

@@ -5,6 +5,7 @@
 #include <grpcpp/channel.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -23,8 +24,11 @@ namespace parley {
 // Thread-safe.
 class CoordinatorClient final : public CoordinatorTransport {
  public:
-  explicit CoordinatorClient(DialOptions options)
-      : options_(std::move(options)) {}
+  // `on_dial` gets the address of each session, and may be null.
+  explicit CoordinatorClient(
+      DialOptions options,
+      std::function<void(const std::string&)> on_dial = nullptr)
+      : options_(std::move(options)), on_dial_(std::move(on_dial)) {}
 
   std::unique_ptr<ClientSession> OpenSession(
       const std::string& address, SessionListener* listener) override;
@@ -50,6 +54,7 @@ class CoordinatorClient final : public CoordinatorTransport {
   Paths latest();
 
   const DialOptions options_;
+  const std::function<void(const std::string&)> on_dial_;
   std::atomic<int> tasks_before_direct_ = kTasksBeforeDirect;
   LiveCalls direct_connections_;
   Mutex mu_;

@@ -23,8 +23,8 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
  public:
   AcceptedStream(grpc::CallbackServerContext* context, PeerAcceptor* acceptor,
                  absl::Duration hello_timeout, std::atomic<int>* strangers,
-                 LiveCalls* calls, const TlsFiles& tls)
-      : PeerStream(nullptr, hello_timeout, tls, TlsRole::kClient),
+                 LiveCalls* calls, const TlsFiles& tls, const PinnedKeys& keys)
+      : PeerStream(nullptr, hello_timeout, tls, TlsRole::kClient, keys),
         call_end_(context),
         origin_{context->peer(), CertificateOf(*context).name},
         acceptor_(acceptor),
@@ -105,22 +105,30 @@ ExchangeReactor* PeerService::Exchange(grpc::CallbackServerContext* context) {
         "too many incoming connections have not completed their handshake"));
   }
   return std::make_shared<AcceptedStream>(context, acceptor_, hello_timeout_,
-                                          &strangers_, &calls_, tls_)
+                                          &strangers_, &calls_, tls_, keys_)
       ->Start(&tickets_);
 }
 
 absl::StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(
     const GrpcServer::Options& options, PeerAcceptor* acceptor,
-    absl::Duration hello_timeout) {
+    absl::Duration hello_timeout, const PinnedKeys& keys,
+    RelayService::MakeHandler tunnels) {
   std::unique_ptr<PeerServer> server(
-      new PeerServer(acceptor, hello_timeout, options));
-  PARLEY_ASSIGN_OR_RETURN(server->server_,
-                          GrpcServer::Start(options, {&server->service_},
-                                            server->service_.tickets()));
+      new PeerServer(acceptor, hello_timeout, options, keys));
+  std::vector<grpc::Service*> services = {&server->service_};
+  if (tunnels) {
+    server->relay_ = std::make_unique<RelayService>(std::move(tunnels),
+                                                    server->service_.tickets());
+    services.push_back(server->relay_.get());
+  }
+  PARLEY_ASSIGN_OR_RETURN(
+      server->server_,
+      GrpcServer::Start(options, services, server->service_.tickets()));
   return server;
 }
 
 PeerServer::~PeerServer() {
+  if (relay_ != nullptr) relay_->CloseAll();
   if (server_ != nullptr) server_->Shutdown(PeerStream::kHangUpTimeout);
 }
 

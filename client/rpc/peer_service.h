@@ -12,6 +12,7 @@
 #include "client/rpc/peer_stream.h"
 #include "common/rpc/grpc_server.h"
 #include "common/rpc/live_calls.h"
+#include "common/rpc/relay/relay_calls.h"
 #include "parley/v1/peer.grpc.pb.h"
 
 namespace parley {
@@ -27,8 +28,9 @@ class PeerService final
 
   // `options` are those of its server.
   PeerService(PeerAcceptor* acceptor, absl::Duration hello_timeout,
-              const GrpcServer::Options& options)
-      : acceptor_(acceptor),
+              const GrpcServer::Options& options, PinnedKeys keys = {})
+      : keys_(std::move(keys)),
+        acceptor_(acceptor),
         hello_timeout_(hello_timeout),
         tls_(options.security.tls),
         tickets_(options.direct && SendingBandwidth() == nullptr,
@@ -41,6 +43,7 @@ class PeerService final
       grpc::CallbackServerContext* context) override;
 
  private:
+  const PinnedKeys keys_;
   PeerAcceptor* const acceptor_;
   const absl::Duration hello_timeout_;
   const TlsFiles tls_;
@@ -55,9 +58,11 @@ class PeerService final
 class PeerServer {
  public:
   // The acceptor must outlive the server. Errors are those of GrpcServer.
+  // With `tunnels`, it also serves Relay.
   static absl::StatusOr<std::unique_ptr<PeerServer>> Start(
       const GrpcServer::Options& options, PeerAcceptor* acceptor,
-      absl::Duration hello_timeout = PeerStream::kHelloTimeout);
+      absl::Duration hello_timeout = PeerStream::kHelloTimeout,
+      const PinnedKeys& keys = {}, RelayService::MakeHandler tunnels = nullptr);
   ~PeerServer();
 
   int port() const { return server_->port(); }  // 0 at a Unix socket
@@ -66,10 +71,11 @@ class PeerServer {
 
  private:
   PeerServer(PeerAcceptor* acceptor, absl::Duration hello_timeout,
-             const GrpcServer::Options& options)
-      : service_(acceptor, hello_timeout, options) {}
+             const GrpcServer::Options& options, const PinnedKeys& keys)
+      : service_(acceptor, hello_timeout, options, keys) {}
 
   PeerService service_;
+  std::unique_ptr<RelayService> relay_;  // May be null.
   std::unique_ptr<GrpcServer> server_;
 };
 

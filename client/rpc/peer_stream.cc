@@ -7,6 +7,9 @@
 #include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/openssl_ptr.h"
+#include "common/rpc/tls/public_key.h"
 
 namespace parley {
 namespace {
@@ -280,6 +283,17 @@ absl::Status PeerStream::WatchPeer() {
         why.code(),
         absl::StrCat("the other peer is not trusted: ", why.message()));
   };
+  if (!pinned_keys_.empty()) {
+    const auto chain = ParsePeerChain(ChainOf(PeerAuthContext().get()));
+    const auto pin =
+        chain.empty()
+            ? pinned_keys_.end()
+            : pinned_keys_.find(FingerprintOfCertificate(chain[0].get()));
+    if (pin == pinned_keys_.end() ||
+        pin->second != NameInCertificate(chain[0].get()))
+      return explain(absl::PermissionDeniedError(
+          "its key is not pinned in secure_sum.sites"));
+  }
   auto watch = TrustWatch::Start(
       tls_, PeerAuthContext().get(), peer_role_,
       [weak = weak_from_this(), explain](const absl::Status& why) {

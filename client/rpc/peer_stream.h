@@ -18,6 +18,7 @@
 #include "client/rpc/bandwidth.h"
 #include "client/rpc/direct_payloads.h"
 #include "common/base/mutex.h"
+#include "common/rpc/channel.h"
 #include "common/rpc/chunk_codec.h"
 #include "common/rpc/tls/trust_watch.h"
 
@@ -53,10 +54,11 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   // A null listener is asked for once the first message is here.
   // The peer's certificates are verified against `tls`, for `peer_role`.
   PeerStream(PeerLinkListener* listener, absl::Duration hello_timeout,
-             TlsFiles tls, TlsRole peer_role)
+             TlsFiles tls, TlsRole peer_role, PinnedKeys pinned_keys = {})
       : hello_timeout_(hello_timeout),
         tls_(std::move(tls)),
         peer_role_(peer_role),
+        pinned_keys_(std::move(pinned_keys)),
         listener_(listener) {}
 
   // Begins to read, and to wait for the first message.
@@ -129,6 +131,7 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   const absl::Duration hello_timeout_;
   const TlsFiles tls_;
   const TlsRole peer_role_;
+  const PinnedKeys pinned_keys_;
 
   // Of whoever writes.
   grpc::ByteBuffer out_;

@@ -26,7 +26,7 @@ class DialledStream final
                 GrpcPeerTransport::DirectPauses* pauses,
                 const DialOptions& options)
       : PeerStream(listener, kHelloTimeout, options.security.tls,
-                   TlsRole::kServer),
+                   TlsRole::kServer, options.pinned_keys),
         live_(calls),
         over_(over),
         pauses_(pauses),

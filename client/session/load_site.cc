@@ -208,6 +208,9 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
   }
   const TrainingHours hours(site, &complaints);
   CheckSiteSecureSum(site.secure_sum(), complaints);
+  if (site.gossip().with_pinned_sites() && site.secure_sum().sites().empty())
+    complaints.Conflict("gossip.with_pinned_sites",
+                        "requires secure_sum.sites; run parley pin first");
   CheckSiteBudget(site, complaints);
   HooksOf<SessionHooks>().datasets.check(site, complaints);
   for (int i = 0; i < site.dataset_size(); ++i) {

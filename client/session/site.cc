@@ -214,9 +214,14 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
                                : absl::StrCat(", but the run has no ", field));
   };
   if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum()) &&
+      !(gossip && site.gossip().with_pinned_sites()) &&
       !WaivesSecureSum(site, config)) {
-    return RefusedBySite(lacks("secure aggregation", "privacy.secure_sum"),
-                         "secure_sum");
+    return RefusedBySite(
+        lacks("secure aggregation", "privacy.secure_sum") +
+            (gossip && !site.secure_sum().sites().empty()
+                 ? "; its administrator can set gossip.with_pinned_sites"
+                 : ""),
+        "secure_sum");
   }
   // OfferReview holds such a run.
   if (site.approve_exact_analyses() && IsExactAnalysis(config)) {

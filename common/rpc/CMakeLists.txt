@@ -29,6 +29,8 @@ add_library(parley_rpc STATIC
   tls/trust_store.cc
   tls/trust_watch.cc
   member_client.cc
+  relay/relay_calls.cc
+  relay/tunnel.cc
 )
 target_link_libraries(parley_rpc PUBLIC
   parley_wire parley_proto parley_base gRPC::grpc++ absl::status absl::statusor

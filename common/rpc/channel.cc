@@ -3,6 +3,8 @@
 #include <grpcpp/create_channel.h>
 #include <grpcpp/support/channel_arguments.h>
 
+#include <climits>
+
 #include "common/base/status_macros.h"
 #include "common/rpc/proxy.h"
 #include "common/wire/protocol.h"
@@ -13,7 +15,6 @@ namespace {
 constexpr int kKeepaliveMs = 30000;
 // Strictly below the sender's interval, or it is told off for its pings.
 constexpr int kMinPingIntervalMs = 10000;
-constexpr int kConnectTimeoutMs = 10000;
 // Of one connection: a client has a session and a transfer or two.
 constexpr int kMaxStreams = 100;
 // A server drops who opens no stream for so long; a client always has its
@@ -21,8 +22,8 @@ constexpr int kMaxStreams = 100;
 constexpr int kMaxIdleMs = 60000;
 template <typename Set>
 void SetCommon(int lookahead_bytes, int64_t most_received, int64_t most_sent,
-               Set set) {
-  set(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
+               bool keepalive, Set set) {
+  set(GRPC_ARG_KEEPALIVE_TIME_MS, keepalive ? kKeepaliveMs : INT_MAX);
   set(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveTimeoutMs);
   set(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   set(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
@@ -45,14 +46,14 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(
       MakeChannelCredentials(address, options.security, options.expected_name));
   grpc::ChannelArguments args;
   SetCommon(options.lookahead_bytes, options.max_message_bytes,
-            kMaxMessageBytes,
+            kMaxMessageBytes, options.keepalive,
             [&](const char* name, int value) { args.SetInt(name, value); });
   // Channels to one address would share a connection otherwise.
   args.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   // Retries are the session's business; gRPC's would buffer what is sent.
   args.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
   args.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
-  args.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kConnectTimeoutMs);
+  args.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, options.connect_timeout_ms);
   if (!options.expected_name.empty() && !options.security.tls.empty()) {
     args.SetSslTargetNameOverride(options.expected_name);
   }
@@ -60,9 +61,10 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(
   return grpc::CreateCustomChannel(address, credentials, args);
 }
 
-void SetServerArguments(grpc::ServerBuilder* builder, int lookahead_bytes) {
+void SetServerArguments(grpc::ServerBuilder* builder, int lookahead_bytes,
+                        bool keepalive) {
   SetCommon(lookahead_bytes, kMaxMessageBytes, kMaxServerMessageBytes,
-            [&](const char* name, int value) {
+            keepalive, [&](const char* name, int value) {
               builder->AddChannelArgument(name, value);
             });
   builder->AddChannelArgument(

@@ -9,6 +9,7 @@
 #include <grpcpp/server_builder.h>
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 
@@ -32,6 +33,10 @@ inline constexpr int kKeepaliveTimeoutMs = 10000;
 // A server drops who connects and does not speak the protocol for so long.
 inline constexpr int kHandshakeTimeoutMs = 20000;
 
+// The names of sites by the fingerprints of their keys. If it is empty, any
+// certificate of the authority will do.
+using PinnedKeys = std::map<std::string, std::string>;
+
 struct DialOptions {
   Security security;
   int lookahead_bytes = kDefaultLookaheadBytes;
@@ -42,6 +47,9 @@ struct DialOptions {
   int64_t max_message_bytes = kMaxServerMessageBytes;
   // Whether to ask for direct connections (DIRECT.md).
   bool direct = DirectByDefault();
+  bool keepalive = true;  // Whether to close a connection that is silent.
+  int connect_timeout_ms = 10000;
+  PinnedKeys pinned_keys = {};  // Only for gossip.
 };
 
 // A channel with a connection of its own, which is made by the first call, by a
@@ -50,7 +58,8 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(const std::string& address,
                                                     const DialOptions& options);
 
 // The same settings for a server. A port in use is an error, not shared.
-void SetServerArguments(grpc::ServerBuilder* builder, int lookahead_bytes);
+void SetServerArguments(grpc::ServerBuilder* builder, int lookahead_bytes,
+                        bool keepalive = true);
 
 }  // namespace parley
 

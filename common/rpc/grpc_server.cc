@@ -78,7 +78,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
 
   std::unique_ptr<GrpcServer> server(new GrpcServer);
   grpc::ServerBuilder builder;
-  SetServerArguments(&builder, options.lookahead_bytes);
+  SetServerArguments(&builder, options.lookahead_bytes, options.keepalive);
   builder.SetResourceQuota(grpc::ResourceQuota("server").Resize(
       static_cast<size_t>(options.memory_bytes)));
   // Only reflection is served by threads of its own.

@@ -36,6 +36,7 @@ class GrpcServer {
     // The only service for callers without a certificate (enrolment_tls.h).
     grpc::Service* enrolment = nullptr;
     std::vector<std::string> further_addresses = {};  // Each is HOST:PORT.
+    bool keepalive = true;                            // As in DialOptions.
   };
 
   // The services, and the tickets that they issue, must outlive the server.

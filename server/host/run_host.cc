@@ -160,6 +160,13 @@ void RunHost::OpenUpload(const v1::TransferHeader& header, UploadReady ready,
                      std::move(break_off));
 }
 
+std::shared_ptr<RunRelay> RunHost::FindRelay(const std::string& run) {
+  v1::TaskId task;
+  task.set_run(run);
+  const auto [driver, ref] = DriverOf(task);
+  return driver == nullptr ? nullptr : driver->FindRelay(run);
+}
+
 void RunHost::SubmitAs(const RunViewer& submitter, v1::SubmitRequest request,
                        SubmitDone done) {
   sequences_.PostSetup([this, submitter, request = std::move(request),

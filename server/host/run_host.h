@@ -60,6 +60,7 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
                     BreakOff break_off) override;
   void OpenUpload(const v1::TransferHeader& header, UploadReady ready,
                   BreakOff break_off) override;
+  std::shared_ptr<RunRelay> FindRelay(const std::string& run) override;
 
   void Submit(v1::SubmitRequest request, SubmitDone done) override {
     SubmitAs(RunViewer::Operator(), std::move(request), std::move(done));

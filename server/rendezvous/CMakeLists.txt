@@ -14,6 +14,7 @@ add_library(parley_server_rendezvous STATIC
   result_collector.cc
   resume_planner.cc
   round_ledger.cc
+  run_relay.cc
   start_file.cc
 )
 target_link_libraries(parley_server_rendezvous PUBLIC

@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/report/evaluations.h"
@@ -35,6 +36,24 @@ std::string SayWhose(const PeerTable& peers) {
   return absl::StrCat(
       "use the model of ", averaged, ", which is the exact average; ", alone,
       alone == 1 ? " peer kept its own model" : " peers kept their own models");
+}
+
+std::string DescribeRelayedLinks(const PeerTable& peers) {
+  constexpr size_t kMaxNamedLinks = 12;
+  std::set<std::string> links;
+  for (const PeerEntry& entry : peers.entries()) {
+    if (!entry.done) continue;
+    for (const std::string& other : entry.done->relayed()) {
+      const auto [first, second] = std::minmax(entry.name, other);
+      links.insert(Printable(absl::StrCat(first, " with ", second)));
+    }
+  }
+  if (links.empty()) return "";
+  const size_t count = links.size();
+  while (links.size() > kMaxNamedLinks) links.erase(--links.end());
+  return absl::StrCat(
+      "; the coordinator relayed ", count, count == 1 ? " link (" : " links (",
+      absl::StrJoin(links, ", "), count > links.size() ? " and others)" : ")");
 }
 
 }  // namespace
@@ -103,6 +122,7 @@ std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum) {
     absl::StrAppend(&rounds, "; ", Printable(entry.name),
                     " lacks the best round's model and saved the last average");
   }
+  rounds += DescribeRelayedLinks(peers);
   const v1::RunState well = notes.stopped() ? v1::STOPPED : v1::FINISHED;
   if (robust) return RunEnd(well, rounds + kOwnModelsNote);
   if (ModelsOf(peers) == 1) {

@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
@@ -16,11 +17,12 @@
 #include "common/report/round_ranking.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/start.h"
+#include "common/wire/peer_checkpoint.h"
 #include "common/wire/spec.h"
 #include "server/registry/registry.h"
+#include "server/rendezvous/run_relay.h"
 #include "server/rendezvous/start_file.h"
 #include "server/run/run_files.h"
-#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
@@ -33,6 +35,14 @@ std::optional<v1::RunStatus> EndedBefore(const BasicDriverOptions& options) {
   absl::StatusOr<v1::RunStatus> status = ReadStatusJson(*text);
   if (!status.ok()) return std::nullopt;
   return *std::move(status);
+}
+
+std::shared_ptr<RunRelay> MakeRelay(const RendezvousMachineOptions& machine) {
+  auto relay = std::make_shared<RunRelay>(
+      machine.config, machine.run_id,
+      absl::Now() + absl::Seconds(machine.membership ? 20 : 0));
+  if (machine.membership && !machine.ended) relay->Update(*machine.membership);
+  return relay;
 }
 
 // Returns where a result is kept while its run is resumed.
@@ -114,11 +124,17 @@ RendezvousDriver::RendezvousDriver(BasicDriverOptions options,
                                    RendezvousMachineOptions machine)
     : BasicDriver(std::move(options), std::move(store)),
       spec_(machine.spec),
+      relay_(MakeRelay(machine)),
       machine_(std::move(machine)) {}
+
+std::shared_ptr<RunRelay> RendezvousDriver::FindRelay(const std::string&) {
+  return config().gossip().direct_only() ? nullptr : relay_;
+}
 
 RendezvousDriver::~RendezvousDriver() {
   BeginClose();
   EndClose();
+  relay_->Close();
 }
 
 void RendezvousDriver::Bring(RunEvent event) {
@@ -127,6 +143,7 @@ void RendezvousDriver::Bring(RunEvent event) {
 }
 
 void RendezvousDriver::Perform(effect::Record& e) {
+  if (e.record.has_membership()) relay_->Update(e.record.membership());
   Append(e.record);
   // Peers may not hear of a membership that a coordinator started anew would
   // not know.
@@ -140,9 +157,9 @@ void RendezvousDriver::Perform(effect::Send& e) {
   if (e.message.has_peer_verdict() && std::exchange(told_rounds_, false)) {
     ++verdict_syncs_;
     SyncRounds([this] {
---verdict_syncs_;
-SendHeld();
-});
+      --verdict_syncs_;
+      SendHeld();
+    });
   }
   if (holds_ || verdict_syncs_ > 0) {
     held_.push_back(std::move(e));

@@ -24,6 +24,8 @@ class RendezvousDriver final : public BasicDriver {
       BasicDriverOptions options);
   ~RendezvousDriver() override;
 
+  std::shared_ptr<RunRelay> FindRelay(const std::string& run) override;
+
  private:
   RendezvousDriver(BasicDriverOptions options, std::unique_ptr<RunStore> store,
                    RendezvousMachineOptions machine);
@@ -45,6 +47,7 @@ class RendezvousDriver final : public BasicDriver {
   void Perform(effect::EndRun& e);
 
   const ParameterSpec spec_;
+  const std::shared_ptr<RunRelay> relay_;
 
   // On the sequence only.
   RendezvousMachine machine_;

@@ -14,7 +14,8 @@ absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Start(
     bool pulses) {
   std::unique_ptr<RpcServer> server(
       new RpcServer(options, coordinator, admin, access, sites, pulses));
-  std::vector<grpc::Service*> services = {&server->coordinator_service_};
+  std::vector<grpc::Service*> services = {&server->coordinator_service_,
+                                          &server->relay_service_};
   if (admin != nullptr) services.push_back(&server->admin_service_);
   Options audited = options;
   if (!authority.empty()) {

@@ -13,6 +13,7 @@
 #include "server/host/run_admin.h"
 #include "server/rpc/admin_service.h"
 #include "server/rpc/coordinator_service.h"
+#include "server/rpc/relay_admission.h"
 #include "server/run/coordinator.h"
 
 namespace parley {
@@ -35,18 +36,23 @@ class RpcServer {
   int room() const { return server_->room(); }  // for connections, about
 
   // As GrpcServer's. Close the sessions before.
-  void Shutdown(absl::Duration grace) { server_->Shutdown(grace); }
+  void Shutdown(absl::Duration grace) {
+    relay_service_.CloseAll();
+    server_->Shutdown(grace);
+  }
 
  private:
   RpcServer(const Options& options, Coordinator* coordinator, RunAdmin* admin,
             Access* access, SiteDirectory* sites, bool pulses)
       : tickets_(options.direct, !options.security.tls.empty()),
         coordinator_service_(coordinator, access, &tickets_, sites, pulses),
+        relay_service_(AdmitToRelay(coordinator, access), &tickets_),
         admin_service_(admin, absl::Minutes(1), access,
                        AdminService::For::kAnybody, sites) {}
 
   IssuedTickets tickets_;
   CoordinatorService coordinator_service_;
+  RelayService relay_service_;
   AdminService admin_service_;
   std::unique_ptr<grpc::Service> enrolment_, members_;  // may be null
   std::unique_ptr<GrpcServer> server_;

@@ -18,6 +18,8 @@
 
 namespace parley {
 
+class RunRelay;
+
 using SessionId = uint64_t;
 
 // The other end, as far as the transport can tell.
@@ -79,6 +81,11 @@ class Coordinator {
       absl::AnyInvocable<void(absl::StatusOr<std::unique_ptr<ChunkSink>>) &&>;
   virtual void OpenUpload(const v1::TransferHeader& header, UploadReady ready,
                           BreakOff break_off) = 0;
+
+  // Returns null unless this is a gossip run that allows relayed links.
+  virtual std::shared_ptr<RunRelay> FindRelay(const std::string& /*run*/) {
+    return nullptr;
+  }
 };
 
 }  // namespace parley

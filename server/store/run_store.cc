@@ -36,6 +36,7 @@ v1::RunConfig Decisive(v1::RunConfig config) {
   config.clear_tags();
   if (config.has_gossip()) {  // These leave the training as it is.
     config.mutable_gossip()->clear_send_result();
+    config.mutable_gossip()->clear_direct_only();
     config.mutable_gossip()->clear_evaluate_average();
   }
   if (config.has_cohort()) {  // for whom it waits

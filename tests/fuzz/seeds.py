@@ -191,6 +191,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
         b"startsWith(b, 'I48') | year(c + a) > month('2020-03-01')\n2,I48.0,2021-02-03,0\n",
         b"relevel(cut(a, seq(-1, 2, 1), c('l', 'm', 'h'), right = FALSE), ref = 'm')",
         b"as.numeric(factor(`a`, levels = 1:3)) + (as.Date(c) - '2000-01-01') / strata(a, b)"],
+    "relay": lambda: [b"\x1a\x08\x30\1\x7a\4four" b"\x1a\x08\x20\x09\x28\1\x30\1\x38\1"],
     "frames": lambda: [b"\1\0\0\0" b"\4\x08\0\0\x18\4\x7a\4four" b"\5\4\0\0\x0awhy",
                        b"\x32\x14\x5a\x12\x7a\x10" b"sixteen letters."],
     "gossip": lambda: tapes(1),

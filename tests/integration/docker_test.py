@@ -22,6 +22,7 @@ sys.path.insert(0, str(TOP / "tests/support"))
 from checklist import check_live_page, check_site_cannot_operate  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from images import IMAGE, answers, make_images, output_of  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from processes import rounds_of  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
@@ -57,6 +58,7 @@ class Project:
         self.folder = folder
         self.compose = compose
         self._more = more
+        self.variables = {"LISTEN": "127.0.0.1:", "LIVE": "127.0.0.1:"}  # any free ports
         folder.mkdir()
         self.use(file)
         os.chown(folder, OWNER, OWNER)
@@ -74,7 +76,7 @@ class Project:
 
     def _environment(self) -> dict[str, str]:
         return {**os.environ, "COMPOSE_PROJECT_NAME": self.name, "COMPOSE_HTTP_TIMEOUT": "300",
-                "LISTEN": "127.0.0.1:", "LIVE": "127.0.0.1:"}  # any free ports
+                **self.variables}
 
     def inspect(self, service: str) -> dict:
         return json.loads(output_of("docker", "inspect", self("ps", "-q", service)))[0]
@@ -222,6 +224,38 @@ class DockerTest(unittest.TestCase):
         self.follow_the_page("docker-compose")
 
     @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
+    def test_sites_on_separate_networks_gossip(self) -> None:
+        host = output_of("docker", "network", "inspect", "bridge", "--format",
+                         "{{(index .IPAM.Config 0).Gateway}}")
+        hub = self.project("docker-compose", file=TOP / "docker/compose.yaml")
+        hub.variables |= {"NAMES": host, "LISTEN": f"{host}:{reserve_port()}"}
+        hub("up", "-d", "coordinator")
+        hub.await_coordinator()
+        sites = []
+        for name in ("north", "south"):
+            shutil.copy(TOP / "docker/site.yaml", self.folder / f"{name}.yaml")
+            sites.append(self.project(*hub.compose, file=self.folder / f"{name}.yaml"))
+            line = hub("run", "--rm", "-T", "invite", name)
+            sites[-1].variables |= {"INVITATION": line, "FOLDER": ".", "DATA": (
+                "csv:/data/hospitals.csv,target=outcome,ignore=patient,ignore=hospital")}
+            shutil.copy(TOP / "examples/data/hospitals.csv", sites[-1].folder)
+        (hub.folder / "runs/own.textproto").write_text(OWN_DATA.replace("cohort { min: 1 }", ""))
+
+        def ring() -> str:
+            run = hub.parley("submit", "own.textproto", ".", "--set", "data.partition.parts=2",
+                             "--set", "gossip={topology {ring {}}}")
+            for site in sites:
+                site("up", "-d")
+                approve = ("docker", "exec", site.inspect("client")["Id"], "parley", "approve",
+                           "--dir", "/state", run, "--yes")
+                eventually(functools.partial(answers, *approve))
+            hub.parley("watch", ".", "--run", run)
+            return (hub.folder / "runs" / run / "log").read_text()
+
+        self.assertIn("relayed 1 link (north with south)", ring())
+        sites[1].variables |= {"PEER_HOST": host, "PEER_PORT": str(reserve_port())}
+        self.assertNotIn("relayed", ring())
+
     def test_down_and_up_in_mid_run(self) -> None:
         one_host = self.project("docker-compose", file=TOP / "docker/compose.yaml")
         one_host("up", "-d")

@@ -14,8 +14,10 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "browser"))
 from chromium import Chromium, require_chromium  # noqa: E402
+from cut_line import CutLine  # noqa: E402
 from guards import PATIENCE, tls_flags  # noqa: E402
 from manual import Page  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from proxies import HOST, SiteTest  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -97,6 +99,26 @@ class ProxyTest(SiteTest):
             self.assertIn("HTTP 403", stopped.stderr)
             self.check(f"--server {HOST}:{port} --tls-ca certs/ca.pem")
             self.assertIn("FAILED", self.output)
+
+    def test_gossip_is_relayed_unreadably_through_proxies_that_terminate_tls(self) -> None:
+        self.write("certs/coordinator.bundle",
+                   self.read(f"certs/{HOST}.pem") + self.read(f"certs/{HOST}.key"))
+        self.check_call("parley certs add south")
+        self.write("ring.textproto", RUN.replace("hidden: 1000", "hidden: 50") + "gossip {}")
+        server, address = self.serve("--run ring.textproto --dir run --listen 127.0.0.1:0")
+        # This line carries all that the coordinator gets, without the outer encryption.
+        line = self.enterContext(CutLine(int(address.rpartition(":")[2])))
+        for part, (name, block) in enumerate(zip(("north", "south"), BLOCKS[2:4])):
+            port = self.proxy(block.language, block.text, line.port)
+            self.join(f"{name}.log", f"--server {HOST}:{port} {tls_flags(name)} --name {name} "
+                      f"--data part:{part} --peer-address 127.0.0.1:{reserve_port()} "
+                      f"--save-model {name}.safetensors")
+        self.assertEqual(server.wait(PATIENCE), 0, self.read("north.log"))
+        self.assertIn("relayed 1 link", self.read("run/status.json"))
+        model = (self.cwd / "north.safetensors").read_bytes()
+        self.assertGreater(len(line.first_bytes), 6 * 200_000)
+        self.assertEqual([at for at in range(10_000, 200_000, 1000)
+                          if model[at:at + 16] in line.first_bytes], [])
 
     def test_the_pages_work_under_a_sub_path(self) -> None:
         require_chromium()

@@ -13,6 +13,7 @@ class CutLine:
 
     def __init__(self, port: int, after: int = 0) -> None:
         self.sent = 0  # bytes that have gone to the server
+        self.first_bytes = bytearray()  # Of those, the first few megabytes.
         self._after = after
         self._to = port
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -56,6 +57,8 @@ class CutLine:
             while data := source.recv(1 << 16):
                 sink.sendall(data)
                 if counts:
+                    if len(self.first_bytes) < 4 << 20:
+                        self.first_bytes += data
                     self.sent += len(data)
                     if self.sent - len(data) < self._after <= self.sent:
                         self.cut()

@@ -16,6 +16,7 @@ A link can be cut for a while, and a host may have another one behind it, whose
 address nobody else knows (nftables).
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -204,6 +205,16 @@ class Network:
     def cut(self, host):
         """Nothing comes through its link any more."""
         self._filter(host, CUT.format(device=DEVICE))
+
+    @contextlib.contextmanager
+    def without_route(self, host, other):
+        """The two hosts cannot connect to each other within a with statement."""
+        def change(verb):
+            for a, b in ((host, other), (other, host)):
+                _run("ip", "-n", self._spaces[a], "route", verb, "unreachable", self.address(b))
+        change("add")
+        yield
+        change("del")
 
     def mend(self, host):
         self._filter(host, "delete table ip cut")

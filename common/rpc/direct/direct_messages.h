@@ -42,6 +42,10 @@ class DirectMessages final : public DirectConnection {
   Backlog Send(const grpc::ByteBuffer& message, bool may_wait = false);
   // Says that the next messages are on the gRPC stream again.
   void SendEnd();
+  size_t queued_bytes() {
+    MutexLock lock(mu_);
+    return queued_bytes_;
+  }
 
   // Starts to read. `on_message` returns false to close the connection.
   // `on_loss` is called if that closes before the other side's SendEnd.

@@ -73,6 +73,7 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
     *site.mutable_approval() = own.approval();
   }
   if (!own.has_secure_sum()) return;
+  if (site.has_gossip()) site.mutable_gossip()->clear_with_pinned_sites();
   const v1::SiteSecureSum& own_sum = own.secure_sum();
   v1::SiteSecureSum& sum = *site.mutable_secure_sum();
   if (own_sum.min_other_sites() > sum.min_other_sites()) {

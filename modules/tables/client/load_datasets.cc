@@ -101,6 +101,7 @@ void CheckDatasetLimits(const v1::Site& site, const v1::Site& own,
       {"hours[0]", !own.hours().empty()},
       {"time_zone", !own.time_zone().empty()},
       {"copies", !own.copies().empty()},
+      {"gossip", own.has_gossip()},
       {"notify[0]", !own.notify().empty()},
       {"approval.folder", !own.approval().folder().empty()},
       {"dataset[0]", !own.dataset().empty()}};

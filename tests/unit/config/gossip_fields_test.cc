@@ -153,6 +153,7 @@ const std::map<std::string, Use>& Uses() {
       {"gossip.weights", kHonoured},
       {"gossip.evaluate_average", kHonoured},
       {"gossip.send_result", kHonoured},
+      {"gossip.direct_only", kHonoured},
       {"gossip.edge_seconds", kHonoured}};
   return uses;
 }
