@@ -237,11 +237,10 @@ void ListChoices() {
     line.set_label(words.name);
     line.set_text(words.consequence);
   }
-  absl::PrintF(
-      "%s\n",
-      FormatRequest(text,
-                    "The choices for the differences above (--differences):")
-          .substr(1));
+  absl::PrintF("%s\n", FormatRequest(text,
+                                     "The choices for the differences above "
+                                     "(--differences; --yes alone means ask):")
+                           .substr(1));
 }
 
 bool AdministratorAgrees(const v1::RunRequest& request) {

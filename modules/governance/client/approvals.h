@@ -34,7 +34,8 @@ struct ChoiceWords {
 };
 inline constexpr ChoiceWords kDifferenceChoices[] = {
     {v1::SmallDifference::ACCEPT, "accept",
-     "Runs are not held for these differences."},
+     "Runs are not held for these differences, so results may reveal any value "
+     "of these patients."},
     {v1::SmallDifference::LEAVE_OUT, "leave-out",
      "Those few patients are left out of the study's runs, and counted as "
      "incomplete. Runs with other differences are still held."},

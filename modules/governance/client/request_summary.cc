@@ -32,15 +32,14 @@ std::string ValuesInSummary(const v1::RunRequest& request) {
       request.plan()
           ? run.study().secure_sum() || request.thresholds().has_secure_sum()
           : run.privacy().has_secure_sum() && !run.has_gossip();
-  return absl::StrCat(IsUncheckedCode(run) ? "Whatever the code replies"
-                      : run.privacy().has_dp() && !run.has_gossip()
-                          ? absl::StrCat("Statistics with noise (ε = ",
-                                         run.privacy().dp().epsilon(), ")")
-                      : request.plan() || HasModel(run)
-                          ? "Exact statistics and models"
-                          : "Exact statistics",
-                      secure ? ", with a secure sum over the sites."
-                             : ", under this site's name.");
+  return absl::StrCat(
+      IsUncheckedCode(run)     ? "Whatever the code replies"
+      : run.privacy().has_dp() ? absl::StrCat("Statistics with noise (ε = ",
+                                              run.privacy().dp().epsilon(), ")")
+      : request.plan() || HasModel(run) ? "Exact statistics and models"
+                                        : "Exact statistics",
+      secure ? ", with a secure sum over the sites."
+             : ", under this site's name.");
 }
 
 std::string LimitsInSummary(const v1::RunRequest& request) {
@@ -118,7 +117,8 @@ std::vector<std::string> RisksInSummary(const v1::RunRequest& request) {
         "The coordinator sees the totals over all sites, however small.");
   if (has(Plan::EVALUATION))
     risks.emplace_back(
-        "Analysts can design their predictions to single out a person.");
+        "Analysts can choose predictions or cut-offs that single out a "
+        "person.");
   risks.emplace_back(
       limits.similar_rows() == v1::Site::RECORD
           ? "Two or more answers together may reveal a person."

@@ -218,6 +218,16 @@ class OneApprovalTest(ConsortiumCase):
                 self.ask(second)
                 self.assertIn("sums over fewer than 10 rows", "".join(self.holds))
 
+    def test_two_cut_offs_do_not_differ_by_one_outcome(self):
+        (self.folder / "a.csv").write_text("x,y,z,trt\n" + "".join(
+            f"{(i + 0.5) / 200},{int(i * i % 7 < 2)},{'' if i < 26 else i * i % 31},"
+            f"{int(i == 3 or i > 120)}\n" for i in range(200)))
+        self.begin(["a"], 'outcomes: "y" covariates: ["x", "z", "trt"]', "ask")
+        found = [self.ask(f"validate y~x --threshold {cut}").split(f"net benefit {cut} ")[1][:40]
+                 for cut in (0.51, 0.515)]
+        self.assertEqual(*found)
+        self.assertIn("1 patient is in a category of trt that is rare", self.plans[0])
+
     def test_the_first_fold_answers_for_all(self):
         self.begin_heart(["switzerland"], "ask")
         self.assertRegex(self.ask(LOGIT + "' --folds 5", code=1), r"in fold \d, the sums")

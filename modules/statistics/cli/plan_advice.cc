@@ -35,10 +35,8 @@ std::string AdviceOutsidePlan(const v1::StudyPlan& plan,
         {"--where", "with a filter", "widen the filter", "or the filter"});
   check(true, "declare ranges or categories (prepare)",
         {"declare the categories", "declare their", "declare them"});
-  check(
-      true,
-      "leave a site out of pooled counts (sites; a regression can use --site)",
-      {"the site out", "those sites out", "out those sites", "out any site"});
+  check(true, "leave a site out, if the sites pool their counts (sites)",
+        {"the site out", "those sites out", "out those sites", "out any site"});
   const std::vector<const char*> by_site = {"--by-site", "--lacking",
                                             "x:site()", "strata(hospital) with",
                                             "write site()"};

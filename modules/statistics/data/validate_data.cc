@@ -127,6 +127,7 @@ absl::StatusOr<v1::UpdateReady> ValidateOwn(
     }
     PARLEY_ASSIGN_OR_RETURN(ValidationSite site,
                             ValidationSite::Create(settings, std::move(rows)));
+    if (run.options().complete) site.FixBlocks(threshold.min_rows);
     PARLEY_ASSIGN_OR_RETURN(const auto permits,
                             site.Declare(table.target_name, min_rows, run));
     return Declared(std::move(site), permits);

@@ -221,6 +221,10 @@ std::vector<std::string> ValidationNotes(const Validator& validator,
        " of the sites merged rows with similar predictions into groups of "
        "min_rows. The curves, and any pooled AUC and measures at thresholds, "
        "are therefore approximate.");
+  note(validator.has_moved_groups(),
+       "Caution: sites merged some calibration groups that were nearly those "
+       "of their other results. These groups overlap, and may hide poor "
+       "calibration; the slope and the intercept are exact.");
   return notes;
 }
 

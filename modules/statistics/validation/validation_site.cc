@@ -199,13 +199,16 @@ std::vector<ValidationSite::Point> ValidationSite::Points(
     if (*next - at >= min_rows && at - *std::prev(next) >= min_rows)
       cuts.insert(next, at);
   };
+  const int64_t block = std::min(block_rows_, min_rows);
+  if (block > 1) thresholds = {};
   for (const double threshold : thresholds) {
     try_cut(std::ranges::lower_bound(rows_, threshold, {},
                                      &PredictedRow::prediction) -
             rows_.begin());
   }
-  for (int64_t i = 1; i < size; ++i) {
-    if (rows_[i].prediction > rows_[i - 1].prediction) try_cut(i);
+  for (int64_t i = 1, last = 0; i < size; ++i) {
+    if (i - last >= block && rows_[i].prediction > rows_[i - 1].prediction)
+      try_cut(last = i);
   }
   std::vector<Point> points;
   for (auto cut = cuts.begin(); *cut < size; ++cut) {

@@ -37,6 +37,11 @@ class ValidationSite {
                                         int64_t min_rows,
                                         GroupSums* declared = nullptr) const;
 
+  // Makes all groups of that size or more consist of the same blocks of `rows`,
+  // whatever a run's thresholds and min_rows are. Two runs could otherwise
+  // differ by one outcome.
+  void FixBlocks(int64_t rows) { block_rows_ = rows; }
+
   struct Permits {
     Permit totals, bins;
   };
@@ -69,6 +74,7 @@ class ValidationSite {
                             absl::Span<const double> coefficients) const;
 
   v1::Validation settings_;
+  int64_t block_rows_ = 1;
   std::vector<PredictedRow> rows_;  // In the order of their predictions.
   ValidationSums sums_;             // Only those of all rows.
 };

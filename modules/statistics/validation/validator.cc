@@ -67,6 +67,8 @@ void Validator::TakeGroups(const ValidationSums& sums) {
     }
     sums_.groups.back().Add(sums.groups[i]);
     remaining -= sums.groups[i].rows;
+    has_moved_groups_ = has_moved_groups_ ||
+                        sums.groups[i].rows > 1.5 * planned_rows_[i] + least;
     if (!has_follow_up) continue;
     sums_.follow_up.back().at_risk += sums.follow_up[i + 1].at_risk;
     sums_.follow_up.back().cut_short += sums.follow_up[i + 1].cut_short;
@@ -93,9 +95,15 @@ absl::Status Validator::Take(const ValidationSums& sums) {
   } else if (!sums.bins.empty()) {
     histogram_.emplace(settings_, sums, min_rows_);
     sums_.binning_error = sums.binning_error;
+    const auto& edges = histogram_->group_edges();
+    planned_rows_.resize(edges.size());
+    for (int i = 0; i < std::ssize(sums.bins); ++i) {
+      const auto end = std::ranges::upper_bound(edges, question_.bin_edges(i));
+      if (end != edges.begin())
+        planned_rows_[end - edges.begin() - 1] += sums.bins[i].rows;
+    }
     question_.clear_bin_edges();
-    for (const double edge : histogram_->group_edges())
-      question_.add_group_edges(edge);
+    for (const double edge : edges) question_.add_group_edges(edge);
   } else if (!sums.groups.empty()) {
     TakeGroups(sums);
     question_.clear_group_edges();

@@ -38,6 +38,8 @@ class Validator {
     return sums_.totals[which];
   }
   const ValidationSums& sums() const { return sums_; }  // Without the bins.
+  // Returns whether the sites have moved many rows to other calibration groups.
+  bool has_moved_groups() const { return has_moved_groups_; }
   // Empty if the predictions are relative hazards.
   const std::optional<PredictionHistogram>& histogram() const {
     return histogram_;
@@ -52,14 +54,16 @@ class Validator {
 
   // Takes a Newton step, and sets the next point, or none if the fit has
   // converged or failed.
-  void TakeGroups(const ValidationSums& sums);
   void Step(bool slope, const Derivatives& at);
+  void TakeGroups(const ValidationSums& sums);
 
   v1::Validation settings_;
   int64_t min_rows_;
   v1::ValidationQuestion question_;
   ValidationSums sums_;
   std::optional<PredictionHistogram> histogram_;
+  std::vector<double> planned_rows_;  // Of the calibration groups.
+  bool has_moved_groups_ = false;
   CalibrationFit slope_, intercept_;
 };
 

@@ -131,9 +131,10 @@ class DifferenceFinder {
               " a rare combination of missing values, or another small "
               "difference; comparing two models could reveal their values.");
     FindSmallParts();
-    if (has_folds || !incomplete.empty() || !table_.filters.empty()) {
+    const bool many_lack = !incomplete.empty() && !AreFew(incomplete);
+    if (has_folds || many_lack || !table_.filters.empty()) {
       std::vector<std::string> causes;
-      if (!incomplete.empty())
+      if (many_lack)
         causes.push_back(absl::StrCat(
             "missing values (", Count(incomplete, "has", "have"), " some)"));
       if (!table_.filters.empty()) causes.emplace_back("subgroups");
@@ -336,6 +337,14 @@ class DifferenceFinder {
             add(inside, column.name);
             add(outside, column.name);
           }
+          for (const PlannedColumn& other : table_.columns) {
+            RowList lacking = rows;
+            std::erase_if(lacking, [&](int64_t row) {
+              return is_few_[row] ||
+                     other.values[row] != PlannedColumn::kMissing;
+            });
+            add(lacking, column.name);
+          }
         }
       }
       if (by_subgroup && table_.filters.size() > 1) {
@@ -348,7 +357,9 @@ class DifferenceFinder {
       Add(v1::SmallDifference::PARTS, rows,
           absl::StrCat(Count(rows, "is", "are"), " in a category of ",
                        ListNames(names), " that is rare",
-                       by_subgroup ? " within or outside a subgroup" : "",
+                       by_subgroup ? " within or outside a subgroup, or among "
+                                     "those who lack a value"
+                                   : "",
                        "; comparing two results could reveal their values."));
     }
   }
