@@ -132,7 +132,8 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
 }
 
 uint64_t TrainingHash(v1::RunConfig config) {
-  config.clear_stop();
+  // The noise has been planned for the number of rounds.
+  if (!config.privacy().has_dp()) config.clear_stop();
   config.clear_limits();
   config.clear_checkpoints();
   config.clear_cohort();

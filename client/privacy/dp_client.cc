@@ -141,6 +141,7 @@ DpClient::DpClient(PrivacySetup setup, std::unique_ptr<Ledger> ledger)
 
 absl::Status DpClient::Configure(const v1::RunConfig& config, Trainer* trainer,
                                  absl::string_view model_file) {
+  const std::lock_guard lock(peer_mu_);
   request_.reset();
   const bool survey = trainer == nullptr;
   if (!survey && ProtectsRows(config) && trainer->AsPrivate() == nullptr) {
@@ -157,6 +158,7 @@ absl::Status DpClient::ConfigureComposedSurvey(const v1::RunConfig& config) {
 }
 
 void DpClient::ReleaseBudget() {
+  const std::lock_guard lock(peer_mu_);
   hold_.reset();
   if (site_) site_->ReleaseBudget();
 }
@@ -201,6 +203,7 @@ absl::Status DpClient::AdmitOwn(const v1::RunConfig& config, Stage stage,
   if (request->plan.shares_noise()) WarnOfUnpinnedSharers(setup_.site);
   classifies_ = config.model().has_custom() ||
                 TargetKindOf(config.model()) != TargetKind::kReal;
+  waits_for_disk_ = !config.has_gossip();
   settings_ = SettingsDigest(setup_, config, model_file);
   request_ = *std::move(request);
   return absl::OkStatus();
@@ -218,6 +221,7 @@ int32_t DpClient::RenyiOrder() const {
 }
 
 absl::StatusOr<TaskOutput> DpClient::Run(TaskInput& input, Earlier earlier) {
+  const std::lock_guard lock(peer_mu_);
   if (!request_ || plan_.updates == 0) return Unplanned("tasks at this point");
   input.noised = true;
   const NoiseSharing shared =
@@ -494,7 +498,9 @@ absl::StatusOr<Ledger::Outcome> DpClient::Charge(const v1::LedgerCharge& charge,
         outcome = ledger_->Charge(*request_, charge, absl::Now());
         return outcome.status();
       },
-      [input] { return input != nullptr && input->WaitForDiskSpace(); })));
+      [&] {
+        return waits_for_disk_ && input != nullptr && input->WaitForDiskSpace();
+      })));
   return outcome;
 }
 

@@ -4,6 +4,7 @@
 #define PARLEY_CLIENT_PRIVACY_DP_CLIENT_H_
 
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 
@@ -35,7 +36,7 @@ struct SurveyCounts {
 
 // The noise stage. It outlives changes of the run's configuration and restarts
 // of the coordinator. Refusals by the site's budget have kOverLimitMark.
-// Thread-compatible.
+// Thread-compatible, except that a gossip peer may call Run at any time.
 class DpClient final : public TaskStage {
  public:
   // Opens the site's ledger and that of the run's data set, and returns their
@@ -118,6 +119,8 @@ class DpClient final : public TaskStage {
   std::unique_ptr<BudgetHold> hold_;      // Only if the site has a limit.
   DpPlan plan_;                           // It plans nothing in a survey.
   bool classifies_ = true;
+  bool waits_for_disk_ = true;  // A peer cannot cancel its task.
+  std::recursive_mutex peer_mu_;
   std::string settings_;  // A digest of the run and its configuration.
   // A client-level trainer has begun a new task since the last answer.
   bool interrupted_ = false;

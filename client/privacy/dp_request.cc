@@ -198,6 +198,11 @@ std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
   config.clear_checkpoints();
   config.clear_tags();
   config.clear_cohort();
+  if (config.has_gossip()) {
+    config.mutable_gossip()->clear_send_result();
+    config.mutable_gossip()->clear_direct_only();
+    config.mutable_gossip()->clear_evaluate_average();
+  }
   if (config.model().has_exported()) {
     config.mutable_model()->mutable_exported()->clear_path();
   }

@@ -21,6 +21,7 @@
 #include "client/rpc/peer_service.h"
 #include "client/rpc/peer_transport.h"
 #include "client/session/hooks.h"
+#include "client/session/private_peer.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "common/base/executor.h"
@@ -42,6 +43,7 @@
 #include "common/setup/earlier_model.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
+#include "common/setup/model_notes.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/probe_data.h"
 #include "common/wire/checksum.h"
@@ -120,6 +122,14 @@ std::string SettingForCoordinator(const v1::RunConfig& config) {
   if (const auto goals = GoalsOf(config.stop()); !goals.empty()) {
     return absl::StrCat("stop.", goals.front()->name);
   }
+  if (config.privacy().has_dp()) {
+    // Only a coordinator knows an initial model's epsilon, and notices if a
+    // peer of ad_psgd starts over.
+    if (config.gossip().has_ad_psgd()) return "gossip.ad_psgd with privacy.dp";
+    if (config.start().has_run() || config.start().has_file() ||
+        config.model().has_exported())
+      return "an initial model with privacy.dp";
+  }
   return config.stop().has_patience()       ? "stop.patience"
          : config.stop().wall_seconds() > 0 ? "stop.wall_seconds"
          : ChoosesBest(config)              ? "a best round in checkpoints"
@@ -189,6 +199,11 @@ class ListedPeer {
     // There are no epochs, but a link that breaks in the average at the end
     // comes back, as a peer may: it is tried again.
     node.machine.epoch_wait = 2 * node.machine.edge_timeout;
+    if (config.privacy().has_dp() && point_.joins_after) {
+      return absl::FailedPreconditionError(
+          "this peer has lost its checkpoints, and could exceed "
+          "privacy.dp.epsilon if it joined again");
+    }
     PARLEY_RETURN_IF_ERROR(folder_.StartAt(point_, &node));
     restarts_ = false;
     LogStart(node);
@@ -315,6 +330,9 @@ class ListedPeer {
     const std::string path = absl::StrCat(part_.folder, "/", kModelFile);
     PARLEY_RETURN_IF_ERROR(WriteWhenThereIsRoom(
         [&] {
+          if (Averaged() && part_.config.privacy().has_dp())
+            return WriteSafetensors(path, spec_, model,
+                                    PrivacyNotes(part_.config));
           return WriteSafetensors(path, spec_, model,
                                   Averaged() ? 1 : node_->state().omega());
         },
@@ -438,6 +456,12 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
 absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
                            StopSignals* signals, ServiceManager* manager) {
   PARLEY_RETURN_IF_ERROR(PeerFolder::Check(part.folder, part.config));
+  if (part.config.privacy().has_dp() && part.state_folder.empty() &&
+      part.site.ledger().empty()) {
+    return absl::InvalidArgumentError(
+        "privacy.dp requires --state DIR for this peer's ledger; do not share "
+        "that folder, since it determines the noise");
+  }
   const std::string name = part.membership.peers[part.index].name;
   PARLEY_ASSIGN_OR_RETURN(GossipRun run,
                           MakeGossipRun(part.config, part.membership, name));
@@ -455,7 +479,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   });
   PARLEY_RETURN_IF_ERROR(made.status());
   const std::unique_ptr<Clock> clock = MakeRealClock();
-  const std::unique_ptr<Trainer> trainer =
+  std::unique_ptr<Trainer> trainer =
       TrainWithin(part.site, clock.get(), *std::move(made));
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
   PARLEY_RETURN_IF_ERROR(trainer->Begin(
@@ -465,6 +489,17 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
       const std::unique_ptr<PeerFolder> folder,
       PeerFolder::Open(part.folder, training_hash, PrintRun(part.config),
                        part.written));
+  if (part.config.privacy().has_dp()) {
+    PARLEY_ASSIGN_OR_RETURN(
+        trainer,
+        ProtectPeer(std::move(trainer),
+                    {.client = name,
+                     .site = part.site,
+                     .state_folder = part.state_folder,
+                     .run = part.config.name(),
+                     .run_id = folder->run_id()},
+                    part.config, run.spec, part.data_part.has_value()));
+  }
   v1::Registered recorded;
   *recorded.mutable_config() = part.config;
   *recorded.mutable_spec() = SpecToProto(run.spec);

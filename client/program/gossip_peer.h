@@ -47,6 +47,7 @@ struct GossipPart {
   DialOptions dial;
   int64_t max_model_bytes = 0;
   v1::Site site;
+  std::string state_folder;  // For the privacy ledger.
   // Each may be null, and is called on one thread at a time. The peer sends
   // nothing before `record_start` has succeeded for the run with its columns.
   std::function<absl::Status(const v1::Registered&)> record_start;

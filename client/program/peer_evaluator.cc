@@ -49,7 +49,8 @@ void PeerEvaluator::OnAverage(std::shared_ptr<const ParameterVector> average) {
     Findings own;
     std::optional<Findings> of_average;
     if (pending.model && !stopped_) {
-      own = Evaluate(pending.round, *pending.model, !evaluates_average_);
+      own = Evaluate(pending.round, *pending.model,
+                     !evaluates_average_ && !config_.privacy().has_dp());
     }
     if (average && !stopped_) of_average = Evaluate(pending.round, *average);
     pending.model.reset();

@@ -75,6 +75,7 @@ PeerMetrics::PeerMetrics(const v1::RunConfig& config, std::string name,
       name_(std::move(name)),
       rounds_(config.stop().rounds()),
       classes_(StatedFacts(config.model()).classes),
+      privacy_(config),
       warnings_(config) {}
 
 void PeerMetrics::OnRound(const GossipRound& round, const PeerState& state,
@@ -117,6 +118,7 @@ void PeerMetrics::OnRound(const GossipRound& round, const PeerState& state,
           std::optional<PeerEvaluator::Findings> of_average) mutable {
         AddOwn(std::move(own), report);
         if (of_average) AddAverage(*std::move(of_average), report);
+        privacy_.Annotate(report, report.round >= rounds_);
         if (const auto warning = warnings_.Add(report)) LogWarning(*warning);
         unwritten_.push_back(std::move(report));
         WriteRounds();

@@ -13,6 +13,7 @@
 #include "absl/time/time.h"
 #include "client/gossip/gossip_driver.h"
 #include "client/program/peer_evaluator.h"
+#include "common/report/gossip_privacy.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
 #include "parley/v1/run.pb.h"
@@ -52,6 +53,7 @@ class PeerMetrics {
   const int64_t rounds_;
   const int64_t classes_;  // Of the model, or 0.
   // Of the evaluator's sequence.
+  GossipPrivacy privacy_;
   RunWarnings warnings_;
   std::deque<RoundReport> unwritten_;
   // Of the node's sequence.

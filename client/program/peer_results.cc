@@ -40,6 +40,7 @@ absl::Status Save(const PeerResults& results, const ParameterVector& model,
   const bool alone = IsAlone(path);
   if (alone || notes.contains(kBestNote))
     notes.merge(ModelNotes(results.config));
+  notes.merge(PrivacyNotes(results.config));
   const auto write = [&]() -> absl::Status {
     PARLEY_RETURN_IF_ERROR(PrepareModelFile(
         path, alone ? results.config.model().exported().path() : ""));

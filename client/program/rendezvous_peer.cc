@@ -349,6 +349,8 @@ class RendezvousPeer final : public PeerHost {
     if (!round.measured.empty()) {
       *report.mutable_average_direction() = ToMessage(round.measured);
     }
+    // The time depends on the sizes of the batches.
+    if (results_.config.privacy().has_dp()) report.clear_seconds();
     std::optional<ParameterVector> model;
     const int64_t rounds = node_->machine().rounds();
     // The last round is evaluated at the end, beside the average.
@@ -450,7 +452,8 @@ class RendezvousPeer final : public PeerHost {
                                    average.confusion.end());
     AddHeldOut(average, done->mutable_average());
     if (own_.elements() == 0) return;
-    const PeerEvaluator::Findings own = evaluator_->Evaluate(round, own_);
+    const PeerEvaluator::Findings own =
+        evaluator_->Evaluate(round, own_, !results_.config.privacy().has_dp());
     done->mutable_own_evaluation()->insert(own.test_set.begin(),
                                            own.test_set.end());
     AddHeldOut(own, done);

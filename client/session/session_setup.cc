@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/model_file.h"
 #include "client/session/personal_setup.h"
+#include "client/session/private_peer.h"
 #include "client/session/run_data.h"
 #include "client/session/site.h"
 #include "client/stages/stage_table.h"
@@ -253,6 +254,12 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
                         PrivacySetupOf(options, config, registered.run_id(),
                                        registered.submitted_by())));
   PARLEY_RETURN_IF_ERROR(ConfigurePrivacy(registered.config(), stages, *bench));
+  if (config.has_gossip() && stages.dp != nullptr) {
+    PARLEY_ASSIGN_OR_RETURN(
+        bench->trainer, ProtectPeer(std::move(bench->trainer), stages.dp,
+                                    config, spec, part && options.wants_part));
+    return bench;  // Without stages, it answers no task.
+  }
   SetUpStages({config, stages, *bench});
   return bench;
 }

@@ -206,30 +206,34 @@ namespace {
 // `site` may also be the limits of a data set.
 absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Privacy& privacy = config.privacy();
-  // Gossip peers apply neither protection, whatever the run's `privacy` says.
   const bool gossip = config.has_gossip();
-  const auto lacks = [gossip](absl::string_view what, absl::string_view field) {
-    return absl::StrCat("this site requires ", what,
-                        gossip ? ", which gossip runs do not support"
-                               : absl::StrCat(", but the run has no ", field));
-  };
   if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum()) &&
       !(gossip && site.gossip().with_pinned_sites()) &&
       !WaivesSecureSum(site, config)) {
     return RefusedBySite(
-        lacks("secure aggregation", "privacy.secure_sum") +
-            (gossip && !site.secure_sum().sites().empty()
-                 ? "; its administrator can set gossip.with_pinned_sites"
-                 : ""),
+        absl::StrCat(
+            "this site requires secure aggregation",
+            gossip ? ", which gossip runs do not support"
+                   : ", but the run has no privacy.secure_sum",
+            gossip && !site.secure_sum().sites().empty()
+                ? "; its administrator can set gossip.with_pinned_sites"
+                : ""),
         "secure_sum");
   }
   // OfferReview holds such a run.
   if (site.approve_exact_analyses() && IsExactAnalysis(config)) {
     return absl::OkStatus();
   }
-  if (site.has_max_epsilon() && (gossip || !privacy.has_dp())) {
-    return RefusedBySite(lacks("differential privacy", "privacy.dp"),
-                         "max_epsilon");
+  if (site.has_max_epsilon() && !privacy.has_dp()) {
+    return RefusedBySite(
+        "this site requires differential privacy, but the run has no "
+        "privacy.dp",
+        "max_epsilon");
+  }
+  if (site.has_max_epsilon() && gossip && config.evaluation().central()) {
+    return RefusedBySite(
+        "a gossip peer would evaluate on data.test without noise",
+        "max_epsilon");
   }
   if (site.has_max_epsilon() && !site.unit_column().empty() &&
       privacy.dp().unit() != v1::Dp::CLIENT &&

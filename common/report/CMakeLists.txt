@@ -35,9 +35,11 @@ add_library(parley_report STATIC
   gossip_watch.cc
   event_file.cc
   gossip_facts.cc
+  gossip_privacy.cc
   html_report.cc
   latest_evaluation.cc
   measured_peers.cc
+  noised_scores.cc
   report_run.cc
   round_ranking.cc
   run_history.cc

@@ -6,6 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/map_lookup.h"
+#include "common/privacy/peer_metric_names.h"
+#include "common/report/noised_scores.h"
 
 namespace parley {
 
@@ -16,6 +18,8 @@ GossipWatch::GossipWatch(const v1::RunConfig& config)
 
 std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
   ++rounds_;
+  exhausted_ += report.metrics.contains(kDpExhausted);
+  is_too_noisy_ = is_too_noisy_ || report.metrics.contains(kDpTooNoisy);
   late_ += report.metrics.contains(kFinishedPeers);
   cut_off_ += report.asked.size() == 1 &&
               FindValue(report.metrics, kLostEdges).value_or(0) > 0;
@@ -47,6 +51,13 @@ void GossipWatch::AppendWarnings(std::vector<std::string>* warnings) const {
   // A trainer that reports the rows of its batches changes them all the time.
   if (changes_ > 0 && changes_ <= std::ssize(counted_))
     warnings->push_back(change_);
+  if (is_too_noisy_) warnings->emplace_back(kTooNoisy);
+  if (exhausted_ > 0) {
+    warnings->push_back(absl::StrCat(
+        "in ", exhausted_,
+        " rounds, some peers only mixed, because rounds that they repeated "
+        "after a restart had used up their privacy budget"));
+  }
   if (cut_off_ > 0) {
     warnings->push_back(absl::StrCat(
         "an exchange with a neighbour failed in ", cut_off_, " of ", rounds_,

@@ -35,8 +35,10 @@ class GossipWatch {
   int64_t late_ = 0;     // Rounds with kFinishedPeers.
   std::vector<std::string> counted_;  // The peers whose sum is `rows_`.
   double rows_ = 0;
-  int64_t changes_ = 0;  // Of `rows_`, with the same peers.
-  std::string change_;   // Describes the latest.
+  int64_t changes_ = 0;    // Of `rows_`, with the same peers.
+  int64_t exhausted_ = 0;  // Rounds in which a peer had no budget left.
+  bool is_too_noisy_ = false;
+  std::string change_;  // Describes the latest.
 };
 
 }  // namespace parley

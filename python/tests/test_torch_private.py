@@ -1,6 +1,7 @@
 """Runs in which privacy.dp protects the rows of PyTorch clients, and their audit."""
 
 import dataclasses
+import json
 import math
 import os
 import signal
@@ -253,13 +254,22 @@ def test_clients_that_cannot_protect_rows_are_refused(rows, serve):
 
 @pytest.mark.parametrize("model, text, options, error", [
     (nn.Sequential(nn.Linear(4, 2), nn.BatchNorm1d(2)), "", {}, r"layer 1 \(BatchNorm1d\)"),
-    (None, "", {"gossip": "ring"}, "gossip"),
     (None, "", {"evaluate": secret_failure}, "without an evaluate function"),
     (None, 'model { custom { name: "a" merge { tensors: "bias" rule: LOCAL } } }', {}, "LOCAL"),
     (Scaled(), "start { zeros {} }", {}, "the run also has scale, version")])
 def test_refused_runs(model, text, options, error):
     with pytest.raises(ValueError, match=error):
         run_of(client(model), text + " privacy { dp { epsilon: 3 } }", 3, **options)
+
+
+def test_peers_gossip_privately():
+    model = nn.Linear(4, 2)
+    run = run_of(client(model), "privacy { dp { epsilon: 3 } }", 3, rounds=8, gossip="ring")
+    lines = [json.loads(line) for line in (run.folder / "metrics.jsonl").read_text().splitlines()]
+    assert 2.9 < lines[-1]["epsilon"] <= 3
+    assert not any("train_loss" in line for line in lines)
+    parley.torch.write(model, run.parameters)
+    assert (model(X).argmax(1) == Y).double().mean() > 0.9
 
 
 def test_a_pytorch_site_can_train_a_built_in_model():

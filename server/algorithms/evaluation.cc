@@ -14,6 +14,7 @@
 #include "common/config/model_options.h"
 #include "common/measures/row_shares.h"
 #include "common/privacy/noise.h"
+#include "common/report/noised_scores.h"
 #include "parley/v1/measures.pb.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/programs.h"
@@ -136,35 +137,19 @@ void Evaluation::FinishNoised(Round& round, int32_t clients) {
   }
   const std::vector<int64_t> counts = noised_.Take().Counts(kNoisedCounts);
   if (counts.empty()) return;
-  // One unit changes the three counts by a norm of at most √3. The shares in a
-  // secure sum add up to at most twice the variance, and otherwise each client
-  // adds all of it.
-  const bool shared = context_.options.config.privacy().has_secure_sum();
-  const double deviation =
-      noise_multiplier_ * std::sqrt(3.0 * (shared ? 2 : clients));
-  const auto units = static_cast<double>(counts[0]);
-  if (units < 3 * deviation * kCountScale) {
-    return context_.out.Warn(absl::StrCat(
-        "round ", round.number,
-        ": the evaluation is too noisy to report; a later run needs more "
-        "held-out rows, fewer evaluations or a higher "
-        "privacy.dp.evaluation_share"));
-  }
-  const auto report = [&](const char* name, int64_t sum, double scale) {
-    const double mean = std::clamp(static_cast<double>(sum) / units, 0.0, 1.0);
-    round.measures[name] = scale * mean;
-    // The sum and the number of units have independent noise.
-    round.measures[absl::StrCat(name, kNoiseSuffix)] =
-        scale * std::hypot(1, mean) * deviation * kCountScale / units;
-  };
+  // The shares in a secure sum add up to at most twice the variance, and
+  // otherwise each client adds all of it.
   const v1::RunConfig& config = context_.options.config;
-  // If a custom model has no accuracy, its count is only noise.
-  if (config.model().has_custom()
-          ? static_cast<double>(counts[1]) > 3 * deviation * kCountScale
-          : TargetKindOf(config.model()) != TargetKind::kReal) {
-    report("accuracy", counts[1], 1);
-  }
-  report("loss", counts[2], MaxUnitLoss(config.privacy().dp()));
+  const auto whole = [&](int i) {
+    return static_cast<double>(counts[i]) / kCountScale;
+  };
+  const auto scores =
+      NoisedScores(config, {whole(0), whole(1), whole(2)}, noise_multiplier_,
+                   config.privacy().has_secure_sum() ? 2 : clients);
+  if (scores.empty())
+    return context_.out.Warn(
+        absl::StrCat("round ", round.number, ": ", kTooNoisy));
+  for (const auto& [name, value] : scores) round.measures[name] = value;
   round.record.mutable_held_out()->insert(round.measures.begin(),
                                           round.measures.end());
 }

@@ -64,12 +64,14 @@ void GossipFigures::Take(const RoundReport& report) {
       ++rhos_;
     }
   }
+  epsilon_ = std::max(epsilon_, report.epsilon);
   bytes_up_ += report.bytes_up;
   bytes_down_ += report.bytes_down;
 }
 
 void GossipFigures::WriteTo(v1::RunStatus* status) const {
   if (loss_) status->set_loss(*loss_);
+  if (epsilon_) status->set_epsilon(*epsilon_);
   SetEvaluation(EvaluationOf(found_), status);
   if (distance_) status->set_consensus_distance(*distance_);
   if (contractions_ > 0) {

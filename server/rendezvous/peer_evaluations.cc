@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "common/privacy/peer_metric_names.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
 
@@ -26,6 +27,8 @@ void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
   if (test_set_.empty() && held_out_.empty()) return;
   report->peers = MeanOf(test_set_);
   report->held_out = MeanOf(held_out_);
+  if (auto& means = report->held_out.measures; means.contains(kDpCounts[0]))
+    means[kDpEvaluators] = static_cast<double>(held_out_.size());
   for (const auto& [name, value] : measures.Numbers()) {
     if (name != "accuracy") report->held_out.measures[name] = value;
   }

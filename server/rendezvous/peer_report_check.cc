@@ -12,8 +12,8 @@
 #include "common/base/status_macros.h"
 #include "common/features/run_gossip.h"
 #include "common/report/measured_peers.h"
-#include "common/wire/protocol.h"
 #include "common/wire/peer_checkpoint.h"
+#include "common/wire/protocol.h"
 
 namespace parley {
 namespace {
@@ -237,6 +237,18 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
   }
   if (request.peer_address().empty()) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(CheckPeerStatus(request.peer_status()));
+  // The ledger is in the same folder as the checkpoints.
+  const v1::PeerStatus& status = request.peer_status();
+  const int index = peers.IndexOf(request.name());
+  const bool has_restarted =
+      index >= 0 ? peers.entries()[index].incarnation != request.incarnation()
+                 : peers.gone().contains(request.name());
+  if (config.privacy().has_dp() && peers.begun() && has_restarted &&
+      status.checkpoint().empty() && !status.has_running_epoch()) {
+    return absl::FailedPreconditionError(
+        "this peer has restarted without its state folder, and could exceed "
+        "privacy.dp.epsilon if it joined again");
+  }
   return CheckAddress(request.peer_address());
 }
 

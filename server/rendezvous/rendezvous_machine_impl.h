@@ -12,6 +12,7 @@
 #include <tuple>
 #include <vector>
 
+#include "common/report/gossip_privacy.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/epoch_keeper.h"
 #include "server/rendezvous/gossip_end.h"
@@ -88,7 +89,7 @@ class RendezvousMachine::Impl {
   void TellRounds();
   void TellIncompleteRounds();  // Stops waiting for the reports that they lack.
   std::vector<std::string> AwaitedIn(int64_t round) const;
-  void Annotate(RoundReport& report) const;
+  void Annotate(RoundReport& report);
   void Tell(RoundReport report);
   void Judge(const RoundReport& report);
   void SendVerdicts();
@@ -118,6 +119,7 @@ class RendezvousMachine::Impl {
   int64_t begun_after_ = options_.told_rounds;
   ResumePlanner planner_{&options_.config, &peers_};
   GossipJudge judge_{options_.config, Settings().evaluates_average()};
+  GossipPrivacy privacy_{options_.config};
   int64_t judged_ = options_.told_rounds;
   ResultCollector result_{static_cast<uint64_t>(options_.spec.bytes()), &peers_,
                           &registry_, &reception_, &out_};

@@ -128,7 +128,8 @@ std::vector<std::string> RendezvousMachine::Impl::AwaitedIn(
   return awaited;
 }
 
-void RendezvousMachine::Impl::Annotate(RoundReport& report) const {
+void RendezvousMachine::Impl::Annotate(RoundReport& report) {
+  privacy_.Annotate(report, /*is_last=*/false);
   report.asked = peers_.MembersOf(report.round);
   for (const std::string& name : report.counted) {
     if (!absl::c_linear_search(report.asked, name)) {
@@ -288,6 +289,7 @@ void RendezvousMachine::Impl::TellLastRound() {
   if (!last) return;
   Annotate(*last);
   AddEvaluations(peers_, options_.config, &*last);
+  privacy_.Annotate(*last, /*is_last=*/true);
   Tell(*std::move(last));
 }
 

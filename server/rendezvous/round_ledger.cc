@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "common/privacy/peer_metric_names.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
 #include "common/report/measured_peers.h"
@@ -203,6 +204,10 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
       told.average_direction = FromMessage(report.average_direction());
     }
     for (const auto& [name, value] : report.scalars()) {
+      if (name == kDpUpdates) {
+        told.metrics[name] = std::max(told.metrics[name], value);
+        continue;
+      }
       if (sums.size() >= kMaxRoundMetrics && !sums.contains(name)) continue;
       sums[name].first += value;
       sums[name].second += 1;

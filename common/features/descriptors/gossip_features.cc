@@ -16,13 +16,16 @@ std::string ModelsToPeers(const Request& request) {
   if (DescribesOnly(request.run)) return "";
   const v1::Gossip& gossip = request.run.gossip();
   return absl::StrCat(
-      "This site's whole model, to its neighbours",
+      request.noised ? "This site's whole model, which it trains with noise, "
+                       "to its neighbours"
+                     : "This site's whole model, to its neighbours",
       request.run.diagnostics().has_average_direction()
           ? " and, in measured rounds, to the first peer"
           : "",
       gossip.has_outer() ? ". Its outer momentum, to peers that join" : "",
-      ". In exact averages, a part of it to every peer. The number of rows, "
-      "losses and sketches of the model, which can reveal a small model, to "
+      ". In exact averages, a part of it to every peer. ",
+      request.noised ? "Sketches" : "The number of rows, losses and sketches",
+      " of the model, which can reveal a small model, to "
       "the coordinator.",
       gossip.weights() == v1::Gossip::ROWS
           ? " The number of rows, also to every peer."
@@ -111,7 +114,10 @@ std::vector<Feature> ResultFeatures() {
                      return r.gossip().weights() == v1::Gossip::ROWS;
                    },
                    "ROWS"},
-       .needs = kNone,
+       .needs =
+           Claims{{kNoiselessReports, "it sends each peer's number of rows",
+                   "remove it; with noise, larger peers already take larger "
+                   "steps"}},
        .removes = kNone,
        .capability = Capability{By::kProgram},
        .sends = kNone,
@@ -205,6 +211,7 @@ std::vector<Feature> GossipFeatures() {
                    }},
        .needs = Claims{{kPeersInStep, kAverages},
                        {kGlobalAverage, kAverages},
+                       {kNoiselessReports, "it reads rows without noise"},
                        {kBuiltinTrainer,
                         "it needs the loss and its gradient at other "
                         "parameters",

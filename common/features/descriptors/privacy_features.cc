@@ -9,13 +9,13 @@ static_assert(ReviewedForProperties(31));
 
 std::vector<Feature> PrivacyFeatures() {
   return {
-      Constraint({"privacy", [](Run r) { return r.has_privacy(); }},
-                 {{kCoordinator, "it protects what clients send a coordinator",
-                   "remove gossip to train through a coordinator"}}),
-
       {.setting = {"privacy.secure_sum",
                    [](Run r) { return r.privacy().has_secure_sum(); }},
-       .needs = Claims{{kSynchronousRounds,
+       .needs = Claims{{kCoordinator,
+                        "only a coordinator's sum over many clients cancels "
+                        "their masks",
+                        "use privacy.dp, or remove gossip"},
+                       {kSynchronousRounds,
                         "masks cancel only among the clients of one round",
                         "use fed_avg, with cohort.deadline_seconds and "
                         "cohort.quorum for slow clients"}},
@@ -67,12 +67,19 @@ std::vector<Feature> PrivacyFeatures() {
           {"privacy.dp.unit",
            [](Run r) { return r.privacy().dp().unit() == v1::Dp::CLIENT; },
            "CLIENT"},
-          {},
+          {{kCoordinator, "its noise is only small in a sum over many clients",
+            "protect rows or persons"}},
           {{kClientEvaluation,
             "noise that hides a whole client would drown its evaluation",
             "remove it, and evaluate on data.test (in Python, pass "
             "evaluate_central instead of evaluate)"}}),
 
+      // Parley 0.5 supports both settings, but its peers add no noise.
+      ClientOption(
+          {"privacy.dp",
+           [](Run r) { return r.has_gossip() && r.privacy().has_dp(); },
+           "in gossip"},
+          {.by = By::kProgram, .name = "privacy.dp.gossip"}),
       ClientOption({"privacy.dp.compose_survey",
                     [](Run r) { return r.privacy().dp().compose_survey(); }},
                    {.by = By::kProgram,

@@ -12,6 +12,7 @@
 #include "common/config/ranges.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/features/run_gossip.h"
 #include "common/privacy/sum_graph.h"
 
 namespace parley {
@@ -28,7 +29,8 @@ class PrivacyRules {
       return complaints_.Conflict("privacy",
                                   "must have secure_sum, dp or both");
     }
-    if (config_.has_gossip()) return;  // CheckCombinations refuses it.
+    // CheckCombinations refuses it.
+    if (config_.has_gossip() && privacy.has_secure_sum()) return;
     feature_ = privacy.has_secure_sum() ? "privacy.secure_sum" : "privacy.dp";
     CheckBoth();
     if (privacy.has_secure_sum()) CheckClients();
@@ -44,7 +46,8 @@ class PrivacyRules {
 
   void CheckBoth() {
     const int64_t every = config_.checkpoints().every();
-    if (every != 1 && complaints_.InRange("checkpoints.every")) {
+    if (every != 1 && !config_.has_gossip() &&
+        complaints_.InRange("checkpoints.every")) {
       complaints_.Conflict(
           "checkpoints.every",
           absl::StrCat("is ", every, ": must be 1 with ", feature_,
@@ -104,7 +107,26 @@ class PrivacyRules {
     }
   }
 
+  void CheckGossip() {
+    const v1::Evaluation& evaluation = config_.evaluation();
+    Refuse(dp_.has_rounds_per_client(), "privacy.dp.rounds_per_client",
+           "gossip peers train in every round; remove it");
+    Refuse(evaluation.central() && !config_.data().has_train(), "data.test",
+           "gossip peers would read it at their sites, and report exact "
+           "scores; use data.held_out");
+    if (!evaluation.federated()) return;
+    Refuse(config_.gossip().has_clipped_gossip(), "gossip.clipped_gossip",
+           "private peers evaluate only their average on held-out rows; set "
+           "evaluation.federated: false");
+    Refuse(evaluation.every() > 0 &&
+               !PeerSettingsOf(config_, 1).evaluates_average(),
+           "evaluation.every",
+           "gossip peers spend their budget only on evaluating their average; "
+           "set gossip.evaluate_average, or remove it");
+  }
+
   void CheckDp() {
+    if (config_.has_gossip()) CheckGossip();
     CheckSurvey();
     CheckMeasures();
     if (dp_.has_target()) CheckTarget();

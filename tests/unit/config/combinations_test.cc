@@ -199,6 +199,7 @@ const std::map<std::string, Texts>& Examples() {
       {"model.trees.weights",
        {"model { trees { weights: 'w' } } precision: FLOAT32"}},
       {"personal.tensors", {"personal { tensors: 'w' }"}},
+      {"privacy.dp in gossip", {"privacy { dp { epsilon: 1 } } gossip {}"}},
       {"privacy.dp for rows", {"privacy { dp { epsilon: 1 unit: ROW } }"}},
       {"privacy.dp.unit CLIENT",
        {"privacy { dp { epsilon: 1 unit: CLIENT } }"}},

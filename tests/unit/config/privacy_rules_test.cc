@@ -156,8 +156,7 @@ TEST(PrivacyRulesTest, BothFeaturesRefuse) {
     const std::string linear = "model={logistic { bias: false }}";
     ExpectRefused(
         kGood, privacy,
-        {{{"gossip={}"}, "privacy"},
-         {{linear, "precision=FLOAT64", "diagnostics.direction_gap={}"},
+        {{{linear, "precision=FLOAT64", "diagnostics.direction_gap={}"},
           "diagnostics.direction_gap"},
          {{linear, "precision=FLOAT64", "local.gd={}",
            "local.step_size.loss_normalised={}"},

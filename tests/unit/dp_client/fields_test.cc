@@ -47,7 +47,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       // Notices concern the site's settings and its network, not its rows.
       {"ClientMessage", "notice", kInside},
       {"SiteNotice", "kind text run until", kOpen},
-      // Gossip runs cannot have `privacy`.
+      // Only gossip sends these, and gossip_private_test.py checks them.
       {"ClientMessage", "peer_reports peer_done result_piece", kNever},
       {"Register",
        "protocol_version name incarnation labels encodings features kinds "

@@ -115,6 +115,8 @@ TEST_F(SitePrivacyTest, RequiresDifferentialPrivacyForItsUnit) {
   dp.set_unit(v1::Dp::CLIENT);
   EXPECT_OK(AllowsPrivacy(site, config));
   config.mutable_gossip();
+  EXPECT_OK(AllowsPrivacy(site, config));
+  config.mutable_evaluation()->set_central(true);
   ExpectRefused(site, config, "gossip");
 }
 
