@@ -6,7 +6,7 @@ parley_process_tests(cohort divergence expected_clients faulty fleet folder memo
 parley_process_tests(advice cores reconnect)
 
 # Gossip.
-parley_process_tests(direct gossip gossip_end gossip_nat gossip_outage
+parley_process_tests(direct gossip gossip_end gossip_failures gossip_nat gossip_outage
   gossip_private gossip_relay gossip_resume gossip_uplink pairwise peer_starts)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 

@@ -14,10 +14,13 @@ target_link_libraries(parley_sim_gossip PUBLIC
 add_library(parley_sim STATIC
   availability.cc
   consensus_meter.cc
+  failure_tally.cc
   faulty_trainer.cc
   gossip_simulator.cc
   in_process_transport.cc
+  link_failures.cc
   part_trainers.cc
+  peer_churn.cc
   simulated_fleet.cc
   simulator.cc
 )

@@ -8,11 +8,12 @@
 
 namespace parley {
 
-// How the devices of a simulated run with cohort.check_in_seconds behave.
+// How simulated gossip peers, or devices with cohort.check_in_seconds, behave.
 struct DeviceBehaviour {
   // The mean share of the day for which a device is available, in (0, 1].
   double availability = 1;
-  // The probability that a selected device vanishes while it trains.
+  // The probability that a selected device vanishes while it trains, or that a
+  // peer is unreachable in a round.
   double dropout = 0;
   // What a device of average speed needs to train, besides its steps.
   absl::Duration train_time = absl::ZeroDuration();

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/gossip/ensemble.h"
 #include "client/gossip/peer_report.h"
@@ -44,8 +45,11 @@
 #include "server/store/run_store.h"
 #include "tools/sim/client_name.h"
 #include "tools/sim/consensus_meter.h"
+#include "tools/sim/failure_tally.h"
 #include "tools/sim/gossip_world.h"
+#include "tools/sim/link_failures.h"
 #include "tools/sim/part_trainers.h"
+#include "tools/sim/peer_churn.h"
 
 namespace parley {
 namespace {
@@ -54,16 +58,29 @@ namespace {
 // line.
 constexpr int kMostPeersInFull = 256;
 
+bool BreaksLinks(const SimulatorOptions& options) {
+  return options.devices.dropout > 0 || options.links.loss > 0;
+}
+
+// Returns whether anything fails, or is slowed and may therefore time out.
+bool IsDisturbed(const SimulatorOptions& options) {
+  return BreaksLinks(options) || options.devices.availability < 1 ||
+         options.devices.train_time > absl::ZeroDuration() ||
+         options.speed_spread > 0 || options.links.bits_per_second > 0;
+}
+
 // What peers have sent and received.
 struct Traffic {
   uint64_t up = 0, down = 0;
   std::map<std::pair<int, int>, uint64_t> edges;
 
-  void Add(int peer, const GossipRound& told, bool with_edges) {
+  void Add(int peer, const GossipRound& told, const std::vector<int>& members,
+           bool with_edges) {
     up += told.bytes_sent;
     down += told.bytes_received;
     if (!with_edges) return;
-    for (const auto& [to, bytes] : told.sent) edges[{peer, to}] += bytes;
+    for (const auto& [to, bytes] : told.sent)
+      edges[{peer, members[to]}] += bytes;
   }
   void WriteTo(RoundReport* report) const {
     report->bytes_up = up;
@@ -90,6 +107,7 @@ struct OpenRound {
   ParameterVector first_model = {};                // of a robust algorithm
   std::vector<double> rows = {};
   Traffic traffic = {};
+  bool averaged = false;     // Whether a peer has committed an exact average.
   int awaited_averages = 0;  // From the peers whose evaluation is to follow.
   std::shared_ptr<const ParameterVector> average = {};  // if they computed it
 };
@@ -99,12 +117,17 @@ class Recorder {
  public:
   Recorder(const SimulatorOptions& options, RunModel* model,
            std::vector<std::string> names, std::optional<double> rho,
-           const MakeTrainer* make_trainer)
+           const MakeTrainer* make_trainer, const std::vector<int>* members)
       : options_(options),
         model_(*model),
         names_(std::move(names)),
         rho_(rho),
         make_trainer_(*make_trainer),
+        members_(*members),
+        tally_(std::ssize(names_),
+               options.config.gossip().has_exact_average()
+                   ? 1
+                   : options.config.gossip().average_every()),
         last_round_(options.config.stop().rounds()),
         in_step_(!TraitsOf(AlgorithmOptionsOf(options.config)).pairs),
         robust_(TraitsOf(AlgorithmOptionsOf(options.config)).robust),
@@ -148,11 +171,14 @@ class Recorder {
   }
 
   void Add(int peer, const GossipRound& told, const PeerState& state,
-           absl::Duration elapsed) {
+           absl::Duration elapsed, bool averaged) {
     if (told.round > last_round_) return AddFinalAverage(peer, told);
     OpenRound& round = rounds_[told.round];
     const int64_t n = state.x().elements();
-    round.models.Add(n, 1 / state.omega(), state.x());
+    // With push-sum, a returning peer has no model until a share reaches it.
+    const bool has_model = state.omega() != 0;
+    if (has_model) round.models.Add(n, 1 / state.omega(), state.x());
+    round.averaged |= averaged;
     if (mixes_what_it_sends_) {
       round.sent.Add(n, 1, state.sent());
       round.mixed.Add(n, 1, state.sent(), &state.mixed());
@@ -164,17 +190,19 @@ class Recorder {
       round.trained[name].first += value;
       ++round.trained[name].second;
     }
-    round.traffic.Add(peer, told, InFull());
+    round.traffic.Add(peer, told, members_, InFull());
     round.report.metrics[kUsedEdges] += told.used_edges;
     round.report.metrics[kLostEdges] += told.lost_edges;
-    round.books.push_back(BooksOf(peer, state));
+    const auto index =
+        std::ranges::lower_bound(members_, peer) - members_.begin();
+    round.books.push_back(BooksOf(static_cast<int>(index), state));
     round.rows.push_back(told.trained.examples);
     round.report.metrics[kNeighbourDistance] +=
-        told.neighbour_distance / static_cast<double>(names_.size());
+        told.neighbour_distance / static_cast<double>(members_.size());
     if (round.report.seconds.empty()) round.report.seconds = {{"round", 0}};
     double& seconds = round.report.seconds.front().second;
     seconds = std::max(seconds, absl::ToDoubleSeconds(told.elapsed));
-    if (honest && Evaluates(told.round) && InFull()) {
+    if (honest && has_model && Evaluates(told.round) && InFull()) {
       const ParameterVector model = state.Model();
       OpenRound::Found& found = round.evaluations[names_[peer]];
       if (model_.evaluator != nullptr) {
@@ -185,7 +213,8 @@ class Recorder {
     }
     if (robust_ && peer == 0) round.first_model = state.Model();
     if (robust_ && IsLast(told.round)) models_.insert(state.Model().Hash());
-    if (MeasuresAverageDirection(options_.config, told.round, last_round_)) {
+    if (has_model &&
+        MeasuresAverageDirection(options_.config, told.round, last_round_)) {
       round.to_measure[peer] = state.Model();
     }
     round.report.round = told.round;
@@ -223,11 +252,12 @@ class Recorder {
     for (const std::string& warning : warnings_.Get()) Warn(warning);
     status_.set_run(options_.config.name());
     status_.set_state(v1::FINISHED);
-    status_.set_detail(absl::StrCat(
-        reached_.empty() ? "all rounds are done" : reached_, note));
+    status_.set_detail(
+        absl::StrCat(reached_.empty() ? "all rounds are done" : reached_, note,
+                     IsDisturbed(options_) ? tally_.Summary() : ""));
     status_.set_rounds(options_.config.stop().rounds());
     status_.set_phase("gossip");
-    status_.set_asked(static_cast<int>(names_.size()));
+    status_.set_asked(static_cast<int>(members_.size()));
     status_.set_done(status_.asked());
     status_.set_clients(status_.asked());
     figures_.WriteTo(&status_);
@@ -266,7 +296,8 @@ class Recorder {
   void AddFinalAverage(int peer, const GossipRound& told) {
     average_seconds_ = std::max(average_seconds_.value_or(0),
                                 absl::ToDoubleSeconds(told.elapsed));
-    (last_ ? *last_ : rounds_[last_round_]).traffic.Add(peer, told, InFull());
+    (last_ ? *last_ : rounds_[last_round_])
+        .traffic.Add(peer, told, members_, InFull());
   }
 
   void EvaluateHeldOut(int peer, const ParameterVector& model,
@@ -341,13 +372,24 @@ class Recorder {
     if (found.ok()) round.report.average_direction = *std::move(found);
   }
 
+  void Audit(OpenRound& round) {
+    for (const auto& [peer, books] : std::exchange(books_, {})) {
+      if (!std::ranges::binary_search(members_, peer)) written_off_.Add(books);
+    }
+    for (const PeerBooks& books : round.books)
+      books_[members_[books.peer]] = books;
+    round.report.metrics.merge(
+        AuditConservation(round.books, written_off_, in_step_));
+  }
+
   void MaybeClose(int64_t number) {
     OpenRound& round = rounds_[number];
-    if (round.models.count() < std::ssize(names_) || round.awaited_averages > 0)
+    if (round.books.size() < members_.size() || round.awaited_averages > 0)
       return;
     RoundReport& report = round.report;
-    report.asked = report.counted = names_;
-    report.clients = static_cast<int32_t>(names_.size());
+    for (const int peer : members_) report.asked.push_back(names_[peer]);
+    report.counted = report.asked;
+    report.clients = static_cast<int32_t>(members_.size());
     for (const auto& [name, sum] : round.trained)
       report.metrics.emplace(name, sum.first / sum.second);
     if (const auto loss = report.metrics.extract("loss"))
@@ -357,18 +399,19 @@ class Recorder {
       report.metrics[kContraction] =
           std::sqrt(round.mixed.trace() / round.sent.trace());
     }
-    if (rho_) {
+    if (rho_ && options_.devices.availability == 1) {
       report.metrics["rho"] =
           ContractionInRound(options_.config, report.round, *rho_);
     }
-    NoteUnequalRows(round.rows, &report);
+    if (round.models.count() == report.clients)
+      NoteUnequalRows(round.rows, &report);
     if (!in_step_ && !IsLast(number) && rounds_.contains(last_round_)) {
       report.metrics[kFinishedPeers] =
           static_cast<double>(rounds_[last_round_].models.count());
     }
     round.traffic.WriteTo(&report);
-    // All that are simulated live to the end.
-    report.metrics.merge(AuditConservation(round.books, {}, in_step_));
+    Audit(round);
+    tally_.Add(report, round.averaged);
     mean_ = robust_ ? std::move(round.first_model)
                     : round.models.Mean(model_.start.dtype());
     if (!round.to_measure.empty()) Measure(round);
@@ -405,6 +448,10 @@ class Recorder {
   const std::vector<std::string> names_;
   const std::optional<double> rho_;
   const MakeTrainer& make_trainer_;
+  const std::vector<int>& members_;  // They change only while no round is open.
+  FailureTally tally_;
+  std::map<int, PeerBooks> books_;  // Of the last closed round, by peer.
+  WrittenOffBooks written_off_;
   int64_t last_round_;
   std::string reached_;  // what it ends for before its rounds are done
   std::map<int, std::unique_ptr<Trainer>> trainers_;  // for held-out rows
@@ -436,6 +483,44 @@ absl::StatusOr<std::optional<double>> ContractionOf(
   return spectrum.contraction;
 }
 
+// Sets the time that training and links take. Borrows all its arguments.
+absl::Status SetSpeeds(const SimulatorOptions& options,
+                       const std::vector<std::string>& names,
+                       GossipWorldOptions* world) {
+  if (options.links.round_trip >
+      std::min(absl::Seconds(5), world->edge_timeout / 2)) {
+    return absl::InvalidArgumentError(
+        "the round trip of --link must be at most 5 s and half of "
+        "gossip.edge_seconds, or handshakes and exchanges would time out");
+  }
+  const auto slowness = [&](int peer) {
+    return SlownessOf(options, names[peer], peer, std::ssize(names));
+  };
+  world->step_time = [slowness](int peer) {
+    return absl::Milliseconds(slowness(peer));
+  };
+  world->task_time = [slowness, &options](int peer) {
+    return options.devices.train_time * slowness(peer);
+  };
+  world->latency = [&options](int, int) {
+    return options.links.round_trip / 2;
+  };
+  world->bits_per_second = options.links.bits_per_second;
+  absl::Duration longest;
+  for (int peer = 0; peer < std::ssize(names); ++peer)
+    longest = std::max(longest, world->task_time(peer));
+  if (longest > world->edge_timeout) {
+    const std::string text = absl::StrCat(
+        "the slowest peer trains for ",
+        absl::ToInt64Seconds(absl::Ceil(longest, absl::Seconds(1))),
+        " s in each round; raise gossip.edge_seconds above that, or its "
+        "neighbours may not wait for it");
+    options.say ? options.say(LogLevel::kWarning, text)
+                : Log(LogLevel::kWarning, text);
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
@@ -464,7 +549,13 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
                           ContractionOf(traits, *world.schedule));
   std::vector<std::string> names;
   for (int i = 0; i < peers; ++i) names.push_back(ClientNameOf(i, peers));
-  Recorder recorder(options, &model, names, rho, &make_trainer);
+  world.edge_timeout = absl::Seconds(config.gossip().edge_seconds());
+  PARLEY_RETURN_IF_ERROR(SetSpeeds(options, names, &world));
+  const bool churns = options.devices.availability < 1;
+  PeerChurn churn(&config, peers, options.devices.availability);
+  if (churns) PARLEY_RETURN_IF_ERROR(churn.Check());
+  Recorder recorder(options, &model, names, rho, &make_trainer,
+                    &churn.members());
   PARLEY_RETURN_IF_ERROR(recorder.Open());
 
   const int64_t rounds = config.stop().rounds();
@@ -473,45 +564,67 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
   world.rounds = rounds;
   world.average_every = config.gossip().average_every();
   world.final_average = peers <= kMostAveragingPeers;
-  world.edge_timeout = absl::Seconds(config.gossip().edge_seconds());
-  // Peers that are ahead when the run ends early come to the average later.
-  if (config.stop().wall_seconds() > 0)
+  // After an early end or a failure, the peers come to the average at different
+  // times.
+  if (config.stop().wall_seconds() > 0 || IsDisturbed(options))
     world.epoch_wait = 10 * world.edge_timeout;
-  world.settings.set_awaits_verdicts(recorder.settings().awaits_verdicts());
+  // As with a coordinator. Otherwise, nothing times out in the first round.
+  if (IsDisturbed(options))
+    world.start_wait = GossipMachine::kAloneAfter * world.edge_timeout;
+  // The peer list changes while all peers wait for a verdict.
+  const bool judged = churns || recorder.settings().awaits_verdicts();
+  world.settings.set_awaits_verdicts(judged);
   world.settings.set_evaluates_average(world.final_average &&
                                        recorder.settings().evaluates_average());
-  world.evaluate_every = config.evaluation().every();
+  world.evaluate_every = churns ? 1 : config.evaluation().every();
   world.run = config.name();
   world.spec_hash = model.spec.Hash();
   world.pool = &pool;
   world.name = [&names](int peer) { return names[peer]; };
-  std::vector<ParameterVector> starts;  // Simulated peers start only once.
+  std::vector<ParameterVector> starts;
   for (int i = 0; config.start().random().per_peer() && i < peers; ++i) {
     PARLEY_ASSIGN_OR_RETURN(starts.emplace_back(), StartOf(config, names[i]));
   }
   world.start = [&](int peer) {
-    return starts.empty() ? model.start.Clone() : std::move(starts[peer]);
+    if (starts.empty()) return model.start.Clone();
+    return churns ? starts[peer].Clone() : std::move(starts[peer]);
   };
   world.trainer = [&make_trainer](int peer) { return make_trainer(peer); };
-  world.step_time = [&](int peer) {
-    return absl::Milliseconds(
-        0.5 + Rng(config.seed(), names[peer], 0, "speed").Uniform());
-  };
+  std::vector<int64_t> current(peers, 1);  // The round that each peer is in.
+  LinkFailures failures({.seed = config.seed(),
+                         .dropout = options.devices.dropout,
+                         .link_loss = options.links.loss,
+                         .round_of = [&](int peer) {
+                           return current[peer] <= recorder.last_round()
+                                      ? std::optional(current[peer])
+                                      : std::nullopt;
+                         }});
+  if (BreaksLinks(options)) world.faults = &failures;
   GossipWorld* running = nullptr;
   world.on_round = [&](int peer, const GossipRound& told,
                        const PeerState& state) {
-    recorder.Keep(peer, told.round, running->node(peer).machine().rounds(),
-                  state);
-    recorder.Add(peer, told, state, running->world().Now() - absl::UnixEpoch());
+    if (told.round > current[peer] && current[peer] <= recorder.last_round()) {
+      return running->Fail(absl::FailedPreconditionError(absl::StrCat(
+          names[peer], " was cut off for so long that it skipped round ",
+          current[peer],
+          ", which the simulator cannot report; raise gossip.edge_seconds")));
+    }
+    current[peer] = told.round + 1;
+    const GossipMachine& machine = running->node(peer).machine();
+    recorder.Keep(peer, told.round, machine.rounds(), state);
+    recorder.Add(peer, told, state, running->world().Now() - absl::UnixEpoch(),
+                 machine.committed_average() == told.round);
   };
   world.on_evaluation = [&](int peer,
                             std::shared_ptr<const ParameterVector> average) {
     recorder.AddAverage(peer, std::move(average));
   };
-  recorder.on_closed = [&](int64_t round, bool shortened) {
-    const bool judged = recorder.settings().awaits_verdicts();
-    for (int i = 0; i < peers && (judged || shortened); ++i) {
-      if (shortened) running->EndAfter(i, recorder.last_round());
+  const auto give_verdict = [&](int64_t round, bool shortened) {
+    for (const int i : churn.members()) {
+      // A returning peer has missed rounds, and perhaps a change of the last
+      // one.
+      if (churns) current[i] = round + 1;
+      if (shortened || churns) running->EndAfter(i, recorder.last_round());
       if (!judged) continue;
       if (shortened && round == recorder.last_round()) {
         recorder.Keep(i, round, round, running->node(i).state());
@@ -519,8 +632,18 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
       running->Judge(i, {round, /*best_round=*/0});
     }
   };
+  recorder.on_closed = [&](int64_t round, bool shortened) {
+    if (!churns || round == recorder.last_round())
+      return give_verdict(round, shortened);
+    churn.AfterRound(round, running,
+                     std::bind_front(give_verdict, round, shortened));
+  };
   world.log = [&](int peer, LogLevel level, absl::string_view text) {
     if (level == LogLevel::kInfo) return;
+    // The status sums up the intended failures. Timeouts are not among them.
+    if ((churns || BreaksLinks(options)) && level == LogLevel::kWarning &&
+        !absl::StrContains(text, "gossip.edge_seconds"))
+      return;
     const std::string line = absl::StrCat(names[peer], ": ", text);
     options.say ? options.say(level, line) : Log(level, line);
   };
@@ -532,7 +655,7 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
   SimulatorResult result;
   result.spec = model.spec;
   result.virtual_time = made->world().Now() - absl::UnixEpoch();
-  const GossipDriver& first = made->node(0);
+  const GossipDriver& first = made->node(churn.members().front());
   std::string note;
   if (first.machine().committed_average() > first.machine().rounds()) {
     result.model = first.state().Model();

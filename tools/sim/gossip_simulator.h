@@ -25,7 +25,7 @@ inline constexpr int kMostAveragingPeers = 128;
 // and, of the last round, what each peer's model does on data.test. The last
 // round tells of the model that the run ends with. With clipped_gossip, the
 // first peer's model takes the place of the mean. Faulty peers count in no loss
-// or score.
+// or score. README.md defines the simulated failures.
 absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options);
 
 }  // namespace parley

@@ -14,13 +14,13 @@ namespace {
 class TimedTrainer final : public Trainer {
  public:
   TimedTrainer(std::unique_ptr<Trainer> trainer, World* world,
-               absl::Duration step)
-      : trainer_(std::move(trainer)), world_(world), step_(step) {}
+               absl::Duration step, absl::Duration task)
+      : trainer_(std::move(trainer)), world_(world), step_(step), task_(task) {}
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
     auto result = trainer_->Train(task, parameters);
-    if (result.ok()) world_->Spend(step_ * result->local_steps);
+    if (result.ok()) world_->Spend(task_ + step_ * result->local_steps);
     return result;
   }
   absl::StatusOr<TrainResult> Evaluate(
@@ -33,6 +33,7 @@ class TimedTrainer final : public Trainer {
   const std::unique_ptr<Trainer> trainer_;
   World* const world_;
   const absl::Duration step_;
+  const absl::Duration task_;
 };
 
 std::string NameOf(const GossipWorldOptions& options, int peer) {
@@ -65,7 +66,8 @@ GossipWorld::GossipWorld(GossipWorldOptions options)
       network_({.world = &world_,
                 .peers = MostPeers(options_),
                 .latency = options_.latency,
-                .faults = options_.faults}),
+                .faults = options_.faults,
+                .bits_per_second = options_.bits_per_second}),
       nodes_(MostPeers(options_)),
       killed_(MostPeers(options_), false),
       done_(MostPeers(options_), false),
@@ -137,8 +139,9 @@ absl::Status GossipWorld::AddNode(int peer, int index, const Roster& roster) {
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Trainer> trainer,
                           options_.trainer(peer));
   if (options_.step_time) {
-    trainer = std::make_unique<TimedTrainer>(std::move(trainer), &world_,
-                                             options_.step_time(peer));
+    trainer = std::make_unique<TimedTrainer>(
+        std::move(trainer), &world_, options_.step_time(peer),
+        options_.task_time ? options_.task_time(peer) : absl::ZeroDuration());
   }
   trainers_.push_back(std::move(trainer));
   PARLEY_ASSIGN_OR_RETURN(
@@ -189,10 +192,12 @@ void GossipWorld::StartNode(int peer) {
         if (node != nodes_[peer].get()) return;  // one that was killed
         done_[peer] = true;
         if (status.ok() || killed_[peer]) return;
-        absl::Status named(status.code(), absl::StrCat(NameOf(options_, peer), ": ", status.message()));
-        status.ForEachPayload([&named](absl::string_view url, const absl::Cord& payload) {
-          named.SetPayload(url, payload);
-        });
+        absl::Status named(status.code(), absl::StrCat(NameOf(options_, peer),
+                                                       ": ", status.message()));
+        status.ForEachPayload(
+            [&named](absl::string_view url, const absl::Cord& payload) {
+              named.SetPayload(url, payload);
+            });
         error_.Update(named);
       });
 }
@@ -205,10 +210,14 @@ void GossipWorld::Kill(int peer) {
   nodes_[peer]->Stop("killed");
 }
 
-absl::Status GossipWorld::Restart(int peer) {
+void GossipWorld::Forget(int peer) {
   dead_.push_back(std::move(nodes_[peer]));
   killed_[peer] = false;
   network_.CutOff(peer, false);
+}
+
+absl::Status GossipWorld::Restart(int peer) {
+  Forget(peer);
   PARLEY_RETURN_IF_ERROR(AddNode(peer, peer, first_));
   StartNode(peer);
   return absl::OkStatus();

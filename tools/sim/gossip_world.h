@@ -46,7 +46,10 @@ struct GossipWorldOptions {
   std::function<absl::StatusOr<std::unique_ptr<Trainer>>(int peer)> trainer;
   // Of virtual time that a local step takes a peer; null: none.
   std::function<absl::Duration(int peer)> step_time;
-  LinkLatency latency;  // null: 100 µs
+  // With step_time: what a round's training takes besides its steps, if set.
+  std::function<absl::Duration(int peer)> task_time;
+  LinkLatency latency;         // null: 100 µs
+  double bits_per_second = 0;  // As in PeerNetwork::Options.
   // So long after ChangeMembership a peer hears of it; null: at once.
   std::function<absl::Duration(int peer)> membership_after;
   // On the world's control executor.
@@ -88,6 +91,11 @@ class GossipWorld {
   // Likewise: one that was killed is started again, as another incarnation, in
   // the epoch that the world began with.
   absl::Status Restart(int peer);
+  // Likewise: a killed peer may join again, without its state, by
+  // ChangeMembership.
+  void Forget(int peer);
+  // Likewise: Run stops all peers and returns `error`.
+  void Fail(const absl::Status& error) { error_.Update(error); }
   bool killed(int peer) const { return killed_[peer]; }
   bool done(int peer) const { return done_[peer]; }
 

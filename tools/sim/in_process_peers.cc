@@ -31,7 +31,7 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
   }
 
   void Send(int end, const v1::PeerMessage& message) {
-    After([end, message = v1::PeerMessage(message)](PeerPipe& p) mutable {
+    After(end, [end, message = v1::PeerMessage(message)](PeerPipe& p) mutable {
       if (p.broken_) return;
       PeerFaults* const faults = p.network_->options_.faults;
       const int from = p.ends_[end].peer, to = p.ends_[1 - end].peer;
@@ -47,22 +47,32 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
   void SendPayload(int end, const v1::PeerMessage& begin,
                    std::shared_ptr<ChunkSource> source) {
     Send(end, begin);
-    After(
-        [end, begin = begin.begin(), source = std::move(source)](PeerPipe& p) {
-          if (!p.broken_) p.Move(end, begin, *source);
-        });
+    if (network_->options_.bits_per_second > 0 && !broken_) {
+      ends_[end].sends_until = network_->Reserve(
+          ends_[end].peer, ends_[1 - end].peer, begin.begin().bytes(0));
+    }
+    After(end, [end, begin = begin.begin(),
+                source = std::move(source)](PeerPipe& p) {
+      if (!p.broken_) p.Move(end, begin, *source);
+    });
   }
 
   void Receive(int end, std::shared_ptr<PayloadSink> sink) {
     ends_[end].sink = std::move(sink);
   }
-  uint64_t chunks() const { return chunks_; }
+  // A payload is delivered at once, but the count also grows while it is under
+  // way, so that the peers see a slow transfer make progress.
+  uint64_t chunks() const {
+    return chunks_ + absl::ToUnixMicros(std::min(
+                         network_->options_.world->Now(),
+                         std::max(ends_[0].sends_until, ends_[1].sends_until)));
+  }
 
   // One handle is gone: no further call of its listener.
   void Gone(int end) {
     ends_[end].listener = nullptr;
     ends_[end].sink = nullptr;
-    After([end](PeerPipe& p) {
+    After(end, [end](PeerPipe& p) {
       p.Close(1 - end, absl::CancelledError("the peer closed the connection"));
       p.broken_ = true;
     });
@@ -79,13 +89,15 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
     int peer;
     PeerLinkListener* listener = nullptr;
     std::shared_ptr<PayloadSink> sink = nullptr;
+    absl::Time sends_until = absl::UnixEpoch();
   };
 
+  // Runs `f` when what `end` sends now arrives.
   template <typename F>
-  void After(F f) {
+  void After(int end, F f) {
     World* const world = network_->options_.world;
     world->RunAt(
-        world->Now() + latency_,
+        std::max(world->Now(), ends_[end].sends_until) + latency_,
         [self = shared_from_this(), f = std::move(f)]() mutable { f(*self); });
   }
 
@@ -167,7 +179,7 @@ class InProcessLink final : public PeerLink {
 }  // namespace
 
 void PeerPipe::Open() {
-  After([](PeerPipe& p) {
+  After(0, [](PeerPipe& p) {
     if (p.broken_ || p.ends_[0].listener == nullptr) return;
     const int dialler = p.ends_[0].peer, peer = p.ends_[1].peer;
     PeerAcceptor* const acceptor = p.network_->acceptors_[peer];
@@ -205,6 +217,8 @@ class PeerNetwork::Transport final : public PeerTransport {
 
 PeerNetwork::PeerNetwork(Options options)
     : options_(options),
+      sends_until_(options.peers),
+      receives_until_(options.peers),
       acceptors_(options.peers, nullptr),
       cut_(options.peers, false),
       pipes_(options.peers) {
@@ -219,6 +233,15 @@ PeerTransport* PeerNetwork::TransportOf(int peer) {
 }
 void PeerNetwork::Listen(int peer, PeerAcceptor* acceptor) {
   acceptors_[peer] = acceptor;
+}
+
+absl::Time PeerNetwork::Reserve(int from, int to, uint64_t bytes) {
+  for (absl::Time* until : {&sends_until_[from], &receives_until_[to]}) {
+    *until = std::max(*until, options_.world->Now()) +
+             absl::Seconds(8 * static_cast<double>(bytes) /
+                           options_.bits_per_second);
+  }
+  return std::max(sends_until_[from], receives_until_[to]);
 }
 
 void PeerNetwork::CutOff(int peer, bool cut) {

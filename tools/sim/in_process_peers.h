@@ -41,7 +41,8 @@ class PeerPipe;
 using LinkLatency = std::function<absl::Duration(int a, int b)>;
 
 // All calls come on the world's control executor. Messages take a link's
-// latency, numbers take no further time. A peer's address is its index.
+// latency, and wait for earlier payloads in their direction. A peer's address
+// is its index.
 class PeerNetwork {
  public:
   struct Options {
@@ -49,6 +50,7 @@ class PeerNetwork {
     int peers = 0;
     LinkLatency latency = nullptr;  // null: 100 µs
     PeerFaults* faults = nullptr;   // may be null
+    double bits_per_second = 0;     // Of each peer, each way; 0 means no limit.
   };
   explicit PeerNetwork(Options options);
   ~PeerNetwork();
@@ -65,7 +67,11 @@ class PeerNetwork {
   friend class PeerPipe;
   class Transport;
 
+  // Queues a payload at both peers, and returns when it has passed both.
+  absl::Time Reserve(int from, int to, uint64_t bytes);
+
   const Options options_;
+  std::vector<absl::Time> sends_until_, receives_until_;  // By peer.
   std::vector<std::unique_ptr<Transport>> transports_;
   std::vector<PeerAcceptor*> acceptors_;  // by peer; null: does not listen
   std::vector<bool> cut_;

@@ -282,12 +282,7 @@ absl::StatusOr<std::unique_ptr<SessionDriver>> MakeSession(
     const std::string line = absl::StrCat(name, ": ", text);
     say ? say(level, line) : Log(level, line);
   };
-  const double place = static_cast<double>(index) /
-                       std::max(1.0, static_cast<double>(clients) - 1);
-  const double speed =
-      options.speed_spread > 0
-          ? std::pow(options.speed_spread, place)
-          : 0.5 + Rng(options.config.seed(), name, 0, "speed").Uniform();
+  const double speed = SlownessOf(options, name, index, clients);
   return SessionDriver::Create(
       std::move(session),
       {.transport = transport,
@@ -356,6 +351,15 @@ absl::Status StartFleet(const SimulatorOptions& options,
 
 }  // namespace
 
+double SlownessOf(const SimulatorOptions& options, const std::string& name,
+                  int64_t index, int64_t clients) {
+  const double place = static_cast<double>(index) /
+                       std::max(1.0, static_cast<double>(clients) - 1);
+  return options.speed_spread > 0
+             ? std::pow(options.speed_spread, place)
+             : 0.5 + Rng(options.config.seed(), name, 0, "speed").Uniform();
+}
+
 absl::Status KeepWritten(const SimulatorOptions& options) {
   if (options.folder.empty() || options.written.empty()) {
     return absl::OkStatus();
@@ -376,10 +380,6 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
     return absl::InvalidArgumentError(
         "faults must not be set, because this run's clients do not train on "
         "partitions of data.train");
-  }
-  if (options.config.has_gossip() && options.speed_spread > 0) {
-    return absl::InvalidArgumentError(
-        "--speed-spread is not supported for gossip runs");
   }
   if (options.config.has_gossip()) return SimulateGossip(std::move(options));
   const bool is_fleet = ChecksIn(options.config) && options.script.empty();

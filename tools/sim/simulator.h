@@ -25,6 +25,13 @@
 
 namespace parley {
 
+// The links between simulated gossip peers.
+struct LinkBehaviour {
+  double loss = 0;             // The probability that a link breaks in a round.
+  double bits_per_second = 0;  // Of each peer, each way; 0 means no limit.
+  absl::Duration round_trip = absl::Microseconds(200);
+};
+
 struct SimulatorOptions {
   // Defaults filled in and checked. One client for each part of its data; with
   // `make_trainer`, cohort.min of them.
@@ -43,7 +50,8 @@ struct SimulatorOptions {
   // The slowest client's steps take this many times as long as the fastest's,
   // and the others lie in between, evenly on a logarithmic scale. 0: see below.
   double speed_spread = 0;
-  DeviceBehaviour devices;  // With cohort.check_in_seconds.
+  DeviceBehaviour devices;  // With cohort.check_in_seconds or gossip.
+  LinkBehaviour links;      // With gossip.
 
   std::function<void(const RoundReport&)> on_round;       // may be null
   std::function<void(LogLevel, const std::string&)> say;  // null: the log
@@ -72,6 +80,10 @@ struct SimulatorResult {
 // client's session ended with; Internal: nothing happens any more though the
 // run is not over.
 absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options);
+
+// Returns the factor on the training time of the `index`th of `clients`.
+double SlownessOf(const SimulatorOptions& options, const std::string& name,
+                  int64_t index, int64_t clients);
 
 // Writes `written` to the folder, where both are given.
 absl::Status KeepWritten(const SimulatorOptions& options);

@@ -29,6 +29,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/local/progress.h"
 #include "tools/cli/local/run_folder.h"
+#include "tools/cli/planning/round_time.h"
 #include "tools/sim/simulator.h"
 
 namespace parley {
@@ -111,17 +112,36 @@ int SimulateCommand(int argc, const char* const* argv) {
             "Print one line of JSON per round, as in metrics.jsonl.");
   DeviceBehaviour devices;
   double train_seconds = 0;
-  flags.Section("Devices, with cohort.check_in_seconds");
+  flags.Section("Gossip peers, or devices with cohort.check_in_seconds");
   flags.Add("availability", &devices.availability, "SHARE",
             "Mean share of the day for which a device is available,\n"
             "mostly at night. Default: 1.");
   flags.Add("dropout", &devices.dropout, "SHARE",
             "Share of the selected devices that vanish while they\n"
-            "train. Default: 0.");
+            "train, or of the peers that are unreachable in a\n"
+            "round. Default: 0.");
   flags.Add("train-seconds", &train_seconds, "SECONDS",
             "Virtual time that an average device needs to train,\n"
             "besides a millisecond for each step. Default: 0.");
+  LinkBehaviour links;
+  std::string link_text;
+  flags.Section("Links between gossip peers");
+  flags.Add("link-loss", &links.loss, "SHARE",
+            "Share of the links that break in a round. Default: 0.");
+  flags.Add("link", &link_text, "RATE,RTT",
+            "Each peer's rate and round-trip time, such as\n"
+            "20Mb/s,40ms. Default: no limit, and 0.2 ms.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (!(links.loss >= 0 && links.loss <= 0.9)) {
+    return flags.UsageError(
+        absl::InvalidArgumentError("--link-loss must be from 0 to 0.9"));
+  }
+  if (!link_text.empty()) {
+    const absl::StatusOr<SiteLink> link = ParseSiteLink(link_text);
+    if (!link.ok()) return flags.UsageError(link.status());
+    links.bits_per_second = link->bits_per_second;
+    links.round_trip = absl::Seconds(link->round_trip_seconds);
+  }
   if (spread != 0 && !(spread >= 1 && spread <= 1e6)) {
     return flags.UsageError(
         absl::InvalidArgumentError("--speed-spread must be from 1 to 1e6"));
@@ -154,11 +174,19 @@ int SimulateCommand(int argc, const char* const* argv) {
         kExitUsage);
   }
   const bool is_fleet = ChecksIn(run->config);
-  if (!is_fleet &&
-      (devices.availability < 1 || devices.dropout > 0 || train_seconds > 0)) {
+  const bool gossips = run->config.has_gossip();
+  const bool sets_devices =
+      devices.availability < 1 || devices.dropout > 0 || train_seconds > 0;
+  const bool sets_links = links.loss > 0 || !link_text.empty();
+  if (sets_links && !gossips) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--link and --link-loss require a run with gossip; for the time of a "
+        "federated round, use parley explain --link"));
+  }
+  if (sets_devices && !is_fleet && !gossips) {
     return flags.UsageError(absl::InvalidArgumentError(
         "--availability, --dropout and --train-seconds require a run with "
-        "cohort.check_in_seconds"));
+        "cohort.check_in_seconds or gossip"));
   }
   if (!folder.empty()) {
     if (const absl::Status s = MakeEmptyFolder(folder); !s.ok()) {
@@ -174,7 +202,7 @@ int SimulateCommand(int argc, const char* const* argv) {
     if (!trains) return kExitOk;
   }
 
-  if (run->config.has_gossip()) {  // Otherwise the run's driver warns.
+  if (gossips) {  // Otherwise the run's driver warns.
     for (const std::string& warning : IneffectiveSettings(run->config)) {
       absl::FPrintF(stderr, "%s\n", warning);
     }
@@ -185,10 +213,17 @@ int SimulateCommand(int argc, const char* const* argv) {
   options.written = PrintWritten(*run);
   options.speed_spread = spread;
   options.devices = devices;
-  if (is_fleet) {
-    absl::StrAppend(&options.written, "# Simulated with --availability ",
-                    devices.availability, " --dropout ", devices.dropout,
-                    " --train-seconds ", train_seconds, "\n");
+  options.links = links;
+  const bool disturbs_peers =
+      gossips && (sets_devices || sets_links || spread > 0);
+  if (is_fleet || disturbs_peers) {
+    absl::StrAppend(
+        &options.written, "# Simulated with --availability ",
+        devices.availability, " --dropout ", devices.dropout,
+        " --train-seconds ", train_seconds,
+        spread > 0 ? absl::StrCat(" --speed-spread ", spread) : "",
+        links.loss > 0 ? absl::StrCat(" --link-loss ", links.loss) : "",
+        link_text.empty() ? "" : " --link " + link_text, "\n");
   }
   options.threads = static_cast<int>(threads);
   options.folder = folder;
@@ -213,9 +248,14 @@ int SimulateCommand(int argc, const char* const* argv) {
     absl::PrintF("%d devices checked in %d times\n", status.fleet().known(),
                  status.fleet().check_ins());
   }
+  std::string ending = status.detail().empty() ? "done" : status.detail();
+  if (disturbs_peers) {  // The detail lists what was lost.
+    std::fflush(stdout);
+    absl::FPrintF(json ? stderr : stdout, "%s\n",
+                  std::exchange(ending, "done"));
+  }
   if (!json) {
-    absl::PrintF("%s in %s of virtual time, model %016x\n",
-                 status.detail().empty() ? "done" : status.detail(),
+    absl::PrintF("%s in %s of virtual time, model %016x\n", ending,
                  FormatSpan(result->virtual_time), result->model.Hash());
   }
   switch (status.state()) {
