@@ -103,6 +103,32 @@ class CompareTest(unittest.TestCase):
                       (self.out / "table.md").read_text())
         ElementTree.parse(self.out / "figures/compare.svg")
 
+    def test_counts_rounds_and_bytes_to_a_target(self) -> None:
+        settings = """method { label: "mean" } method { label: "gossip" set: "gossip={}" }
+            tune_step_size: false repeats: 2 measure: LOSS target: %r"""
+        self.compare(settings % 0)
+        self.assertEqual(self.results()["mean"]["seeds_at_target"], 0)
+        # Three clients send 18 numbers each. Federated ones download them to train and to evaluate.
+        for method, per_round in (("mean", 3 * 3 * 18 * 4), ("gossip", 3 * 18 * 4)):
+            seeds = [[json.loads(line)["test_set"]["loss"] for line in log.read_text().splitlines()]
+                     for log in self.out.glob(f"cells/{method}-*/metrics.jsonl")]
+            target = max(losses[2] for losses in seeds)
+            rounds = sum(1 + sum(loss > target for loss in losses) for losses in seeds) / 2
+            self.assertIn("2 of 2", self.compare(settings % target))
+            self.assertEqual(self.results()[method]["rounds_to_target"], rounds)
+            self.assertEqual(self.results()[method]["bytes_to_target"], rounds * per_round)
+            self.assertEqual(self.results()[method]["bytes_up_to_target"], rounds * 3 * 18 * 4)
+        self.assertIn("1 of 2", self.compare(settings % min(losses[-1] for losses in seeds)))
+        self.assertIsNone(self.results()["gossip"]["rounds_to_target"])
+
+    def test_refuses_a_target_that_it_cannot_measure(self) -> None:
+        for settings, reason in (
+                (TWO + "target: 90", "compare.target"),
+                ('method { label: "a" set: "evaluation.every=0" } target: 0.9', "evaluation.every"),
+                ('method { label: "a" set: "gossip.evaluate_average=false" } target: 0.9',
+                 "evaluate_average")):
+            self.assertIn(reason, self.compare(settings, code=2))
+
     def test_extends_grids_and_warns_at_the_edge(self):
         said = self.compare("""
             method { label: "low" tune { field: "aggregation.plain.step_size" value: [0.1, 0.2] } }

@@ -93,6 +93,11 @@ class Planner {
       AddCandidate(choices);
     }
     if (problems_.empty()) CheckAllChoicesRun();
+    if (problems_.empty() && !plan_.measure.lower && compare_.target() > 1) {
+      complaints_.Value("compare.target",
+                        absl::StrCat("must be at most 1, the best possible ",
+                                     plan_.measure.name));
+    }
   }
 
  private:
@@ -246,6 +251,9 @@ class Planner {
     if (run.name().empty()) run.set_name(study_.name());
     if (!run.has_seed()) run.set_seed(1);
     if (run.data().held_out() == 0) run.mutable_data()->set_held_out(0.1);
+    if (compare_.has_target() && !run.evaluation().has_every()) {
+      run.mutable_evaluation()->set_every(1);
+    }
     for (const Choice* choice : choices) {
       for (size_t i = 0; i < choice->tune.size(); ++i) {
         const v1::Compare::Grid& grid = choice->tune[i];
@@ -351,6 +359,21 @@ class Planner {
            "is false and " + lacks);
     refuse(!measure.always && run.personal().has_ditto(), "personal.ditto",
            lacks, Problem::Kind::kConflict);
+
+    if (!compare_.has_target()) return;
+    refuse(run.evaluation().every() == 0, "evaluation.every",
+           "must be at least 1 with compare.target");
+    refuse(run.data().has_test() && !EvaluatesCentrally(run), "data.test",
+           "is not evaluated, but compare.target applies to it",
+           Problem::Kind::kConflict);
+    const v1::Gossip& gossip = run.gossip();
+    const bool scores_average = gossip.has_evaluate_average()
+                                    ? gossip.evaluate_average()
+                                    : candidate.run.data().has_test();
+    refuse(run.has_gossip() && !scores_average, "gossip.evaluate_average",
+           "must be true, or unset in a run with data.test, because "
+           "compare.target applies to the peers' average",
+           Problem::Kind::kConflict);
   }
 
   // Reports a run's problem at the place in the study file that causes it, or

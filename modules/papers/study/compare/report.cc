@@ -106,6 +106,9 @@ class PageBuilder {
                                              : comparison.scenario,
                                 .tables = {TableOf(comparison)},
                                 .figures = {FigureOf(comparison)}});
+      if (plan_.config.compare().has_target()) {
+        page_.sections.back().tables.push_back(TargetTableOf(comparison));
+      }
       tuning.tables.push_back(TrialsOf(comparison));
     }
     if (absl::c_any_of(plan_.candidates, [](const Candidate& candidate) {
@@ -271,6 +274,43 @@ class PageBuilder {
     return table;
   }
 
+  ReportPage::Table TargetTableOf(const Comparison& comparison) const {
+    ReportPage::Table table = {
+        .title = absl::StrCat(
+            "Cost of reaching ",
+            comparison.Baseline().candidate->run.data().has_test()
+                ? "test "
+                : "held-out ",
+            plan_.measure.name, " ", plan_.config.compare().target()),
+        .caption =
+            "Means up to the first evaluated round that reaches the target, if "
+            "every seed does. All bytes include the downloads for each "
+            "held-out evaluation. A gossip payload counts once here, but at "
+            "both ends in the traffic per round. Methods are tuned for the "
+            "last round's score.",
+        .head = {"Method", "Seeds that reach it", "Rounds",
+                 "Bytes sent by clients", "All bytes"}};
+    for (const Result& result : comparison.results) {
+      const Interval rounds = result.MeanToTarget(&Outcome::rounds_to_target);
+      const int64_t ran =
+          std::ssize(result.seeds) - result.Count(Outcome::kOpen);
+      std::string text =
+          rounds.count > 0 ? absl::StrFormat("%.1f", rounds.mean) : kNothing;
+      if (rounds.has_ends())
+        absl::StrAppendFormat(&text, " ± %.1f", rounds.high - rounds.mean);
+      table.rows.push_back(
+          {result.candidate->label,
+           ran == 0
+               ? StateOf(result)
+               : absl::StrCat(result.Mean(&Outcome::rounds_to_target).count,
+                              " of ", ran),
+           text,
+           BytesText(result.MeanToTarget(&Outcome::bytes_up_to_target).mean),
+           BytesText(result.MeanToTarget(&Outcome::bytes_to_target).mean)});
+    }
+    return table;
+  }
+
   ReportPage::Table TrialsOf(const Comparison& comparison) const {
     ReportPage::Table table = {
         .title = comparison.scenario,
@@ -392,6 +432,16 @@ Json RecordsOf(const Plan& plan, const std::vector<Comparison>& comparisons,
           .Set("coordinator_memory", known(result.coordinator_memory))
           .Set("client_memory", known(result.client_memory))
           .Set("cpu_seconds", result.Mean(&Outcome::cpu_seconds).mean);
+      if (plan.config.compare().has_target()) {
+        record.Set("target", plan.config.compare().target())
+            .Set("seeds_at_target",
+                 result.Mean(&Outcome::rounds_to_target).count);
+        set("rounds_to_target",
+            result.MeanToTarget(&Outcome::rounds_to_target));
+        set("bytes_up_to_target",
+            result.MeanToTarget(&Outcome::bytes_up_to_target));
+        set("bytes_to_target", result.MeanToTarget(&Outcome::bytes_to_target));
+      }
       records.Add(std::move(record));
     }
   }
@@ -418,8 +468,10 @@ StudyReport ReportOf(const Plan& plan,
           .Set("methods", RecordsOf(plan, comparisons, interrupted));
   for (const ReportPage::Section& section : report.page.sections) {
     if (section.folded) continue;
-    ReportPage::Table& table = report.tables.emplace_back(section.tables[0]);
-    table.title = absl::StrCat(section.title, ". ", table.title);
+    for (ReportPage::Table table : section.tables) {
+      table.title = absl::StrCat(section.title, ". ", table.title);
+      report.tables.push_back(std::move(table));
+    }
   }
   report.conclusions = report.page.notes;
   absl::c_copy(report.page.lead, std::back_inserter(report.conclusions));

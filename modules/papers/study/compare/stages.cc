@@ -59,6 +59,37 @@ absl::StatusOr<Outcome> ReadOutcome(const std::string& folder,
   return outcome;
 }
 
+// Adds the rounds and bytes that a finished run needed to reach `target`.
+absl::Status ReadTargetCosts(const std::string& folder,
+                             const v1::RunConfig& run,
+                             const MeasureKind& measure, double target,
+                             Outcome* outcome) {
+  const std::string path = absl::StrCat(folder, "/", kMetricsFile);
+  double bytes = 0, bytes_up = 0;
+  bool lacks_average = false;
+  PARLEY_RETURN_IF_ERROR(ForEachRound(path, [&](const RoundReport& report) {
+    if (!std::isnan(outcome->rounds_to_target)) return;
+    bytes_up += static_cast<double>(report.bytes_up);
+    // What one peer receives, another has sent.
+    bytes += static_cast<double>(report.bytes_up +
+                                 (run.has_gossip() ? 0 : report.bytes_down));
+    lacks_average |= !report.peers.empty() && report.test_set.empty();
+    const double score =
+        ScoreIn(run.data().has_test() ? report.test_set : report.held_out,
+                measure.name);
+    if (measure.lower ? score <= target : score >= target) {
+      outcome->rounds_to_target = static_cast<double>(report.round);
+      outcome->bytes_to_target = bytes;
+      outcome->bytes_up_to_target = bytes_up;
+    }
+  }));
+  if (!lacks_average) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat(path,
+                   " lacks scores of the peers' average, which compare.target "
+                   "needs; with --processes, set gossip.evaluate_average"));
+}
+
 // Returns the trial with the best held-out score, and of equals the one with
 // the lowest loss; null if none finished.
 const Point* BestTrial(const Result& result, const MeasureKind& measure) {
@@ -143,13 +174,17 @@ class Stages {
     }
   }
 
-  absl::Status RunStage() {
-    return runner_.RunStage([this](const std::string& folder,
-                                   const v1::RunConfig& config,
-                                   Outcome* outcome) -> absl::Status {
+  absl::Status RunStage(bool with_target = false) {
+    return runner_.RunStage([this, with_target](
+                                const std::string& folder,
+                                const v1::RunConfig& config,
+                                Outcome* outcome) -> absl::Status {
       PARLEY_ASSIGN_OR_RETURN(
           *outcome, ReadOutcome(folder, plan_.measure, config.has_gossip()));
-      return absl::OkStatus();
+      if (!with_target || outcome->state != Outcome::kFinished)
+        return absl::OkStatus();
+      return ReadTargetCosts(folder, config, plan_.measure, compare_.target(),
+                             outcome);
     });
   }
 
@@ -200,7 +235,8 @@ class Stages {
       }
       const bool drops =
           compare_.drop_losers() && seed >= kFewestToDrop && seed < repeats;
-      if (drops || seed == repeats) PARLEY_RETURN_IF_ERROR(RunStage());
+      if (drops || seed == repeats)
+        PARLEY_RETURN_IF_ERROR(RunStage(compare_.has_target()));
       if (!drops || runner_.interrupted()) continue;
       for (Comparison& comparison : comparisons_) DropLosers(seed, &comparison);
     }
@@ -241,6 +277,13 @@ bool Result::AtEdge(size_t grid) const {
 
 Interval Result::Mean(double Outcome::*number) const {
   return MeanInterval(FieldOfRuns(seeds, number));
+}
+
+Interval Result::MeanToTarget(double Outcome::*cost) const {
+  const Interval mean = Mean(cost);
+  return mean.count + Count(Outcome::kOpen) == std::ssize(seeds)
+             ? mean
+             : MeanInterval({});
 }
 
 Interval Result::Minus(const Result& other, double Outcome::*number) const {

@@ -25,6 +25,10 @@ struct Outcome {
   double held_out_loss = kNoNumber;
   double bytes_per_round = kNoNumber;
   double cpu_seconds = kNoNumber;
+  // Up to the first round that reached compare.target; NaN if none did.
+  double rounds_to_target = kNoNumber;
+  double bytes_to_target = kNoNumber;     // Each payload counts once.
+  double bytes_up_to_target = kNoNumber;  // What the clients have sent.
 };
 
 // All that is known of one candidate.
@@ -45,6 +49,9 @@ struct Result {
   bool AtEdge(size_t grid) const;
   // Returns the mean over the seeds that finished.
   Interval Mean(double Outcome::*number) const;
+  // Returns the mean of a cost of reaching the target. It is empty if a seed
+  // missed the target, since the mean of the others would flatter the method.
+  Interval MeanToTarget(double Outcome::*cost) const;
   // Returns the mean difference over the seeds that both finished.
   Interval Minus(const Result& other, double Outcome::*number) const;
 };
