@@ -221,7 +221,7 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
                  settings.session.name);
   if (!data.ok()) return flags.UsageError(data.status());
   part->site = data->site;
-  part->state_folder = settings.session.state_folder;
+  part->state_folder = settings.state;
   part->dial.pinned_keys = PinnedKeysOf(data->site);
   part->own_data = data->spec;
   TrainerFactory factory = program.factory(settings);

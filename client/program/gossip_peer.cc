@@ -490,6 +490,8 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
       PeerFolder::Open(part.folder, training_hash, PrintRun(part.config),
                        part.written));
   if (part.config.privacy().has_dp()) {
+    if (!part.state_folder.empty())
+      PARLEY_RETURN_IF_ERROR(MakeFolders(part.state_folder));
     PARLEY_ASSIGN_OR_RETURN(
         trainer,
         ProtectPeer(std::move(trainer),

@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "common/base/map_lookup.h"
 #include "common/privacy/peer_metric_names.h"
+#include "common/report/conservation.h"
 #include "common/report/noised_scores.h"
 
 namespace parley {
@@ -18,6 +19,13 @@ GossipWatch::GossipWatch(const v1::RunConfig& config)
 
 std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
   ++rounds_;
+  if (const auto mass = FindValue(report.metrics, kMass);
+      mass && report.asked.size() > 1 &&
+      report.counted.size() == report.asked.size()) {
+    mean_weight_ =
+        (*mass + FindValue(report.metrics, kMassInFlight).value_or(0)) /
+        static_cast<double>(report.asked.size());
+  }
   exhausted_ += report.metrics.contains(kDpExhausted);
   is_too_noisy_ = is_too_noisy_ || report.metrics.contains(kDpTooNoisy);
   late_ += report.metrics.contains(kFinishedPeers);
@@ -57,6 +65,12 @@ void GossipWatch::AppendWarnings(std::vector<std::string>* warnings) const {
         "in ", exhausted_,
         " rounds, some peers only mixed, because rounds that they repeated "
         "after a restart had used up their privacy budget"));
+  }
+  if (mean_weight_ < 0.9) {
+    warnings->push_back(absl::StrFormat(
+        "peers have joined without push-sum weight, which has enlarged all "
+        "steps by a factor of %.3g; d_sgd on an undirected graph avoids that",
+        1 / mean_weight_));
   }
   if (cut_off_ > 0) {
     warnings->push_back(absl::StrCat(

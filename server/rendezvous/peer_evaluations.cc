@@ -40,9 +40,12 @@ void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
 }
 
 void NoteUnequalRows(std::vector<double> rows, RoundReport* report) {
-  std::erase_if(rows, [](double count) { return count < 1; });
+  // A peer that has just joined has not trained yet.
+  const size_t idle =
+      std::erase_if(rows, [](double count) { return count < 1; });
   if (rows.empty()) return;
-  report->metrics[kPeerRows] = std::reduce(rows.begin(), rows.end());
+  if (idle == 0)
+    report->metrics[kPeerRows] = std::reduce(rows.begin(), rows.end());
   const auto [fewest, most] = std::ranges::minmax(rows);
   if (most >= kUnequalRows * fewest)
     report->metrics[kRowsRatio] = most / fewest;

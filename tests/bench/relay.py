@@ -54,7 +54,8 @@ def seconds_per_round(flags: argparse.Namespace, relayed: bool) -> float:
                   + (" --peer-address 127.0.0.1:1" if relayed else ""))
         assert server.wait() == 0, (folder / "hub.log").read_text()
         assert ("relayed" in (folder / "out/status.json").read_text()) == relayed
-        return statistics.median(line["seconds"] for line in rounds_of(folder / "out")[3:-1])
+        lines = rounds_of(folder / "out")[3:-1]
+        return float(statistics.median(line["seconds"]["round"] for line in lines))
 
 
 def main() -> None:

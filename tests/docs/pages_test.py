@@ -201,6 +201,7 @@ class PagesTest(unittest.TestCase):
     def test_messages_name_flags_commands_and_fields_that_exist(self) -> None:
         reference = make_commands.PAGE.read_text()
         known = {*re.findall(r"^  (--[\w-]+)", reference, re.M), *FOREIGN_NAMES, *HIDDEN_FLAGS,
+                 "gossip.with_pinned_sites",  # It is in the site file.
                  *re.findall(r"^#+ (parley [\w -]+)", reference, re.M)}
         run = messages()["parley.v1.RunConfig"].DESCRIPTOR
         names = re.compile(rf"(?<![\w./-])(?:--[a-z][\w-]*\w(?![\w-])"

@@ -108,7 +108,7 @@ class PrivateGossipTest(PeersTest):
         self.assertEqual(last["metrics"]["dp_updates"], 300)
         self.assertAlmostEqual(status_of(self.folder / "run")["epsilon"], 7.95, delta=0.05)
         self.assertGreater(last["held_out"]["accuracy"], 0.85)
-        self.assertGreater(last["held_out"]["accuracy_noise"], 0)
+        self.assertGreater(last["held_out"]["accuracy_dp_noise"], 0)
         self.assertNotIn("evaluations", last)
         return (self.folder / "run/report.html").read_text()
 

@@ -9,8 +9,6 @@ void FailureTally::Add(const RoundReport& report, bool averaged) {
   ++rounds_;
   present_ = report.clients;
   missed_rounds_ += peers_ - present_;
-  mean_weight_ = (report.metrics.at(kMass) + report.metrics.at(kMassInFlight)) /
-                 report.clients;
   if (average_every_ > 0 && report.round % average_every_ == 0) {
     ++averages_;
     skipped_averages_ += !averaged;
@@ -36,12 +34,6 @@ std::string FailureTally::Summary() const {
                         "; peers were away for %d of their %d rounds, and the "
                         "final model averages %d of %d peers",
                         missed_rounds_, rounds_ * peers_, present_, peers_);
-  if (mean_weight_ < 0.9) {
-    absl::StrAppendFormat(&text,
-                          "; the push-sum weight that left with peers has "
-                          "enlarged the steps by a factor of %.3g",
-                          1 / mean_weight_);
-  }
   return text;
 }
 

@@ -27,8 +27,7 @@ class FailureTally {
   int64_t rounds_ = 0, missed_rounds_ = 0;
   int64_t averages_ = 0, skipped_averages_ = 0;
   double used_edges_ = 0, lost_edges_ = 0;
-  int64_t present_ = 0;  // In the latest round, as is the mean weight ω.
-  double mean_weight_ = 1;
+  int64_t present_ = 0;  // In the latest round.
 };
 
 }  // namespace parley

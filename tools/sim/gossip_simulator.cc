@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/gossip/ensemble.h"
 #include "client/gossip/peer_report.h"
+#include "client/session/private_peer.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/measured_rounds.h"
@@ -25,6 +26,7 @@
 #include "common/files/safetensors.h"
 #include "common/report/conservation.h"
 #include "common/report/evaluations.h"
+#include "common/report/gossip_privacy.h"
 #include "common/report/gossip_watch.h"
 #include "common/report/hooks.h"
 #include "common/report/metrics_log.h"
@@ -209,7 +211,8 @@ class Recorder {
         const auto numbers = model_.evaluator->Evaluate(model);
         found.test_set.insert(numbers.begin(), numbers.end());
       }
-      if (!settings_.evaluates_average()) EvaluateHeldOut(peer, model, &round);
+      if (!settings_.evaluates_average() && !options_.config.privacy().has_dp())
+        EvaluateHeldOut(peer, model, &round);
     }
     if (robust_ && peer == 0) round.first_model = state.Model();
     if (robust_ && IsLast(told.round)) models_.insert(state.Model().Hash());
@@ -246,6 +249,7 @@ class Recorder {
       last_->report.model_hash = model.Hash();
       if (models_.size() > 1) last_->report.metrics[kModels] = models_.size();
       Evaluate(model, /*on_held_out=*/!robust_, &*last_);
+      privacy_.Annotate(last_->report, /*is_last=*/true);
       Tell(last_->report);
     }
     PARLEY_RETURN_IF_ERROR(error_);
@@ -263,8 +267,9 @@ class Recorder {
     figures_.WriteTo(&status_);
     if (options_.folder.empty()) return absl::OkStatus();
     const std::string& folder = options_.folder;
-    PARLEY_RETURN_IF_ERROR(WriteSafetensors(
-        absl::StrCat(folder, "/", kModelFile), model_.spec, model));
+    PARLEY_RETURN_IF_ERROR(
+        WriteSafetensors(absl::StrCat(folder, "/", kModelFile), model_.spec,
+                         model, PrivacyNotes(options_.config)));
     if (best_.elements() > 0) {
       FileNotes notes = ModelNotes(options_.config);
       notes[kRoundNote] = absl::StrCat(judge_.best_round());
@@ -308,6 +313,7 @@ class Recorder {
     if (trainer == nullptr) trainer = *make_trainer_(peer);
     TrainTask task;
     task.client = names_[peer];
+    if (options_.config.privacy().has_dp()) task.round = round->report.round;
     const absl::StatusOr<TrainResult> result = trainer->Evaluate(task, model);
     if (!result.ok()) return;
     OpenRound::Found& found = round->evaluations[names_[peer]];
@@ -424,6 +430,7 @@ class Recorder {
         gossip.has_evaluate_average() && !gossip.evaluate_average()) {
       report.test_set = {};
     }
+    privacy_.Annotate(report, /*is_last=*/false);
     const bool shortened = Judge(report, model);
     if (IsLast(number)) {
       last_ = std::move(round);
@@ -461,6 +468,7 @@ class Recorder {
   const v1::PeerSettings settings_;
   GossipJudge judge_;
   GossipFigures figures_;
+  GossipPrivacy privacy_{options_.config};
   ParameterVector best_;
   std::map<int, int64_t> evaluated_round_;  // The latest, by peer.
   std::optional<double> average_seconds_;   // Of the final average.
@@ -537,6 +545,19 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
   MakeTrainer make_trainer = options.make_trainer;
   if (!make_trainer) {
     PARLEY_ASSIGN_OR_RETURN(make_trainer, PartTrainers(config, &pool));
+  }
+  // No round is repeated here, so a peer that returns may have a new ledger.
+  if (config.privacy().has_dp()) {
+    make_trainer =
+        [&, exact = std::move(make_trainer)](
+            int32_t peer) -> absl::StatusOr<std::unique_ptr<Trainer>> {
+      PARLEY_ASSIGN_OR_RETURN(auto trainer, exact(peer));
+      return ProtectPeer(std::move(trainer),
+                         {.client = ClientNameOf(peer, peers),
+                          .run = config.name(),
+                          .may_restart = false},
+                         config, model.spec, /*has_part=*/true);
+    };
   }
 
   const AlgorithmTraits traits = TraitsOf(AlgorithmOptionsOf(config));
