@@ -52,7 +52,7 @@ add_custom_command(
 add_library(parley_proto STATIC ${message_sources} ${notes})
 target_include_directories(parley_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
 target_link_libraries(parley_proto PUBLIC protobuf::libprotobuf)
-# No round reads or writes these messages.
+# No round reads or writes these messages, except the relay's, which are mostly one copied field.
 set(cold run admin event_file study decentralization access site survey fit description provenance
     row_history site_record enrolment summary ledger validation relay)
 set(hot ${messages})

@@ -247,8 +247,10 @@ class GossipDriver::Impl {
         task.keep_state_rounds.push_back(head.round());
       }
     }
-    training_.Run([this, task = std::move(task)]() -> Closure {
+    training_.Run([this, task = std::move(task),
+                   has_changed = machine_.epoch() > 0]() -> Closure {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
+      if (result.ok() && has_changed) state_->LimitStep();
       return [this, result = std::move(result)] {
         if (result.ok()) round_.trained = *result;
         Handle(gossip_event::Trained{result.status(), round_.trained.examples});

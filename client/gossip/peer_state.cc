@@ -94,6 +94,10 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   return result;
 }
 
+void PeerState::LimitStep() {
+  if (omega_ < 0.99) ScaleBy(omega_, &delta_);
+}
+
 void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
   rows_ = weigh.rows;
   if (weigh.factor != 1) ScaleBy(weigh.factor, &delta_);

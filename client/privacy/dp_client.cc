@@ -209,6 +209,11 @@ absl::Status DpClient::AdmitOwn(const v1::RunConfig& config, Stage stage,
   return absl::OkStatus();
 }
 
+bool DpClient::HasSentUpdates() const {
+  return request_ &&
+         ledger_->accounts().SentIn(request_->plan.run()).updates > 0;
+}
+
 int32_t DpClient::RenyiOrder() const {
   if (!request_) return 0;
   if (!setup_.site.has_max_epsilon()) return site_ ? site_->RenyiOrder() : 0;

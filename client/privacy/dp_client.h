@@ -55,6 +55,9 @@ class DpClient final : public TaskStage {
   // Returns DataSummary.renyi_order for the configured survey.
   int32_t RenyiOrder() const;
 
+  // Returns whether the ledger has an update of the configured run.
+  bool HasSentUpdates() const;
+
   // Stops setting the rest of the run's plan aside, until the next Configure.
   void ReleaseBudget();
 

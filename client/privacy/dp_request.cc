@@ -9,6 +9,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/features/dp_plan.h"
+#include "common/features/run_gossip.h"
 #include "common/privacy/accountant.h"
 #include "common/privacy/crypto.h"
 #include "google/protobuf/io/coded_stream.h"
@@ -198,11 +199,7 @@ std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
   config.clear_checkpoints();
   config.clear_tags();
   config.clear_cohort();
-  if (config.has_gossip()) {
-    config.mutable_gossip()->clear_send_result();
-    config.mutable_gossip()->clear_direct_only();
-    config.mutable_gossip()->clear_evaluate_average();
-  }
+  ClearNeutralGossipSettings(config);
   if (config.model().has_exported()) {
     config.mutable_model()->mutable_exported()->clear_path();
   }

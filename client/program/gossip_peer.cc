@@ -1,6 +1,7 @@
 #include "client/program/gossip_peer.h"
 
 #include <cstdlib>
+#include <filesystem>
 #include <memory>
 #include <string>
 #include <utility>
@@ -39,6 +40,7 @@
 #include "common/features/run_gossip.h"
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
+#include "common/report/metrics_log.h"
 #include "common/rpc/address.h"
 #include "common/setup/earlier_model.h"
 #include "common/setup/facts.h"
@@ -291,6 +293,15 @@ class ListedPeer {
     metrics_->OnRound(round, state, Averaged(), *evaluator_);
   }
   void OnMet(const v1::PeerHello& hello) {
+    if (columns_warning_.empty() &&
+        (hello.columns_hash() == 0) != (hello_.columns_hash() == 0)) {
+      columns_warning_ =
+          absl::StrCat("only one of this peer and ", Printable(hello.name()),
+                       " has column names, and it sorts its columns by them, "
+                       "so their features may not match; list them in "
+                       "data.columns in the other's order");
+      LogWarning(columns_warning_);
+    }
     if (Averaged()) return;
     const auto next = Reconcile(point_, folder_.CheckpointRounds(), hello);
     if (!next) {
@@ -330,7 +341,8 @@ class ListedPeer {
     const std::string path = absl::StrCat(part_.folder, "/", kModelFile);
     PARLEY_RETURN_IF_ERROR(WriteWhenThereIsRoom(
         [&] {
-          if (Averaged() && part_.config.privacy().has_dp())
+          if (part_.config.privacy().has_dp() &&
+              (Averaged() || node_->state().omega() == 1))
             return WriteSafetensors(path, spec_, model,
                                     PrivacyNotes(part_.config));
           return WriteSafetensors(path, spec_, model,
@@ -339,6 +351,7 @@ class ListedPeer {
         [this] { return signals_->Wait(absl::Seconds(1)) == 0; }));
     for (const std::string& warning : metrics_->Finish()) LogWarning(warning);
     if (!loss_.empty()) LogWarning(loss_);
+    if (!columns_warning_.empty()) LogWarning(columns_warning_);
     const bool robust = TraitsOf(AlgorithmOptionsOf(part_.config)).robust;
     if (!robust && !Averaged()) {
       return absl::UnavailableError(absl::StrCat(
@@ -376,6 +389,7 @@ class ListedPeer {
   bool restarts_ = false;
   bool warned_of_tracking_ = false;
   bool warned_of_older_peer_ = false;
+  std::string columns_warning_;
   std::string loss_;  // What the latest start has lost.
 
   std::unique_ptr<PeerMetrics> metrics_;
@@ -490,17 +504,22 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
       PeerFolder::Open(part.folder, training_hash, PrintRun(part.config),
                        part.written));
   if (part.config.privacy().has_dp()) {
+    std::error_code missing;
+    const bool resumes =
+        !std::filesystem::is_empty(absl::StrCat(part.folder, "/", kMetricsFile),
+                                   missing) &&
+        !missing;
     if (!part.state_folder.empty())
       PARLEY_RETURN_IF_ERROR(MakeFolders(part.state_folder));
     PARLEY_ASSIGN_OR_RETURN(
-        trainer,
-        ProtectPeer(std::move(trainer),
-                    {.client = name,
-                     .site = part.site,
-                     .state_folder = part.state_folder,
-                     .run = part.config.name(),
-                     .run_id = folder->run_id()},
-                    part.config, run.spec, part.data_part.has_value()));
+        trainer, ProtectPeer(std::move(trainer),
+                             {.client = name,
+                              .site = part.site,
+                              .state_folder = part.state_folder,
+                              .run = part.config.name(),
+                              .run_id = folder->run_id()},
+                             part.config, run.spec, part.data_part.has_value(),
+                             resumes));
   }
   v1::Registered recorded;
   *recorded.mutable_config() = part.config;

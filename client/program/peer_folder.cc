@@ -64,7 +64,9 @@ absl::Status PeerFolder::Check(const std::string& path,
       : record->training_hash != TrainingHash(config)
           ? ", which has another name or other settings (see its run.textproto)"
       : record->finished >= config.stop().rounds()
-          ? ", which has finished (raise stop.rounds to continue it)"
+          ? (config.privacy().has_dp()
+                 ? ", which has finished"
+                 : ", which has finished (raise stop.rounds to continue it)")
           : nullptr;
   if (why == nullptr) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(

@@ -118,7 +118,7 @@ void PeerMetrics::OnRound(const GossipRound& round, const PeerState& state,
           std::optional<PeerEvaluator::Findings> of_average) mutable {
         AddOwn(std::move(own), report);
         if (of_average) AddAverage(*std::move(of_average), report);
-        privacy_.Annotate(report, report.round >= rounds_);
+        privacy_.Annotate(report, report.round > rounds_);
         if (const auto warning = warnings_.Add(report)) LogWarning(*warning);
         unwritten_.push_back(std::move(report));
         WriteRounds();

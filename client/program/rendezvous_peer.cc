@@ -263,11 +263,7 @@ class RendezvousPeer final : public PeerHost {
       next.since.push_back(member.since());
     }
     next.addresses = next.names;
-    const ScheduleKey key = {.seed = config.seed(),
-                             .epoch = membership.has_graph_epoch()
-                                          ? membership.graph_epoch()
-                                          : next.epoch,
-                             .peers = membership.member_size()};
+    const ScheduleKey key = ScheduleKeyOf(config.seed(), membership);
     auto schedule = Schedule::Create(GossipTopologyOf(config), key);
     const int64_t last = membership.last_round() > 0 ? membership.last_round()
                                                      : config.stop().rounds();
@@ -445,7 +441,8 @@ class RendezvousPeer final : public PeerHost {
 
   void Evaluate(const ParameterVector& model, v1::PeerDone* done) {
     const int64_t round = node_->machine().rounds();
-    const PeerEvaluator::Findings average = evaluator_->Evaluate(round, model);
+    const PeerEvaluator::Findings average = evaluator_->Evaluate(
+        round, model, done->averaged() || !results_.config.privacy().has_dp());
     done->mutable_evaluation()->insert(average.test_set.begin(),
                                        average.test_set.end());
     done->mutable_confusion()->Add(average.confusion.begin(),

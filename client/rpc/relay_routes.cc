@@ -94,10 +94,19 @@ void RelayRoutes::Tick(const std::set<std::string>& peers) {
     hub.dialled->Close(absl::CancelledError());
   KeepOpen("", hub);
 
-  const bool waits =
-      (uses_relay_ || pong_.in_use()) && (is_down || !pong_.settled());
+  constexpr int kMaxRefusals = 30 * kTicksPerSecond;
+  const bool refuses =
+      absl::IsUnimplemented(failure_) || absl::IsPermissionDenied(failure_) ||
+      absl::IsNotFound(failure_) || absl::IsFailedPrecondition(failure_);
+  refusals_ = is_down && refuses ? refusals_ + 1 : 0;
+  if (refusals_ == kMaxRefusals && waiting_ticks_ > 0)
+    LogWarning("the coordinator no longer relays: ", failure_.message());
+  const bool waits = (uses_relay_ || pong_.in_use()) &&
+                     refusals_ < kMaxRefusals && (is_down || !pong_.settled());
   waiting_ticks_ = waits ? waiting_ticks_ + 1 : 0;
-  if (waits) outage_ += kTick;
+  const auto before =
+      std::exchange(ticked_at_, std::chrono::steady_clock::now());
+  if (waits && now_ > 1) outage_ += absl::FromChrono(ticked_at_ - before);
   if (waiting_ticks_ == absl::Seconds(3) / kTick)
     LogWarning(
         "the run has relayed links, so it waits until the coordinator is back");
@@ -124,6 +133,7 @@ absl::Status RelayRoutes::Receive(const std::string& peer,
                           : path.accepted_works_until) =
         now_ + absl::Seconds(3) / kTick;
     if (peer.empty() && frame.has_pong()) {
+      failure_ = absl::UnavailableError("the coordinator does not answer");
       pong_.set_settled(frame.pong().settled());
       if (pong_.settled()) pong_.set_in_use(frame.pong().in_use());
     }

@@ -3,6 +3,7 @@
 #ifndef PARLEY_CLIENT_RPC_RELAY_ROUTES_H_
 #define PARLEY_CLIENT_RPC_RELAY_ROUTES_H_
 
+#include <chrono>
 #include <functional>
 #include <map>
 #include <memory>
@@ -83,6 +84,8 @@ class RelayRoutes {
   bool uses_relay_ GUARDED_BY(mu_) = false;
   v1::RelayPong pong_ GUARDED_BY(mu_);
   int64_t waiting_ticks_ GUARDED_BY(mu_) = 0;
+  int refusals_ GUARDED_BY(mu_) = 0;  // In ticks, by a coordinator that is up.
+  std::chrono::steady_clock::time_point ticked_at_ GUARDED_BY(mu_);
   absl::Duration outage_ GUARDED_BY(mu_);
   std::set<std::string> ever_relayed_ GUARDED_BY(mu_);
   LiveCalls calls_;

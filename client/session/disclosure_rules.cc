@@ -29,8 +29,8 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   const auto covers_persons = [&unit](const v1::Site& budget) {
     return budget.has_max_epsilon() && budget.unit_column() == unit;
   };
-  // A refusal would reveal what the noise hides. Gossip peers add no noise.
-  if (config.privacy().has_dp() && !config.has_gossip() &&
+  // A refusal would reveal what the noise hides.
+  if (config.privacy().has_dp() &&
       (covers_persons(site) || covers_persons(of_data))) {
     return {.lifted = true};
   }
@@ -44,7 +44,7 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
           WorkloadOf(config).selects_columns || !config.describe().by().empty(),
       .has_plan = site.has_approval() && config.has_study(),
       .pools = site.disclosure().pool_with_pinned_sites() &&
-               !site.secure_sum().sites().empty() &&
+               !config.has_gossip() && !site.secure_sum().sites().empty() &&
                !WaivesSecureSum(site, config),
       .limits_levels = site.has_min_rows(),
       .min_persons =

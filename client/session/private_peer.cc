@@ -49,7 +49,9 @@ class PrivatePeer final : public Trainer {
                          ? AddNoisedUpdate<float>
                          : AddNoisedUpdate<double>;
     add(output->payloads[0].values, parameters);
-    result.metrics = {{kDpUpdates, output->answer.privacy_use().updates()}};
+    const v1::PrivacyUse& use = output->answer.privacy_use();
+    result.metrics = {{kDpUpdates, use.updates()},
+                      {kDpEvaluations, use.evaluations()}};
     return result;
   }
 
@@ -127,10 +129,15 @@ absl::StatusOr<std::unique_ptr<Trainer>> ProtectPeer(
 
 absl::StatusOr<std::unique_ptr<Trainer>> ProtectPeer(
     std::unique_ptr<Trainer> trainer, PrivacySetup setup,
-    const v1::RunConfig& config, const ParameterSpec& spec, bool has_part) {
+    const v1::RunConfig& config, const ParameterSpec& spec, bool has_part,
+    bool resumes) {
   PARLEY_ASSIGN_OR_RETURN(std::shared_ptr<DpClient> dp,
                           DpClient::Create(std::move(setup)));
   PARLEY_RETURN_IF_ERROR(dp->Configure(config, trainer.get()));
+  if (resumes && !dp->HasSentUpdates())
+    return absl::FailedPreconditionError(
+        "the privacy ledger lacks this run's earlier rounds; use the same "
+        "--state as before");
   return ProtectPeer(std::move(trainer), std::move(dp), config, spec, has_part);
 }
 

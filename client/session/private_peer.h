@@ -20,10 +20,12 @@ absl::StatusOr<std::unique_ptr<Trainer>> ProtectPeer(
     std::unique_ptr<Trainer> trainer, std::shared_ptr<DpClient> dp,
     const v1::RunConfig& config, const ParameterSpec& spec, bool has_part);
 
-// The same for a peer without a session.
+// The same for a peer without a session. If it `resumes`, its ledger must know
+// the run.
 absl::StatusOr<std::unique_ptr<Trainer>> ProtectPeer(
     std::unique_ptr<Trainer> trainer, PrivacySetup setup,
-    const v1::RunConfig& config, const ParameterSpec& spec, bool has_part);
+    const v1::RunConfig& config, const ParameterSpec& spec, bool has_part,
+    bool resumes = false);
 
 }  // namespace parley
 

@@ -21,6 +21,7 @@
 #include "common/config/ranges.h"
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
+#include "common/config/workload.h"
 #include "common/costs/gossip_costs.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/compression.h"
@@ -208,7 +209,8 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Privacy& privacy = config.privacy();
   const bool gossip = config.has_gossip();
   if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum()) &&
-      !(gossip && site.gossip().with_pinned_sites()) &&
+      !(gossip && site.gossip().with_pinned_sites() && !config.has_describe() &&
+        WorkloadOf(config).answers == Workload::Answers::kUpdates) &&
       !WaivesSecureSum(site, config)) {
     return RefusedBySite(
         absl::StrCat(

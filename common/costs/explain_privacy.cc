@@ -71,6 +71,7 @@ Json ExplainSecureSum(const v1::RunConfig& config, std::string& text) {
 std::string WayToShareNoise(const v1::RunConfig& config) {
   std::vector<std::string> changes;
   v1::RunConfig changed = config;
+  if (config.has_gossip()) changes.emplace_back("remove gossip");
   if (!config.privacy().has_secure_sum()) {
     changes.emplace_back("add privacy.secure_sum");
     changed.mutable_privacy()->mutable_secure_sum();

@@ -164,6 +164,20 @@ bool RanksRounds(const v1::RunConfig& config) {
   return ChoosesBest(config) || config.stop().has_patience();
 }
 
+ScheduleKey ScheduleKeyOf(uint64_t seed, const v1::Membership& membership) {
+  return {.seed = seed,
+          .epoch = membership.has_graph_epoch() ? membership.graph_epoch()
+                                                : membership.epoch(),
+          .peers = membership.member_size()};
+}
+
+void ClearNeutralGossipSettings(v1::RunConfig& config) {
+  if (!config.has_gossip()) return;
+  config.mutable_gossip()->clear_send_result();
+  config.mutable_gossip()->clear_direct_only();
+  config.mutable_gossip()->clear_evaluate_average();
+}
+
 v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers,
                                 bool all_support) {
   v1::PeerSettings settings;

@@ -4,6 +4,7 @@
 
 #include "common/config/complaints.h"
 #include "common/features/gossip_algorithm.h"
+#include "common/topology/schedule.h"
 #include "common/topology/topology.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
@@ -12,6 +13,11 @@ namespace parley {
 
 // With defaults filled in, and lazy where the algorithm wants it.
 TopologyOptions GossipTopologyOf(const v1::RunConfig& config);
+
+ScheduleKey ScheduleKeyOf(uint64_t seed, const v1::Membership& membership);
+
+// Clears the settings of `gossip` that leave the training as it is.
+void ClearNeutralGossipSettings(v1::RunConfig& config);
 
 // The most that mixing leaves of ‖x − x̄‖ in `round`, from 1, where W leaves
 // `rho`: with adaptive consensus 1 − γ + γ·rho.

@@ -6,8 +6,9 @@
 
 namespace parley {
 
-// The updates that its ledger has for the run. A round has the peers' maximum.
+// What its ledger has for the run. A round has the peers' maximum.
 inline constexpr char kDpUpdates[] = "dp_updates";
+inline constexpr char kDpEvaluations[] = "dp_evaluations";
 // It is present if the peer has skipped its steps, for lack of budget.
 inline constexpr char kDpExhausted[] = "dp_exhausted";
 // The counts of UnitEvaluation with noise, and how many peers' mean they are.
@@ -16,6 +17,8 @@ inline constexpr std::array<const char*, 3> kDpCounts = {
 inline constexpr char kDpEvaluators[] = "dp_evaluators";
 // It is present in a round whose evaluation has been left out.
 inline constexpr char kDpTooNoisy[] = "dp_too_noisy";
+// It is present in the last round if no peer has evaluated the result.
+inline constexpr char kDpUnscored[] = "dp_unscored";
 
 }  // namespace parley
 

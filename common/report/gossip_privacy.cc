@@ -31,19 +31,27 @@ void GossipPrivacy::Annotate(RoundReport& report, bool is_last) {
       report.round, static_cast<int64_t>(std::clamp(charged, 0.0, planned)));
   // Repeated rounds may have repeated any number of evaluations.
   const int64_t every = config_.evaluation().every();
-  const int64_t evaluations =
-      updates > report.round ? plan_->evaluations
-      : every == 0           ? int64_t{is_last}
-                             : (updates + (is_last ? every - 1 : 0)) / every;
+  int64_t evaluations = updates > report.round ? plan_->evaluations
+                        : every == 0
+                            ? int64_t{is_last}
+                            : (updates + (is_last ? every - 1 : 0)) / every;
+  // A stop has evaluated its average too.
+  const auto earlier = static_cast<int64_t>(std::clamp(
+      FindValue(report.metrics, kDpEvaluations).value_or(0), 0.0, planned));
+  evaluations =
+      std::max(evaluations, earlier + (report.held_out.empty() ? 0 : 1));
   // The accountant takes longer than a fast round.
   if (updates > use_.first && updates > 200 && !is_last)
     updates += updates / 100;
   const std::pair use(std::clamp(updates, use_.first, plan_->updates),
                       std::clamp(evaluations, use_.second, plan_->evaluations));
   if (std::exchange(use_, use) != use)
-    epsilon_ = EpsilonAfter(*plan_, use.first, use.second);
+    epsilon_ = std::max(epsilon_, EpsilonAfter(*plan_, use.first, use.second));
   report.epsilon = epsilon_;
 
+  if (is_last && plan_->evaluations > 0 && report.held_out.empty() &&
+      !report.metrics.contains(kDpTooNoisy))
+    report.metrics[kDpUnscored] = 1;
   auto& means = report.held_out.measures;
   if (!means.contains(kDpCounts[0])) return;
   const double peers = FindValue(means, kDpEvaluators).value_or(1);

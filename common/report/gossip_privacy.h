@@ -3,6 +3,7 @@
 #ifndef PARLEY_COMMON_REPORT_GOSSIP_PRIVACY_H_
 #define PARLEY_COMMON_REPORT_GOSSIP_PRIVACY_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -19,6 +20,10 @@ class GossipPrivacy {
 
   // Sets the round's epsilon, and replaces any noised counts by their scores.
   void Annotate(RoundReport& report, bool is_last);
+  // Takes a round from before a restart, whose peers may have left since.
+  void Restore(const RoundReport& report) {
+    epsilon_ = std::max(epsilon_, report.epsilon.value_or(0));
+  }
 
  private:
   v1::RunConfig config_;

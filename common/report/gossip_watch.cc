@@ -19,6 +19,7 @@ GossipWatch::GossipWatch(const v1::RunConfig& config)
 
 std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
   ++rounds_;
+  is_unscored_ = report.metrics.contains(kDpUnscored);
   if (const auto mass = FindValue(report.metrics, kMass);
       mass && report.asked.size() > 1 &&
       report.counted.size() == report.asked.size()) {
@@ -29,8 +30,7 @@ std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
   exhausted_ += report.metrics.contains(kDpExhausted);
   is_too_noisy_ = is_too_noisy_ || report.metrics.contains(kDpTooNoisy);
   late_ += report.metrics.contains(kFinishedPeers);
-  cut_off_ += report.asked.size() == 1 &&
-              FindValue(report.metrics, kLostEdges).value_or(0) > 0;
+  cut_off_ += FindValue(report.metrics, kLostEdges).value_or(0) > 0;
   if (const double rows = FindValue(report.metrics, kPeerRows).value_or(0);
       rows > 0 && report.counted.size() >= counted_.size()) {
     if (rows != rows_ &&
@@ -60,18 +60,23 @@ void GossipWatch::AppendWarnings(std::vector<std::string>* warnings) const {
   if (changes_ > 0 && changes_ <= std::ssize(counted_))
     warnings->push_back(change_);
   if (is_too_noisy_) warnings->emplace_back(kTooNoisy);
+  if (is_unscored_)
+    warnings->emplace_back(
+        "the final model has no held-out score, and any that is shown is from "
+        "an earlier round; a stop or a restart may have used up the "
+        "evaluations of privacy.dp");
   if (exhausted_ > 0) {
     warnings->push_back(absl::StrCat(
         "in ", exhausted_,
         " rounds, some peers only mixed, because rounds that they repeated "
         "after a restart had used up their privacy budget"));
   }
-  if (mean_weight_ < 0.9) {
-    warnings->push_back(absl::StrFormat(
-        "peers have joined without push-sum weight, which has enlarged all "
-        "steps by a factor of %.3g; d_sgd on an undirected graph avoids that",
-        1 / mean_weight_));
-  }
+  // Peers hold the model times that weight, which may underflow.
+  if (mean_weight_ < 1e-25)
+    warnings->emplace_back(
+        "so many peers have been replaced that almost no push-sum weight is "
+        "left, and the model has lost precision; use d_sgd on an undirected "
+        "graph");
   if (cut_off_ > 0) {
     warnings->push_back(absl::StrCat(
         "an exchange with a neighbour failed in ", cut_off_, " of ", rounds_,

@@ -37,7 +37,7 @@ class GossipWatch {
   double rows_ = 0;
   int64_t changes_ = 0;    // Of `rows_`, with the same peers.
   int64_t exhausted_ = 0;  // Rounds in which a peer had no budget left.
-  bool is_too_noisy_ = false;
+  bool is_too_noisy_ = false, is_unscored_ = false;
   double mean_weight_ =
       1;  // Of push-sum, in the latest round that all peers reported.
   std::string change_;  // Describes the latest.

@@ -124,9 +124,9 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
       !data.columns().empty() && !data.has_train() &&
       !config.model().has_custom()) {
     run->warnings.push_back(absl::StrCat(
-        "each site chose its own outcome column, and their names were not "
-        "compared",
-        run->provenance ? "; set data.outcome to require the same one" : ""));
+        kUncomparedOutcomes,
+        run->provenance ? "; set data.outcome to require the same outcome"
+                        : ""));
   }
   return absl::OkStatus();
 }

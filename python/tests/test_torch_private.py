@@ -267,7 +267,7 @@ def test_peers_gossip_privately():
     run = run_of(client(model), "privacy { dp { epsilon: 3 } }", 3, rounds=8, gossip="ring")
     lines = [json.loads(line) for line in (run.folder / "metrics.jsonl").read_text().splitlines()]
     assert 2.9 < lines[-1]["epsilon"] <= 3
-    assert not any("train_loss" in line for line in lines)
+    assert not any(line["train_loss"] for line in lines)
     parley.torch.write(model, run.parameters)
     assert (model(X).argmax(1) == Y).double().mean() > 0.9
 

@@ -237,7 +237,7 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
   }
   if (request.peer_address().empty()) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(CheckPeerStatus(request.peer_status()));
-  // The ledger is in the same folder as the checkpoints.
+  // The ledger is usually in the same folder as the checkpoints.
   const v1::PeerStatus& status = request.peer_status();
   const int index = peers.IndexOf(request.name());
   const bool has_restarted =
@@ -246,8 +246,8 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
   if (config.privacy().has_dp() && peers.begun() && has_restarted &&
       status.checkpoint().empty() && !status.has_running_epoch()) {
     return absl::FailedPreconditionError(
-        "this peer has restarted without its state folder, and could exceed "
-        "privacy.dp.epsilon if it joined again");
+        "this peer has restarted without its checkpoints, so it may lack its "
+        "ledger too, and could exceed privacy.dp.epsilon if it joined again");
   }
   return CheckAddress(request.peer_address());
 }

@@ -132,6 +132,8 @@ std::vector<RendezvousEffect> RendezvousMachine::Impl::Step(
 void RendezvousMachine::Impl::Rejudge(
     absl::FunctionRef<void(const TakeRound&)> read) {
   judge_ = GossipJudge(options_.config, Settings().evaluates_average());
+  if (options_.config.privacy().has_dp())
+    read([this](const RoundReport& report) { privacy_.Restore(report); });
   if (!Settings().awaits_verdicts()) return;
   read([this](const RoundReport& report) {
     if (report.round <= ledger_.told()) judge_.Add(report);

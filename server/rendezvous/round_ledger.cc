@@ -204,7 +204,7 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
       told.average_direction = FromMessage(report.average_direction());
     }
     for (const auto& [name, value] : report.scalars()) {
-      if (name == kDpUpdates) {
+      if (name == kDpUpdates || name == kDpEvaluations) {
         told.metrics[name] = std::max(told.metrics[name], value);
         continue;
       }

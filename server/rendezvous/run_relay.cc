@@ -32,11 +32,7 @@ void RunRelay::Update(const v1::Membership& membership) {
     if (epochs_.size() == kRelayedEpochs) epochs_.pop_front();
     epochs_.emplace_back().number = membership.epoch();
     epochs_.back().schedule =
-        Schedule::Create(topology_, {.seed = seed_,
-                                     .epoch = membership.has_graph_epoch()
-                                                  ? membership.graph_epoch()
-                                                  : membership.epoch(),
-                                     .peers = membership.member_size()})
+        Schedule::Create(topology_, ScheduleKeyOf(seed_, membership))
             .value_or(nullptr);
   }
   for (const v1::Membership::Member& member : membership.member())

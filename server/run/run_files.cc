@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/json.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/privacy_text.h"
 #include "common/config/question_text.h"
@@ -110,6 +111,11 @@ absl::Status WriteReport(const v1::RunConfig& config,
                          const std::string& folder) {
   PARLEY_ASSIGN_OR_RETURN(const ReportRun run,
                           ReadEndedRun(config, status, folder));
+  // The other warnings have been logged where they arose.
+  for (const std::string& warning : run.warnings) {
+    if (warning.starts_with(kUncomparedOutcomes))
+      LogWarning("run ", config.name(), ": ", warning);
+  }
   // A run that has not begun can still be resumed with another question.
   if (run.provenance && status.round() > 0) {
     PARLEY_RETURN_IF_ERROR(

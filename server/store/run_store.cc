@@ -16,6 +16,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/run_queries.h"
+#include "common/features/run_gossip.h"
 #include "common/report/metrics_log.h"
 #include "parley/v1/admin.pb.h"
 #include "server/store/recorded_run.h"
@@ -34,11 +35,7 @@ v1::RunConfig Decisive(v1::RunConfig config) {
   config.clear_limits();
   config.clear_checkpoints();
   config.clear_tags();
-  if (config.has_gossip()) {  // These leave the training as it is.
-    config.mutable_gossip()->clear_send_result();
-    config.mutable_gossip()->clear_direct_only();
-    config.mutable_gossip()->clear_evaluate_average();
-  }
+  ClearNeutralGossipSettings(config);
   if (config.has_cohort()) {  // for whom it waits
     config.mutable_cohort()->clear_min();
     config.mutable_cohort()->clear_min_to_continue();

@@ -103,14 +103,18 @@ class GossipFailuresTest(unittest.TestCase):
         self.assert_model(weight)
         self.assertIn(f"{180 - sum(map(len, lists))} of their 180 rounds", self.said)
 
-    def test_reports_the_push_sum_weight_that_left(self) -> None:
+    def test_push_sum_weight_that_leaves_does_not_enlarge_the_steps(self) -> None:
         rounds = self.simulate("topology { complete {} } push_sum {}" + PATIENT, *DAYS, rounds=12)
         lists = [set(one["counted"]) for one in rounds]
         mass = 6.0
         for before, after in zip(lists, lists[1:]):
             mass *= len(before & after) / len(before)
         self.assertAlmostEqual(rounds[-1]["metrics"]["written_off"], 6 - mass)
-        self.assertIn(f"factor of {len(lists[-1]) / mass:.3g}", self.said)
+        self.assertLess(mass / len(lists[-1]), 0.9)
+        weight = 0.0
+        for before, after in zip(lists[:1] + lists, lists):  # A new peer has no model at first.
+            weight = mean(trained(weight, int(name[-4:]) - 1) for name in before & after)
+        self.assert_model(weight)
 
     def test_slowness_costs_only_time(self) -> None:
         plain = self.simulate(RING)

@@ -47,7 +47,7 @@ class PrivateGossipTest(PeersTest):
         for line in rounds_of(self.folder / folder)[:8]:
             self.assertAlmostEqual(
                 gaussian_delta(line["epsilon"], line["round"]**0.5 / noise), 0.95e-5, delta=0.06e-5)
-            self.assertNotIn("train_loss", line)
+            self.assertIsNone(line["train_loss"])
             self.assertNotIn("peer_rows", line["metrics"])
         # These features are 0, so their weights are the mean of both peers' noise.
         model = f"{folder}/model.safetensors"
@@ -62,6 +62,15 @@ class PrivateGossipTest(PeersTest):
         for way in ("run", "simulate"):
             self.parley(way, self.file, "--dir", way)
             self.check_noise(way)
+
+    def test_a_peer_from_a_list_needs_its_ledger_to_resume(self):
+        self.file.write_text(PLAIN.replace("rounds: 8", "rounds: 100000"))
+        self.start_list(2, lambda i: ("--state", self.folder / f"state{i}"))
+        self.wait_for_rounds(self.folder_of(0), 1)
+        self.kill(0)
+        self.start_listed(0, "--state", self.folder / "other")
+        self.assertEqual(self.ends(0), 1)
+        self.assertIn("use the same --state", self.log(0))
 
     def test_what_noise_would_not_cover_is_refused(self):
         for setting, reason in (
@@ -84,15 +93,18 @@ class PrivateGossipTest(PeersTest):
         self.join(i, self.server.address, "--state", self.folder / f"state{i}", "--site-file",
                   self.folder / f"site{i}", data=f"csv:{self.folder}/{i}.csv,target=y")
 
-    def interrupt(self):
-        """Starts two sites whose budgets hold one run, and kills them after some rounds."""
-        self.file.write_text(OWN)
+    def begin(self, rounds=300):
+        """Starts two sites whose budgets hold one run."""
+        self.file.write_text(OWN.replace("300", str(rounds)))
         self.server = self.enterContext(self.serve(self.file, self.folder / "run"))
         for i in range(2):
             (self.folder / f"site{i}").write_text('max_epsilon: 8 unit_column: "id"')
             self.write_table(i, i)
             self.start_site(i)
         self.wait_until(lambda: any(self.folder.glob("state0/**/checkpoint-*")), "the start")
+
+    def interrupt(self):
+        self.begin()
         with self.slowed(0):
             self.wait_for_rounds(self.folder / "run", 3)
             with self.held(1):
@@ -109,12 +121,32 @@ class PrivateGossipTest(PeersTest):
         self.assertAlmostEqual(status_of(self.folder / "run")["epsilon"], 7.95, delta=0.05)
         self.assertGreater(last["held_out"]["accuracy"], 0.85)
         self.assertGreater(last["held_out"]["accuracy_dp_noise"], 0)
-        self.assertNotIn("evaluations", last)
+        self.assertEqual(last["evaluations"], [])
         return (self.folder / "run/report.html").read_text()
 
     def test_resumed_peers_repeat_their_rounds_for_free(self):
         self.interrupt()
         self.assertFalse("some peers only mixed" in self.finish())
+
+    def test_the_evaluation_of_a_stop_counts_after_resuming(self):
+        run = self.folder / "run"
+
+        def stop_after(rounds):
+            self.wait_for_rounds(run, rounds)
+            self.parley("stop", self.server.address)
+            self.server.wait()
+            for i in range(2):
+                self.ends(i)
+            return rounds_of(run)
+
+        self.begin(rounds=20000)
+        first = stop_after(1)
+        self.assertGreater(first[-1]["epsilon"], 1.5)
+        self.server = self.enterContext(self.serve(self.file, run, "--resume"))
+        for i in range(2):
+            self.start_site(i)
+        self.assertGreater(stop_after(len(first) + 1)[-1]["epsilon"], first[-1]["epsilon"])
+        self.assertIn("has no held-out score", self.rendezvous_log())
 
     def test_other_rows_get_new_noise_and_are_charged(self):
         self.interrupt()
@@ -126,7 +158,7 @@ class PrivateGossipTest(PeersTest):
         shutil.rmtree(self.folder / "state0")
         self.start_site(0)
         self.assertEqual(self.ends(0), 1)
-        self.assertIn("restarted without its state folder", self.log(0))
+        self.assertIn("restarted without its checkpoints", self.log(0))
 
 
 if __name__ == "__main__":

@@ -257,6 +257,17 @@ class GossipTest(PeersTest):
                 self.assertEqual(ended.returncode, 2)
                 self.assertIn(says, ended.stderr)
 
+    def test_peers_warn_if_only_one_has_column_names(self):
+        self.write(2, own_data=True)
+        table = self.folder / "named.csv"
+        table.write_text("".join(f"x{j}," for j in range(30)) + "y\n"
+                         + "".join("1," * 30 + f"{i % 5}\n" for i in range(40)))
+        data = [f"csv:{table},target=y", f"libsvm:{self.write_rows('nameless', range(5))}"]
+        self.start_list(2, lambda i: ("--data", data[i]))
+        self.ends_well(0, 1)
+        for i in range(2):
+            self.assertIn("features may not match", self.log(i))
+
 
 if __name__ == "__main__":
     unittest.main()

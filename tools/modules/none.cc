@@ -82,7 +82,8 @@ absl::Status RefuseModuleFlags(const ClientSettings& settings) {
       !std::filesystem::is_empty(settings.state + "/record", error) && !error) {
     return absl::InvalidArgumentError(
         "--state has a record of what the site has sent, and continuing it " +
-        NeedsModule(GovernanceModule::kName));
+        NeedsModule(GovernanceModule::kName) +
+        "; a new site can use another folder");
   }
   if (!settings.site_file.empty() || !settings.state.empty()) {
     LogWarning("this client keeps no record of what it sends: that ",

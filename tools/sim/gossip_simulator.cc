@@ -409,8 +409,7 @@ class Recorder {
       report.metrics["rho"] =
           ContractionInRound(options_.config, report.round, *rho_);
     }
-    if (round.models.count() == report.clients)
-      NoteUnequalRows(round.rows, &report);
+    NoteUnequalRows(round.rows, &report);
     if (!in_step_ && !IsLast(number) && rounds_.contains(last_round_)) {
       report.metrics[kFinishedPeers] =
           static_cast<double>(rounds_[last_round_].models.count());

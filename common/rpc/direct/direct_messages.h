@@ -42,9 +42,9 @@ class DirectMessages final : public DirectConnection {
   Backlog Send(const grpc::ByteBuffer& message, bool may_wait = false);
   // Says that the next messages are on the gRPC stream again.
   void SendEnd();
-  size_t queued_bytes() {
+  Backlog backlog() {
     MutexLock lock(mu_);
-    return queued_bytes_;
+    return {queue_.size(), queued_bytes_};
   }
 
   // Starts to read. `on_message` returns false to close the connection.

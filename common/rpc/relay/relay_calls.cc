@@ -48,7 +48,11 @@ class RelayPipe : public RelayPort,
 
   size_t backlog() override {
     MutexLock lock(mu_);
-    return queued_bytes_ + (HasDirect() ? direct_->queued_bytes() : 0);
+    constexpr size_t kOverhead = 256;  // The memory of an empty frame.
+    const auto direct =
+        HasDirect() ? direct_->backlog() : DirectMessages::Backlog();
+    return queued_bytes_ + direct.bytes +
+           kOverhead * (queue_.size() + direct.messages);
   }
 
   void Close(const absl::Status& why) override { Stop(why, /*cancels=*/true); }

@@ -141,7 +141,8 @@ void AddThresholds(const RunData& data, const v1::RunConfig& run,
                                              : v1::Site::RECORD);
   own.set_unit_column(rules.unit_column);
   if (rules.complete) own.mutable_disclosure();
-  if (data.site.has_secure_sum() && !WaivesSecureSum(data.site, run))
+  if (data.site.has_secure_sum() && !run.has_gossip() &&
+      !WaivesSecureSum(data.site, run))
     own.mutable_secure_sum();
   if (rules.lifted)
     own.set_max_epsilon(data.site.has_max_epsilon()

@@ -104,6 +104,7 @@ class ProvenanceTest(unittest.TestCase):
         self.client(server, "b", "left")
         self.assertEqual(server.wait(), 0)
         self.assertIn("names were not compared", (self.folder / "run/report.html").read_text())
+        self.assertIn("names were not compared", (self.folder / "server.log").read_text())
 
     def test_the_coordinator_counts_data_train(self) -> None:
         self.simulate(FIT, DATA + " held_out: 0.2")

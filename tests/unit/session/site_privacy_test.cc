@@ -5,6 +5,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/site.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
@@ -96,6 +97,23 @@ TEST_F(SitePrivacyTest, RequiresASecureSum) {
   EXPECT_OK(AllowsPrivacy(site, config));
   config.mutable_gossip();
   ExpectRefused(site, config, "gossip");
+}
+
+TEST_F(SitePrivacyTest, GossipWithPinnedSitesWaivesNothingElse) {
+  auto site = Load(
+      "gossip { with_pinned_sites: true } disclosure { pool_with_pinned_sites: "
+      "true } secure_sum {" +
+      Pin("a", '1') + Pin("b", '2') + "}");
+  ASSERT_OK(site);
+  v1::RunConfig config;
+  config.mutable_gossip();
+  EXPECT_OK(AllowsPrivacy(*site, config));
+  EXPECT_FALSE(RulesFor(*site, config).pools);
+  config.mutable_describe();
+  EXPECT_FALSE(AllowsPrivacy(*site, config).ok());
+  config.mutable_privacy()->mutable_dp();
+  site->set_max_epsilon(1);
+  EXPECT_TRUE(RulesFor(*site, config).lifted);
 }
 
 TEST_F(SitePrivacyTest, RequiresDifferentialPrivacyForItsUnit) {

@@ -182,9 +182,14 @@ absl::Status Gate::CheckBatches(int64_t rows) const {
   if (batch >= static_cast<double>(threshold_.min_rows))
     return absl::OkStatus();
   return RefusedBySite(
-      absl::StrCat("a batch could have ", rules_.TooFew(),
-                   " at this site; raise local.sgd.batch_size, for example to ",
-                   std::bit_ceil(static_cast<uint64_t>(threshold_.min_rows))),
+      absl::StrCat(
+          "a batch could have ", rules_.TooFew(),
+          " at this site; raise local.sgd.batch_size, for example to ",
+          std::bit_ceil(static_cast<uint64_t>(
+              config_.privacy().has_dp()
+                  ? std::max<int64_t>(threshold_.min_rows,
+                                      2 * config_.local().sgd().batch_size())
+                  : threshold_.min_rows))),
       "min_rows");
 }
 
