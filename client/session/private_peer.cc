@@ -11,8 +11,8 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/privacy/peer_metric_names.h"
 #include "common/wire/failure.h"
+#include "common/wire/peer_metric_names.h"
 
 namespace parley {
 namespace {

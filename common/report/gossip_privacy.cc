@@ -4,10 +4,10 @@
 #include <array>
 
 #include "common/base/map_lookup.h"
-#include "common/privacy/peer_metric_names.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
 #include "common/report/noised_scores.h"
+#include "common/wire/peer_metric_names.h"
 
 namespace parley {
 

@@ -6,9 +6,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/map_lookup.h"
-#include "common/privacy/peer_metric_names.h"
 #include "common/report/conservation.h"
 #include "common/report/noised_scores.h"
+#include "common/wire/peer_metric_names.h"
 
 namespace parley {
 

@@ -4,9 +4,9 @@
 #include <numeric>
 #include <utility>
 
-#include "common/privacy/peer_metric_names.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
+#include "common/wire/peer_metric_names.h"
 
 namespace parley {
 

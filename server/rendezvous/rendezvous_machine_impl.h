@@ -117,6 +117,8 @@ class RendezvousMachine::Impl {
   std::map<int64_t, std::optional<double>> contractions_;  // by first round
   absl::Time begun_at_;  // by this process, with the rounds that were told then
   int64_t begun_after_ = options_.told_rounds;
+  // When the first report since then came, and the latest round at that time.
+  std::pair<absl::Time, int64_t> first_report_ = {absl::InfinitePast(), 0};
   ResumePlanner planner_{&options_.config, &peers_};
   GossipJudge judge_{options_.config, Settings().evaluates_average()};
   GossipPrivacy privacy_{options_.config};

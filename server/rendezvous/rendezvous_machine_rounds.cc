@@ -70,6 +70,8 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
     }
     ledger_.Add(session.client, report, peers_.NamesIn(report.epoch()));
   }
+  if (first_report_.first < begun_at_ && LatestRound() > begun_after_)
+    first_report_ = {out_.now, LatestRound()};
   TellRounds();
   // What is not told yet would be lost with this process.
   v1::ServerMessage message;
@@ -223,7 +225,15 @@ int64_t RendezvousMachine::Impl::SoonestLastRound() const {
   const int64_t latest = LatestRound();
   const auto done =
       static_cast<double>(std::max<int64_t>(latest - begun_after_, 0));
-  const double soon = done / std::max(seconds, 0.1) * kHearSeconds;
+  double rate = done / std::max(seconds, 0.1);
+  // The first round includes connecting, so the next ones may be much faster.
+  if (const auto [at, round] = first_report_; at >= begun_at_) {
+    const double since = absl::ToDoubleSeconds(out_.now - at);
+    rate = std::max(rate,
+                    static_cast<double>(latest - round) / std::max(since, 0.1));
+    if (done == 1 && since < 1) rate *= 10;
+  }
+  const double soon = rate * kHearSeconds;
   return latest + 2 + static_cast<int64_t>(soon);
 }
 

@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "common/privacy/peer_metric_names.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
 #include "common/report/measured_peers.h"
+#include "common/wire/peer_metric_names.h"
 #include "server/rendezvous/peer_evaluations.h"
 
 namespace parley {

@@ -151,7 +151,7 @@ class ConsortiumTest(ConsortiumCase):
         record = list(map(json.loads, self.call("parley record --state west --json").splitlines()))
         self.assertCountEqual([row["question"].split()[-1] for row in record
                                if row["run"] == "treatment"],
-                              ["approved.", "approved.", "withdrawn.", "rejected."])
+                              ["ask.", "ask.", "withdrawn.", "rejected."])
         fits = [row for row in record if row["run"].startswith("fit-") and not row["held"]]
         self.assertTrue(fits[0]["within_plan"] and fits[-1]["rejected_by"], fits)
         os.mkfifo(self.folder / "rows")

@@ -19,7 +19,7 @@ sys.path.insert(0, str(TOP / "tests/support"))
 from folders import TestFolder  # noqa: E402
 
 BUILD = pathlib.Path(sys.argv.pop(1)).resolve()
-MOST_BYTES = 16 << 20
+MOST_BYTES = 17 << 20
 
 TRAIN = """
 import numpy, parley

@@ -178,6 +178,10 @@ std::vector<Feature> GossipFeatures() {
                   [](Run r) { return r.gossip().average_every() > 0; }},
                  {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
 
+      ClientOption({"gossip.direct_only",
+                    [](Run r) { return r.gossip().direct_only(); }},
+                   {By::kProgram}),
+
       // AlgorithmTraits counts the memory of the momentum.
       {.setting = {"gossip.outer",
                    [](Run r) { return r.gossip().has_outer(); }},

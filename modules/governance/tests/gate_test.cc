@@ -304,7 +304,7 @@ TEST_F(GateTest, OnlyTheSitesBudgetReplacesTheChecks) {
   EXPECT_OK(Admit(run));
   EXPECT_FALSE(std::filesystem::exists(history_));
   run.mutable_gossip();
-  EXPECT_TRUE(ChecksRows(data_, run));
+  EXPECT_FALSE(ChecksRows(data_, run));
   // A site that requires noise gives no exact refusal to a run without it.
   EXPECT_THAT(Filter("id == 5"), RefusedFor("max_epsilon"));
 }

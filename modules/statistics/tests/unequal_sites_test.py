@@ -207,7 +207,9 @@ class UnequalSites(QuerySitesCase):
         self.site("a", 'min_rows: 10 unit_column: "id"', f"--data csv:{self.cwd}/a/data/a.csv")
         fit = f"fit Surv(t,e)~x+strata(s) {self.address}"
         self.parley(fit)
-        self.assertIn("baseline hazard of a stratum", self.parley(f"{fit} --horizon 20", 1))
+        text = self.parley(f"{fit} --horizon 20")
+        self.assertIn("uses only 88 of the 100 rows", text)
+        self.assertNotRegex(text, r"\n20 +1 ")
 
     def test_calibration_groups_equal_kaplan_meier(self):
         for horizon in (80, 117):

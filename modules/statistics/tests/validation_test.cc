@@ -35,8 +35,8 @@ TEST(Validation, NoEdgeSplitsASitesGroups) {
     const auto below = [&site](double edge, int64_t min_rows) {
       v1::ValidationQuestion question;
       for (const double x : {-HUGE_VAL, edge, HUGE_VAL})
-        question.add_group_edges(x);
-      return site.Answer(question, min_rows)->groups[0].rows;
+        question.add_bin_edges(x);
+      return site.Answer(question, min_rows)->bins[0].rows;
     };
     for (int i = 0; i < 100; ++i) {
       const double rows = below((i + 1) / 100.0, 10) - below(i / 100.0, 10);

@@ -20,7 +20,8 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 // After an error, the client leaves the run.
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
-                                          DeclaredTable& table, RunPrivacy& privacy);
+                                          DeclaredTable& table,
+                                          RunPrivacy& privacy);
 
 }  // namespace parley
 

@@ -173,6 +173,7 @@ const std::map<std::string, Texts>& Examples() {
       {"faults.scale", {"faults { clients: 1 scale {} }"}},
       {"gossip.average_every", {"gossip { average_every: 2 }"}},
       {"gossip.evaluate_average", {"gossip { evaluate_average: true }"}},
+      {"gossip.direct_only", {"gossip { direct_only: true }"}},
       {"gossip.keep_ensemble", {"gossip { keep_ensemble: true }"}},
       {"gossip.send_result", {"gossip { send_result: true }"}},
       {"gossip.weights ROWS", {"gossip { weights: ROWS }"}},

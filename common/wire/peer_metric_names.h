@@ -1,6 +1,6 @@
 // What a gossip peer with privacy.dp reports in place of its losses.
-#ifndef PARLEY_COMMON_PRIVACY_PEER_METRIC_NAMES_H_
-#define PARLEY_COMMON_PRIVACY_PEER_METRIC_NAMES_H_
+#ifndef PARLEY_COMMON_WIRE_PEER_METRIC_NAMES_H_
+#define PARLEY_COMMON_WIRE_PEER_METRIC_NAMES_H_
 
 #include <array>
 
@@ -22,4 +22,4 @@ inline constexpr char kDpUnscored[] = "dp_unscored";
 
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_PRIVACY_PEER_METRIC_NAMES_H_
+#endif  // PARLEY_COMMON_WIRE_PEER_METRIC_NAMES_H_
