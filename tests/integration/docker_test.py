@@ -9,6 +9,7 @@ Exit code 77, skipped, where no Docker engine answers.
 from __future__ import annotations
 
 import functools
+import ipaddress
 import json
 import os
 import pathlib
@@ -225,8 +226,9 @@ class DockerTest(unittest.TestCase):
 
     @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
     def test_sites_on_separate_networks_gossip(self) -> None:
-        host = output_of("docker", "network", "inspect", "bridge", "--format",
-                         "{{(index .IPAM.Config 0).Gateway}}")
+        subnet = output_of("docker", "network", "inspect", "bridge", "--format",
+                           "{{(index .IPAM.Config 0).Subnet}}")
+        host = str(ipaddress.ip_network(subnet)[1])  # This machine, as the containers reach it.
         hub = self.project("docker-compose", file=TOP / "docker/compose.yaml")
         hub.variables |= {"NAMES": host, "LISTEN": f"{host}:{reserve_port()}"}
         hub("up", "-d", "coordinator")
