@@ -250,7 +250,7 @@ class GossipDriver::Impl {
     training_.Run([this, task = std::move(task),
                    has_changed = machine_.epoch() > 0]() -> Closure {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
-      if (result.ok() && has_changed) state_->LimitStep();
+      if (result.ok()) state_->LimitStep(has_changed ? 1 : 4);
       return [this, result = std::move(result)] {
         if (result.ok()) round_.trained = *result;
         Handle(gossip_event::Trained{result.status(), round_.trained.examples});

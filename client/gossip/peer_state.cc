@@ -94,8 +94,8 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   return result;
 }
 
-void PeerState::LimitStep() {
-  if (omega_ < 0.99) ScaleBy(omega_, &delta_);
+void PeerState::LimitStep(double factor) {
+  if (factor * omega_ < 0.99) ScaleBy(factor * omega_, &delta_);
 }
 
 void PeerState::Weigh(const gossip_effect::Weigh& weigh) {

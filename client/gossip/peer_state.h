@@ -56,9 +56,9 @@ class PeerState {
   // Runs the local steps at z = x/ω. Errors: what the trainer said; Internal:
   // numbers that are infinite or none.
   absl::StatusOr<TrainResult> Train(Trainer* trainer, const TrainTask& task);
-  // Push-sum divides a change by ω, whose mean falls whenever a peer joins with
-  // none. Call this after Train, so that the steps do not grow.
-  void LimitStep();
+  // Push-sum divides a change by ω, which falls if transfers are lost or peers
+  // join. Call this after Train, so that the step grows by at most `factor`.
+  void LimitStep(double factor);
 
   void Weigh(const gossip_effect::Weigh& weigh);
 

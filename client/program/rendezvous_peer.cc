@@ -124,6 +124,7 @@ class RendezvousPeer final : public PeerHost {
     control_.reset();
     own_ = ParameterVector();
     stopped_ = false;
+    refusal_ = absl::OkStatus();
     PARLEY_ASSIGN_OR_RETURN(GossipRun run,
                             MakeGossipRun(config, members, setup.name));
     if (run.spec.Hash() != setup.registered.spec_hash()) {
@@ -249,6 +250,7 @@ class RendezvousPeer final : public PeerHost {
     if (const absl::Status pins = CheckPins(membership, results_.name);
         !pins.ok()) {
       LogWarning(pins.message());
+      if (!stopped_) refusal_ = pins;
       return Stop(std::string(pins.message()));
     }
     endpoint_->Update(membership);
@@ -327,7 +329,8 @@ class RendezvousPeer final : public PeerHost {
         continue;
       return RefusedBySite(
           absl::StrCat("the run includes ", Printable(member.name()),
-                       ", whose key this site has not pinned"),
+                       ", whose key this site has not pinned; list the pinned "
+                       "sites in cohort.clients"),
           "secure_sum.sites");
     }
     return absl::OkStatus();
@@ -386,6 +389,7 @@ class RendezvousPeer final : public PeerHost {
 
   absl::StatusOr<v1::PeerDone> Finish() {
     if (stopped_) {
+      PARLEY_RETURN_IF_ERROR(refusal_);
       return absl::CancelledError(
           "this client was stopped before the gossip run ended");
     }
@@ -478,6 +482,7 @@ class RendezvousPeer final : public PeerHost {
   // With gossip.send_result; set before `on_done_`, and read only after it.
   std::shared_ptr<const ParameterVector> sent_average_, sent_best_;
 
+  absl::Status refusal_;  // It is set before `stopped_`.
   std::atomic<bool> stopped_ = false;
 };
 

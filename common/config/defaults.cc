@@ -63,6 +63,9 @@ void OverrideForRounds(v1::RunConfig* config) {
   // Each evaluation by the clients uses privacy budget.
   if (config->privacy().has_dp() && evaluation->federated()) {
     DEFAULT(evaluation, every, 0);
+    if (config->has_gossip() && evaluation->every() > 0) {
+      DEFAULT(config->mutable_gossip(), evaluate_average, true);
+    }
   }
   if (evaluation->only()) DEFAULT(config->mutable_stop(), rounds, 1);
   if (custom) DefaultToZeros(config->mutable_start());

@@ -21,5 +21,5 @@ target_link_libraries(parley_server_rendezvous PUBLIC
   absl::any_invocable absl::flat_hash_map absl::statusor absl::strings
   absl::time parley_base parley_setup parley_files parley_model parley_proto
   parley_report parley_server_aggregators parley_server_registry
-  parley_server_run parley_server_store parley_topology parley_wire)
+  parley_server_round parley_server_run parley_server_store parley_topology parley_wire)
 target_precompile_headers(parley_server_rendezvous REUSE_FROM parley_precompiled_messages)

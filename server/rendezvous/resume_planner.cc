@@ -165,6 +165,17 @@ bool ResumePlanner::AllowsRollback(const Plan& plan) {
   }
   // A cut of former members must not replace the work of those that run.
   if (!some_run) return !peers_.AnyHasModel();
+  // Nor does a former member displace one that has trained since it left.
+  const auto is_former = [this](const std::string& name) {
+    return peers_.IndexOf(name) < 0;
+  };
+  const auto is_displaced = [&plan](const PeerEntry& entry) {
+    return !entry.lost && entry.has_model() &&
+           std::ranges::count(plan.members, entry.name, &PeerEntry::name) == 0;
+  };
+  if (absl::c_any_of(returning, is_former) &&
+      absl::c_any_of(peers_.entries(), is_displaced))
+    return false;
   // A training loop that is running cannot repeat its steps.
   if (returning.empty() || config_.has_loop()) return false;
   for (const std::string& name : returning) {

@@ -116,6 +116,10 @@ class GossipFailuresTest(unittest.TestCase):
             weight = mean(trained(weight, int(name[-4:]) - 1) for name in before & after)
         self.assert_model(weight)
 
+    def test_lost_transfers_do_not_make_push_sum_diverge(self) -> None:
+        rounds = self.simulate("", "--link-loss=0.6", rounds=200)
+        self.assertLess(max(one["metrics"]["consensus"] for one in rounds), 25 ** 2)
+
     def test_slowness_costs_only_time(self) -> None:
         plain = self.simulate(RING)
         # A peer sends two models of 32 bits in a round, and each takes three one-way delays.

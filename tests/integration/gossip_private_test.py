@@ -62,6 +62,8 @@ class PrivateGossipTest(PeersTest):
         for way in ("run", "simulate"):
             self.parley(way, self.file, "--dir", way)
             self.check_noise(way)
+        self.parley("run", self.file, "--dir", "further", "--set", "start.run=run")
+        self.assertAlmostEqual(rounds_of(self.folder / "further")[-1]["epsilon"], 4, delta=0.05)
 
     def test_a_peer_from_a_list_needs_its_ledger_to_resume(self):
         self.file.write_text(PLAIN.replace("rounds: 8", "rounds: 100000"))
@@ -93,9 +95,9 @@ class PrivateGossipTest(PeersTest):
         self.join(i, self.server.address, "--state", self.folder / f"state{i}", "--site-file",
                   self.folder / f"site{i}", data=f"csv:{self.folder}/{i}.csv,target=y")
 
-    def begin(self, rounds=300):
+    def begin(self, rounds=300, more=""):
         """Starts two sites whose budgets hold one run."""
-        self.file.write_text(OWN.replace("300", str(rounds)))
+        self.file.write_text(OWN.replace("300", str(rounds)) + more)
         self.server = self.enterContext(self.serve(self.file, self.folder / "run"))
         for i in range(2):
             (self.folder / f"site{i}").write_text('max_epsilon: 8 unit_column: "id"')
@@ -147,6 +149,14 @@ class PrivateGossipTest(PeersTest):
             self.start_site(i)
         self.assertGreater(stop_after(len(first) + 1)[-1]["epsilon"], first[-1]["epsilon"])
         self.assertIn("has no held-out score", self.rendezvous_log())
+
+    def test_patience_implies_evaluating_the_average(self):
+        self.begin("20 patience: 2", " evaluation { every: 5 }")
+        self.ends_well(0, 1)
+        self.assertEqual(self.server.wait(), 0)
+        self.assertIn("accuracy_dp_noise", rounds_of(self.folder / "run")[4]["held_out"])
+        self.assertNotIn("no differential privacy",
+                         self.parley("record", "--state", "state0", "--json"))
 
     def test_other_rows_get_new_noise_and_are_charged(self):
         self.interrupt()

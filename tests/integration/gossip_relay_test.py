@@ -164,14 +164,24 @@ class GossipRelayTest(ConsortiumCase):
         self.wait_for_log(0, "cannot reach its neighbour")
         self.assertEqual(rounds_of(self.run_folder), [])
 
-    def test_pinned_keys_are_checked(self):
+    def join_with_pins(self):
         self.enrol(3)
         for i in range(3):
             digest = self.call(f"parley pin {name(i)}").split("digest ")[1].split()[0]
             self.call(f"parley pin {name(i)} --digest {digest}")
             self.join(i, "gossip { with_pinned_sites: true }")
+
+    def test_pinned_sites_gossip_only_with_each_other(self):
+        self.join_with_pins()
         self.submit()
         self.finish()
+        self.submit(rounds=10**6)
+        self.wait_for_rounds()
+        self.start(f"parley join {self.invite(name(3))} {self.data(3)}", "joined run")
+        self.wait(lambda: "list the pinned sites" in (self.run_folder / "log").read_text(), "why")
+
+    def test_a_key_that_is_not_the_pinned_one_gets_no_link(self):
+        self.join_with_pins()
         # The middle peer dials one neighbour, and is dialled by the other.
         self.stop(self.peers[1])
         rules = self.folder / name(1) / "site.textproto"

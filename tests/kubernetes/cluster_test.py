@@ -124,6 +124,14 @@ class ClusterTest(unittest.TestCase):
             os.kill(process, signal.SIGCONT)
         eventually(lambda: not os.path.exists(f"/proc/{process}"))
 
+    def test_gossip(self) -> None:
+        output_of("sh", TOP / "docker/kubernetes-secrets.sh")
+        apply((TOP / "docker/kubernetes.yaml").read_text())
+        run = output_of(*PARLEY, "submit", "--to", ".", *RUN, "--set", "stop.rounds=20",
+                        "--set", "gossip={topology {ring {}} send_result: true}")
+        self.assertTrue(final_hash(run))
+        self.assertEqual(last_round(run), 20)
+
     def test_standby(self) -> None:
         output_of("kubectl", "label", "namespace", "default",
                   "pod-security.kubernetes.io/enforce=restricted")

@@ -12,7 +12,6 @@
 #include "common/config/ranges.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/features/run_gossip.h"
 #include "common/privacy/sum_graph.h"
 
 namespace parley {
@@ -118,8 +117,7 @@ class PrivacyRules {
     Refuse(config_.gossip().has_clipped_gossip(), "gossip.clipped_gossip",
            "private peers evaluate only their average on held-out rows; set "
            "evaluation.federated: false");
-    Refuse(evaluation.every() > 0 &&
-               !PeerSettingsOf(config_, 1).evaluates_average(),
+    Refuse(evaluation.every() > 0 && !config_.gossip().evaluate_average(),
            "evaluation.every",
            "gossip peers spend their budget only on evaluating their average; "
            "set gossip.evaluate_average, or remove it");

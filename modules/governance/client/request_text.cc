@@ -382,11 +382,12 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
   for (const auto& [topic, words] : WhatLeaves(request, config))
     leaves.Add(LabelOfTopic(topic), words);
   const std::vector<std::string> privacy = PrivacySentences(config);
-  leaves.Add("Privacy",
-             privacy.empty() || config.has_gossip()
-                 ? "No secure sum and no differential privacy: these values "
-                   "arrive unchanged, under this site's name."
-                 : absl::StrJoin(privacy, " "));
+  leaves.Add(
+      "Privacy",
+      privacy.empty() || (config.has_gossip() && !config.privacy().has_dp())
+          ? "No secure sum and no differential privacy: these values "
+            "arrive unchanged, under this site's name."
+          : absl::StrJoin(privacy, " "));
   return text;
 }
 

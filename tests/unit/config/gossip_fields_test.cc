@@ -100,7 +100,7 @@ const std::map<std::string, Use>& Uses() {
       {"stop.mae", kHonoured},
       {"stop.r2", kHonoured},
       {"stop.patience", kHonoured},
-      {"start", kHonoured},  // run, and a checkpoint, by the simulator alone
+      {"start", kHonoured},  // a checkpoint by the simulator alone
       {"seed", kHonoured},
       {"precision", kHonoured},
       {"wire", kRefused},

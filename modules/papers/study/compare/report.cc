@@ -299,7 +299,10 @@ class PageBuilder {
       if (rounds.has_ends())
         absl::StrAppendFormat(&text, " ± %.1f", rounds.high - rounds.mean);
       table.rows.push_back(
-          {result.candidate->label,
+          {result.candidate->label +
+               (result.candidate->run.gossip().evaluate_average()
+                    ? " (with the averages for evaluation)"
+                    : ""),
            ran == 0
                ? StateOf(result)
                : absl::StrCat(result.Mean(&Outcome::rounds_to_target).count,
