@@ -24,10 +24,11 @@ class PeerRouter::Link final : public PeerLink, public PeerLinkListener {
   void ReceivePayload(std::shared_ptr<PayloadSink> sink) override {
     inner_->ReceivePayload(std::move(sink));
   }
-  // On a slow path, the tunnels' buffers take longer to drain than a timeout.
+  // On a slow path, a tunnel's buffers take longer to drain than a timeout.
   uint64_t chunks() const override {
     return inner_->chunks() +
-           (way_ == kTunnel ? router_->tunnels_->progress() : 0);
+           (way_ == kTunnel ? router_->tunnels_->ProgressWith(router_->name_)
+                            : 0);
   }
 
   void OnMessage(v1::PeerMessage message) override {

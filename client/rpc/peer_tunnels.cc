@@ -88,6 +88,16 @@ std::string PeerTunnels::RefusalOf(const std::string& peer) {
   return refusals_[peer];
 }
 
+uint64_t PeerTunnels::ProgressWith(const std::string& peer) {
+  MutexLock lock(mu_);
+  uint64_t segments = 0;
+  for (const auto& [key, end] : ends_) {
+    if (key.first == peer)
+      segments += end.tunnel.progress() / Tunnel::kSegmentBytes;
+  }
+  return segments;
+}
+
 std::string PeerTunnels::Accept(const Key& key) {
   int port = local_port_;
   if (port == 0) return "that site's file has gossip.direct_only";
@@ -159,8 +169,6 @@ pollfd PeerTunnels::Pump(const Key& key, End& end, int& timeout_ms) {
     // If the socket is closed, its last bytes must still be delivered.
     tunnel.Consume(sent < 0 ? bytes.size() : static_cast<size_t>(sent));
   }
-  progress_ +=
-      tunnel.progress() - std::exchange(end.counted, tunnel.progress());
 
   const auto port = routes_->PortTo(key.first);
   const bool is_open = port != nullptr && port->status().ok();

@@ -5,7 +5,6 @@
 
 #include <poll.h>
 
-#include <atomic>
 #include <map>
 #include <memory>
 #include <string>
@@ -34,8 +33,8 @@ class PeerTunnels {
   absl::StatusOr<std::string> Open(const std::string& peer);
   // Returns why the latest tunnel to the peer was refused, or "".
   std::string RefusalOf(const std::string& peer);
-  // It grows while any tunnel carries a payload.
-  uint64_t progress() const { return progress_ / Tunnel::kSegmentBytes; }
+  // It grows while a tunnel to the peer carries a payload.
+  uint64_t ProgressWith(const std::string& peer);
 
  private:
   using Key = std::pair<std::string, uint64_t>;  // The peer and the tunnel.
@@ -49,7 +48,6 @@ class PeerTunnels {
     bool answered = false;  // The other end knows the tunnel.
     bool hung_up = false;   // The socket has no more bytes.
     absl::Duration silence;
-    uint64_t counted = 0;  // Of its progress.
     Tunnel tunnel;
   };
 
@@ -65,7 +63,6 @@ class PeerTunnels {
 
   const int local_port_;
   const int wake_;  // An eventfd.
-  std::atomic<uint64_t> progress_ = 0;
 
   Mutex mu_;
   std::map<Key, End> ends_ GUARDED_BY(mu_);

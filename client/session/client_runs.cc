@@ -155,7 +155,7 @@ class ClientRuns::Impl {
       if (waiting_ == id) waiting_ = 0;
       if (!status.ok()) Decline(part.run, status);
       // The waiting session still excludes the run, so it has to be replaced.
-      if (MayBeTemporary(status) && waiting_ != 0) {
+      if (MayBeTemporary(status) && waiting_ != 0 && !stopping_) {
         replaced_.insert(waiting_);
         parts_[std::exchange(waiting_, 0)].session->Stop("reconnecting");
       }

@@ -108,7 +108,7 @@ void HideCoordinatorSettings(v1::RunConfig* config) {
   }
   if (config->privacy().has_dp()) {
     v1::Dp& dp = *config->mutable_privacy()->mutable_dp();
-    dp.clear_start();
+    if (!config->has_gossip()) dp.clear_start();  // Peers label the model.
     if (!dp.compose_survey()) dp.clear_compose_survey();
     if (MeasuresTarget(dp)) dp.clear_target();
   }

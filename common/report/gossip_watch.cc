@@ -66,10 +66,11 @@ void GossipWatch::AppendWarnings(std::vector<std::string>* warnings) const {
         "an earlier round; a stop or a restart may have used up the "
         "evaluations of privacy.dp");
   if (exhausted_ > 0) {
-    warnings->push_back(absl::StrCat(
-        "in ", exhausted_,
-        " rounds, some peers only mixed, because rounds that they repeated "
-        "after a restart had used up their privacy budget"));
+    warnings->push_back(
+        absl::StrCat("in ", exhausted_,
+                     " of the rounds, some peers only mixed, because rounds "
+                     "that they repeated "
+                     "after a restart had used up their privacy budget"));
   }
   // Peers hold the model times that weight, which may underflow.
   if (mean_weight_ < 1e-25)

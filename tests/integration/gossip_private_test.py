@@ -64,6 +64,7 @@ class PrivateGossipTest(PeersTest):
             self.check_noise(way)
         self.parley("run", self.file, "--dir", "further", "--set", "start.run=run")
         self.assertAlmostEqual(rounds_of(self.folder / "further")[-1]["epsilon"], 4, delta=0.05)
+        self.assertIn(b'"dp_epsilon":"4"', (self.folder / "further/model.safetensors").read_bytes())
 
     def test_a_peer_from_a_list_needs_its_ledger_to_resume(self):
         self.file.write_text(PLAIN.replace("rounds: 8", "rounds: 100000"))

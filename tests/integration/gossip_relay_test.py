@@ -25,7 +25,7 @@ RUN = """model {{ mlp {{ hidden: 20 }} }}
 data {{ partition {{ parts: {peers} }} }}
 local {{ sgd {{ batch_size: 20 steps: 10 }} step_size {{ initial: 0.05 }} }}
 gossip {{ {gossip} edge_seconds: {edge} }}
-limits {{ lease_seconds: 60 }} stop {{ rounds: {rounds} }}"""
+limits {{ lease_seconds: {lease} }} stop {{ rounds: {rounds} }} {more}"""
 
 
 class GossipRelayTest(ConsortiumCase):
@@ -65,9 +65,9 @@ class GossipRelayTest(ConsortiumCase):
             f"parley join {name(i)} -- --peer-address 127.0.0.1:{port or reserve_port()}")
         self.logs[i] = self.log
 
-    def submit(self, gossip="topology { ring {} }", rounds=8, edge=60):
+    def submit(self, gossip="topology { ring {} }", rounds=8, edge=60, lease=60, more=""):
         (self.folder / "run.textproto").write_text(RUN.format(
-            peers=len(self.peers), edge=edge, gossip=gossip, rounds=rounds))
+            peers=len(self.peers), edge=edge, gossip=gossip, rounds=rounds, lease=lease, more=more))
         self.run_name = re.search(r"run-\d", self.call("parley submit run.textproto hub/runs"))[0]
         self.run_folder = self.folder / "hub/runs" / self.run_name
 
@@ -147,6 +147,23 @@ class GossipRelayTest(ConsortiumCase):
         self.stop(self.hub)
         self.wait_for_log(0, "waits until the coordinator is back")
         self.stop(self.peers[0])
+
+    def test_the_others_continue_without_a_dead_peer(self):
+        self.enrol(4)
+        for i in range(4):
+            self.join(i)
+        self.submit(rounds=10**6, edge=6, lease=6, more="cohort { min_to_continue: 3 }")
+        self.wait_for_rounds()
+        self.peers[1].kill()
+        self.wait(lambda: len(rounds_of(self.run_folder)[-1]["asked"]) == 3, "a new peer list")
+        self.wait_for_rounds()
+        # The run ends while a site is leaving it.
+        suspend(self.peers[2])
+        self.peers[0].terminate()
+        self.wait_for_log(0, "leaving the run")
+        for _ in range(2):
+            self.call("parley stop hub/runs")
+        self.assertEqual(self.peers[0].wait(120), 0)
 
     def test_a_run_can_forbid_the_relay(self):
         self.enrol(2)
