@@ -202,9 +202,10 @@ def test_gossip_continues_exactly_after_all_were_killed(serve, fork, request, sl
 
 def test_a_stopped_gossip_loop_ends_with_the_average_and_resumes(serve, fork, slow_saving):
     server = serve(run_file(2, 10**6, GOSSIP, steps=2))
-    stop = at(5, lambda: os.kill(server.process.pid, signal.SIGINT))
+    stop = at(9, lambda: os.kill(server.process.pid, signal.SIGINT))
+    # The peers go on for some seconds, and rounding errors grow with the number of rounds.
     sites = [fork(train, 0, server.address, stop, state="s0"),
-             fork(train, 1, server.address, state="s1")]
+             fork(train, 1, server.address, lambda _: time.sleep(0.1), state="s1")]
     averages = [result() for result in sites]
     server.wait()
     rounds = len(server.rounds())
