@@ -56,10 +56,11 @@ class LossTest : public testing::TestWithParam<FaultMode> {
       return;
     }
     if (GetParam().average_every > 0) return ExpectAuditHolds(*world_);
-    ExpectAuditHolds(*world_, [rounds](int peer) {
+    ExpectAuditHolds(*world_, [this, rounds](int peer) {
       double sum = 0;
       for (int64_t round = 1; round <= rounds; ++round) {
-        for (const double d : Delta(peer, round, {})) sum += d;
+        for (const double d : Delta(peer, round, {}))
+          sum += sums_->ShareOfStep(peer, round) * d;
       }
       return sum;
     });

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cmath>
+#include <functional>
 
 namespace parley {
 namespace {
@@ -10,6 +11,21 @@ namespace {
 void Scale(double factor, Vector* v) {
   for (double& x : *v) x *= factor;
 }
+
+struct WatchedTrainer final : Trainer {
+  absl::StatusOr<TrainResult> Train(const TrainTask& task,
+                                    ParameterVector& parameters) override {
+    on_train(task.round);
+    return inner->Train(task, parameters);
+  }
+  absl::StatusOr<TrainResult> Evaluate(
+      const TrainTask& task, const ParameterVector& parameters) override {
+    return inner->Evaluate(task, parameters);
+  }
+
+  std::unique_ptr<Trainer> inner;
+  std::function<void(int64_t round)> on_train;
+};
 
 Vector Half(const Vector& v, bool second) {
   const auto begin = v.begin() + (second ? kElements : 0);
@@ -30,6 +46,15 @@ RoundSums::RoundSums(AlgorithmOptions algorithm)
       pairs_(TraitsOf(algorithm_).pairs) {}
 
 void RoundSums::Watch(GossipWorldOptions* options) {
+  omegas_.resize(options->schedule->peers());
+  options->trainer = [this, make = options->trainer](int peer) {
+    auto trainer = std::make_unique<WatchedTrainer>();
+    trainer->inner = make(peer).value();
+    trainer->on_train = [this, peer](int64_t round) {
+      omegas_[peer][round] = world_->node(peer).state().omega();
+    };
+    return trainer;
+  };
   options->on_round = [this](int peer, const GossipRound& round,
                              const PeerState& state) {
     used_ += round.used_edges;
@@ -47,7 +72,9 @@ void RoundSums::Expect(int64_t rounds, const PeerDelta& delta,
   for (int i = 0; i < peers; ++i) Add(1, RandomVector(7, i, kElements), &x);
   for (int64_t round = 1; round <= rounds; ++round) {
     Vector deltas(kElements, 0.0);
-    for (int i = 0; i < peers; ++i) Add(1, delta(i, round, {}), &deltas);
+    for (int i = 0; i < peers; ++i) {
+      Add(ShareOfStep(i, round), delta(i, round, {}), &deltas);
+    }
     Scale(outer.momentum, &step);
     Add(1, deltas, &step);
     Add(outer.step_size * (outer.nesterov ? outer.momentum : 1), step, &x);

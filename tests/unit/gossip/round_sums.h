@@ -32,6 +32,13 @@ class RoundSums {
   // gradient tracking Σy is that of the round's local steps.
   void Expect(int64_t rounds, const PeerDelta& delta, double tolerance) const;
 
+  // A peer with little push-sum weight adds only this share of its local
+  // change.
+  double ShareOfStep(int peer, int64_t round) const {
+    const double share = 4 * omegas_[peer].at(round);
+    return share < 0.99 ? share : 1;
+  }
+
   // Edges that were in doubt after a round.
   int64_t doubts() const;
 
@@ -71,6 +78,8 @@ class RoundSums {
   std::map<int64_t, Round> rounds_;
   std::set<std::tuple<int, int, int64_t>> committed_;  // who decided, with whom
   std::set<int64_t> averages_;
+  // The weight ω with which each peer has trained, by peer and round.
+  std::vector<std::map<int64_t, double>> omegas_;
 };
 
 }  // namespace parley
