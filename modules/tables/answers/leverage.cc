@@ -26,10 +26,17 @@ void ColumnSpace::Add(absl::Span<const double> column) {
   x.normalize();
   // Gram-Schmidt. A second pass removes the rounding errors of a cancellation.
   const Eigen::Map<const Eigen::MatrixXd> basis(basis_.data(), rows, rank_);
+  // Most of it is against the constant first column, so a long column loses
+  // that part beforehand. Stored sketches are short, and keep their bits.
+  double enough = 0.5;
+  if (rows > 10'000 && rank_ > 0) {
+    x -= basis.col(0).dot(x) * basis.col(0);
+    enough *= x.squaredNorm();
+  }
   for (int pass = 0; pass < 2 && rank_ > 0; ++pass) {
     const Eigen::VectorXd projection = basis.transpose() * x;
     x.noalias() -= basis * projection;
-    if (x.squaredNorm() > 0.5) break;
+    if (x.squaredNorm() > enough) break;
   }
   if (x.norm() < 1e-12) return;
   x.normalize();
