@@ -175,7 +175,8 @@ absl::Status DpClient::Admit(const v1::RunConfig& config, Stage stage,
                                                    config.data().dataset(),
                                                    "\", ", status.message())});
   }
-  ReleaseBudget();
+  hold_.reset();
+  site_->hold_.reset();
   return status;
 }
 

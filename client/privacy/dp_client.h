@@ -55,6 +55,11 @@ class DpClient final : public TaskStage {
   // Returns DataSummary.renyi_order for the configured survey.
   int32_t RenyiOrder() const;
 
+  // Returns whether the site or the data set limits epsilon.
+  bool HasLimit() const {
+    return setup_.site.has_max_epsilon() || site_ != nullptr;
+  }
+
   // Returns whether the ledger has an update of the configured run.
   bool HasSentUpdates() const;
 
@@ -123,7 +128,7 @@ class DpClient final : public TaskStage {
   DpPlan plan_;                           // It plans nothing in a survey.
   bool classifies_ = true;
   bool waits_for_disk_ = true;  // A peer cannot cancel its task.
-  std::recursive_mutex peer_mu_;
+  std::mutex peer_mu_;
   std::string settings_;  // A digest of the run and its configuration.
   // A client-level trainer has begun a new task since the last answer.
   bool interrupted_ = false;

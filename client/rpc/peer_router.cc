@@ -54,14 +54,11 @@ PeerRouter::PeerRouter(const std::string& name, DialOptions options,
                        PeerTunnels* tunnels, std::string no_relay)
     : name_(name), tunnels_(tunnels), relay_error_(std::move(no_relay)) {
   options.expected_name = name;
-  transports_[kDirect] = std::make_unique<GrpcPeerTransport>(options);
-  DialOptions brief = options;
-  brief.connect_timeout_ms = 3000;
-  transports_[kBrief] = std::make_unique<GrpcPeerTransport>(brief);
+  direct_ = std::make_unique<GrpcPeerTransport>(options);
   // A tunnel outlasts an outage of the coordinator, and so must its connection.
   options.keepalive = options.direct = false;
   options.lookahead_bytes = Tunnel::kWindowBytes;
-  transports_[kTunnel] = std::make_unique<GrpcPeerTransport>(options);
+  tunnelled_ = std::make_unique<GrpcPeerTransport>(options);
 }
 
 PeerRouter::Way PeerRouter::Choose() {
@@ -108,7 +105,10 @@ std::unique_ptr<PeerLink> PeerRouter::Dial(const std::string& address,
   if (!target.ok())
     OnFailure(std::exchange(way, kDirect), target.status()).IgnoreError();
   auto link = std::make_unique<Link>(this, way, listener);
-  link->Wrap(transports_[way]->Dial(target.value_or(address), link.get()));
+  link->Wrap(way == kTunnel  ? tunnelled_->Dial(*target, link.get())
+             : way == kBrief ? direct_->Dial(address, link.get(),
+                                             /*connect_timeout_ms=*/3000)
+                             : direct_->Dial(address, link.get()));
   return link;
 }
 

@@ -2,7 +2,6 @@
 #ifndef PARLEY_CLIENT_RPC_PEER_ROUTER_H_
 #define PARLEY_CLIENT_RPC_PEER_ROUTER_H_
 
-#include <array>
 #include <memory>
 #include <string>
 
@@ -29,7 +28,7 @@ class PeerRouter {
 
  private:
   // kBrief is a direct dial that soon gives way to the relay.
-  enum Way { kDirect, kBrief, kTunnel, kWays };
+  enum Way { kDirect, kBrief, kTunnel };
   class Link;
 
   Way Choose();
@@ -46,7 +45,7 @@ class PeerRouter {
   absl::Time dials_since_ GUARDED_BY(mu_) = absl::InfiniteFuture();
   std::string direct_error_ GUARDED_BY(mu_) = "no direct connection";
   std::string relay_error_ GUARDED_BY(mu_);
-  std::array<std::unique_ptr<GrpcPeerTransport>, kWays> transports_;
+  std::unique_ptr<GrpcPeerTransport> direct_, tunnelled_;
 };
 
 }  // namespace parley

@@ -127,9 +127,12 @@ absl::Time GrpcPeerTransport::DirectPauses::EndFor(const std::string& address) {
 }
 
 std::unique_ptr<PeerLink> GrpcPeerTransport::Dial(const std::string& address,
-                                                  PeerLinkListener* listener) {
+                                                  PeerLinkListener* listener,
+                                                  int connect_timeout_ms) {
+  DialOptions options = options_;
+  options.connect_timeout_ms = connect_timeout_ms;
   absl::StatusOr<std::shared_ptr<grpc::Channel>> channel =
-      parley::Dial(address, options_);
+      parley::Dial(address, options);
   if (!channel.ok()) {
     return std::make_unique<FailedLink>(channel.status(), listener);
   }

@@ -55,7 +55,12 @@ class GrpcPeerTransport final : public PeerTransport {
   }
 
   std::unique_ptr<PeerLink> Dial(const std::string& address,
-                                 PeerLinkListener* listener) override;
+                                 PeerLinkListener* listener) override {
+    return Dial(address, listener, options_.connect_timeout_ms);
+  }
+  std::unique_ptr<PeerLink> Dial(const std::string& address,
+                                 PeerLinkListener* listener,
+                                 int connect_timeout_ms);
 
  private:
   DialOptions options_;  // constant after construction

@@ -83,7 +83,7 @@ bool WaivesSecureSum(const v1::Site& site, const v1::RunConfig& config) {
 bool MayWaiveSecureSum(const v1::RunConfig& config) {
   const v1::StudyPlan::Analysis analysis = WorkloadOf(config).analysis;
   return analysis == v1::StudyPlan::EVALUATION ||
-         (analysis == v1::StudyPlan::FIT && !config.has_describe());
+         (analysis == v1::StudyPlan::FIT && !Describes(config));
 }
 
 }  // namespace parley

@@ -115,11 +115,12 @@ absl::StatusOr<std::unique_ptr<Trainer>> ProtectPeer(
   // The coordinator may not have validated the run.
   if (!ProtectsRows(config) || config.privacy().has_secure_sum() ||
       config.diagnostics().has_average_direction() ||
-      (config.evaluation().central() && !has_part)) {
+      (config.evaluation().central() && (!has_part || dp->HasLimit()))) {
     return Marked(
         absl::FailedPreconditionError(
             "with privacy.dp, a gossip peer protects rows, and has no secure "
-            "sum, no diagnostics and no data.test beside its own data"),
+            "sum, no diagnostics and no data.test beside its own data or a "
+            "max_epsilon"),
         kPublicMark);
   }
   PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(config));

@@ -209,7 +209,7 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Privacy& privacy = config.privacy();
   const bool gossip = config.has_gossip();
   if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum()) &&
-      !(gossip && site.gossip().with_pinned_sites() && !config.has_describe() &&
+      !(gossip && site.gossip().with_pinned_sites() && !Describes(config) &&
         WorkloadOf(config).answers == Workload::Answers::kUpdates) &&
       !WaivesSecureSum(site, config)) {
     return RefusedBySite(
@@ -230,11 +230,6 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
     return RefusedBySite(
         "this site requires differential privacy, but the run has no "
         "privacy.dp",
-        "max_epsilon");
-  }
-  if (site.has_max_epsilon() && gossip && config.evaluation().central()) {
-    return RefusedBySite(
-        "a gossip peer would evaluate on data.test without noise",
         "max_epsilon");
   }
   if (site.has_max_epsilon() && !site.unit_column().empty() &&

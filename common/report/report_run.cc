@@ -124,7 +124,9 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
       !data.columns().empty() && !data.has_train() &&
       !config.model().has_custom()) {
     run->warnings.push_back(absl::StrCat(
-        kUncomparedOutcomes,
+        "each site chose its own outcome column, and their names were not "
+        "compared; any data without column names must be in the order of "
+        "data.columns",
         run->provenance ? "; set data.outcome to require the same outcome"
                         : ""));
   }

@@ -19,11 +19,6 @@
 
 namespace parley {
 
-inline constexpr char kUncomparedOutcomes[] =
-    "each site chose its own outcome column, and their names were not "
-    "compared; any data without column names must be in the order of "
-    "data.columns";
-
 struct ReportRun {
   std::string name;
   std::string state;   // "finished", "stopped", "failed", "running", ...

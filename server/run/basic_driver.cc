@@ -450,13 +450,16 @@ void BasicDriver::Perform(effect::EndRun& e) {
 }
 
 void BasicDriver::FinishEnd() {
-  if (!options_.is_replay) {
-    for (const auto& text : warnings_->Get()) Say(LogLevel::kWarning, text);
-  }
   status_ = Status();
   RecordEnd();
-  WriteFile([this] { return WriteEnd(status_); },
-            [this](const absl::Status& written) {
+  const auto ended = std::make_shared<v1::RunStatus>(status_);
+  for (const auto& text : warnings_->Get()) ended->add_warnings(text);
+  WriteFile([this, ended] { return WriteEnd(*ended); },
+            [this, ended](const absl::Status& written) {
+              *status_.mutable_warnings() = ended->warnings();
+              for (const std::string& text : status_.warnings()) {
+                if (!options_.is_replay) Say(LogLevel::kWarning, text);
+              }
               if (!written.ok()) {
                 Fail(written);
                 RecordEnd();
@@ -482,7 +485,7 @@ void BasicDriver::RecordEnd() {
   if (!failed && !failure_.ok()) RecordEnd();
 }
 
-absl::Status BasicDriver::WriteEnd(const v1::RunStatus& status) {
+absl::Status BasicDriver::WriteEnd(v1::RunStatus& status) {
   if (store_ == nullptr) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(store_->SyncAll());
   // It only shows what the other files say: the run is good without it.

@@ -159,7 +159,7 @@ class BasicDriver : public RunDriver {
   v1::RunStatus ShownStatus();  // with what it waits for
   void TellWatchers();
   void RecordEnd();
-  absl::Status WriteEnd(const v1::RunStatus& status);
+  absl::Status WriteEnd(v1::RunStatus& status);
   void TellEnd();
   void TellDismissed();
   // Returns the seconds of this start in which the run was not stalled.

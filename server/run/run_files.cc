@@ -11,8 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/json.h"
-#include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "common/config/privacy_text.h"
 #include "common/config/question_text.h"
 #include "common/files/file_io.h"
@@ -97,6 +97,10 @@ std::string StatusJson(const v1::RunStatus& status) {
       !cause.empty()) {
     json.Set("cause", cause);
   }
+  if (!status.warnings().empty()) {
+    json.Set("warnings", Json::Array(std::vector(status.warnings().begin(),
+                                                 status.warnings().end())));
+  }
   // This keeps the run hidden even if its run file is damaged.
   if (status.has_study()) json.Set("study", status.study().name());
   if (status.models() > 0) json.Set("models", status.models());
@@ -106,16 +110,13 @@ std::string StatusJson(const v1::RunStatus& status) {
   return absl::StrCat(json.ToString(), "\n");
 }
 
-absl::Status WriteReport(const v1::RunConfig& config,
-                         const v1::RunStatus& status,
+absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
                          const std::string& folder) {
   PARLEY_ASSIGN_OR_RETURN(const ReportRun run,
                           ReadEndedRun(config, status, folder));
-  // The other warnings have been logged where they arose.
-  for (const std::string& warning : run.warnings) {
-    if (warning.starts_with(kUncomparedOutcomes))
-      LogWarning("run ", config.name(), ": ", warning);
-  }
+  status.clear_warnings();
+  for (const std::string& warning : run.warnings)
+    status.add_warnings(ToUtf8(warning));
   // A run that has not begun can still be resumed with another question.
   if (run.provenance && status.round() > 0) {
     PARLEY_RETURN_IF_ERROR(
@@ -184,6 +185,11 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
     for (const auto& [name, value] : measures->members()) {
       const std::optional<double> measured = value.AsDouble();
       if (measured) (*status.mutable_measures())[name] = *measured;
+    }
+  }
+  if (const Json* const warnings = json.Find("warnings")) {
+    for (const Json& warning : warnings->items()) {
+      if (warning.AsString()) status.add_warnings(ToUtf8(*warning.AsString()));
     }
   }
   status.set_delta(number("delta").value_or(0));

@@ -24,9 +24,9 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text);
 int64_t EndTimeInStatusJson(const std::string& text);
 
 // report.html and provenance.json, from the folder's other files. Any code of
-// the file system; InvalidArgument: metrics.jsonl is damaged.
-absl::Status WriteReport(const v1::RunConfig& config,
-                         const v1::RunStatus& status,
+// the file system; InvalidArgument: metrics.jsonl is damaged. Copies the
+// report's warnings into `status`.
+absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
                          const std::string& folder);
 
 // Both, where a coordinator died between the journal's last word and them.

@@ -105,6 +105,9 @@ class ProvenanceTest(unittest.TestCase):
         self.assertEqual(server.wait(), 0)
         self.assertIn("names were not compared", (self.folder / "run/report.html").read_text())
         self.assertIn("names were not compared", (self.folder / "server.log").read_text())
+        watched = subprocess.run([BIN / "parley", "watch", self.folder / "run"], text=True,
+                                 capture_output=True, check=True)
+        self.assertIn("names were not compared", watched.stderr)
 
     def test_the_coordinator_counts_data_train(self) -> None:
         self.simulate(FIT, DATA + " held_out: 0.2")

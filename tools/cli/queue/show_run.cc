@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "absl/strings/str_format.h"
+#include "common/base/printable.h"
 #include "common/report/run_status.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/await_run.h"
@@ -35,6 +36,8 @@ int ShowRun(CoordinatorConnection& coordinator, const std::string& run,
             bool json) {
   const auto last = ShowProgress(coordinator, run, json);
   if (!last.ok()) return Complain(last.status());
+  for (const std::string& warning : last->warnings())
+    EventPrinter().Warning(Printable(warning, 2000));
   if (!json) absl::PrintF("%s\n", FormatEnd(*last));
   if (last->state() == v1::FINISHED) return kExitOk;
   return last->state() == v1::STOPPED ? kExitStopped : kExitFailed;
