@@ -148,7 +148,8 @@ std::string ObstaclesInReason(const PlanVerdict& plan) {
 }  // namespace
 
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
-  if (!CoversFiles(decided, offered)) return false;
+  if (!CoversFiles(decided, offered) || HasWeakerThresholds(offered, decided))
+    return false;
   for (const std::string& hold : offered.holds()) {
     if (std::ranges::count(decided.holds(), hold) == 0) return false;
   }

@@ -68,6 +68,7 @@ v1::RunRequest RequestForPlan(const SessionDriverOptions& options,
 bool ShowedRisksOf(const v1::RunRequest& plan, const v1::RunRequest& request) {
   return (plan.outside_budget() || !request.outside_budget()) &&
          (plan.pools() || !request.pools()) &&
+         (!request.plan() || !HasWeakerThresholds(request, plan)) &&
          plan.site_min_rows() <= request.site_min_rows() &&
          (plan.data().empty() || !request.dataset().empty() ||
           plan.data() == request.data());
@@ -133,7 +134,8 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
         at.now < EndOfStudy(approved.config().study()) &&
         std::ranges::count(approved.config().study().analysts(), at.submitter) >
             0;
-    if (!ShowedRisksOf(approved, run))
+    if (!ShowedRisksOf(approved, run) ||
+        HasWeakerThresholds(RequestForPlan(options, approved), approved))
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");
     if (waives && !ShowsWaiver(approved))
@@ -154,7 +156,7 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
       request.add_holds(
           request.pools() && !approved.pools()
               ? "This site now pools its small counts with its pinned partners."
-              : "This site's budget, min_rows or data have changed.");
+              : "This site's budget, thresholds or data have changed.");
     }
     // A run that needs a superseded plan asks for it as an amendment.
     if (!verdict.approval && carried &&

@@ -160,6 +160,16 @@ void AddThresholds(const RunData& data, const v1::RunConfig& run,
   *request.mutable_thresholds() = std::move(own);
 }
 
+bool HasWeakerThresholds(const v1::RunRequest& request,
+                         const v1::RunRequest& decided) {
+  const v1::Site &now = request.thresholds(), &shown = decided.thresholds();
+  return request.has_thresholds() && decided.has_thresholds() &&
+         (now.max_leverage() > shown.max_leverage() ||
+          now.similar_rows() < shown.similar_rows() ||
+          now.has_disclosure() < shown.has_disclosure() ||
+          now.unit_column().empty() > shown.unit_column().empty());
+}
+
 bool SummarizeRequest(const v1::RunRequest& request, v1::RequestText& text) {
   const auto add = [&text](const char* label, const std::string& words) {
     v1::RequestText::Line& line = *text.add_summary();

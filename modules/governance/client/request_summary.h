@@ -16,6 +16,10 @@ void AddThresholds(const RunData& data, const v1::RunConfig& run,
 // whether they name the study's analysts, for whom there may be no room.
 bool SummarizeRequest(const v1::RunRequest& request, v1::RequestText& text);
 
+// Returns whether the site has relaxed a limit that `decided` has shown.
+bool HasWeakerThresholds(const v1::RunRequest& request,
+                         const v1::RunRequest& decided);
+
 }  // namespace parley
 
 #endif  // PARLEY_MODULES_GOVERNANCE_CLIENT_REQUEST_SUMMARY_H_

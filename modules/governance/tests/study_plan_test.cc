@@ -268,7 +268,7 @@ TEST_F(PlanReviewTest, ANewBudgetNeedsANewApproval) {
   EXPECT_EQ(Check(), "");
 }
 
-TEST_F(PlanReviewTest, ThresholdsAreOnlyForDisplay) {
+TEST_F(PlanReviewTest, OnlyWeakerThresholdsNeedANewApproval) {
   ApprovePlan();
   const Sets outside = {"data.formula=sbp ~ hiv"};
   Check(outside);
@@ -276,6 +276,11 @@ TEST_F(PlanReviewTest, ThresholdsAreOnlyForDisplay) {
   options_.site.set_max_leverage(0.5);
   EXPECT_EQ(Check(outside), "");
   EXPECT_THAT(*folder_.List(), SizeIs(2));
+  options_.site.set_max_leverage(1);
+  EXPECT_THAT(Check(outside), HasSubstr("waiting"));
+  EXPECT_THAT(Check(), HasSubstr("study's plan"));
+  EXPECT_THAT(Decide(true, Decision::kApproved), HasSubstr("may dominate"));
+  EXPECT_EQ(Check(), "");
 }
 
 TEST_F(PlanReviewTest, NamesWhatTheSiteWouldRefuse) {

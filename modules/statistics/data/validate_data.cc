@@ -145,6 +145,11 @@ absl::StatusOr<v1::UpdateReady> ValidateOwn(
   if (question.step() == 0) {
     (*answer.mutable_blobs())[kValidationBlob] = table.target_name;
     if (settings.has_horizon()) (*answer.mutable_blobs())[kFollowUpBlob] = "";
+    if (run.options().complete && min_rows < threshold.min_rows) {
+      permits.totals.Covers(kBlockRowsBlob);
+      (*answer.mutable_blobs())[kBlockRowsBlob] =
+          std::to_string(run.options().rule.min_persons);
+    }
     return answer;
   }
   // Events are only counted, as in a survival curve.

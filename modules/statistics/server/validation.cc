@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -53,6 +54,10 @@ class ValidationInquiry final : public Inquiry {
     by_site_.clear();
     for (const auto& [name, answer] : answers) {
       PARLEY_RETURN_IF_ERROR(CheckColumns(answer));
+      if (int64_t rows = 0;
+          answer.blobs().contains(kBlockRowsBlob) &&
+          absl::SimpleAtoi(answer.blobs().at(kBlockRowsBlob), &rows))
+        validator_.FixBlocks(rows);
       sites_[name].set_name(name);
       sites_[name].set_outcome(Printable(answer.blobs().at(kValidationBlob)));
     }

@@ -69,6 +69,48 @@ TEST(Validation, ResultOfExactBinsSetsNoSmallGroupApart) {
   }
 }
 
+TEST(Validation, PooledRunsDifferByWholeBlocks) {
+  const ValidationSite site = SiteWithRisks(1);
+  std::set<double> positives;
+  for (int i = 20; i < 80; ++i) {
+    v1::Validation settings;
+    settings.add_thresholds(i / 100.3);
+    Validator validator(settings, 10 + i % 3);
+    validator.FixBlocks(10);
+    while (!validator.done())
+      ASSERT_TRUE(validator.Take(*site.Answer(validator.question(), 1)).ok());
+    const Json result = ValidationResult(validator, {});
+    const Json& point = result.Find("thresholds")->items().at(0);
+    const double used = *point.Find("threshold")->AsDouble();
+    EXPECT_EQ(used == settings.thresholds(0),
+              result.ToString().find("was moved") == std::string::npos);
+    v1::ValidationQuestion exact;
+    for (const double x : {-HUGE_VAL, used, HUGE_VAL}) exact.add_bin_edges(x);
+    const double rows = site.Answer(exact, 1)->bins[1].rows;
+    EXPECT_EQ(point.Find("positive_rows")->AsDouble(), rows);
+    positives.insert(rows);
+  }
+  ASSERT_GT(positives.size(), 4);
+  for (const double rows : positives)
+    EXPECT_EQ(positives.upper_bound(rows), positives.lower_bound(rows + 10));
+}
+
+TEST(Validation, MergedCalibrationGroupsCauseACaution) {
+  for (const bool merges : {false, true}) {
+    Validator validator({}, 1);
+    while (!validator.done()) {
+      ValidationSums sums = *SiteWithRisks(1).Answer(validator.question(), 1);
+      if (merges && !sums.groups.empty())
+        sums.groups[1].Add(std::exchange(sums.groups[2], {}));
+      ASSERT_TRUE(validator.Take(sums).ok());
+    }
+    EXPECT_EQ(
+        ValidationResult(validator, {}).ToString().find("groups overlap") !=
+            std::string::npos,
+        merges);
+  }
+}
+
 TEST(Validation, OneOutcomeHasNoAucAndNoSlope) {
   const auto site = ValidationSite::Create({}, {{0.2, 0}, {0.4, 0}});
   Validator validator({}, 1);

@@ -104,28 +104,47 @@ Json CalibrationPoints(const v1::Validation& settings,
 
 PredictionHistogram::PredictionHistogram(const v1::Validation& settings,
                                          const ValidationSums& sums,
-                                         int64_t min_rows)
+                                         int64_t min_rows, int64_t block_rows)
     : edges_(PredictionEdges(settings, sums)),
-      decision_thresholds_(DecisionThresholds(settings, sums)),
       bins_(sums.bins),
       above_(edges_.size()),
-      below_(edges_.size()),
-      group_edges_{-INFINITY} {
+      below_(edges_.size()) {
   for (size_t i = 0, j = bins_.size(); j > 0; ++i, --j) {
     (below_[i + 1] = below_[i]).Add(bins_[i]);
     (above_[j - 1] = above_[j]).Add(bins_[j - 1]);
   }
+  if (block_rows > 1) {
+    v1::Validation fixed = settings;
+    fixed.clear_thresholds();
+    Release(fixed, sums, static_cast<double>(block_rows));
+    for (const double edge : PredictionEdges(fixed, sums)) {
+      // The first edge above all rows would reveal the highest prediction.
+      if (const size_t i = IndexOf(edge);
+          IsReleased(i) && (above_[i].rows > 0 || edge == INFINITY))
+        allowed_.emplace(above_[i].rows, i);
+    }
+  }
+  Release(settings, sums, static_cast<double>(min_rows));
+}
+
+void PredictionHistogram::Release(const v1::Validation& settings,
+                                  const ValidationSums& sums, double gap) {
+  std::vector<size_t> candidates;
+  for (const double edge : PredictionEdges(settings, sums))
+    candidates.push_back(IndexOf(edge));
+  decision_thresholds_ = DecisionThresholds(settings, sums);
+  group_edges_ = {-INFINITY};
   const double rows = above_[0].rows;
-  const auto gap = static_cast<double>(min_rows);
   released_ = {0, rows};
   for (const double threshold : settings.thresholds())
-    TryRelease(IndexOf(threshold), gap);
+    TryRelease(NearestAllowed(threshold), gap);
 
   const double groups =
       std::clamp<double>(std::floor(rows / std::max(gap, kMinCalibrationRows)),
                          1, kCalibrationGroups);
   double complete = 0;  // The quantiles below the latest group's end.
-  for (size_t i = 1; above_[i].rows > 0; ++i) {
+  for (const size_t i : candidates) {
+    if (above_[i].rows <= 0) break;
     const double reached =
         std::min(std::floor(below_[i].rows * groups / rows), groups - 1);
     if (reached <= complete) continue;
@@ -139,7 +158,7 @@ PredictionHistogram::PredictionHistogram(const v1::Validation& settings,
   for (const double threshold : decision_thresholds_)
     TryRelease(IndexOf(threshold), gap);
   std::ranges::sort(decision_thresholds_);
-  for (size_t i = 0; i < edges_.size(); ++i)
+  for (const size_t i : candidates)
     TryRelease(i, std::max(gap, rows / kRocPoints));
 }
 
@@ -147,8 +166,21 @@ size_t PredictionHistogram::IndexOf(double edge) const {
   return std::ranges::lower_bound(edges_, edge) - edges_.begin();
 }
 
+size_t PredictionHistogram::NearestAllowed(double threshold) const {
+  const size_t edge = IndexOf(threshold);
+  if (allowed_.empty() || allowed_.contains(above_[edge].rows)) return edge;
+  return std::ranges::min_element(
+             allowed_, {},
+             [&](const auto& end) {
+               return std::abs(std::clamp(edges_[end.second], 0.0, 1.0) -
+                               threshold);
+             })
+      ->second;
+}
+
 void PredictionHistogram::TryRelease(size_t edge, double gap) {
   const double rows = above_[edge].rows;
+  if (!allowed_.empty() && !allowed_.contains(rows)) return;
   const auto next = released_.lower_bound(rows);
   if (*next - rows >= gap && rows - *std::prev(next) >= gap)
     released_.insert(rows);
@@ -186,8 +218,9 @@ double PredictionHistogram::NetBenefit(size_t edge, double threshold) const {
 }
 
 Json PredictionHistogram::AtThreshold(double threshold) const {
-  const size_t edge = IndexOf(threshold);
-  if (!IsReleased(edge)) return {};
+  const size_t edge = NearestAllowed(threshold);
+  threshold = edges_[edge];
+  if (!IsReleased(edge) || !(threshold > 0 && threshold < 1)) return {};
   const PredictionBin& yes = above_[edge];
   const PredictionBin& no = below_[edge];
   Json point = Json::Object();

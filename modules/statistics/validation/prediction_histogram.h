@@ -3,6 +3,7 @@
 #define PARLEY_MODULES_STATISTICS_VALIDATION_PREDICTION_HISTOGRAM_H_
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <utility>
 #include <vector>
@@ -26,9 +27,13 @@ Json CalibrationPoints(const v1::Validation& settings,
 // least `min_rows` between any two of them. Immutable and thread-safe.
 class PredictionHistogram {
  public:
-  // The bins of `sums` must be those of PredictionEdges.
+  // The bins of `sums` must be those of PredictionEdges. If `block_rows`
+  // exceeds 1, only the ends of blocks of that size are released. These depend
+  // neither on the thresholds nor on `min_rows`, so two runs cannot differ by
+  // one row.
   PredictionHistogram(const v1::Validation& settings,
-                      const ValidationSums& sums, int64_t min_rows);
+                      const ValidationSums& sums, int64_t min_rows,
+                      int64_t block_rows = 1);
 
   // They divide the rows into groups of about equal size.
   const std::vector<double>& group_edges() const { return group_edges_; }
@@ -38,7 +43,7 @@ class PredictionHistogram {
   // Returns the AUC and its standard error, or NaN if an outcome is absent.
   std::pair<double, double> Auc(double binning_error) const;
   // Returns the measures at one of the run's thresholds, or null if they are
-  // withheld.
+  // withheld. With blocks, "threshold" is the nearest end of one.
   Json AtThreshold(double threshold) const;
   Json RocCurve() const;
   Json DecisionCurve() const;
@@ -46,6 +51,10 @@ class PredictionHistogram {
 
  private:
   size_t IndexOf(double edge) const;
+  size_t NearestAllowed(double threshold) const;
+  // Chooses the released edges among those of a run with these settings.
+  void Release(const v1::Validation& settings, const ValidationSums& sums,
+               double gap);
   // Releases the edge if no other is nearer than `gap` rows.
   void TryRelease(size_t edge, double gap);
   bool IsReleased(size_t edge) const {
@@ -57,6 +66,8 @@ class PredictionHistogram {
   std::vector<PredictionBin> bins_;
   std::vector<PredictionBin> above_, below_;  // For each edge.
   std::set<double> released_;                 // The rows above such edges.
+  // The ends of the blocks, if there are any, by the rows above them.
+  std::map<double, size_t> allowed_;
   std::vector<double> group_edges_;
 };
 

@@ -244,7 +244,14 @@ Json ThresholdRecords(const v1::Validation& settings,
       continue;
     }
     records.Add(record);
-    table.push_back({absl::StrCat(threshold)});
+    const double used = *record.Find("threshold")->AsDouble();
+    if (used != threshold) {
+      notes.push_back(absl::StrCat("Caution: the threshold ", threshold,
+                                   " was moved to ", used,
+                                   ", because the sites allow only thresholds "
+                                   "that are min_rows rows apart."));
+    }
+    table.push_back({absl::StrCat(used)});
     for (const std::string name :
          {"sensitivity", "specificity", "ppv", "npv"}) {
       const std::string interval = IntervalIn(record, name + "_");

@@ -93,7 +93,7 @@ absl::Status Validator::Take(const ValidationSums& sums) {
     for (const double edge : PredictionEdges(settings_, sums))
       question_.add_bin_edges(edge);
   } else if (!sums.bins.empty()) {
-    histogram_.emplace(settings_, sums, min_rows_);
+    histogram_.emplace(settings_, sums, min_rows_, block_rows_);
     sums_.binning_error = sums.binning_error;
     const auto& edges = histogram_->group_edges();
     planned_rows_.resize(edges.size());

@@ -3,6 +3,7 @@
 #ifndef PARLEY_MODULES_STATISTICS_VALIDATION_VALIDATOR_H_
 #define PARLEY_MODULES_STATISTICS_VALIDATION_VALIDATOR_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -22,6 +23,11 @@ class Validator {
   // `follow_up` says whether the sites know ValidationQuestion.follow_up.
   Validator(const v1::Validation& settings, int64_t min_rows,
             bool follow_up = true);
+
+  // See PredictionHistogram for `block_rows`. The largest number counts.
+  void FixBlocks(int64_t block_rows) {
+    block_rows_ = std::max(block_rows_, std::min(block_rows, min_rows_));
+  }
 
   bool done() const;
   const v1::ValidationQuestion& question() const { return question_; }
@@ -59,6 +65,7 @@ class Validator {
 
   v1::Validation settings_;
   int64_t min_rows_;
+  int64_t block_rows_ = 1;
   v1::ValidationQuestion question_;
   ValidationSums sums_;
   std::optional<PredictionHistogram> histogram_;
