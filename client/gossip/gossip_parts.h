@@ -98,6 +98,8 @@ struct Doubt {
 struct Neighbour : PeerContact {
   uint64_t incarnation = 0;
   uint64_t earlier = 0;  // its previous incarnation, until it is in a round
+  bool reconnected =
+      false;             // A transfer may have been lost with an earlier link.
   int64_t round = 0;     // the latest that it has stated over this link
   uint64_t chunks = 0;   // moved by this link, as of the last poll
   std::optional<v1::PeerStep> ready;  // its unanswered request for a payload

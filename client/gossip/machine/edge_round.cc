@@ -109,7 +109,8 @@ absl::Time EdgeRound::DeadlineOf(const Edge& edge) const {
   const absl::Duration timeout = context_.options.edge_timeout;
   // The neighbour may have to wait for the edges before this one in its order.
   const absl::Time idle = edge.last_activity + (1 + edge.position) * timeout;
-  return n.up ? barrier_.Extend(idle) : std::min(idle, n.since + timeout);
+  if (!n.up) return std::min(idle, n.since + timeout);
+  return n.reconnected && context_.options.flows ? idle : barrier_.Extend(idle);
 }
 
 bool EdgeRound::done() const {

@@ -90,6 +90,7 @@ bool NeighbourLinks::Establish(uint64_t link, const v1::PeerHello& hello) {
   Neighbour& n = neighbours_[hello.index()];
   const uint64_t known = std::exchange(n.incarnation, hello.incarnation());
   if (known != n.incarnation) n.earlier = known;
+  n.reconnected = known == n.incarnation;
   n.all_to_all = hello.all_to_all();
   n.optional &= hello.average_only();
   n.round = 0;

@@ -321,6 +321,19 @@ TEST_F(MachineTest, AModelIsServedWhileItTrains) {
   EXPECT_TRUE(SameStep(All<out::SendPayload>()[0].step, step));
 }
 
+TEST_F(FlowMachineTest, TheFirstRoundEndsAfterItsLinksBroke) {
+  Begin1();
+  Step(in::Trained{absl::OkStatus()});
+  for (const uint64_t link : {kFrom0, to2_})
+    Step(in::Closed{link, absl::UnavailableError("gone")});
+  Pass(absl::Seconds(1));
+  HearHello(to2_, HelloOf(2));
+  Step(in::Accepted{4, ""});
+  HearHello(4, HelloOf(0));
+  for (int i = 0; i < 10 && !Has<out::Mix>(); ++i) Pass(absl::Minutes(1));
+  EXPECT_TRUE(Has<out::Mix>());
+}
+
 TEST_F(FlowMachineTest, StartedAnewItBeginsWithNothing) {
   Step(in::Started{});
   v1::PeerHello hello = HelloOf(0);
