@@ -31,9 +31,12 @@
 #include "modules/statistics/data/validate_data.h"
 #include "modules/statistics/description/describer.h"
 #include "modules/statistics/fit/fit_design.h"
+#include "modules/statistics/validation/validation_result.h"
 #include "modules/statistics/validation/validator.h"
 #include "modules/tables/survey/survey.h"
 #include "modules/tables/survey/survey_result.h"
+#include "modules/trees/model/booster.h"
+#include "modules/trees/rules/tree_options.h"
 #include "parley/v1/fit.pb.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
@@ -169,16 +172,25 @@ std::string RandomQuestion(int kind, Rng& rng) {
   return text;
 }
 
-// Plays the coordinator, and keeps every sum that the site sends.
+// Plays the coordinator, and keeps every sum that the site sends. A site that
+// pools trusts the coordinator, so then it keeps the results. Its partners have
+// no rows, which is the worst case.
 class Analyst {
  public:
-  Analyst(const std::string& file, bool persons, bool gated)
-      : spec_("csv:" + file), gated_(gated) {
+  Analyst(const std::string& file, bool persons, bool gated, bool pools)
+      : spec_("csv:" + file), gated_(gated), pools_(pools) {
+    if (pools) {
+      site_.mutable_disclosure()->set_pool_with_pinned_sites(true);
+      site_.mutable_secure_sum()->add_sites();
+    }
     site_.mutable_approval();
     if (persons) site_.set_unit_column("id");
   }
 
   absl::Status Ask(v1::RunConfig run) {
+    if (pools_) run.mutable_privacy()->mutable_secure_sum();
+    if (pools_ && gated_ && run.has_describe())
+      run.mutable_describe()->set_min_rows(10);
     PARLEY_RETURN_IF_ERROR(Pass(run, RowReader::kSurvey));
     if (run.has_describe()) {
       PARLEY_ASSIGN_OR_RETURN(const SiteTable rows, ReadOwnTable(spec_, run));
@@ -197,7 +209,7 @@ class Analyst {
                      outcome.low(), outcome.high()});
     PARLEY_RETURN_IF_ERROR(ApplySurvey({{"north", summary}}, &run).status());
     PARLEY_RETURN_IF_ERROR(Pass(run, RowReader::kTrainer));
-    return run.model().has_trees() ? absl::OkStatus() : Compute(run);
+    return Compute(run);
   }
 
   // Notes that the latest numbers are from this question.
@@ -243,18 +255,60 @@ class Analyst {
     }
   }
 
+  // Keeps each number of a result, and each mean times the counts beside it.
+  void Keep(const Json& result, double factor = 1) {
+    if (const auto x = result.AsDouble()) numbers_.push_back(*x);
+    for (const Json& item : result.items()) Keep(item, factor);
+    for (const auto& [name, value] : result.members()) {
+      Keep(value, factor);
+      if (name != "mean" && name != "predicted" && name != "observed") continue;
+      for (const auto& [other, count] : result.members()) {
+        if (const double n = count.AsDouble().value_or(0); n == std::round(n))
+          numbers_.push_back(factor * n * value.AsDouble().value_or(0));
+      }
+    }
+  }
+
+  // Trees have only single precision, so this looks at each leaf by itself.
+  absl::Status GrowTree(const v1::RunConfig& run, SumTrainer& sums) {
+    const TreeSettings settings = TreeSettingsOf(run);
+    Booster booster(settings);
+    for (booster.Restart(); !booster.done();) {
+      v1::Task task;
+      task.set_kind(v1::TRAIN);
+      task.set_question(booster.question());
+      task.set_history(booster.HistoryFrom(0));
+      PARLEY_ASSIGN_OR_RETURN(const SumAnswer answer,
+                              sums.Answer({task, nullptr}));
+      PARLEY_RETURN_IF_ERROR(booster.Take(*answer.sums));
+    }
+    const Booster::Change change = booster.Finish({"north"}, 0);
+    EXPECT_EQ(change.first, 0);
+    const std::vector<float> values(change.values.begin(), change.values.end());
+    const Forest forest(settings, values);
+    for (int i = 0; i < settings.nodes(); ++i) {
+      if (std::abs(forest.base(0) + forest.node(0, 0, i).value - kSecret) <
+          1e-3)
+        numbers_.push_back(kSecret);
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status Validate(const SiteTable& rows, const v1::RunConfig& run) {
     const v1::Validation& settings = run.describe().validation();
-    for (Validator validator(settings, 1); !validator.done();) {
+    const double factor = settings.numeric() ? 1 : 256;
+    Validator validator(settings, run.describe().min_rows());
+    while (!validator.done()) {
       PARLEY_ASSIGN_OR_RETURN(
           const auto answer,
           ValidateOwn(rows, run, table(), validator.question()));
       PARLEY_RETURN_IF_ERROR(Release(answer));
       const Tally tally = *Tally::FromProto(answer.tally());
-      Keep(tally, settings.numeric() ? 1 : 256);
+      if (!pools_) Keep(tally, factor);
       PARLEY_RETURN_IF_ERROR(validator.Take(
           *ValidationOfTally(settings, validator.question(), tally)));
     }
+    if (pools_) Keep(ValidationResult(validator, {}), factor);
     return absl::OkStatus();
   }
 
@@ -298,7 +352,9 @@ class Analyst {
                               DescribeOwn(rows, run, table(), question));
       PARLEY_RETURN_IF_ERROR(Release(answer));
       const DescriptionCounts counts =
-          *DecodeDescription(question, answer, false);
+          *DecodeDescription(question, answer, pools_);
+      PARLEY_RETURN_IF_ERROR(describer.Take({{"north", counts}}, {"north"}));
+      if (pools_) continue;
       for (const ExactSum& sum : counts.sums)
         numbers_.push_back(sum.ToDouble());
       for (int stratum = 1; stratum <= question.classes_size() + 1; ++stratum) {
@@ -308,8 +364,8 @@ class Analyst {
                              static_cast<double>(bin.rows));
         }
       }
-      PARLEY_RETURN_IF_ERROR(describer.Take({{"north", counts}}, {"north"}));
     }
+    if (pools_) Keep(describer.Result());
     return absl::OkStatus();
   }
 
@@ -321,6 +377,7 @@ class Analyst {
         const auto trainer,
         gated_ ? gate_.Guard(std::move(made)) : std::move(made));
     PARLEY_RETURN_IF_ERROR(Release({}));
+    if (run.model().has_trees()) return GrowTree(run, *trainer->AsSums());
     if (run.model().has_cox()) return AskForBaselines(run, *trainer->AsSums());
     const FitShape shape = FitShapeOf(run);
     ParameterVector model(DType::kFloat64, shape.terms());
@@ -352,7 +409,7 @@ class Analyst {
   }
 
   const std::string spec_;
-  const bool gated_;
+  const bool gated_, pools_;
   v1::Site site_;
   Gate gate_{nullptr};
   std::unique_ptr<DeclaredTable> ungated_;
@@ -362,12 +419,12 @@ class Analyst {
 
 // Returns how the analyst finds the secret, or "". Counts the answers by kind.
 std::string Investigate(int seed, bool gated, std::map<int, int>& answered,
-                        int only_kind = -1) {
+                        int only_kind = -1, bool pools = false) {
   Rng rng(seed, "patient", 0, "test");
   const int visits = seed % 3 == 0 ? 12 : 1;
   const std::string file = TestFolder() + "/rows.csv";
   WriteAll(file, Patients(rng, visits));
-  Analyst analyst(file, visits > 1, gated);
+  Analyst analyst(file, visits > 1, gated, pools);
   for (int i = 0; i < (only_kind < 0 ? 4 * kKinds : 16); ++i) {
     const int kind = only_kind < 0 ? (5 * seed + i) % kKinds : only_kind;
     const std::string question = RandomQuestion(kind, rng);
@@ -409,6 +466,21 @@ TEST(PlantedPatientTest, IsNotFoundByRepeatingOneKindOfQuestion) {
     EXPECT_GT(answered[kind], 0) << kind;
     EXPECT_NE(Investigate(26, /*gated=*/false, answered, kind), "") << kind;
   }
+}
+
+TEST(PlantedPatientTest, IsNotFoundInPooledResults) {
+  std::map<int, int> answered;
+  for (const int kind : {-1, 0, 1, 3, 4, kFirstOfTrees}) {
+    SCOPED_TRACE(kind);
+    EXPECT_EQ(Investigate(26, /*gated=*/true, answered, kind, /*pools=*/true),
+              "");
+    if (kind >= 0) {
+      EXPECT_GT(answered[kind], 0);
+    }
+  }
+  for (const int kind : {0, kFirstOfTrees})
+    EXPECT_NE(Investigate(26, /*gated=*/false, answered, kind, /*pools=*/true),
+              "");
 }
 
 TEST(PlantedPatientTest, TheQuestionsHaveEveryWorkloadAndOption) {

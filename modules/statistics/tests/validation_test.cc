@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "gtest/gtest.h"
+#include "modules/statistics/fit/likelihood.h"
 #include "modules/statistics/validation/validation_result.h"
 #include "modules/statistics/validation/validation_site.h"
 
@@ -109,6 +110,24 @@ TEST(Validation, MergedCalibrationGroupsCauseACaution) {
             std::string::npos,
         merges);
   }
+}
+
+TEST(Baselines, AMergedHazardHidesASmallChangeInOneWeight) {
+  const auto hazard = [](double weight, bool merged) {
+    FitShape shape = {.family = Family::kCox, .features = 1, .weights = true};
+    shape.horizons = {2.5};
+    const double values[] = {0, 1, weight, 0, 2, 1, 0, 3, 1, 0, 4, 1},
+                 events[] = {1, 1, 0, 0};
+    const Batch<double> rows = {
+        .rows = 4, .features = 3, .dense = values, .target = events};
+    const BaselineSums sums =
+        Likelihood(shape, rows)
+            .Baselines({0.0}, {{0, {0, 1, 2, 3}, {merged}, {{0, 1}, {2, 3}}}})
+            .at(0)[0];
+    return sums[BaselineSums::kRisk] / sums[BaselineSums::kExposure];
+  };
+  EXPECT_GT(hazard(1.02, false), hazard(1, false) + 1e-3);
+  EXPECT_NEAR(hazard(1.02, true), hazard(1, true), 1e-12);
 }
 
 TEST(Validation, OneOutcomeHasNoAucAndNoSlope) {

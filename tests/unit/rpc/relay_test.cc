@@ -10,6 +10,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "client/rpc/peer_service.h"
+#include "client/rpc/relay_routes.h"
 #include "common/rpc/relay/relay_calls.h"
 #include "common/rpc/relay/tunnel.h"
 #include "server/rendezvous/run_relay.h"
@@ -74,6 +77,24 @@ TEST(RelayFrameTest, RefusesTooManyOrTooLargeSegments) {
   frame.Clear();
   for (int i = 0; i < 2000; ++i) frame.add_segments();
   EXPECT_FALSE(ParseRelayFrame(frame.SerializeAsString()).ok());
+}
+
+TEST(RelayRoutesTest, StopsWaitingForACoordinatorThatDoesNotRelay) {
+  const auto server = PeerServer::Start({.address = "127.0.0.1:0"}, nullptr);
+  ASSERT_OK(server);
+  RelayRoutes routes(
+      {{}, [&] { return absl::StrCat("127.0.0.1:", (*server)->port()); }, {}},
+      nullptr);
+  while (!absl::IsUnimplemented(routes.status())) {
+    routes.Tick({});
+    absl::SleepFor(absl::Milliseconds(10));
+  }
+  for (int i = 0; i < 30 * RelayRoutes::kTicksPerSecond; ++i)
+    routes.Tick({"south"});
+  const absl::Duration outage = routes.outage();
+  EXPECT_GT(outage, absl::ZeroDuration());
+  routes.Tick({"south"});
+  EXPECT_EQ(routes.outage(), outage);
 }
 
 class RunRelayTest : public ::testing::Test {
