@@ -1,6 +1,7 @@
 # Parley's images, built from the repository root. BuildKit is not required.
 #   docker build -f docker/Dockerfile -t parley .                          all programs
 #   docker build -f docker/Dockerfile -t parley-client --target client .   the client
+#   docker build -f docker/Dockerfile -t parley-tables --target tables .   with DuckDB and all readers
 # The programs are those of the portable archive. Its conda-forge environment exists only
 # for x86-64 hosts, so other hosts use Debian's packages, with the older gRPC.
 FROM mambaorg/micromamba:2-debian12-slim AS build
@@ -47,6 +48,15 @@ COPY --from=gathered /client /
 WORKDIR /state
 ENTRYPOINT ["sh", "/usr/share/parley/entrypoint.sh", "parley-client"]
 CMD ["--help"]
+
+FROM programs AS tables
+COPY python/pyproject.toml /tmp
+RUN apt-get update && apt-get install -y --no-install-recommends postgresql-client python3-venv \
+ && rm -rf /var/lib/apt/lists/* && python3 -m venv /opt/tables \
+ && sed -n 's/^tables = .//p' /tmp/pyproject.toml | tr -d '],' | xargs /opt/tables/bin/pip install --no-cache-dir
+ENV PARLEY_PYTHON=/opt/tables/bin/python
+WORKDIR /data
+CMD ["parley", "--help"]
 
 # Last, as it is what is made by default.
 FROM programs

@@ -14,7 +14,7 @@
 # which the other sites reach this host, and PEER_PORT to a port to publish.
 services:
   prepare:  # creates the site file and, without an invitation, a certificate request
-    image: parley-client
+    image: ${PARLEY_IMAGE:-parley-client}
     entrypoint: [sh, /usr/share/parley/site.sh, --prepare]
     environment: &environment
       PARLEY_INVITATION: ${INVITATION:-}
@@ -28,8 +28,9 @@ services:
     network_mode: none
 
   client:
-    image: parley-client
+    image: ${PARLEY_IMAGE:-parley-client}
     entrypoint: [sh, /usr/share/parley/site.sh]
+    working_dir: /state
     environment: *environment
     volumes:
       - ${FOLDER:?FOLDER is missing in .env}:/data:ro,z
@@ -48,7 +49,7 @@ services:
     logging: {driver: json-file, options: {max-size: 20m, max-file: "5"}}
 
   pin:  # docker-compose run --rm pin, to pin the other sites' keys in config/site.textproto
-    image: parley-client
+    image: ${PARLEY_IMAGE:-parley-client}
     entrypoint: [sh, /usr/share/parley/entrypoint.sh, parley, pin, /state]
     working_dir: /config
     volumes: ["./config:/config:z", "state:/state:ro"]

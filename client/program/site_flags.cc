@@ -51,7 +51,7 @@ void SiteFlags::AddLimitsTo(Flags* flags) {
              "dataset { name: \"cohort\" data: \"csv:cohort.csv\"\n"
              "  columns: [\"age\", \"died\"] limits { min_rows: 30 } }\n"
              "dataset { name: \"labs\" command: [\"psql\", ...] }\n"
-             "dataset { name: \"first\" sql: \"SELECT ... FROM labs\" }\n"
+             "dataset { name: \"first\" duckdb: \"SELECT ... FROM labs\" }\n"
              "With data sets, --data has no default.");
   flags->Add("site", &site, "FILE", /*help=*/"");
 }

@@ -34,7 +34,8 @@ absl::StatusOr<RunData> DataForRun(const v1::Site& site,
                                    const std::string& client = "");
 
 inline bool IsQuery(const v1::SiteDataset& dataset) {
-  return !dataset.command().empty() || !dataset.sql().empty();
+  return !dataset.command().empty() || !dataset.sql().empty() ||
+         !dataset.duckdb().empty();
 }
 
 // Returns `options` with `own_data` and `site` from DataForRun. Also refuses a

@@ -85,8 +85,8 @@ std::vector<std::string> CandidateFiles(const std::string& program,
 int ExecChild(const ChildOptions& options, pid_t parent, const sigset_t& mask,
               const std::vector<std::string>& files, char* const* argv,
               char* const* envp) {
-  if (options.dies_with_caller) {
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
+  if (options.death_signal != 0) {
+    prctl(PR_SET_PDEATHSIG, options.death_signal);
     if (getppid() != parent) return ESRCH;  // The parent has already died.
   }
   if (options.group == ChildOptions::kNewGroup) setpgid(0, 0);
@@ -108,7 +108,7 @@ int ExecChild(const ChildOptions& options, pid_t parent, const sigset_t& mask,
     if (source < 0 || dup2(source, fd) < 0 || fcntl(fd, F_SETFD, 0) < 0)
       return errno;
   }
-  if (options.keep_fd >= 0) fcntl(options.keep_fd, F_SETFD, 0);
+  for (const int fd : options.keep_fds) fcntl(fd, F_SETFD, 0);
   if (!options.folder.empty() && chdir(options.folder.c_str()) != 0)
     return errno;
   const auto exec =
@@ -131,6 +131,20 @@ pid_t VforkAndRun(const absl::FunctionRef<int()>& body) {
   const pid_t child = vfork();
   if (child == 0) _exit(body());
   return child;
+}
+
+// On SIGINT, a database client cancels its query, which would otherwise stay
+// active on the server. The pipes close when the whole group has exited.
+void StopChild(pid_t child, ChildPipe& out, ChildPipe& errors) {
+  kill(-child, SIGINT);
+  const absl::Time deadline = absl::Now() + absl::Seconds(2);
+  std::string ignored(1 << 16, '\0');
+  while ((out.ends[0] >= 0 || errors.ends[0] >= 0) && absl::Now() < deadline) {
+    absl::SleepFor(absl::Milliseconds(10));
+    out.Read(ignored);
+    errors.Read(ignored);
+  }
+  kill(-child, SIGKILL);
 }
 
 }  // namespace
@@ -173,15 +187,16 @@ absl::StatusOr<std::string> RunChild(const ChildCommand& command,
        .input = command.input >= 0 ? command.input : ChildOptions::kEmptyInput,
        .output = out.ends[1],
        .errors = errors.ends[1],
+       .keep_fds = command.keep_fds,
        .group = ChildOptions::kNewSession,
-       .dies_with_caller = true,
+       .death_signal = SIGINT,
        .reset = ChildOptions::kAllSignals,
        .mask = &ChildOptions::kEmptyMask});
   if (error != 0) return absl::ErrnoToStatus(error, "cannot run " + program);
   for (ChildPipe* pipe : {&out, &errors}) pipe->Close(1);
   bool succeeded = false;
   const absl::Cleanup reap = [&, child = child] {
-    if (!succeeded) kill(-child, SIGKILL);
+    if (!succeeded) StopChild(child, out, errors);
     TEMP_FAILURE_RETRY(waitpid(child, nullptr, 0));
   };
   const absl::Time deadline = absl::Now() + command.time_limit;

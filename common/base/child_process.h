@@ -31,9 +31,9 @@ struct ChildOptions {
   const char* unset_prefix = nullptr;       // Such variables are not inherited.
   // These become descriptors 0, 1 and 2, in that order. The caller keeps them.
   int input = kInherit, output = kInherit, errors = kInherit;
-  int keep_fd = -1;  // It stays open in the child despite FD_CLOEXEC.
+  std::vector<int> keep_fds = {};  // They stay open despite FD_CLOEXEC.
   Group group = kSameGroup;
-  bool dies_with_caller = false;   // SIGKILL when the calling thread ends.
+  int death_signal = 0;  // The child gets it when the calling thread ends.
   Reset reset = kNoSignals;        // The signals that are no longer ignored.
   const sigset_t* mask = nullptr;  // The blocked signals, if not the caller's.
 };
@@ -54,13 +54,14 @@ struct ChildCommand {
   int input = -1;  // The descriptor for standard input, or -1 for /dev/null.
   absl::Duration time_limit = absl::InfiniteDuration();
   const std::atomic<bool>* cancelled = nullptr;
+  std::vector<int> keep_fds = {};
 };
 
 // Runs the command without a terminal, and passes its standard output to
 // `output`. Returns the start of its error output if it exits with code 0.
-// Otherwise kills its process group, and returns NotFound if there is no such
-// program, DeadlineExceeded, Cancelled, the error of `output`, or Unknown with
-// the error output, which may quote data.
+// Otherwise interrupts and then kills its process group, and returns NotFound
+// if there is no such program, DeadlineExceeded, Cancelled, the error of
+// `output`, or Unknown with the error output, which may quote data.
 absl::StatusOr<std::string> RunChild(const ChildCommand& command,
                                      ByteSink output);
 

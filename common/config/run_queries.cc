@@ -91,10 +91,11 @@ PlannedCohort PlanCohort(const v1::RunConfig& config) {
   return planned;
 }
 
-std::string PlannedSql(const v1::StudyPlan& plan, const std::string& dataset) {
+SqlSource PlannedSql(const v1::StudyPlan& plan, const std::string& dataset) {
   const auto query =
       std::ranges::find(plan.query(), dataset, &v1::PlannedQuery::name);
-  return query == plan.query().end() || dataset.empty() ? "" : query->sql();
+  return query == plan.query().end() || dataset.empty() ? SqlSource()
+                                                        : SqlOf(*query);
 }
 
 }  // namespace parley

@@ -72,10 +72,25 @@ inline bool HasQuestion(const v1::Data& data) {
            data.derive().empty());
 }
 
-// Returns the SQL by which the plan defines the data set, or "" if it does not.
-std::string PlannedSql(const v1::StudyPlan& plan, const std::string& dataset);
+struct SqlSource {
+  bool empty() const { return text.empty(); }
+  bool operator==(const SqlSource&) const = default;
 
-inline std::string PlannedSql(const v1::RunConfig& config) {
+  std::string text = {};
+  bool duckdb = false;  // Otherwise it is for SQLite.
+};
+
+// Takes a PlannedQuery or a SiteDataset.
+template <typename Message>
+SqlSource SqlOf(const Message& message) {
+  if (message.duckdb().empty()) return {message.sql()};
+  return {message.duckdb(), true};
+}
+
+// Returns the SQL by which the plan defines the data set, which may be empty.
+SqlSource PlannedSql(const v1::StudyPlan& plan, const std::string& dataset);
+
+inline SqlSource PlannedSql(const v1::RunConfig& config) {
   return PlannedSql(config.study(), config.data().dataset());
 }
 

@@ -157,9 +157,10 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
   const std::optional<Options> options = ReadOptions(
       rest, {"target", "use", "ignore", "separator", "decimal_comma", "header",
              "skip_missing", "dates", "rename", "replace", "scale", "table",
-             "site", "person"});
+             "site", "person", "type", "missing"});
   if (!options) return std::nullopt;
   CsvOptions csv{.path = options->path, .hides_ignored = true};
+  int header_row = 0;
   for (const auto& [name, value] : options->values) {
     const std::optional<bool> truth = TruthOf(value);
     if (name == "target") {
@@ -186,6 +187,20 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       const auto scaled = ReadScaled(value);
       if (!scaled) return std::nullopt;
       csv.scaled.push_back(*scaled);
+    } else if (name == "type") {
+      const size_t colon = value.rfind(':');
+      const std::string type = absl::AsciiStrToLower(value.substr(colon + 1));
+      constexpr absl::string_view kTypes[] = {"text",    "number", "integer",
+                                              "boolean", "date",   "timestamp"};
+      if (colon == value.npos || std::ranges::count(kTypes, type) == 0)
+        return std::nullopt;
+      csv.types.emplace_back(value.substr(0, colon), type);
+    } else if (name == "missing") {
+      if (value != "empty" && value != "na") return std::nullopt;
+      csv.only_empty_is_missing = value == "empty";
+    } else if (name == "header" && !truth) {
+      if (!absl::SimpleAtoi(value, &header_row) || header_row < 1)
+        return std::nullopt;
     } else if (name == "dates") {
       if (value != "day_first" && value != "month_first") return std::nullopt;
       csv.dates = value == "day_first" ? DateOrder::kDay : DateOrder::kMonth;
@@ -204,6 +219,10 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
     } else {
       csv.skip_missing = *truth;
     }
+  }
+  if (header_row > 0) {
+    absl::StrAppend(&csv.table, ":", header_row);
+    csv.header = true;
   }
   return csv;
 }
@@ -251,9 +270,10 @@ constexpr Form kForms[] = {
     {"csv",
      "PATH[,target=COLUMN][,use=COLUMN]...[,ignore=COLUMN]..."
      "[,separator=comma|semicolon|tab|pipe][,decimal_comma=yes|no]"
-     "[,header=yes|no][,skip_missing=yes][,dates=day_first|month_first][,"
+     "[,header=yes|no|ROW][,skip_missing=yes][,dates=day_first|month_first][,"
      "rename=OLD=NEW]..."
-     "[,replace=COLUMN:OLD=NEW]...[,scale=COLUMN:FACTOR]...[,site=NAME]",
+     "[,replace=COLUMN:OLD=NEW]...[,scale=COLUMN:FACTOR]...[,site=NAME]"
+     "[,type=COLUMN:TYPE]...[,missing=empty|na]",
      ReadCsv},
     {"table", "PATH[,table=NAME][,OPTION of csv]...", ReadCsv},
     {"cifar10", "PATH[,PATH]...", ReadCifar10},

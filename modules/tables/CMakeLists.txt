@@ -1,6 +1,9 @@
-file(READ sources/convert_table.py convert_table)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sources/convert_table.py)
-configure_file(sources/convert_table.inc.in convert_table.inc @ONLY)
+foreach(script convert_table query_rules query_table table_script)
+  file(READ sources/${script}.py text)
+  string(APPEND table_scripts "'${script}': r'''${text}''', ")
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sources/${script}.py)
+endforeach()
+configure_file(sources/table_scripts.inc.in table_scripts.inc @ONLY)
 
 parley_module_library(parley_expressions expressions LIBS parley_data parley_proto)
 parley_module_library(parley_tables csv sources LIBS parley_expressions)

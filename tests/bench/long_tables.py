@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Times a join of persons with their diagnoses, including the import, against the sqlite3 shell.
+"""Times a join of persons with their diagnoses, including the import, in DuckDB and in SQLite.
 
     tests/bench/long_tables.py [--persons 1000000] [--repeats 3] [--bin build/release/bin]
 
-There are ten diagnoses for each person, in random order. Both programs work in memory, the query
+There are ten diagnoses for each person, in random order. Both engines work in memory, the query
 reads every column, and their results must be equal.
 """
 
@@ -19,10 +19,7 @@ import pandas
 
 QUERY = """SELECT id, age, sex, count(icd) AS diagnoses,
   min(CASE WHEN icd LIKE 'I4%' THEN day END) AS first
-FROM person LEFT JOIN diagnosis USING (id) GROUP BY id"""
-SCHEMA = """PRAGMA temp_store = MEMORY;
-CREATE TABLE person(id INTEGER, age INTEGER, sex TEXT);
-CREATE TABLE diagnosis(id INTEGER, icd TEXT, day TEXT)"""
+FROM person LEFT JOIN diagnosis USING (id) GROUP BY id, age, sex"""
 
 
 def write_tables(folder: pathlib.Path, persons: int) -> None:
@@ -44,11 +41,8 @@ def main() -> None:
     parser.add_argument("--repeats", type=int, default=3)
     parser.add_argument("--bin", type=pathlib.Path, default="build/release/bin")
     flags = parser.parse_args()
-    commands = [
-        [flags.bin.resolve() / "parley", "data", "--sql", "query.sql", "person.csv",
-         "diagnosis.csv"],
-        ["sqlite3", "-csv", "-header", "-nullvalue", "NA", ":memory:", SCHEMA,
-         ".import --skip 1 person.csv person", ".import --skip 1 diagnosis.csv diagnosis", QUERY]]
+    commands = [[flags.bin.resolve() / "parley", "data", engine, "query.sql", "person.csv",
+                 "diagnosis.csv"] for engine in ("--duckdb", "--sql")]
     ratios = []
     with tempfile.TemporaryDirectory() as folder:
         write_tables(pathlib.Path(folder), flags.persons)
@@ -58,10 +52,10 @@ def main() -> None:
                 start = time.perf_counter()
                 done = subprocess.run(command, cwd=folder, check=True, capture_output=True)
                 seconds.append(time.perf_counter() - start)
-                results.append([line for line in done.stdout.splitlines() if line[:1] != b"#"])
+                results.append(sorted(x for x in done.stdout.splitlines() if x[:1] != b"#"))
             assert results[0] == results[1] and len(results[0]) == flags.persons + 1
             ratios.append(seconds[0] / seconds[1])
-            print(f"parley {seconds[0]:.1f} s, sqlite3 {seconds[1]:.1f} s", flush=True)
+            print(f"DuckDB {seconds[0]:.1f} s, SQLite {seconds[1]:.1f} s", flush=True)
     print(f"median ratio {statistics.median(ratios):.2f}")
 
 

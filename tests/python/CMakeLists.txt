@@ -39,7 +39,7 @@ add_test(NAME python_typed_use
   COMMAND /usr/bin/mypy --strict --follow-imports silent
           --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy_use
           ${PROJECT_SOURCE_DIR}/python/tests/typed_use.py
-          ${PROJECT_SOURCE_DIR}/modules/tables/sources/convert_table.py)
+          ${PROJECT_SOURCE_DIR}/modules/tables/sources)
 
 set_tests_properties(python_install PROPERTIES FIXTURES_SETUP python_package TIMEOUT 120)
 set_tests_properties(python_test python_test.quick ${torch_tests} PROPERTIES

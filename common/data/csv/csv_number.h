@@ -51,6 +51,11 @@ inline bool IsMissing(absl::string_view text, bool keeps_none) {
 // Parses true, yes, false and no, ignoring case.
 std::optional<bool> TruthOf(absl::string_view text);
 
+// Also parses PostgreSQL's t and f. Use it only where no category can stand.
+inline std::optional<bool> SqlTruthOf(absl::string_view text) {
+  return text == "t" || text == "f" ? text == "t" : TruthOf(text);
+}
+
 // Converts `text` to the form that ParseNumber takes, which then rejects it if
 // it is not a number. Returns nullopt if its separator is ambiguous.
 std::optional<std::string> PlainNumber(absl::string_view text, Decimal decimal);

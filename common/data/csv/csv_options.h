@@ -164,7 +164,8 @@ struct CsvOptions {
   // Features that skip_missing does not look at.
   std::vector<std::string> may_lack = {};
   std::optional<CsvLeniency> lenient = {};
-  // The sheet or table to read, if the file has several.
+  // The sheet or table to read, if the file has several. It may end in a colon
+  // and the number of the header's row.
   std::string table = {};
   // The models of the derived columns that call predict(), by their names.
   std::map<std::string, std::shared_ptr<const RowModel>> models = {};
@@ -177,6 +178,10 @@ struct CsvOptions {
   // Whether to fill in Examples::stratum_labels. The last of `auxiliary` must
   // then be derived by strata().
   bool labels_strata = false;
+  // Pairs of a column and the type that the site declares for it.
+  std::vector<std::pair<std::string, std::string>> types = {};
+  // Whether a text such as NA is a value, as in the output of a database.
+  std::optional<bool> only_empty_is_missing = {};
 };
 
 }  // namespace parley

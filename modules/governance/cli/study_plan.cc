@@ -14,6 +14,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/flags.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/overrides.h"
@@ -109,10 +110,12 @@ int PlanCommand(int argc, const char* const* argv) {
        "  1  a run cannot be read, or no plan covers it\n"
        "  2  invalid command line\n",
        1, 1000});
-  std::vector<std::string> sets, queries;
-  flags.Add("sql", &queries, "FILE",
+  std::vector<std::string> sets, queries, for_sqlite;
+  flags.Add("duckdb", &queries, "FILE",
             "Propose the SELECT in this file as a data set with the\n"
             "file's name; may be repeated.");
+  flags.Add("sql", &for_sqlite, "FILE",
+            "The same for SQLite, which has no types; prefer --duckdb.");
   flags.Add("set", &sets, "FIELD=VALUE",
             "Set a field of the plan; may be repeated.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
@@ -124,12 +127,15 @@ int PlanCommand(int argc, const char* const* argv) {
   }
   absl::StatusOr<v1::StudyPlan> plan = DraftPlan(runs);
   if (!plan.ok()) return Complain(plan.status());
-  for (const std::string& file : queries) {
-    const absl::StatusOr<std::string> sql = ReadSqlFile(file);
-    if (!sql.ok()) return Complain(sql.status());
-    v1::PlannedQuery& query = *plan->add_query();
-    query.set_name(std::filesystem::path(file).stem().string());
-    query.set_sql(*sql);
+  if (!for_sqlite.empty()) LogWarning(kSqliteWarning);
+  for (const bool duckdb : {true, false}) {
+    for (const std::string& file : duckdb ? queries : for_sqlite) {
+      const absl::StatusOr<std::string> sql = ReadSqlFile(file);
+      if (!sql.ok()) return Complain(sql.status());
+      v1::PlannedQuery& query = *plan->add_query();
+      query.set_name(std::filesystem::path(file).stem().string());
+      *(duckdb ? query.mutable_duckdb() : query.mutable_sql()) = *sql;
+    }
   }
   for (const std::string& set : sets) {
     const absl::Status applied = ApplyOverride(set, &*plan).status();

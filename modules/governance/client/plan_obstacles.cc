@@ -18,6 +18,7 @@
 #include "modules/governance/rules/study_plan.h"
 #include "modules/tables/client/datasets.h"
 #include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/sources/table_file.h"
 
 namespace parley {
 namespace {
@@ -67,9 +68,8 @@ std::vector<std::string> ColumnsOnOffer(const RunData& data) {
   }
   auto form = ReadOwnDataForm(data.spec);
   auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  std::error_code ignored;  // Reading a pipe would take the client's data.
-  if (csv == nullptr || !std::filesystem::is_regular_file(csv->path, ignored))
-    return {};
+  // Reading a pipe would take the client's data.
+  if (csv == nullptr || !IsStoredTable(csv->path)) return {};
   csv->maker = NoFeatures();
   csv->without_target = true;
   const absl::StatusOr<CsvLayout> layout = FindCsvLayout(*csv);

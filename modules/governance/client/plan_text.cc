@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/log.h"
+#include "common/config/run_queries.h"
 #include "common/config/text_format.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/statistics/rules/workloads.h"
@@ -85,8 +86,10 @@ std::vector<PlanTerm> TermsOfPlan(const v1::StudyPlan& plan) {
           {"Data sets", DatasetsOf(plan)},
           {"SQL", ItemsOf(plan.query(),
                           [](const v1::PlannedQuery& query) {
-                            return absl::StrCat(query.name(), ":\n",
-                                                query.sql(), "\n");
+                            return absl::StrCat(
+                                query.name(),
+                                query.duckdb().empty() ? ":\n" : " (DuckDB):\n",
+                                SqlOf(query).text, "\n");
                           })},
           {"Population",
            {plan.population().empty() ? "all rows" : plan.population()}},

@@ -42,8 +42,8 @@ void DescribeFiles(v1::RunRequest& request) {
   auto* const csv = std::get_if<CsvOptions>(&source.kind);
   if (csv == nullptr) return;
   v1::RequestedFile& file = *request.mutable_files(0);
-  std::error_code error;  // Reading a pipe would take the client's data.
-  if (!std::filesystem::is_regular_file(file.path(), error)) return;
+  // Reading a pipe would take the client's data.
+  if (!IsStoredTable(file.path())) return;
   csv->path = file.path();
   csv->maker = NoFeatures();
   csv->site = request.client();
@@ -61,12 +61,12 @@ void DescribeFiles(v1::RunRequest& request) {
 std::string VersionToConvert(const v1::RunRequest& request) {
   const auto form = ReadOwnDataForm(request.data());
   const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  std::error_code ignored;
-  if (csv == nullptr || !std::filesystem::is_regular_file(csv->path, ignored))
-    return "";
+  if (csv == nullptr || !IsStoredTable(csv->path)) return "";
   std::string begin(kFileKindBytes, '\0');
   std::ifstream(csv->path).read(begin.data(), std::ssize(begin));
-  return TableFormatOf(begin) == nullptr ? "" : TableFileVersion(csv->path);
+  return TableFormatOf(begin) == nullptr && !IsParquetFolder(csv->path)
+             ? ""
+             : TableFileVersion(csv->path);
 }
 
 bool CoversFiles(const v1::RunRequest& decided, const v1::RunRequest& offered) {

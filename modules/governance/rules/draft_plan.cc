@@ -68,7 +68,7 @@ absl::Status DraftDefinitions(const v1::RunConfig& run, v1::StudyPlan& plan) {
   }
   const std::string& dataset = run.data().dataset();
   if (dataset.empty()) return absl::OkStatus();
-  const std::string sql = PlannedSql(run);
+  const SqlSource sql = PlannedSql(run);
   if (absl::c_linear_search(DatasetsOf(plan), dataset)) {
     if (sql != PlannedSql(plan, dataset))
       return absl::InvalidArgumentError(absl::StrCat(
@@ -78,7 +78,7 @@ absl::Status DraftDefinitions(const v1::RunConfig& run, v1::StudyPlan& plan) {
   } else {
     v1::PlannedQuery& query = *plan.add_query();
     query.set_name(dataset);
-    query.set_sql(sql);
+    *(sql.duckdb ? query.mutable_duckdb() : query.mutable_sql()) = sql.text;
   }
   return absl::OkStatus();
 }

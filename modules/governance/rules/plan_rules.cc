@@ -82,7 +82,11 @@ class PlanRules {
       CheckDatasetName(prefix_ + path + "name", name, complaints_);
       Require(queries.insert(name).second, path + "name", name,
               "must differ from the names of the other queries");
-      complaints_.NotEmpty(prefix_ + path + "sql", plan_.query(i).sql());
+      const SqlSource sql = SqlOf(plan_.query(i));
+      complaints_.NotEmpty(prefix_ + path + "duckdb", sql.text);
+      if (sql.duckdb && !plan_.query(i).sql().empty())
+        complaints_.Conflict(prefix_ + path + "sql",
+                             "cannot be set beside duckdb");
     }
   }
 
@@ -206,6 +210,14 @@ void AddPlanFeatures(std::vector<Feature>& all) {
        ClientOption(
            {"study.query", [](Run r) { return !r.study().query().empty(); }},
            {.by = By::kProgram, .advice = kNativeClient}),
+       ClientOption({"study.query.duckdb",
+                     [](Run r) {
+                       return std::ranges::any_of(
+                           r.study().query(), [](const auto& query) {
+                             return !query.duckdb().empty();
+                           });
+                     }},
+                    {.by = By::kProgram, .advice = kNativeClient}),
        ClientOption({"study.weights",
                      [](Run r) { return !r.study().weights().empty(); }},
                     {.by = By::kProgram, .advice = kNativeClient}),

@@ -25,6 +25,7 @@
 #include "modules/governance/rules/study_plan.h"
 #include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/rules/workloads.h"
+#include "modules/tables/cli/check_queries.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/await_run.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
@@ -283,6 +284,8 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
     PARLEY_ASSIGN_OR_RETURN(spare, ChooseSites(*known, config, warnings));
     for (const std::string& line : warnings) events.Warning(line);
   }
+  if (known.ok())
+    PARLEY_RETURN_IF_ERROR(CheckPlannedQueries(config, *known, events));
   v1::SubmitRequest request;
   request.set_text(PrintRun(config));
   request.set_path(Describes(config) ? "/describe" : "/fit");

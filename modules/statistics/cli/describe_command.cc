@@ -29,6 +29,7 @@
 #include "modules/statistics/description/describer.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/rules/formula_rules.h"
+#include "modules/tables/sources/table_file.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
@@ -237,7 +238,7 @@ int DescribeCommand(int argc, const char* const* argv) {
   std::error_code ignored;
   const bool files = arguments.size() > 1 || HasTablePrefix(first) ||
                      absl::EndsWithIgnoreCase(first, ".csv") ||
-                     std::filesystem::is_regular_file(first, ignored) ||
+                     IsStoredTable(first) ||
                      std::filesystem::is_fifo(first, ignored);
   // With files, --target applies to those that have no target= of their own.
   std::string own_target;

@@ -28,6 +28,7 @@
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/csv/typed_csv.h"
+#include "modules/tables/sources/table_file.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/fellow.h"
 #include "tools/cli/local/run_folder.h"
@@ -123,21 +124,6 @@ class FileFederation {
     return Supervise(std::ssize(sites));
   }
 
-  // Passes on what only the sites' logs have, since those are deleted.
-  void PrintColumnWarnings(const EventPrinter& events) const {
-    for (size_t child = kCoordinator + 1; child < names_.size(); ++child) {
-      const std::string log = ReadWhole(LogOf(child)).value_or("");
-      std::set<absl::string_view> seen;
-      for (const absl::string_view line : absl::StrSplit(log, '\n')) {
-        const size_t at = line.find(": column ");
-        if (at != line.npos && absl::EndsWith(line, kDeclaredWarningEnd) &&
-            seen.insert(line.substr(at)).second) {
-          events.Warning(absl::StrCat(names_[child], line.substr(at)));
-        }
-      }
-    }
-  }
-
  private:
   static constexpr size_t kCoordinator = 0;  // The first child.
 
@@ -223,8 +209,7 @@ absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
   for (const auto& [site, csv] : named) {
     const std::filesystem::path path = csv.path;
     std::error_code ignored;
-    if (!std::filesystem::is_regular_file(path, ignored) &&
-        !std::filesystem::is_fifo(path, ignored)) {
+    if (!IsStoredTable(path) && !std::filesystem::is_fifo(path, ignored)) {
       return absl::NotFoundError(absl::StrCat("there is no file ", csv.path));
     }
     const bool by_folder = site == csv.path && path.has_parent_path();
@@ -265,7 +250,6 @@ absl::StatusOr<RunPlace> RunOnFiles(const FileRunOptions& options,
   PARLEY_RETURN_IF_ERROR(MakeEmptyFolder(folder));
   FileFederation federation(folder, *scratch, descriptors);
   const absl::Status ran = federation.Run(sites, PrintWritten(run));
-  federation.PrintColumnWarnings(options.events);
   PARLEY_RETURN_IF_ERROR(ran);
   return RunPlace{{folder}, "", scratch};
 }

@@ -25,7 +25,7 @@ absl::StatusOr<double> NumberToValidate(const SiteColumn& column, int64_t row,
                                         double high, const char* advice = "") {
   const std::string* const text = column.text(row);
   double x = column.number(row);
-  if (const auto truth = TruthOf(text == nullptr ? "" : *text))
+  if (const auto truth = SqlTruthOf(text == nullptr ? "" : *text))
     x = *truth ? 1 : 0;
   if (x >= low && x <= high && !column.has_dates()) return x;
   return absl::InvalidArgumentError(absl::StrCat(

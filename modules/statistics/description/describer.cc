@@ -18,6 +18,7 @@
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/description/weighted_table.h"
 #include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -478,6 +479,11 @@ void Describer::NoteSites(v1::Provenance& provenance,
           ", which lacks them: ", absl::StrJoin(lacking, ", "), "."));
     }
   }
+  std::map<std::string, std::vector<std::string>> warnings;
+  for (const auto& [name, names] : names_)
+    warnings[name].assign(names.warnings().begin(), names.warnings().end());
+  for (const std::string& warning : WarningsOfSites(warnings))
+    provenance.add_warnings(warning);
   provenance.set_outcome(
       DifferentOutcomes(provenance).empty() ? columns_.back().name : "");
   if (const int64_t small = sum_.Get(Counted::kSmallSites); small > 0) {

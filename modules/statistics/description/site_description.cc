@@ -82,7 +82,7 @@ struct SiteCategories {
 // Returns 1 for an event, 0 for a censoring, and another number for an error.
 double EventIn(const SiteColumn& target, int64_t row) {
   if (target.text(row) == nullptr) return target.number(row);
-  const std::optional<bool> truth = TruthOf(*target.text(row));
+  const std::optional<bool> truth = SqlTruthOf(*target.text(row));
   return truth ? *truth : -1;
 }
 

@@ -144,7 +144,7 @@ class SurvivalWriter {
       const SurvivalPoint& end = group.points.back();
       for (const auto& [level, rows] :
            sum_.Texts(Counted::kLevel, question_.columns_size(), stratum))
-        gaps.push_back(rows - (TruthOf(level).value_or(level == "1")
+        gaps.push_back(rows - (SqlTruthOf(level).value_or(level == "1")
                                    ? end.events
                                    : end.censored));
     }

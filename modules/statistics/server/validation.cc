@@ -19,6 +19,7 @@
 #include "modules/statistics/server/inquiries.h"
 #include "modules/statistics/validation/validation_result.h"
 #include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "parley/v1/survey.pb.h"
 
 namespace parley {
@@ -52,12 +53,14 @@ class ValidationInquiry final : public Inquiry {
   absl::Status Start(const RollCall::Answers& answers) override {
     validator_ = NewValidator(answers);
     by_site_.clear();
+    site_warnings_.clear();
     for (const auto& [name, answer] : answers) {
       PARLEY_RETURN_IF_ERROR(CheckColumns(answer));
       if (int64_t rows = 0;
           answer.blobs().contains(kBlockRowsBlob) &&
           absl::SimpleAtoi(answer.blobs().at(kBlockRowsBlob), &rows))
         validator_.FixBlocks(rows);
+      site_warnings_[name] = TableWarningsIn(answer);
       sites_[name].set_name(name);
       sites_[name].set_outcome(Printable(answer.blobs().at(kValidationBlob)));
     }
@@ -113,6 +116,8 @@ class ValidationInquiry final : public Inquiry {
     }
     CombineSites(&provenance);
     WarnOfIncompleteRows(provenance);
+    for (const std::string& warning : WarningsOfSites(site_warnings_))
+      provenance.add_warnings(warning);
     Json result = Json::Object();
     result.Set("version", 1)
         .Set("sites", Json::Array(sites))
@@ -178,6 +183,7 @@ class ValidationInquiry final : public Inquiry {
   const v1::RunConfig& config_;
   Outbox& out_;
   Validator validator_;
+  std::map<std::string, std::vector<std::string>> site_warnings_;
   MeasuresBySite by_site_;
   std::map<std::string, v1::Provenance::Site> sites_;
   v1::RowFlow flow_;

@@ -9,10 +9,12 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/config/ranges.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
+#include "modules/tables/sources/table_file.h"
 
 namespace parley {
 
@@ -24,7 +26,8 @@ bool NamesQueue(const std::string& argument) {
   std::error_code ignored;
   if (HasTablePrefix(argument)) return false;
   if (std::filesystem::exists(argument, ignored)) {
-    return std::filesystem::is_directory(argument, ignored);
+    return std::filesystem::is_directory(argument, ignored) &&
+           !IsParquetFolder(argument);
   }
   return absl::StrContains(argument, ':');
 }
@@ -41,7 +44,9 @@ absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
         argument, ": expected a CSV file or a folder of pictures"));
   }
   if (HasTablePrefix(argument)) return form.status();
-  return CsvOptions{.path = argument, .target = target};
+  // A shell completes a folder's name with a slash.
+  return CsvOptions{.path = std::string(absl::StripSuffix(argument, "/")),
+                    .target = target};
 }
 
 absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
@@ -51,7 +56,7 @@ absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
   for (const std::string& argument : arguments) {
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(argument, target));
     std::string stem = std::filesystem::path(csv.path).stem();
-    if (!csv.table.empty()) stem += "-" + csv.table;
+    if (!csv.table.empty() && csv.table[0] != ':') stem += "-" + csv.table;
     if (!csv.site.empty()) stem = csv.site;
     ++uses[stem];
     files.push_back({stem, std::move(csv)});
@@ -94,6 +99,9 @@ std::string CsvArgumentOf(const CsvOptions& csv) {
   if (csv.decimal_comma)
     add("decimal_comma=", *csv.decimal_comma ? "yes" : "no");
   if (csv.header) add("header=", *csv.header ? "yes" : "no");
+  for (const auto& [column, type] : csv.types) add("type=", column, ":", type);
+  if (csv.only_empty_is_missing)
+    add("missing=", *csv.only_empty_is_missing ? "empty" : "na");
   if (csv.skip_missing) add("skip_missing=yes");
   if (csv.dates == DateOrder::kDay) add("dates=day_first");
   if (csv.dates == DateOrder::kMonth) add("dates=month_first");

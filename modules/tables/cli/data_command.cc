@@ -27,8 +27,10 @@
 #include "modules/tables/cli/data_profile.h"
 #include "modules/tables/cli/picture_summary.h"
 #include "modules/tables/cli/starter_run.h"
+#include "modules/tables/sources/duckdb_query.h"
 #include "modules/tables/sources/sql_query.h"
 #include "modules/tables/sources/sql_text.h"
+#include "modules/tables/sources/table_file.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/survey.h"
 #include "server/store/resumed_run.h"
@@ -108,7 +110,7 @@ void AddRows(const std::string& suffix, const Dataset<double>& rows,
 }
 
 // Each argument is [NAME=]FILE. Nothing is printed unless the query succeeds.
-absl::Status PrintQueryResult(const std::string& sql_file,
+absl::Status PrintQueryResult(const std::string& sql_file, bool duckdb,
                               const std::vector<std::string>& arguments) {
   PARLEY_ASSIGN_OR_RETURN(const std::string sql, ReadSqlFile(sql_file));
   const SqlText text(sql);
@@ -121,16 +123,20 @@ absl::Status PrintQueryResult(const std::string& sql_file,
         ReadCsvArgument(argument.substr(named ? name.size() + 1 : 0), ""));
     const std::string file = std::filesystem::path(csv.path).filename();
     if (!named)
-      name = csv.table.empty() ? file.substr(0, file.find('.')) : csv.table;
+      name = HeaderRowOf(csv.table) > 0
+                 ? csv.table.substr(0, csv.table.rfind(':'))
+                 : csv.table;
+    if (name.empty()) name = file.substr(0, file.find('.'));
     if (text.Reads(name)) tables.push_back({name, std::move(csv)});
   }
   std::string result;
   PARLEY_ASSIGN_OR_RETURN(
       const int64_t rows,
-      RunSqlQuery(sql, tables, {}, [&result](absl::string_view bytes) {
-        absl::StrAppend(&result, bytes);
-        return absl::OkStatus();
-      }));
+      (duckdb ? RunDuckDbQuery : RunSqlQuery)(
+          sql, tables, {}, [&result](absl::string_view bytes) {
+            absl::StrAppend(&result, bytes);
+            return absl::OkStatus();
+          }));
   absl::FPrintF(stderr, "the result has %d rows\n", rows);
   return WriteFully(STDOUT_FILENO, "the output", result);
 }
@@ -160,7 +166,7 @@ absl::Status WriteRows(const std::string& data, const std::string& run,
 }  // namespace
 
 int DataCommand(int argc, const char* const* argv) {
-  std::string sql, target, told, rows, out;
+  std::string duckdb, sql, target, told, rows, out;
   Flags flags(
       {"parley data", "FILE...",
        "Summarizes tables: the detected format, and each column's type,\n"
@@ -181,14 +187,16 @@ int DataCommand(int argc, const char* const* argv) {
        "  $ parley data mine.csv\n"
        "  $ parley data mine.csv --target outcome > mine.textproto\n"
        "  $ parley run mine.textproto\n"
-       "  $ parley data --sql join.sql person.csv visit.dta > joined.csv\n",
+       "  $ parley data --duckdb join.sql person.csv visit.dta > joined.csv\n",
        1, 1000});
   flags.Add("target", &target, "COLUMN",
             "Column that the model should predict.");
-  flags.Add("sql", &sql, "FILE",
+  flags.Add("duckdb", &duckdb, "FILE",
             "Run the SELECT in this file as a site would, and print\n"
             "its result as CSV. Each table has the name of its file,\n"
             "or is given as NAME=FILE.");
+  flags.Add("sql", &sql, "FILE",
+            "The same for SQLite, which has no types; prefer --duckdb.");
   flags.Add("told", &told, "RUN",
             "Print only the column names and statistics that a client\n"
             "with this data would send to the coordinator before the\n"
@@ -201,12 +209,14 @@ int DataCommand(int argc, const char* const* argv) {
             "Output file for --rows (.npz or .safetensors), with the\n"
             "tensors x, y, x_held_out and y_held_out.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  if (!sql.empty()) {
-    if (!(target + told + rows + out).empty()) {
+  if (!sql.empty() || !duckdb.empty()) {
+    if (!(target + told + rows + out).empty() ||
+        sql.empty() == duckdb.empty()) {
       return flags.UsageError(absl::InvalidArgumentError(
-          "--sql cannot be combined with other flags"));
+          "--duckdb and --sql cannot be combined with other flags"));
     }
-    const absl::Status printed = PrintQueryResult(sql, flags.arguments());
+    const absl::Status printed =
+        PrintQueryResult(duckdb + sql, sql.empty(), flags.arguments());
     return printed.ok() ? kExitOk : Complain(printed);
   }
   if (rows.empty() != out.empty() || (!told.empty() && !rows.empty())) {

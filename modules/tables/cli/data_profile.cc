@@ -44,13 +44,23 @@ class Profiler final : public CsvListener {
       v1::PrepareColumn as;
       as.set_name(column);
       columns_.push_back(std::make_unique<ColumnSummarizer>(as, 1));
+      undecided_[columns_.size() - 1] = column;
     }
   }
   void Take(absl::Span<const absl::string_view> fields) override {
     for (size_t i = 0; i < fields.size(); ++i) {
       columns_[i]->Add(fields[i], form_);
     }
+    std::erase_if(undecided_, [&](const auto& column) {
+      const absl::string_view field = fields[column.first];
+      if (double days = 0;
+          ReadDate(field, form_.dates, days) == DateKind::kDate)
+        dates_.insert(column.second);
+      return !IsMissing(field);
+    });
   }
+  // Returns the columns whose first value is a date.
+  const std::set<std::string>& dates() const { return dates_; }
   // Adds to `notes` which columns of numbers have text in them.
   absl::StatusOr<std::vector<v1::ColumnSummary>> Finish(
       std::vector<std::string>* notes) && {
@@ -80,6 +90,8 @@ class Profiler final : public CsvListener {
 
  private:
   FieldForm form_;
+  std::map<size_t, std::string> undecided_;
+  std::set<std::string> dates_;
   std::vector<std::unique_ptr<ColumnSummarizer>> columns_;
 };
 
@@ -148,7 +160,8 @@ std::string TextsOf(const Counts& texts, int64_t all) {
 
 using ProfileRow = std::vector<std::string>;
 
-ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows) {
+ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows,
+                        bool dates) {
   const std::string missing =
       column.missing() == 0
           ? "-"
@@ -160,6 +173,11 @@ ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows) {
   if (column.texts() > 0) {
     return {Shown(column.name()), "text", missing,
             TextsOf(column.text(), there)};
+  }
+  if (dates) {
+    return {Shown(column.name()), "dates", missing,
+            absl::StrCat(TimestampText({std::floor(column.low())}), " to ",
+                         TimestampText({std::floor(column.high())}))};
   }
   const auto sum = ExactSum::FromProto(column.sum());
   const double mean =
@@ -182,6 +200,7 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source) {
   Profiler profiler;
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets,
                           ListenToCsv(source, RowFilter(), profiler));
+  profile.dates = profiler.dates();
   PARLEY_ASSIGN_OR_RETURN(profile.columns,
                           std::move(profiler).Finish(&targets.doubts));
   profile.rows = static_cast<int64_t>(targets.values.size());
@@ -216,7 +235,8 @@ std::string TableOf(const DataProfile& profile) {
   absl::StrAppend(&text, "#\n");
   std::vector<ProfileRow> rows = {{"column", "kind", "missing", "values"}};
   for (const v1::ColumnSummary& column : profile.columns) {
-    rows.push_back(ProfileRowOf(column, profile.rows));
+    rows.push_back(ProfileRowOf(column, profile.rows,
+                                profile.dates.contains(column.name())));
   }
   if (!profile.source.target.empty()) {
     rows.push_back(

@@ -14,6 +14,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/string_view.h"
@@ -22,9 +23,11 @@
 #include "common/base/data_root.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
 #include "modules/tables/client/load_datasets.h"
+#include "modules/tables/sources/duckdb_query.h"
 #include "modules/tables/sources/sql_query.h"
 #include "modules/tables/sources/sql_text.h"
 
@@ -55,21 +58,34 @@ absl::StatusOr<CsvOptions> TableOfDataset(const v1::SiteDataset& dataset) {
 
 absl::Status RunDatasetSql(const RunData& data, int index,
                            const SqlLimits& limits, ByteSink output) {
-  const std::string& sql = data.site.dataset(index).sql();
+  const auto [sql, duckdb] = SqlOf(data.site.dataset(index));
   const bool planned = data.planned && index == 0;
   const SqlText text(sql);
   // The site's own SQL confirms a header by naming each column that it reads.
+  // DuckDB has too many ways to select columns without their names.
   const bool names_columns =
-      !planned && absl::StrReplaceAll(sql, {{"(*)", ""}}).find('*') == sql.npos;
+      !planned &&
+      absl::StrReplaceAll(sql, {{"(*)", ""}}).find('*') == sql.npos && !duckdb;
   std::vector<SqlTable> tables;
   for (int i = index + 1; i < data.site.dataset_size(); ++i) {
     const v1::SiteDataset& input = data.site.dataset(i);
     if (!text.Reads(input.name()) || (planned && input.hidden())) continue;
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, TableOfDataset(input));
     if (names_columns && !csv.header.has_value()) csv.header = true;
-    tables.push_back({input.name(), std::move(csv)});
+    if (duckdb && !csv.only_empty_is_missing && PrintsEmptyNulls(input))
+      csv.only_empty_is_missing = true;
+    tables.push_back({input.name(), std::move(csv), input.hidden()});
   }
-  const absl::Status ran = RunSqlQuery(sql, tables, limits, output).status();
+  const absl::Status ran =
+      (duckdb ? RunDuckDbQuery : RunSqlQuery)(sql, tables, limits, output)
+          .status();
+  if (absl::IsFailedPrecondition(ran) &&
+      absl::StrContains(ran.message(), "package duckdb") && planned) {
+    LogError(ran.message());
+    return Marked(absl::FailedPreconditionError(
+                      "this site must install the Python package duckdb"),
+                  kPublicMark);
+  }
   const bool is_public =
       planned && (absl::IsInvalidArgument(ran) || absl::IsOutOfRange(ran));
   return is_public ? Marked(ran, kPublicMark) : ran;
@@ -88,12 +104,25 @@ absl::Status WriteDataset(const RunData& data, int index,
   if (site.has_max_query_rows()) limits.rows = site.max_query_rows();
   PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv, TableOfDataset(dataset));
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReplacer::Create(csv.path));
+  const bool is_command = !dataset.command().empty();
+  if (std::error_code ignored; is_command && !site.has_max_query_megabytes()) {
+    const auto free =
+        std::filesystem::space(data.copy_folder, ignored).available;
+    limits.megabytes =
+        std::max(limits.megabytes, static_cast<int64_t>(free) / 2'000'000);
+  }
   const auto output = [&](absl::string_view bytes) {
+    if (is_command &&
+        std::cmp_greater_equal(file->written() / 1'000'000, limits.megabytes)) {
+      return absl::OutOfRangeError(
+          absl::StrCat(dataset.command(0), " printed more than ",
+                       limits.megabytes, " MB (max_query_megabytes)"));
+    }
     return file->Write(bytes);
   };
-  LogInfo("running the ", dataset.sql().empty() ? "command" : "SQL",
-          " of data set \"", dataset.name(), "\"");
-  if (dataset.sql().empty()) {
+  LogInfo("running the ", is_command ? "command" : "SQL", " of data set \"",
+          dataset.name(), "\"");
+  if (is_command) {
     const auto said =
         RunChild({.words = {dataset.command().begin(), dataset.command().end()},
                   .folder = dataset.resolved().folder(),

@@ -22,6 +22,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/base/utf8.h"
+#include "common/config/run_queries.h"
 #include "common/data/spelling.h"
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
@@ -30,6 +31,7 @@
 #include "modules/tables/client/load_datasets.h"
 #include "modules/tables/csv/header_guard.h"
 #include "modules/tables/sources/column_types.h"
+#include "modules/tables/sources/duckdb_query.h"
 
 namespace parley {
 namespace {
@@ -87,6 +89,8 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
     const ColumnInfo column = typers[i].info();
     v1::ColumnDetails& details = *dataset.mutable_resolved()->add_details();
     details.set_type(NameOfColumnType(column.type));
+    details.set_sql_type(
+        typers[i].DuckDbType(DeclaredTypeOf(*csv, column.name)).value_or(""));
     details.set_label(Printable(column.label));
     for (const std::string& level : column.levels) {
       if (std::ssize(persons[i][level]) >= rules.min_persons)
@@ -101,7 +105,7 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
 std::string VersionOfQueries(const std::string& site_file,
                              const RunData& data) {
   // Offers that Parley 0.5 has cached may contain a row.
-  std::string version = "2";
+  std::string version = "3";
   const auto add_file = [&version](const std::filesystem::path& path) {
     std::error_code ignored;
     if (std::filesystem::is_regular_file(path, ignored))
@@ -137,7 +141,8 @@ absl::StatusOr<v1::SiteDataset> ReadOffer(const std::string& site_file,
       return known;
     PARLEY_RETURN_IF_ERROR(copy.emplace(data).Make());
   }
-  PARLEY_RETURN_IF_ERROR(OpenDataset(data.site, dataset));
+  PARLEY_RETURN_IF_ERROR(OpenDataset(
+      data.site, dataset, /*needs_persons=*/!SqlOf(dataset).empty()));
   if (const absl::Status added = AddDetails(data.site, dataset); !added.ok())
     LogWarning("data set \"", dataset.name(),
                "\" is offered without its types: ", added.message());
@@ -177,6 +182,44 @@ absl::Status OpenSiteDataset(const std::string& site_file, v1::Site& site,
   return CheckNotRenamed(site_file, site, dataset);
 }
 
+// A table without persons, such as a vocabulary, is only for queries to read.
+absl::Status CheckSomeHavePersons(const v1::Site& site) {
+  const std::string& unit = site.unit_column();
+  std::vector<std::string> without;
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    if (!unit.empty() && !dataset.hidden() && !dataset.columns().empty() &&
+        std::ranges::count(dataset.columns(), NameKey(unit), NameKey) == 0)
+      without.push_back(dataset.name());
+  }
+  for (const std::string& name : without) {
+    const std::string text =
+        absl::StrCat("data set \"", name, "\": the unit_column \"",
+                     Printable(unit), "\" is not among its columns");
+    if (std::ssize(without) == site.dataset_size())
+      return absl::InvalidArgumentError(text);
+    LogWarning(text, ", so only SQL can read it");
+  }
+  return absl::OkStatus();
+}
+
+// A site that approves plans may be asked to run their queries.
+absl::Status CheckDuckDbIsInstalled(const v1::Site& site) {
+  bool needed = false, wanted = false;
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    needed |= !dataset.duckdb().empty();
+    wanted |= site.has_approval() || dataset.limits().has_approval();
+  }
+  absl::Status works =
+      needed || wanted ? CheckDuckDbQuery("SELECT 1", {}) : absl::OkStatus();
+  if (works.ok()) return works;
+  if (needed)
+    return absl::InvalidArgumentError(
+        absl::StrCat("cannot run a query: ", works.message()));
+  LogWarning("this site cannot run the query of a study's plan: ",
+             works.message());
+  return absl::OkStatus();
+}
+
 // Drops the longest details until the offers fit: labels first, and then types.
 void ShortenOffers(v1::Site& site) {
   const auto size = [](const v1::SiteDataset& dataset) {
@@ -206,6 +249,7 @@ void ShortenOffers(v1::Site& site) {
 
 absl::Status OpenDatasets(const std::string& site_file, v1::Site& site,
                           const DatasetInspector& inspect) {
+  PARLEY_RETURN_IF_ERROR(CheckDuckDbIsInstalled(site));
   for (int i = 0; i < site.dataset_size(); ++i) {
     const absl::Status status = OpenSiteDataset(site_file, site, i, inspect);
     if (status.ok()) continue;
@@ -213,6 +257,9 @@ absl::Status OpenDatasets(const std::string& site_file, v1::Site& site,
                                                    site.dataset(i).name(),
                                                    "\": ", status.message()));
   }
+  if (const absl::Status status = CheckSomeHavePersons(site); !status.ok())
+    return absl::InvalidArgumentError(
+        absl::StrCat(site_file, ": ", status.message()));
   ShortenOffers(site);
   const absl::Status size = CheckOfferedDatasets(OffersOf(site));
   if (size.ok()) return size;

@@ -1,13 +1,17 @@
 #include "modules/tables/client/datasets.h"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <functional>
 #include <set>
 #include <utility>
 #include <variant>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "client/session/disclosure_rules.h"
 #include "client/session/hooks.h"
 #include "client/session/site.h"
@@ -139,7 +143,8 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
   v1::SiteDataset& own = *data.site.add_dataset() = dataset;
   // Each SQL, and whether its result's unit_column comes from its inputs.
   std::vector<std::pair<SqlText, bool>> readers;
-  readers.emplace_back(dataset.sql(), dataset.limits().unit_column().empty());
+  readers.emplace_back(SqlOf(dataset).text,
+                       dataset.limits().unit_column().empty());
   std::set<std::string> units;
   bool has_default_min_rows = false, pools = true;
   for (int i = count - 1; i >= 0; --i) {
@@ -154,7 +159,7 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
     if (!is_read) continue;
     const std::string& unit = input.limits().unit_column();
     if (gives_unit) units.insert(unit.empty() ? site.unit_column() : unit);
-    readers.emplace_back(input.sql(), gives_unit && unit.empty());
+    readers.emplace_back(SqlOf(input).text, gives_unit && unit.empty());
     *data.site.add_dataset() = input;
     // Each input keeps the defaults that it would have on its own.
     v1::Site alone = general;
@@ -180,8 +185,10 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
     if (!IsQuery(each)) continue;
     each.mutable_data()->replace(
         0, std::strlen(kOutputSpec),
-        absl::StrCat("csv:", data.copy_folder, &each == &own ? "/" : "/inputs/",
-                     each.name(), ".csv"));
+        absl::StrCat(
+            "csv:", data.copy_folder, &each == &own ? "/" : "/inputs/",
+            each.name(), ".csv",
+            &each == &own && PrintsEmptyNulls(each) ? ",missing=empty" : ""));
   }
   data.spec = SpecOf(own);
   return absl::OkStatus();
@@ -198,9 +205,23 @@ absl::Status UnreadableDataset(const std::string& name,
       kPublicMark);
 }
 
+bool PrintsEmptyNulls(const v1::SiteDataset& dataset) {
+  const auto& words = dataset.command();
+  const std::string all = absl::AsciiStrToLower(absl::StrJoin(words, " "));
+  return std::ranges::any_of(words,
+                             [](const std::string& word) {
+                               return word == "psql" || word.ends_with("/psql");
+                             }) &&
+         std::ranges::none_of(
+             std::array{"null=", "pset null", "null '", "null as '"},
+             [&](const char* setting) {
+               return absl::StrContains(all, setting);
+             });
+}
+
 std::string DefinitionOf(const v1::SiteDataset& dataset) {
   if (dataset.command().empty())
-    return IsQuery(dataset) ? dataset.sql() : dataset.data();
+    return IsQuery(dataset) ? SqlOf(dataset).text : dataset.data();
   std::string text = "the output of";
   for (const std::string& word : dataset.command())
     absl::StrAppend(&text, " ", ShellWord(word));
@@ -230,7 +251,8 @@ absl::StatusOr<RunData> ChooseData(const v1::Site& site,
   }
   v1::SiteDataset dataset;
   dataset.set_name(name);
-  dataset.set_sql(PlannedSql(config));
+  const SqlSource sql = PlannedSql(config);
+  *(sql.duckdb ? dataset.mutable_duckdb() : dataset.mutable_sql()) = sql.text;
   dataset.set_data(kOutputSpec);
   // The name becomes that of a file.
   data.planned = IsQuery(dataset) && IsDatasetName(name);
@@ -244,7 +266,9 @@ absl::StatusOr<RunData> ChooseData(const v1::Site& site,
   }
   if (IsQuery(dataset)) {
     data.copy_folder = CopyFolder(
-        site, Checksum(absl::StrCat(config.name(), "\n", dataset.sql())));
+        site, Checksum(absl::StrCat(config.name(), "\n", dataset.sql(),
+                                    dataset.duckdb().empty() ? "" : "duckdb\n",
+                                    dataset.duckdb())));
   }
   // A data set cannot loosen the defaults of the whole site.
   if (site.has_disclosure()) CompleteRules(config, data.site);

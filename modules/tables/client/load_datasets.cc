@@ -47,12 +47,16 @@ std::string CheckDatasetSource(const v1::SiteDataset& dataset,
   if (dataset.has_resolved())
     complaints.Conflict(path + "resolved", "cannot be set in a file");
   const int queries = !dataset.command().empty() + !dataset.sql().empty() +
-                      !dataset.sql_file().empty();
+                      !dataset.sql_file().empty() + !dataset.duckdb().empty() +
+                      !dataset.duckdb_file().empty();
   if (queries == 0) return dataset.data();
   if (queries > 1) {
-    complaints.Conflict(
-        path + (dataset.sql().empty() ? "sql_file" : "sql"),
-        "is one too many: set only one of command, sql and sql_file");
+    complaints.Conflict(path + (!dataset.sql().empty()        ? "sql"
+                                : !dataset.sql_file().empty() ? "sql_file"
+                                : dataset.duckdb().empty()    ? "duckdb_file"
+                                                              : "duckdb"),
+                        "is one too many: set only one of command, duckdb, "
+                        "duckdb_file, sql and sql_file");
   }
   if (!dataset.command().empty())
     complaints.NotEmpty(path + "command[0]", dataset.command(0));
@@ -134,7 +138,7 @@ std::set<std::string> NameKeysOf(const Names& names) {
 }
 
 absl::Status OpenCsvDataset(const v1::Site& site, CsvOptions csv,
-                            v1::SiteDataset& dataset) {
+                            bool needs_persons, v1::SiteDataset& dataset) {
   csv.without_target = csv.target.empty();
   csv.decimal_comma = false;  // Only the header matters, and not the values.
   PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
@@ -162,7 +166,10 @@ absl::Status OpenCsvDataset(const v1::Site& site, CsvOptions csv,
   }
   const std::pair<const char*, std::string> needed[] = {
       {"target", layout.target ? layout.names[*layout.target] : ""},
-      {"unit_column", site.unit_column()},
+      {"unit_column",
+       needs_persons || present.contains(NameKey(site.unit_column()))
+           ? site.unit_column()
+           : ""},
       {"unit_column", dataset.limits().unit_column()}};
   const std::set<std::string> offered = NameKeysOf(dataset.columns());
   for (const auto& [role, name] : needed) {
@@ -213,7 +220,8 @@ std::string SpecInFolder(const std::string& spec, const std::string& folder) {
   return spec.substr(0, start) + absl::StrJoin(parts, ",");
 }
 
-absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset) {
+absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset,
+                         bool needs_persons) {
   PARLEY_ASSIGN_OR_RETURN(const auto kind, ReadOwnDataForm(dataset.data()));
   for (const std::string& path : PathsOf(DataSource{.kind = kind})) {
     PARLEY_RETURN_IF_ERROR(DataPath::Find(path).status());
@@ -221,15 +229,17 @@ absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset) {
   }
   const auto* const csv = std::get_if<CsvOptions>(&kind);
   return csv == nullptr ? absl::OkStatus()
-                        : OpenCsvDataset(site, *csv, dataset);
+                        : OpenCsvDataset(site, *csv, needs_persons, dataset);
 }
 
 absl::Status ResolveSource(const std::string& folder,
                            v1::SiteDataset& dataset) {
-  if (!dataset.sql_file().empty()) {
-    PARLEY_ASSIGN_OR_RETURN(
-        *dataset.mutable_sql(),
-        ReadSqlFile(std::filesystem::path(folder) / dataset.sql_file()));
+  if (const std::string file = dataset.sql_file() + dataset.duckdb_file();
+      !file.empty()) {
+    std::string& sql = dataset.sql_file().empty() ? *dataset.mutable_duckdb()
+                                                  : *dataset.mutable_sql();
+    PARLEY_ASSIGN_OR_RETURN(sql,
+                            ReadSqlFile(std::filesystem::path(folder) / file));
   }
   if (!dataset.command().empty())
     dataset.mutable_resolved()->set_folder(folder);

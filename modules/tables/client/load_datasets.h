@@ -20,7 +20,9 @@ std::string SpecInFolder(const std::string& spec, const std::string& folder);
 // Checks that a data set's files can be read and have its columns. If a CSV
 // data set lists no columns, fills in those of its header, so that a column
 // that is added later is not offered unnoticed. Errors must not leave the site.
-absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset);
+// Without `needs_persons`, the table may lack the site's unit_column.
+absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset,
+                         bool needs_persons = true);
 
 // For LoadSite. Completes a valid data set of a file in `folder`.
 absl::Status ResolveSource(const std::string& folder, v1::SiteDataset& dataset);

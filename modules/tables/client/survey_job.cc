@@ -4,6 +4,8 @@
 #include <memory>
 #include <utility>
 
+#include "absl/strings/str_join.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/discretion.h"
 #include "client/session/hooks.h"
 #include "client/session/session_setup.h"
@@ -15,10 +17,12 @@
 #include "common/config/workload.h"
 #include "common/features/client_features.h"
 #include "common/wire/failure.h"
+#include "modules/tables/sources/sql_text.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/rare_categories.h"
 #include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/survey.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -118,6 +122,26 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
   return output;
 }
 
+// With privacy.dp, a warning that one row can cause must stay in the site's
+// log.
+std::vector<std::string> WarningsForAnalyst(
+    const v1::RunConfig& config, const SessionDriverOptions& options) {
+  const auto& datasets = options.site.dataset();
+  std::vector<std::string> warnings, persons;
+  if (!UnitColumnOf(options.site).empty()) {
+    persons = {UnitColumnOf(options.site)};
+  } else if (!datasets.empty() && IsQuery(datasets[0])) {
+    persons = {"person_id", "patient_id", "subject_id"};
+  }
+  if (options.table != nullptr && !config.privacy().has_dp())
+    warnings =
+        TableWarnings(options.table(config).value_or(""), config, persons);
+  if (std::ranges::any_of(datasets,
+                          [](const auto& one) { return !one.sql().empty(); }))
+    warnings.emplace_back(kSqliteWarning);
+  return warnings;
+}
+
 }  // namespace
 
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
@@ -191,6 +215,8 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
         summary, pools ? DeclaredSummary(WithRareValues(config), options, table)
                        : SummaryOf(config, options, table));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
+    for (const std::string& warning : WarningsForAnalyst(config, options))
+      summary.add_warnings(warning);
     if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;
   }
@@ -217,6 +243,12 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
     answer = std::move(output->answer);
     *answer.mutable_task() = survey.task().task();
     answer.set_contributors(1);
+    if (own && !own->is_summed) {
+      if (const auto warnings = WarningsForAnalyst(config, options);
+          !warnings.empty())
+        (*answer.mutable_blobs())[kTableWarningsBlob] =
+            absl::StrJoin(warnings, "\n");
+    }
   } else {
     v1::TaskFailed& failed = *surveyed.mutable_failed();
     *failed.mutable_task() = survey.task().task();

@@ -80,6 +80,18 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
     PARLEY_ASSIGN_OR_RETURN(Column* const column, find("scale", name));
     column->factor = column->factor.value_or(1) * factor;
   }
+  for (const auto& [name, type] : options.types) {
+    PARLEY_ASSIGN_OR_RETURN(Column* const column,
+                            find("declare the type of", name));
+    column->is_text = type == "text";
+    column->is_boolean = type == "boolean";
+    column->is_literal =
+        column->is_text && options.only_empty_is_missing == true;
+  }
+  for (const size_t place : layout.literal)
+    edits.columns_[place].is_literal = true;
+  if (layout.target && options.outcome == CsvOptions::Outcome::kEvent)
+    edits.columns_[*layout.target].is_event = true;
   // All readers must agree on which rows are one person's.
   if (layout.unit) edits.columns_[*layout.unit].is_unit = true;
   if (layout.declared.empty()) return edits;
@@ -112,6 +124,17 @@ void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
     if (place >= fields.size()) continue;
     absl::string_view& field = fields[place];
     if (!column.may_have_text_na || field != "NA") field = Edit(column, field);
+    if (column.is_boolean && (field == "1" || field == "0"))
+      field = field == "1" ? "t" : "f";
+    if (column.is_boolean || (column.is_event && field.size() == 1)) {
+      if (const auto truth = SqlTruthOf(field))
+        field = *truth ? "TRUE" : "FALSE";
+    }
+    // PostgreSQL prints NaN among numbers.
+    if ((column.is_literal && !field.empty() && field != "NaN" &&
+         IsMissing(field)) ||
+        (column.is_text && !IsMissing(field) && !IsMarkedText(field)))
+      field = column.marked = absl::StrCat(kTextMark, field);
     if ((column.is_id || column.is_target) && field == "NA") field = "";
     if (column.is_id && field == kTextMark) field = "";
     if (column.is_id && !IsMissing(Unmarked(field))) field = Unmarked(field);

@@ -1,4 +1,4 @@
-// Applies the `replace` and `scale` options to the rows of a CSV file.
+// Applies options such as `replace` and `scale` to the rows of a CSV file.
 #ifndef PARLEY_MODULES_TABLES_CSV_CSV_EDITS_H_
 #define PARLEY_MODULES_TABLES_CSV_CSV_EDITS_H_
 
@@ -47,6 +47,10 @@ class CsvEdits {
     std::map<double, size_t> by_number;
     std::optional<double> factor;
     std::string scaled;  // The latest scaled field.
+    bool is_text = false, is_boolean = false;  // By the type option.
+    bool is_event = false;
+    bool is_literal = false;  // As in CsvLayout.
+    std::string marked;       // The latest marked field.
     bool is_unit = false;
     // These are for files with declared columns. An ID loses its text mark. In
     // an ID or a target, only an empty field counts as missing, so NA becomes

@@ -516,6 +516,10 @@ CsvEvaluator::Value CsvEvaluator::Quantity(Value value) const {
   value.kind = Value::kNumber;
   const char* const wrong = ReadNumber(value.text, form_.decimal, value.number);
   if (wrong == nullptr) return value;
+  if (const std::optional<bool> truth = SqlTruthOf(value.text)) {
+    value.number = *truth ? 1 : 0;
+    return value;
+  }
   if (date == DateKind::kShortYear) return Bad(value, kShortYear);
   return IsNone(value.text) ? Value() : Bad(value, wrong);
 }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/strip.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
@@ -160,7 +161,13 @@ class Finder {
                        sample_.declared.size() == sample_.rows[0].fields.size();
     if (typed) {
       layout_.declared = std::move(sample_.declared);
-      layout_.notes = std::move(sample_.notes);
+      for (absl::string_view note : sample_.notes) {
+        if (absl::ConsumePrefix(&note, kWarningNote)) {
+          layout_.doubts.push_back(absl::StrCat(note, kDeclaredWarningEnd));
+        } else {
+          Note(note);
+        }
+      }
     } else if (anchor.empty()) {
       PARLEY_ASSIGN_OR_RETURN(at, GuessNames());
     } else {
@@ -449,6 +456,9 @@ class Finder {
     layout_.has_words.assign(layout_.names.size(), options_.keeps_none);
     for (size_t i = 0; i < layout_.file_columns; ++i) {
       // With differential privacy, no row may decide how another is read.
+      if (options_.only_empty_is_missing == true && layout_.declared.empty() &&
+          (options_.lenient || FindValue(i, is_number) == nullptr))
+        layout_.literal.push_back(i);
       const bool keeps = options_.keeps_none && !options_.lenient;
       layout_.has_words[i] = (keeps && FindValue(i, is_word) != nullptr) ||
                              ((keeps || i == layout_.target) &&
@@ -457,7 +467,9 @@ class Finder {
     if (options_.keeps_none) return;
     for (const size_t column : layout_.features) {
       const std::string& name = layout_.names[column];
-      if (FindValue(column, is_number) != nullptr) continue;
+      if (FindValue(column, is_number) != nullptr ||
+          options_.only_empty_is_missing == true)
+        continue;
       const std::string* const none = FindValue(column, IsNone);
       if (none == nullptr ||
           std::ranges::any_of(options_.replaced, [&](const auto& replaced) {
@@ -485,6 +497,15 @@ class Finder {
 };
 
 }  // namespace
+
+std::string PublicWarning(absl::string_view warning) {
+  if (absl::StartsWith(warning, "using line "))
+    return "the line that is used as the header could be data; the site can "
+           "set the header option";
+  return absl::ConsumeSuffix(&warning, kDeclaredWarningEnd)
+             ? std::string(warning)
+             : "";
+}
 
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options) {
   return Finder(options).Find();

@@ -47,6 +47,8 @@ struct CsvLayout {
   std::vector<size_t> features = {};
   // For each column, whether None is a category or a class like any other.
   std::vector<bool> has_words = {};
+  // The columns in which a text such as NA is a value.
+  std::vector<size_t> literal = {};
   bool IsMissingIn(size_t column, absl::string_view field) const {
     return IsMissing(field) && !(has_words[column] && IsNone(field));
   }
@@ -65,6 +67,10 @@ struct CsvLayout {
 // missing or looks like data, a column is missing or duplicated, or the decimal
 // separator is ambiguous. Passes on InputFile's errors.
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options);
+
+// Returns what the analyst may learn of a reader's warning, which may be
+// nothing.
+std::string PublicWarning(absl::string_view warning);
 
 }  // namespace parley
 

@@ -5,10 +5,12 @@
 #include <cstring>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "modules/tables/csv/csv_line.h"
 #include "modules/tables/csv/table_snapshot.h"
+#include "modules/tables/sources/table_file.h"
 
 namespace parley {
 namespace {
@@ -71,7 +73,9 @@ absl::StatusOr<CsvRecords> CsvRecords::Open(const std::string& path,
                                             const std::string& table) {
   PARLEY_ASSIGN_OR_RETURN(auto file, TableSnapshot::Open(path, table));
   PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(std::move(file)));
-  return CsvRecords(path, separator, std::move(lines));
+  CsvRecords records(path, separator, std::move(lines));
+  records.first_line_ = HeaderRowOf(table);
+  return records;
 }
 
 absl::StatusOr<bool> CsvRecords::Next() {
@@ -95,7 +99,9 @@ absl::StatusOr<bool> CsvRecords::NextRecord() {
   do {
     PARLEY_ASSIGN_OR_RETURN(const bool more, lines_.Next());
     if (!more) return false;
-  } while (IsBlank(lines_.line()));
+    if (first_line_ > 0 && absl::StrContains(lines_.line(), "#parley-"))
+      first_line_ = 0;
+  } while (IsBlank(lines_.line()) || lines_.number() < first_line_);
   line_ = lines_.number() - declaration_lines_;
   fields_.clear();
   if (line_ == 1 && lines_.line().find('\0') != absl::string_view::npos) {

@@ -52,6 +52,7 @@ class CsvRecords {
   char separator_;
   LineReader lines_;
   int64_t line_ = 0;
+  int64_t first_line_ = 0;  // Those above it are skipped, except in typed CSV.
   std::vector<ColumnInfo> declared_;
   std::vector<std::string> notes_;
   int64_t declaration_lines_ = 0;

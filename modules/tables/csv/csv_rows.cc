@@ -160,6 +160,12 @@ bool CsvRows::SuitsAsTarget(absl::string_view& field) {
 std::vector<std::string> CsvRows::UnusedEdits() const {
   std::vector<std::string> warnings = edits_.Unused();
   warnings.insert(warnings.end(), warnings_.begin(), warnings_.end());
+  if (totals_.found()) {
+    warnings.push_back(
+        absl::StrCat("a row looks like the totals of the others, but is read "
+                     "as data; delete it from the table",
+                     kDeclaredWarningEnd));
+  }
   return warnings;
 }
 
@@ -177,6 +183,7 @@ absl::StatusOr<bool> CsvRows::NextOffered() {
       return Error(absl::StrCat("expected ", layout_.file_columns,
                                 " fields, got ", fields.size()));
     }
+    totals_.Add(fields, layout_.decimal);
     if (copies_) {
       replaced_ = fields;
       replaced_.resize(layout_.names.size());

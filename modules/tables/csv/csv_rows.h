@@ -16,6 +16,7 @@
 #include "modules/tables/csv/csv_evaluator.h"
 #include "modules/tables/csv/csv_layout.h"
 #include "modules/tables/csv/csv_records.h"
+#include "modules/tables/csv/totals_finder.h"
 
 namespace parley {
 
@@ -49,7 +50,7 @@ class CsvRows {
     return records_.fields();
   }
   // Returns a warning for each replace or scale option that has changed no row,
-  // and for each text in an expression that seems to be misspelled.
+  // for each text in an expression that seems misspelled, and for totals.
   std::vector<std::string> UnusedEdits() const;
   int64_t line() const { return records_.line(); }
   double share() const { return records_.share(); }  // See LineReader.
@@ -79,6 +80,7 @@ class CsvRows {
   std::vector<absl::string_view> replaced_;
   std::string class_number_;
   RowCounts counts_;
+  TotalsFinder totals_;
   std::vector<std::string> warnings_;
 };
 

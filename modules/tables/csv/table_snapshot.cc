@@ -27,8 +27,7 @@ std::string TableSnapshot::Follow(const std::string& path,
   table_ = table;
   version_ = version;
   bytes_.reset();
-  std::error_code ignored;
-  if (!std::filesystem::is_regular_file(path, ignored)) return version;
+  if (!IsStoredTable(path)) return version;
   const auto most =
       static_cast<size_t>(std::clamp<int64_t>(MemoryLeft() / 16, 0, 1 << 30));
   const auto file = OpenTableFile(path, table);

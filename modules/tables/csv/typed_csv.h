@@ -22,7 +22,9 @@ namespace parley {
 inline constexpr absl::string_view kColumnLine = "#parley-column";
 inline constexpr absl::string_view kWarningLine = "#parley-warning";
 inline constexpr absl::string_view kNoteLine = "#parley-note";
-// Ends each logged warning about a declared column.
+// Begins a note that is a warning without values.
+inline constexpr absl::string_view kWarningNote = "warning: ";
+// Ends each logged warning that has no values, and so may leave the site.
 inline constexpr absl::string_view kDeclaredWarningEnd =
     " (see docs/table-files.md)";
 

@@ -22,6 +22,7 @@
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/questionnaire.h"
 #include "modules/tables/survey/survey_provenance.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/hooks.h"
 #include "server/algorithms/sums/inquiry.h"
@@ -114,9 +115,12 @@ class Survey final : public Inquiry {
 
   absl::Status Start(const RollCall::Answers& answers) override {
     summaries_.clear();
+    site_warnings_.clear();
     for (const auto& [name, answer] : answers) {
       summaries_.push_back({name, {}});
       ParseSummary(answer, summaries_.back().summary);
+      for (const std::string& warning : summaries_.back().summary.warnings())
+        site_warnings_[name].push_back(warning);
     }
     answered_ = 0;
     if (config_.local().newton().lacking() != 0) {
@@ -186,6 +190,8 @@ class Survey final : public Inquiry {
     }
     for (const std::string& note : notes) out_.Warn(note);
     std::vector<std::string> warnings = SurveyWarnings(summaries_, completed);
+    for (std::string& warning : WarningsOfSites(site_warnings_))
+      warnings.push_back(std::move(warning));
     std::vector<std::string> unnamed;
     for (const auto& [client, summary] : summaries_) {
       if (summary.column().empty()) unnamed.push_back(client);
@@ -219,6 +225,7 @@ class Survey final : public Inquiry {
   Outbox& out_;
   const bool names_only_;
   mutable std::set<std::string> core_clients_;
+  std::map<std::string, std::vector<std::string>> site_warnings_;
   std::vector<ClientSummary> summaries_;
   std::unique_ptr<Questionnaire> questions_;  // It may be null.
   int answered_ = 0;

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,8 +25,8 @@ absl::StatusOr<CsvRows> OpenColumns(CsvOptions csv,
 // Parses an integer that is written in its usual way, so neither 007 nor +7.
 std::optional<int64_t> PlainInteger(absl::string_view field);
 
-// Like TruthOf, but also for psql's t and f.
-std::optional<bool> SqlTruthOf(absl::string_view field);
+// Returns the type option for the column, or "".
+std::string DeclaredTypeOf(const CsvOptions& csv, const std::string& column);
 
 // Thread-compatible.
 class ColumnTyper {
@@ -43,12 +44,26 @@ class ColumnTyper {
   // The message of an error continues "column NAME ".
   absl::StatusOr<ColumnType> TypeFor(const SqlColumnUses& uses) const;
 
+  // Returns a key of TYPES in query_table.py, or an error if the values do not
+  // have the `declared` type.
+  absl::StatusOr<std::string> DuckDbType(const std::string& declared) const;
+  // Returns whether DuckDB can read all numbers and dates as they are written.
+  bool plain() const { return plain_; }
+  // The offsets from UTC of its times, in minutes.
+  const std::set<int>& zones() const { return zones_; }
+
  private:
   const CsvLayout* layout_;
   size_t column_;
   ColumnInfo declared_;
   bool is_text_ = false;  // No further value can change that.
   bool whole_ = true;
+  bool plain_ = true;
+  bool has_time_ = false, has_fraction_ = false;
+  bool is_long_ = false;  // A number has more than four decimals.
+  double largest_ = 0;
+  std::set<int> zones_;
+  int64_t t_ = 0, f_ = 0;
   bool has_codes_ = false;  // Numbers such as 0420.
   int64_t truths_ = 0;      // Also yes, no, t and f.
   int64_t values_ = 0, numbers_ = 0, booleans_ = 0, dates_ = 0,

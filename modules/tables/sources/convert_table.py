@@ -1,23 +1,18 @@
-"""Prints the table in the file on standard input as typed CSV (csv/typed_csv.h).
-
-usage: python3 -c THIS_TEXT FORMAT TABLE CATALOG
-
-The programs embed this file. It prints each text value between two NUL bytes, and
-python_converter.cc quotes and marks it. An error is a line that begins with "parley: ".
-"""
+"""Prints a Parquet, Excel, SPSS, Stata or SAS table as typed CSV; see table_script.py."""
 
 from __future__ import annotations
 
 import collections
 import datetime
-import importlib
 import mmap
+import os
 import re
 import sys
 from collections.abc import Iterable, Sequence
-from typing import Any, NoReturn
+from typing import Any
 
-INPUT = "/dev/stdin"
+from table_script import declare, fail, limit_memory, line, load, private, quoted
+
 MISSING = "NA"
 MAX_LEVELS = 1000  # A larger Parquet dictionary holds identifiers or free text.
 DAY = 86400
@@ -37,27 +32,6 @@ SAS_NUMBERS = (r"(BESTD?|COMMAX?|DOLLARX?|EUROX?|NUMX|PERCENTN?|TIME|TIMEAMPM|TO
                r"|(E|B|IS)8601TM|[DEFZ])?[\d.]*")
 
 
-def fail(message: str) -> NoReturn:
-    sys.exit("parley: " + message)
-
-
-def private(value: object) -> str:
-    """Quotes a value as QuoteValue does, so that it stays at the site."""
-    return "'" + str(value).replace("'", "''") + "'"
-
-
-def load(module: str, package: str) -> Any:
-    try:
-        return importlib.import_module(module)
-    except ImportError as error:
-        fail(f"it needs the Python package {package} ({error}); run `{sys.executable} -m pip "
-             f"install {package}`, or set PARLEY_PYTHON to a Python that has it")
-
-
-def quoted(value: str) -> str:
-    return '"' + value.replace("\0", "\ufffd").replace('"', '""') + '"'
-
-
 def field(value: Any) -> str:
     if isinstance(value, float):
         return repr(value).removesuffix(".0") if value == value else MISSING
@@ -74,17 +48,6 @@ def field(value: Any) -> str:
 
 def plain(value: Any) -> str:
     return "" if value is None else field(value).strip("\0")
-
-
-def line(*texts: str) -> None:
-    print(",".join(map(quoted, texts)))
-
-
-def declare(name: str, kind: str, label: str = "", levels: Iterable[str] = (),
-            warning: str = "") -> None:
-    line("#parley-column", name, kind, label, *levels)
-    if warning:
-        line("#parley-warning", warning)
 
 
 def print_rows(columns: Iterable[Iterable[str]]) -> None:
@@ -108,14 +71,43 @@ def arrow_fields(array: Any, kind: str) -> Iterable[str]:
         ticks = 1000 ** ["s", "ms", "us", "ns"].index(array.type.unit)
         return (field(x and x / ticks)
                 for x in array.view(f"int{array.type.bit_width}").to_pylist())
+    if (getattr(array.type, "tz", None) or " ")[0] in "+-":  # Older versions cannot print these.
+        zone, ticks = array.type.tz, 1000 ** ["s", "ms", "us", "ns"].index(array.type.unit)
+        start = datetime.datetime.fromtimestamp(0, datetime.datetime.strptime(zone, "%z").tzinfo)
+        return (MISSING if x is None else str(start + datetime.timedelta(0, 0, x * 10**6 // ticks))
+                for x in array.view("int64").to_pylist())
     # Arrow prints all digits of integers and decimals, and the shortest form of floats.
     return (MISSING if x in (None, "nan") else x for x in array.cast("string").to_pylist())
 
 
-def convert_parquet() -> None:
-    file = load("pyarrow.parquet", "pyarrow").ParquetFile(
-        INPUT, coerce_int96_timestamp_unit="us", page_checksum_verification=True)
-    schema = file.schema_arrow
+def open_parquet(path: str) -> Any:
+    """Returns a file or a folder as Arrow's Dataset, with the columns of all its parts."""
+    arrow, datasets = load("pyarrow", "pyarrow"), load("pyarrow.dataset", "pyarrow")
+    if any(os.path.isdir(f"{path}/{log}") for log in ("_delta_log", ".hoodie", "metadata")):
+        fail("it is a Delta, Hudi or Iceberg table, whose parts also have deleted rows; export it")
+    if os.path.isdir(path + "/_temporary"):
+        fail("it has a folder _temporary, so the job that writes it has not finished")
+    form = datasets.ParquetFileFormat(coerce_int96_timestamp_unit="us",
+                                      page_checksum_verification=True)
+    if not os.path.isdir(path):
+        return datasets.dataset(path, format=form)
+    found = datasets.dataset(path, format=form, partitioning="hive")
+    parts = [part.physical_schema for part in found.get_fragments()]
+    if len({frozenset(part.names) for part in parts}) > 1:
+        line("#parley-note", "warning: the folder's parts have different columns, which count as "
+             "missing where they are absent")
+    # Arrow would read the folder code=007 as the number 7.
+    keys = arrow.schema(
+        key.with_type(arrow.string()) if re.search(f"/{re.escape(key.name)}=0\\d", str(found.files))
+        else key for key in found.schema if key.name not in parts[0].names)
+    return datasets.dataset(
+        path, arrow.unify_schemas([*parts, keys], promote_options="permissive"), form,
+        partitioning=datasets.partitioning(keys, flavor="hive"))
+
+
+def convert_parquet(path: str) -> None:
+    table = open_parquet(path)
+    schema = table.schema
     # Parquet itself keeps only the categoricals whose values are strings.
     coded = {each.get("field_name") for each in (schema.pandas_metadata or {}).get("columns", [])
              if each["pandas_type"] == "categorical"}
@@ -130,11 +122,11 @@ def convert_parquet() -> None:
             fail(f"two columns are named {private(name)}")
         levels = []
         if kind == "category":
-            levels = list(dict.fromkeys(level for chunk in file.read([name])[name].chunks
+            levels = list(dict.fromkeys(level for chunk in table.to_table([name])[name].chunks
                                         for level in chunk.dictionary.to_pylist()))
         elif name in coded and kind != "boolean":
             kind = "category"
-            levels = sorted(file.read([name])[name].unique().drop_null().to_pylist())
+            levels = sorted(table.to_table([name])[name].unique().drop_null().to_pylist())
         if len(levels) > MAX_LEVELS:
             kind, levels = "text", []
         declare(name, kind, levels=map(plain, levels))
@@ -143,10 +135,11 @@ def convert_parquet() -> None:
         fail("it has no columns that are neither nested nor binary")
     line(*kinds)
     rows = 0
-    for batch in file.iter_batches(max(1_000_000 // len(kinds), 1), columns=list(kinds)):
+    for batch in table.to_batches(list(kinds), batch_size=max(1_000_000 // len(kinds), 1),
+                                  batch_readahead=1, fragment_readahead=1, use_threads=False):
         print_rows(arrow_fields(batch[name], kind) for name, kind in kinds.items())
         rows += len(batch)
-    if rows < file.metadata.num_rows:
+    if rows < sum(part.metadata.num_rows for part in table.get_fragments()):
         fail("it has fewer rows than it declares")
 
 
@@ -163,11 +156,41 @@ def excel_column(name: str, cells: Sequence[Any], error_type: type) -> Iterable[
             quoted(x) if kinds and isinstance(x, str) and "," not in x else field(x) for x in cells)
 
 
-def convert_excel(table: str) -> None:
+def find_header(rows: dict[int, dict[int, Any]]) -> int:
+    """Returns the number of the first row that names most of the columns that are in use."""
+    first = list(rows.items())[:100]
+    uses = collections.Counter(place for _, row in first for place in row)
+    usual = {place for place, count in uses.items() if 2 * count >= len(first)}
+
+    def texts(row: dict[int, Any]) -> int:
+        return sum(isinstance(x, str) for x in row.values())
+
+    for (number, row), (_, below) in zip(first[:50], first[1:] + [(0, {})]):
+        if 3 * len(usual & row.keys()) < 2 * len(usual) or not texts(row):
+            continue
+        # A title, or the names of groups of columns, may stand above a fuller row of names.
+        if len(row) < len(below) == texts(below) and (
+                len(row) == 1 or 2 * sum(texts(x) == len(x) for _, x in first) < len(first)):
+            continue
+        if any(not isinstance(x, str) and not plain(x).isdigit() for x in row.values()):
+            if any(texts(x) == len(x) >= len(row) for n, x in first[:50] if n > number):
+                continue
+            fail(f"expected a header with column names, but row {number} looks like data; name "
+                 "its row as in table:FILE,header=3")
+        if texts(row) < len(row) or not usual - {min(usual, default=0)} <= row.keys():
+            line("#parley-note", f"warning: row {number} is used as the header, but has numbers "
+                 f"or gaps; confirm it with the option header={number}")
+        return number
+    fail("the sheet has no header with column names in its first 50 rows; name its row as in "
+         "table:FILE,header=3")
+
+
+def convert_excel(path: str, table: str) -> None:
     calamine = load("python_calamine", "python-calamine")
-    if not hasattr(calamine, "CellError"):
-        fail(f"it needs python-calamine 0.12 or newer in {sys.executable}")
-    book = calamine.CalamineWorkbook.from_filelike(sys.stdin.buffer)
+    table, _, header = table.partition(":")  # No sheet has a colon in its name.
+    # Calamine takes 32 bytes for each cell up to the farthest one, even if that is a stray.
+    limit_memory(500_000_000 + 300 * os.path.getsize(path))
+    book = calamine.CalamineWorkbook.from_filelike(open(path, "rb"))
     sheets = [each.name for each in book.sheets_metadata
               if each.typ == calamine.SheetTypeEnum.WorkSheet]
     if not table and len(sheets) > 1:
@@ -176,22 +199,25 @@ def convert_excel(table: str) -> None:
         fail((f"it has no sheet {private(table)}" if table else "it has several sheets")
              + "; set the table option, as in table:FILE,table=NAME, to one of "
              + ", ".join(map(private, sheets)))
-    rows = [[x.strip() or None if isinstance(x, str) else x for x in row]
-            for row in book.get_sheet_by_name(table or sheets[0]).to_python(
-                skip_empty_area=False, preserve_errors=True)]
-    # The header has more texts than a title, and no fewer than a row. An index may have no name.
-    texts = [sum(isinstance(x, str) for x in row)
-             + (len(row) > 2 and row[0] is None and None not in row[1:]) for row in rows[:50]]
-    if not any(texts):
-        fail("the sheet has no header with column names in its first 50 rows")
-    at = texts.index(max(texts))
-    if any(type(x) not in (str, type(None)) and not plain(x).isdigit() for x in rows[at]):
-        fail(f"expected a header with column names, but row {at + 1} looks like data")
-    line("#parley-note", "guessed header")  # For csv_layout.cc.
-    if at:
-        line("#parley-note", f"using row {at + 1} as the header and skipping the rows above it")
-    filled = (row for row in rows[at:] if any(x is not None for x in row))
-    used = [column for column in zip(*filled) if any(x is not None for x in column)]
+    sheet = book.get_sheet_by_name(table or sheets[0])
+    limit_memory(None)
+    rows = {}
+    for number, cells in enumerate(sheet.to_python(preserve_errors=True),
+                                   1 + (sheet.start or (0, 0))[0]):
+        stripped = (x.strip() if isinstance(x, str) else x for x in cells)
+        if cells.count("") < len(cells) and (
+                row := {place: x for place, x in enumerate(stripped) if x != ""}):
+            rows[number] = row
+        cells.clear()
+    if header and not (header.isdigit() and int(header) in rows):
+        fail(f"the header cannot be row {header}, which is empty")
+    at = int(header) if header else find_header(rows)
+    if not header:
+        line("#parley-note", "guessed header")  # For csv_layout.cc.
+    if at > 1:
+        line("#parley-note", f"using row {at} as the header and skipping the rows above it")
+    filled = [row for number, row in rows.items() if number >= at and row.keys() & rows[at]]
+    used = [[row.get(place) for row in filled] for place in sorted(set().union(*filled))]
     columns = [excel_column(plain(name), cells, calamine.CellError) for name, *cells in used]
     line(*(plain(column[0]) for column in used))
     print_rows(columns)
@@ -226,10 +252,11 @@ def date_fields(values: list[Any], origin: datetime.datetime, unit: float,
             yield "date out of range"
 
 
-def convert_statistics(form: str, catalog: str) -> None:
-    readstat, float32 = load("pyreadstat", "pyreadstat"), load("numpy", "numpy").float32
+def convert_statistics(path: str, form: str, catalog: str) -> None:
+    readstat = load("pyreadstat", "pyreadstat")
+    float32 = load("numpy", "pyreadstat").float32
     if form == "xport":  # ReadStat notices neither of these.
-        content = mmap.mmap(0, 0, access=mmap.ACCESS_READ)
+        content = mmap.mmap(os.open(path, os.O_RDONLY), 0, access=mmap.ACCESS_READ)
         if len(content) % 80:
             fail("it is truncated")
         if content.find(member := b"HEADER RECORD*******MEMB") != content.rfind(member):
@@ -238,9 +265,9 @@ def convert_statistics(form: str, catalog: str) -> None:
     options = {"output_format": "dict", "disable_datetime_conversion": True,
                **({"user_missing": True} if form == "sav" else {})}
     try:
-        data, meta = read(INPUT, **options)
+        data, meta = read(path, **options)
     except UnicodeDecodeError:
-        data, meta = read(INPUT, encoding="WINDOWS-1252", **options)
+        data, meta = read(path, encoding="WINDOWS-1252", **options)
         line("#parley-note", "the file is not valid UTF-8; reading it as Windows-1252 (Latin-1)")
     if not data:
         fail("it has no columns")
@@ -283,20 +310,15 @@ def convert_statistics(form: str, catalog: str) -> None:
     print_rows(columns)
 
 
-def main(form: str, table: str, catalog: str) -> None:
+def main(path: str, form: str, table: str, catalog: str) -> None:
     try:
-        with open(1, "w", 1 << 16, encoding="utf-8", newline="", closefd=False) as sys.stdout:
-            if form == "parquet":
-                convert_parquet()
-            elif form == "excel":
-                convert_excel(table)
-            else:
-                convert_statistics(form, catalog)
+        if form == "parquet":
+            convert_parquet(path)
+        elif form == "excel":
+            convert_excel(path, table)
+        else:
+            convert_statistics(path, form, catalog)
     except MemoryError:
         fail("it does not fit in memory")
     except Exception as error:
         fail(f"it is damaged, encrypted or unsupported: {private(error)}")
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

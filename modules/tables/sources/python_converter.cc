@@ -6,14 +6,15 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "common/base/printable.h"
 #include "modules/tables/csv/typed_csv.h"
 
 namespace parley {
 namespace {
 
-constexpr char kConvertTableScript[] =
-#include "convert_table.inc"
+constexpr char kTableScripts[] =
+#include "table_scripts.inc"
     ;
 
 std::string ConverterPython() {
@@ -37,9 +38,9 @@ std::string ConverterPython() {
 
 }  // namespace
 
-absl::Status ConvertWithPython(int file, const std::string& format,
-                               const std::string& table,
-                               const std::string& catalog, ByteSink output) {
+absl::Status RunTableScript(const std::string& script,
+                            const std::string& package, ChildCommand command,
+                            ByteSink output) {
   bool in_text = false;
   std::string text;
   const auto quote_texts = [&](absl::string_view bytes) {
@@ -55,31 +56,52 @@ absl::Status ConvertWithPython(int file, const std::string& format,
   };
   const std::string python = ConverterPython();
   // Python imports from its working folder, so that must not be the data's.
-  absl::Status status =
-      RunChild({.words = {python, "-Wignore", "-c", kConvertTableScript, format,
-                          table, catalog},
-                .folder = "/",
-                .variables = {"PYTHONSAFEPATH=1", "PYTHONUTF8=1",
-                              "OPENBLAS_NUM_THREADS=1"},
-                .input = file,
-                .time_limit = absl::Hours(1)},
-               quote_texts)
-          .status();
+  command.folder = "/";
+  command.words.insert(command.words.begin(),
+                       {python, "-Wignore", "-c", kTableScripts, script});
+  command.variables = {"PYTHONSAFEPATH=1", "PYTHONUTF8=1",
+                       "OPENBLAS_NUM_THREADS=1", "RUST_BACKTRACE=0"};
+  absl::Status status = RunChild(command, quote_texts).status();
   if (absl::IsNotFound(status)) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "it needs Python with the package ",
-        format == "parquet" ? "pyarrow"
-        : format == "excel" ? "python-calamine"
-                            : "pyreadstat",
-        ", but there is no ", python, "; install both, or set PARLEY_PYTHON"));
+        "it needs Python with the package ", package, ", but there is no ",
+        python, "; install both, or set PARLEY_PYTHON"));
   }
+  // As in fail() of table_script.py, the exit code is that of the status.
+  for (const auto code :
+       {absl::StatusCode::kInvalidArgument,
+        absl::StatusCode::kFailedPrecondition, absl::StatusCode::kOutOfRange,
+        absl::StatusCode::kUnknown}) {
+    absl::string_view message = status.message();
+    if (absl::ConsumePrefix(&message,
+                            absl::StrCat(python, " exited with code ",
+                                         static_cast<int>(code), ": parley: ")))
+      return {code, message};
+  }
+  return status;
+}
+
+absl::Status ConvertWithPython(int file, const std::string& format,
+                               const std::string& table,
+                               const std::string& catalog, ByteSink output) {
+  absl::Status status = RunTableScript(
+      "convert_table",
+      format == "parquet" ? "pyarrow"
+      : format == "excel" ? "python-calamine"
+                          : "pyreadstat",
+      {.words = {absl::StrCat("/proc/self/fd/", file), format, table, catalog},
+       .time_limit = absl::Hours(1),
+       .keep_fds = {file}},
+      output);
   if (!absl::IsUnknown(status)) return status;
-  constexpr absl::string_view kOwnError = "exited with code 1: parley: ";
-  const size_t own = status.message().find(kOwnError);
-  return absl::InvalidArgumentError(
-      own == std::string::npos
-          ? "its converter failed: " + QuoteValue(status.message())
-          : std::string(status.message().substr(own + kOwnError.size())));
+  // Rust aborts at the limit that convert_table.py sets.
+  if (absl::StrContains(status.message(), "memory allocation")) {
+    return absl::InvalidArgumentError(
+        "a sheet is too large, probably because of a stray cell far from the "
+        "table; press Ctrl+End to find it, and delete it");
+  }
+  return absl::InvalidArgumentError("its converter failed: " +
+                                    QuoteValue(status.message()));
 }
 
 }  // namespace parley

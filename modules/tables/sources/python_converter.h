@@ -1,4 +1,4 @@
-// Runs convert_table.py, which reads Parquet, Excel, SPSS, Stata and SAS files.
+// Runs the Python scripts of this folder, which read tables and run queries.
 #ifndef PARLEY_MODULES_TABLES_SOURCES_PYTHON_CONVERTER_H_
 #define PARLEY_MODULES_TABLES_SOURCES_PYTHON_CONVERTER_H_
 
@@ -8,6 +8,13 @@
 #include "common/base/child_process.h"
 
 namespace parley {
+
+// Runs the main() of a script, with command.words as its arguments. Returns
+// InvalidArgument for the script's own errors, FailedPrecondition if there is
+// no Python with `package`, and otherwise the errors of RunChild.
+absl::Status RunTableScript(const std::string& script,
+                            const std::string& package, ChildCommand command,
+                            ByteSink output);
 
 // Writes the open `file` as typed CSV. `format` is a TableFormat::id, and
 // `catalog` is the absolute path of a SAS catalog, or empty. After an error,

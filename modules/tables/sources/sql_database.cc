@@ -1,7 +1,6 @@
 #include "modules/tables/sources/sql_database.h"
 
 #include <algorithm>
-#include <atomic>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -16,8 +15,6 @@ namespace {
 
 // It also bounds the time of a function call, which cannot be interrupted.
 constexpr int kMaxSqlRowBytes = 250'000;
-
-std::atomic<bool> sql_database_is_open = false;
 
 // Returns the name of a system interface that opens no file. Its clock stands
 // at midnight, because milliseconds could serve as random numbers.
@@ -46,16 +43,10 @@ SqlDatabase::SqlDatabase(const SqlLimits& limits)
 SqlDatabase::~SqlDatabase() {
   sqlite3_close(db_);
   sqlite3_hard_heap_limit64(0);
-  sql_database_is_open = false;
 }
 
 absl::StatusOr<std::unique_ptr<SqlDatabase>> SqlDatabase::Open(
     const SqlLimits& limits) {
-  while (sql_database_is_open.exchange(true)) {
-    if (limits.cancelled != nullptr && *limits.cancelled)
-      return absl::CancelledError("the query was cancelled");
-    absl::SleepFor(absl::Milliseconds(20));
-  }
   static const char* const vfs = SealedVfs();
   SqlLimits usable = limits;
   usable.megabytes = std::min(limits.megabytes, UsableMemory() / 2'000'000);
@@ -140,15 +131,6 @@ absl::StatusOr<SqlStatement> SqlDatabase::PrepareSelect(
   if (is_select) return select;
   return absl::InvalidArgumentError(
       "the SQL must be one SELECT over the data sets, without parameters");
-}
-
-absl::Status SqlDatabase::CheckTime() const {
-  if (limits_.cancelled != nullptr && *limits_.cancelled)
-    return absl::CancelledError("the query was cancelled");
-  if (absl::Now() < deadline_) return absl::OkStatus();
-  return absl::OutOfRangeError(absl::StrCat("the query takes more than ",
-                                            absl::FormatDuration(limits_.time),
-                                            " (max_query_minutes)"));
 }
 
 absl::Status SqlDatabase::Check(int code) const {

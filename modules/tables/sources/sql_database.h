@@ -21,7 +21,7 @@ using SqlStatement = std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)>;
 // The precautions follow sqlite.org/security.html. Thread-compatible.
 class SqlDatabase {
  public:
-  // Waits for any other one to be destroyed, and then starts the time limit.
+  // Requires SqlLimits::AwaitTurn, and starts the time limit.
   static absl::StatusOr<std::unique_ptr<SqlDatabase>> Open(
       const SqlLimits& limits);
   ~SqlDatabase();
@@ -37,8 +37,7 @@ class SqlDatabase {
     return read_.contains({table, column});
   }
 
-  // Returns an error if the time is up or the work is cancelled.
-  absl::Status CheckTime() const;
+  absl::Status CheckTime() const { return limits_.CheckTime(deadline_); }
   // Converts the result of the last call of SQLite.
   absl::Status Check(int code) const;
 

@@ -14,6 +14,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
+#include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -21,7 +22,6 @@
 #include "common/base/utf8.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
-#include "modules/tables/csv/header_guard.h"
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/sources/sql_database.h"
 #include "modules/tables/sources/sql_text.h"
@@ -31,13 +31,6 @@ namespace {
 
 std::string SqlIdentifier(const std::string& name) {
   return absl::StrCat("\"", absl::StrReplaceAll(name, {{"\"", "\"\""}}), "\"");
-}
-
-// A reader's errors may quote data, so they get a code that says so.
-template <typename T>
-absl::StatusOr<T> FromReader(absl::StatusOr<T> read) {
-  if (read.ok() || IsDoubtfulHeader(read.status())) return read;
-  return absl::UnknownError(read.status().message());
 }
 
 // `field` is not missing. `buffer` must stay until the row is inserted.
@@ -106,17 +99,17 @@ class SqlQuery {
                               FromReader(OpenColumns(table.source)));
       std::vector<std::string> names = columns[table.name] =
           rows.FeatureColumns();
+      if (names.size() > 2000) {
+        return absl::InvalidArgumentError(
+            "SQLite allows 2000 columns in a table; use duckdb instead of sql");
+      }
       for (std::string& name : names) name = SqlIdentifier(name);
       PARLEY_RETURN_IF_ERROR(Create(table, names));
     }
     PARLEY_RETURN_IF_ERROR(db_.PrepareSelect(sql_).status());
     PARLEY_RETURN_IF_ERROR(text_.CheckDates());
     PARLEY_ASSIGN_OR_RETURN(const bool correlated, IsCorrelated());
-    if (text_.MayDivideIntegers()) {
-      LogWarning(
-          "in SQL, / drops the remainder if both sides are integers, which may "
-          "differ between sites; write a * 1.0 / b");
-    }
+    LogWarning(kSqliteWarning);
     int indexes = 0;
     for (const SqlTable& table : tables) {
       std::vector<std::string> used = columns[table.name];
@@ -142,7 +135,7 @@ class SqlQuery {
   absl::StatusOr<int64_t> Write(const SqlLimits& limits, ByteSink output) {
     PARLEY_ASSIGN_OR_RETURN(const SqlStatement select, db_.PrepareSelect(sql_));
     PARLEY_ASSIGN_OR_RETURN(const auto columns, ResultColumns(select.get()));
-    std::string out = TypedCsvHeader(columns);
+    std::string out = warning_lines_ + TypedCsvHeader(columns);
     int64_t rows = 0, bytes = 0;
     int code = SQLITE_OK;
     while ((code = sqlite3_step(select.get())) == SQLITE_ROW) {
@@ -207,10 +200,7 @@ class SqlQuery {
       for (size_t i = 0; i < places.size(); ++i)
         typers[i].Add(rows.fields()[places[i]]);
     }
-    for (const auto& warnings : {rows.layout().doubts, rows.UnusedEdits()}) {
-      for (const std::string& warning : warnings)
-        LogWarning(table.name, ": ", warning);
-    }
+    warning_lines_ += WarningLinesOf(table, rows);
     std::vector<std::string> columns;
     for (const ColumnTyper& typer : typers) {
       ColumnInfo& column = imported_.emplace_back(typer.info());
@@ -296,14 +286,51 @@ class SqlQuery {
   const std::string& sql_;
   const SqlText text_;
   SqlDatabase& db_;
+  std::string warning_lines_;
   std::vector<ColumnInfo> imported_;  // The columns of all tables.
 };
 
 }  // namespace
 
+absl::Status SqlLimits::CheckTime(absl::Time deadline) const {
+  if (cancelled != nullptr && *cancelled)
+    return absl::CancelledError("the query was cancelled");
+  if (absl::Now() < deadline) return absl::OkStatus();
+  return absl::OutOfRangeError(absl::StrCat("the query takes more than ",
+                                            absl::FormatDuration(time),
+                                            " (max_query_minutes)"));
+}
+
+absl::StatusOr<std::unique_lock<std::mutex>> SqlLimits::AwaitTurn() const {
+  static std::mutex running;
+  std::unique_lock turn(running, std::defer_lock);
+  while (!turn.try_lock()) {
+    PARLEY_RETURN_IF_ERROR(CheckTime(absl::InfiniteFuture()));
+    absl::SleepFor(absl::Milliseconds(20));
+  }
+  return turn;
+}
+
+std::string WarningLinesOf(const SqlTable& table, const CsvRows& rows) {
+  std::set<std::string> lines;
+  for (const auto& warnings : {rows.layout().doubts, rows.UnusedEdits()}) {
+    for (const std::string& warning : warnings) {
+      LogWarning(table.name, ": ", warning);
+      const std::string shown = PublicWarning(warning);
+      if (shown.empty()) continue;
+      lines.insert(TypedCsvNote(absl::StrCat(
+          kWarningNote,
+          table.hidden ? "the site's log has a warning about a hidden table"
+                       : table.name + ": " + shown)));
+    }
+  }
+  return absl::StrJoin(lines, "");
+}
+
 absl::StatusOr<int64_t> RunSqlQuery(const std::string& sql,
                                     const std::vector<SqlTable>& tables,
                                     const SqlLimits& limits, ByteSink output) {
+  PARLEY_ASSIGN_OR_RETURN(const auto turn, limits.AwaitTurn());
   PARLEY_ASSIGN_OR_RETURN(const auto db, SqlDatabase::Open(limits));
   SqlQuery query(sql, *db);
   PARLEY_RETURN_IF_ERROR(query.Load(tables));

@@ -184,13 +184,4 @@ absl::Status SqlText::CheckDates() const {
   return absl::OkStatus();
 }
 
-bool SqlText::MayDivideIntegers() const {
-  for (size_t i = 2; i < tokens_.size(); ++i) {
-    if (tokens_[i - 1] == "/" &&
-        !absl::StrContains(tokens_[i - 2] + tokens_[i], '.'))
-      return true;
-  }
-  return false;
-}
-
 }  // namespace parley

@@ -13,6 +13,11 @@ namespace parley {
 
 inline constexpr size_t kMaxSqlBytes = 100'000;
 
+inline constexpr char kSqliteWarning[] =
+    "the query runs in SQLite, which can silently give wrong results for "
+    "dates, booleans, codes, missing values and integer division; use duckdb "
+    "instead of sql in the plan, site file or flag (see docs/databases.md)";
+
 // Returns the text with LF line ends, or an error if it is empty or too long.
 absl::StatusOr<std::string> ReadSqlFile(const std::string& path);
 
@@ -38,8 +43,6 @@ class SqlText {
   SqlColumnUses UsesOf(absl::string_view column) const;
   // Returns whether it is on one side of an = between two names.
   bool JoinsOn(absl::string_view column) const;
-  // Returns whether there is a / without a decimal constant next to it.
-  bool MayDivideIntegers() const;
   // Refuses habits from other dialects to which SQLite gives another meaning.
   absl::Status CheckDates() const;
 

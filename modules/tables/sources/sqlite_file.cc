@@ -103,7 +103,12 @@ class SqliteFileReader {
   };
 
   absl::Status Error() const {
-    return absl::InvalidArgumentError(QuoteValue(sqlite3_errmsg(db_)));
+    const absl::string_view message = sqlite3_errmsg(db_);
+    return absl::InvalidArgumentError(absl::StrCat(
+        QuoteValue(message), absl::StartsWith(message, "unsafe use")
+                                 ? "; copy the view into a table, or export it "
+                                   "with the command sqlite3 -csv -header"
+                                 : ""));
   }
 
   // Resets columns_, and calls `visit` with row_ at each row of the result.

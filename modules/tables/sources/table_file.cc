@@ -8,10 +8,13 @@
 #include <atomic>
 #include <cerrno>
 #include <filesystem>
+#include <fstream>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/mutex.h"
@@ -38,6 +41,27 @@ std::string FileStamp(const std::string& path,
                       (info.*time).tv_nsec, ";");
 }
 
+// Returns up to `most` files of a folder. Like Arrow, it skips the names that
+// begin with a dot or an underscore.
+std::set<std::string> PartsInFolder(const std::string& folder,
+                                    size_t most = SIZE_MAX) {
+  namespace fs = std::filesystem;
+  std::set<std::string> parts;
+  std::error_code error, ignored;
+  for (fs::recursive_directory_iterator
+           it(folder, fs::directory_options::follow_directory_symlink, error),
+       end;
+       !error && it != end && parts.size() < most; it.increment(error)) {
+    if (const char first = it->path().filename().c_str()[0];
+        first == '.' || first == '_') {
+      it.disable_recursion_pending();
+    } else if (!it->is_directory(ignored)) {
+      parts.insert(it->path());
+    }
+  }
+  return parts;
+}
+
 // Returns the absolute path of the catalog with a SAS file's labels, or "".
 absl::StatusOr<std::string> FindSasCatalog(std::filesystem::path path) {
   std::error_code ignored;
@@ -48,6 +72,21 @@ absl::StatusOr<std::string> FindSasCatalog(std::filesystem::path path) {
   }
   PARLEY_ASSIGN_OR_RETURN(const DataPath found, DataPath::Find(path));
   return std::filesystem::canonical(found.place(), ignored).string();
+}
+
+std::string ContentStamp(const std::string& path) {
+  std::string stamp = FileStamp(path);
+  for (const std::string& part : PartsInFolder(path)) stamp += FileStamp(part);
+  return stamp;
+}
+
+absl::StatusOr<int> OpenParquetFolder(const std::string& path) {
+  PARLEY_RETURN_IF_ERROR(DataPath::Find(path).status());
+  for (const std::string& part : PartsInFolder(path))
+    PARLEY_RETURN_IF_ERROR(DataPath::Find(part).status());
+  const int folder = open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (folder < 0) return absl::ErrnoToStatus(errno, "cannot read " + path);
+  return folder;
 }
 
 // The CSV of one table in one version of a file. Thread-safe.
@@ -95,13 +134,13 @@ class ConvertedTable {
     const auto write = [csv](absl::string_view bytes) {
       return AppendToNamelessFile(csv, bytes, "its rows");
     };
-    const std::string before = FileStamp(PathOfOpenFile(source_)),
+    const std::string before = ContentStamp(PathOfOpenFile(source_)),
                       id(format.id);
     lseek(source_, 0, SEEK_SET);
     absl::Status status =
         id == "sqlite" ? ConvertSqliteFile(source_, table, write)
                        : ConvertWithPython(source_, id, table, catalog_, write);
-    if (before == FileStamp(PathOfOpenFile(source_))) return status;
+    if (before == ContentStamp(PathOfOpenFile(source_))) return status;
     return absl::FailedPreconditionError(
         "it changed while it was read; try again");
   }
@@ -138,11 +177,40 @@ class ConvertedTables {
 
 }  // namespace
 
+int HeaderRowOf(const std::string& table) {
+  const size_t colon = table.rfind(':');
+  int row = 0;
+  return colon != table.npos && absl::SimpleAtoi(table.substr(colon + 1), &row)
+             ? row
+             : 0;
+}
+
+bool IsParquetFolder(const std::string& path) {
+  // A run's folder may also contain such a file.
+  const std::set<std::string> parts = PartsInFolder(path, 20);
+  return 2 * std::ranges::count_if(
+                 parts,
+                 [](const std::string& part) {
+                   std::string begin(4, '\0');
+                   if (std::error_code ignored;
+                       std::filesystem::is_regular_file(part, ignored))
+                     std::ifstream(part).read(begin.data(), 4);
+                   return begin == "PAR1";
+                 }) >=
+         std::max<int64_t>(std::ssize(parts), 1);
+}
+
+bool IsStoredTable(const std::string& path) {
+  std::error_code ignored;
+  return std::filesystem::is_regular_file(path, ignored) ||
+         IsParquetFolder(path);
+}
+
 std::string TableFileVersion(const std::string& path) {
   std::error_code error;
   const std::string real = std::filesystem::canonical(path, error);
   // SQLite's readers can change the log's ctime.
-  return FileStamp(path) + FileStamp(FindSasCatalog(path).value_or("")) +
+  return ContentStamp(path) + FileStamp(FindSasCatalog(path).value_or("")) +
          (error ? "" : FileStamp(real + "-wal", &stat::st_mtim));
 }
 
@@ -150,13 +218,19 @@ absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
     const std::string& path, const std::string& table) {
   static ConvertedTables& copies = *new ConvertedTables;
   copies.DropStale();
-  PARLEY_ASSIGN_OR_RETURN(const int file, InputFile::OpenDescriptor(path));
+  const bool is_folder = IsParquetFolder(path);
+  PARLEY_ASSIGN_OR_RETURN(
+      const int file,
+      is_folder ? OpenParquetFolder(path) : InputFile::OpenDescriptor(path));
   absl::Cleanup close_file = [file] { close(file); };
   std::string begin(kFileKindBytes, '\0');
   begin.resize(
       std::max<ssize_t>(pread(file, begin.data(), begin.size(), 0), 0));
-  const TableFormat* const format = TableFormatOf(begin);
-  if (!table.empty() && (format == nullptr || !format->has_tables)) {
+  static constexpr TableFormat kFolder = {"parquet", "Parquet", false};
+  const TableFormat* const format = is_folder ? &kFolder : TableFormatOf(begin);
+  if (!table.empty() &&
+      (format == nullptr ? table[0] != ':' || HeaderRowOf(table) < 1
+                         : !format->has_tables)) {
     return absl::InvalidArgumentError(
         path + ": the table option applies only to Excel and SQLite files");
   }
@@ -171,11 +245,11 @@ absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
   const absl::StatusOr<int> csv =
       copies.Get(file, catalog, table)->Open(*format, table);
   if (csv.ok()) return InputFile::Adopt(path, *csv);
-  return absl::Status(
-      csv.status().code(),
-      absl::StrCat(path, ": cannot read this ", format->name, " file",
-                   catalog.empty() ? "" : " with the catalog ", catalog, ": ",
-                   csv.status().message()));
+  return absl::Status(csv.status().code(),
+                      absl::StrCat(path, ": cannot read this ", format->name,
+                                   is_folder ? " folder" : " file",
+                                   catalog.empty() ? "" : " with the catalog ",
+                                   catalog, ": ", csv.status().message()));
 }
 
 }  // namespace parley

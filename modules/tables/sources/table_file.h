@@ -18,6 +18,14 @@ namespace parley {
 absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
     const std::string& path, const std::string& table);
 
+// Returns the row that a table option such as "Visits:3" names, or 0.
+int HeaderRowOf(const std::string& table);
+
+// Returns whether it is a folder of Parquet parts, as Spark and Arrow write it.
+bool IsParquetFolder(const std::string& path);
+// Returns whether it is such a folder or a regular file, unlike a pipe.
+bool IsStoredTable(const std::string& path);
+
 // Returns a text that changes if the file, its SAS catalog or its SQLite
 // write-ahead log does.
 std::string TableFileVersion(const std::string& path);

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/base/printable.h"
+#include "common/config/run_queries.h"
 #include "modules/tables/question/column_model.h"
 #include "modules/tables/question/site_intercept.h"
 #include "modules/tables/survey/fit_gaps.h"
@@ -80,7 +81,7 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
   provenance.set_dataset(data.dataset());
   if (config.has_study()) provenance.set_study(config.study().name());
   for (const v1::PlannedQuery& query : config.study().query()) {
-    if (query.name() == data.dataset()) provenance.set_sql(query.sql());
+    if (query.name() == data.dataset()) provenance.set_sql(SqlOf(query).text);
   }
   provenance.set_outcome(data.outcome().empty() ? data.train().csv().target()
                                                 : data.outcome());

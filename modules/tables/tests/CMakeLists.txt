@@ -18,16 +18,19 @@ parley_test(survey_machine_test MACHINES
 
 parley_process_tests(data data_doubts datasets expressions headers prepare private_survey provenance
   queries table_checks)
-parley_process_tests(postgres SERVERS)
 # Each is one test, because importing pandas or starting R takes longer than any of its cases.
 parley_script_test(declared_levels_test)
 parley_script_test(formula_test)
 parley_script_test(tables_test)
 
-add_test(NAME table_files_test
-  COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/table_files_test.py
-          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(table_files_test PROPERTIES TIMEOUT 600 LABELS servers)
-parley_needs_pypi(table_files_test)
+foreach(test duckdb_test postgres_test table_files_test)
+  add_test(NAME ${test} COMMAND ${PARLEY_TEST_VENV}/bin/python
+    ${CMAKE_CURRENT_SOURCE_DIR}/${test}.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(${test} PROPERTIES TIMEOUT 600 LABELS servers)
+  parley_needs_pypi(${test})
+endforeach()
+add_test(NAME oldest_table_packages COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/oldest_packages.sh
+  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_BINARY_DIR}/venv)
+set_tests_properties(oldest_table_packages PROPERTIES TIMEOUT 1800 LABELS "slow;servers")
 
 parley_label_quick_tests()

@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""The OMOP example of docs/databases.md on a PostgreSQL server, against R without SQL.
+"""Queries beside a PostgreSQL server, and the OMOP example of docs/databases.md beside R.
 
 usage: postgres_test.py BIN_DIR
 """
 
+import csv
 import json
 import os
 import pathlib
@@ -18,7 +19,7 @@ from manual import Page  # noqa: E402
 from query_sites import QuerySitesCase  # noqa: E402
 
 SITE, SQL, TRIAL, STUDY = (block.text for block in Page("docs/databases.md").blocks)
-PERIODS = Page("modules/tables/FORMAT.md").block("WITH periods").text
+PERIODS = Page("modules/tables/FORMAT.md").block("WITH RECURSIVE").text
 SITES = "abc"
 TABLES = {
     "person": "year_of_birth int",
@@ -66,12 +67,16 @@ class PostgresTest(QuerySitesCase):
                        env=os.environ | {"PATH": f"{self.bin}:{os.environ['PATH']}"})
         self.write("periods.sql", PERIODS)
         self.write("periods.csv",
-                   self.parley("data --sql periods.sql cohort.csv").split("\n", 1)[1])
+                   self.parley("data --duckdb periods.sql cohort.csv").split("\n", 1)[1])
         self.assertAlmostEqual(*(self.lines(f"fit {words}")[0]["log_likelihood"] for words in (
             "Surv(start,stop,stroke)~treated periods.csv", "Surv(days,stroke)~treated cohort.csv")))
         self.write("plan.textproto", self.read("plan.textproto") + 'name: "af" purpose: "A test." '
                    f'analysts: "" sites: {list(SITES)} end_date: "2999-01-01" secure_sum: true')
         study = " ".join(word.replace(" ", "") for word in [*shlex.split(STUDY), self.address])
+        self.write("wrong.textproto", self.read("plan.textproto").replace("d.day <=", "atc <="))
+        self.assertIn("would fail at site a: invalid SQL in line 6", self.parley(
+            study.removeprefix("parley").replace("plan.", "wrong."), 2))
+        self.assertEqual(self.lines("approve --state a/state"), [])
         process = self.start("fit.log", f"{study} --json")
         for site in SITES:
             self.approve(site, "af")
@@ -87,6 +92,50 @@ class PostgresTest(QuerySitesCase):
         self.assertIn("b: this site cannot read its data set", refused)
         self.assertNotIn("division by zero", refused)
         self.assertIn("division by zero", self.read("b.log"))
+
+    def ask(self, sql):
+        return subprocess.check_output(["psql", "service=a", "-X", "--csv", "-c", sql], text=True)
+
+    def test_cohort_queries_give_the_same_rows_or_an_error(self):
+        def value(field):
+            try:
+                return f"{float(field):.10g}"
+            except ValueError:
+                return {"NA": "", "TRUE": "t", "FALSE": "f"}.get(field, field)
+
+        def rows(text):
+            lines = [x for x in text.splitlines() if not re.match('"?#parley', x)]
+            return sorted(list(map(value, row)) for row in csv.reader(lines))
+
+        schema, *queries = pathlib.Path(__file__).with_name("cohorts.sql").read_text().split("\n\n")
+        self.start_postgres()
+        self.psql("a", schema)
+        tables = re.findall(r"CREATE TABLE (\w+)", schema)
+        for table in tables:
+            self.write(f"{table}.csv", self.ask("TABLE " + table))
+        for query in queries:
+            with self.subTest(query):
+                self.write("q.sql", query)
+                expected = rows(self.ask(query))
+                self.assertGreater(len(expected), 1)
+                done = subprocess.run(
+                    [self.bin / "parley", "data", "--duckdb", "q.sql",
+                     *(f"csv:{table}.csv,missing=empty" for table in tables)],
+                    cwd=self.cwd, text=True, capture_output=True)
+                if error := re.match("-- Error: (.*)", query):
+                    self.assertEqual((done.returncode, done.stdout), (1, ""))
+                    self.assertIn(error[1], done.stderr)
+                else:
+                    self.assertEqual(done.returncode, 0, done.stderr)
+                    self.assertEqual(rows(done.stdout.replace("\u2060", "")), expected)
+
+    def test_a_stopped_command_cancels_its_query(self):
+        self.start_postgres()
+        self.write("s.textproto", 'max_query_minutes: 0.03 dataset { name: "d" command: '
+                   '["psql", "service=a", "-c", "SELECT pg_sleep(999)"] }')
+        done = self.call(f"parley-client --server {self.address} --site s.textproto --state s")
+        self.assertIn("max_query_minutes", done.stdout)
+        self.wait_until(lambda: "PgSleep" not in self.ask("TABLE pg_stat_activity"))
 
 
 if __name__ == "__main__":

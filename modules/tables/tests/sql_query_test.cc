@@ -174,9 +174,6 @@ TEST(SqlTextTest, FindsTablesButNotColumnsOrComments) {
     EXPECT_TRUE(text.Reads(table)) << table;
   for (int i = 1; i <= 7; ++i)
     EXPECT_FALSE(text.Reads(absl::StrCat("no", i))) << i;
-  EXPECT_TRUE(SqlText("SELECT t.a / t.b").MayDivideIntegers());
-  EXPECT_FALSE(
-      SqlText("SELECT a * 1.0 / b, c / 365.25, 'a/b'").MayDivideIntegers());
 }
 
 }  // namespace

@@ -137,7 +137,7 @@ class TableFilesTest(unittest.TestCase):
         self.assertEqual(columns_of("odd.sav"), {
             "part": ["1", "2", "3"], "same": ["None", "x (2)", "x (3)"], "text": ["NA", "", "01"],
             "at": ["2020-01-02 03:04:05"] * 3})
-        warnings = parley("fit", "kg ~ part", "long.sav").stderr
+        warnings = parley("fit", "kg ~ part", "long.sav").stdout
         self.assertEqual(warnings.count("column part has labels"), 1)
         self.assertNotIn("column same", warnings)
 
@@ -159,6 +159,48 @@ class TableFilesTest(unittest.TestCase):
         self.assertIn("'notes', 'rows'", parley("data", "odd.xlsx", fails=True).stderr)
         self.assertEqual(columns_of("table:odd.xlsx,table=rows"),
                          {"2020": ["1.5", "", ""], "land": ["NA", "", "DE"]})
+
+    def test_headers_and_stray_cells(self) -> None:
+        rows = [[1, 2, "x"], ["NA", "NA", "y", "a remark"], [3, 4, "z"]]
+        write_workbook("h.xlsx", rows=[["Ward 3"], ["kg", 2020, "land"], *rows])
+        self.assertRegex(parley("data", "h.xlsx").stdout, "(?s)3 rows.*option header=2")
+        self.assertNotIn("warning", parley("data", "table:h.xlsx,header=2").stdout)
+        pathlib.Path("h.csv").write_text("a,b\nkg,day\n1,2020-01-31\n")
+        self.assertRegex(parley("data", "csv:h.csv,header=2").stdout, "day +dates +- +2020-01-31")
+        book = openpyxl.load_workbook("h.xlsx")
+        book["rows"].cell(60001, 1001, "x")
+        book.save("h.xlsx")
+        self.assertIn("stray cell", parley("data", "h.xlsx", fails=True).stderr)
+
+    def test_totals_cause_a_warning(self) -> None:
+        rows = [[f"P{i}", 40 + i, i * i % 7] for i in range(20)]
+        for before, after in (([], []), ([], [["Mean", 49.5, 2]]), ([], [[None, 990, None]]),
+                              ([["All", 990, 41]], [])):
+            write_workbook("t.xlsx", rows=[["id", "age", "stay"], *before, *rows, *after])
+            done = parley("fit", "stay ~ age", "t.xlsx")
+            self.assertEqual("totals" in done.stdout + done.stderr, bool(before + after))
+
+    def test_parquet_folders(self) -> None:
+        table = pyarrow.parquet.read_table("a.parquet")
+        table = table.append_column("zip", [["007"] * 189]).append_column(
+            "at", pa.array([0] * 189, pa.timestamp("ms", "+05:30")))
+        pyarrow.parquet.write_to_dataset(table, "parts", ["low", "zip"])
+        pathlib.Path("parts/_SUCCESS").touch()
+        self.assert_fit(EXPECTED["one"], "parts/")
+        columns = columns_of("parts")
+        self.assertEqual({*columns["zip"], *columns["at"]}, {"007", "1970-01-01 05:30:00+05:30"})
+        pathlib.Path("parts/_delta_log").mkdir()
+        self.assertIn("deleted rows", parley("data", "parts", fails=True).stderr)
+
+    def test_the_booleans_and_codes_of_psql(self) -> None:
+        results = []
+        for no, yes, code in ("false", "true", "NB"), ("f", "t", "NA"):
+            pathlib.Path("p.csv").write_text("test,days,died,seen\n" + "".join(
+                f"{code if i % 2 else 'K'},{i + 1},{yes if i % 3 else no},{yes if i % 7 else no}\n"
+                for i in range(60)))
+            results.append(json.loads(parley("fit", "Surv(days, died) ~ test", "--where", "seen",
+                                             "csv:p.csv,missing=empty", "--json").stdout))
+        self.assertEqual(*(result["log_likelihood"] for result in results))
 
     def test_truncated_files_give_no_rows(self) -> None:
         for file in ("a.parquet", "a.xlsx", "a.db", "a.sav", "a.dta", "a.xpt"):

@@ -61,7 +61,7 @@ TEST(StartChildTest, SetsAndUnsetsVariables) {
 TEST(StartChildTest, KeepsDescriptor) {
   const int fd = memfd_create("kept", MFD_CLOEXEC);
   const std::string script = "[ -e /dev/fd/" + std::to_string(fd) + " ]";
-  EXPECT_EQ(ShellStatus(script, {.keep_fd = fd}), 0);
+  EXPECT_EQ(ShellStatus(script, {.keep_fds = {fd}}), 0);
   EXPECT_NE(ShellStatus(script), 0);
   close(fd);
 }
@@ -98,7 +98,7 @@ TEST(StartChildTest, SetsGroupAndDiesWithCaller) {
     pid_t child = 0;
     std::thread([&] {
       child = StartChild({"/bin/sleep", "60"},
-                         {.group = group, .dies_with_caller = true})
+                         {.group = group, .death_signal = SIGKILL})
                   .first;
       EXPECT_EQ(getpgid(child) == child, group != ChildOptions::kSameGroup);
       EXPECT_EQ(getsid(child) == child, group == ChildOptions::kNewSession);

@@ -57,9 +57,9 @@ absl::StatusOr<size_t> Supervisor::Start(const Child& child) {
   const ChildOptions options = {.input = ChildOptions::kEmptyInput,
                                 .output = log,
                                 .errors = log,
-                                .keep_fd = child.keep_fd,
+                                .keep_fds = {child.keep_fd},
                                 .group = ChildOptions::kNewGroup,
-                                .dies_with_caller = true,
+                                .death_signal = SIGKILL,
                                 .reset = ChildOptions::kSigpipe,
                                 .mask = &old_mask_};
   const auto [pid, error] = StartChild(child.argv, options);

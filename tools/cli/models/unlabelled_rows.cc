@@ -23,6 +23,7 @@
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/foreign_values.h"
 #include "modules/tables/question/question.h"
+#include "modules/tables/sources/table_file.h"
 
 namespace parley {
 namespace {
@@ -226,7 +227,8 @@ std::optional<ImageFolderOptions> PicturesOf(const std::string& data) {
     return *folder;
   }
   std::error_code error;
-  if (HasPictureExtension(data) || std::filesystem::is_directory(data, error))
+  if (HasPictureExtension(data) ||
+      (std::filesystem::is_directory(data, error) && !IsParquetFolder(data)))
     return ImageFolderOptions{data};
   return std::nullopt;
 }

@@ -15,8 +15,10 @@
 #include "common/data/encoding.h"
 #include "common/files/file_io.h"
 #include "common/setup/load.h"
+#include "modules/governance/rules/study_plan.h"
 #include "modules/statistics/cli/saved_model.h"
 #include "modules/statistics/cli/study_flag.h"
+#include "modules/tables/cli/check_queries.h"
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
@@ -52,6 +54,20 @@ absl::StatusOr<v1::SubmitRequest> MakeRequest(
   if (!name.empty()) request.add_sets(absl::StrCat("name=", name));
   for (const std::string& tag : tags) request.add_tags(tag);
   return request;
+}
+
+// The coordinator reports whatever else is wrong with the file.
+absl::Status CheckQueries(CoordinatorConnection& coordinator,
+                          const v1::SubmitRequest& request) {
+  if (!absl::StrContains(request.text() + absl::StrJoin(request.sets(), " "),
+                         "duckdb"))
+    return absl::OkStatus();
+  auto run = ReadWrittenRun(request.path(), std::vector(request.sets().begin(),
+                                                        request.sets().end()));
+  const auto known = coordinator.Call(&AdminClient::ListSites);
+  if (!run.ok() || !known.ok()) return absl::OkStatus();
+  ApplyPlan(run->written);
+  return CheckPlannedQueries(run->written, *known, EventPrinter());
 }
 
 void Print(const v1::SubmitReply& reply, bool json) {
@@ -142,6 +158,9 @@ int SubmitCommand(int argc, const char* const* argv) {
   }
   if (!request.ok()) return Complain(request.status(), kExitUsage);
   CoordinatorConnection coordinator(*target);
+  if (const absl::Status checked = CheckQueries(coordinator, *request);
+      !checked.ok())
+    return Complain(checked, kExitUsage);
   const auto reply = RetryWhileClosing(
       [&] { return coordinator.Call(&AdminClient::Submit, *request); });
   if (resume && absl::IsInvalidArgument(reply.status()) &&

@@ -48,7 +48,7 @@ namespace {
 absl::StatusOr<std::string> StateOfFile(const std::string& path) {
   struct stat info = {};
   // If the file is missing, opening it gives the usual error.
-  if (stat(path.c_str(), &info) == 0 && !S_ISREG(info.st_mode)) {
+  if (stat(path.c_str(), &info) == 0 && !IsStoredTable(path)) {
     return absl::InvalidArgumentError(absl::StrCat(
         path,
         " must be a regular file, so that the site can check the run's "

@@ -1,0 +1,277 @@
+"""Runs one SELECT in DuckDB, for duckdb_query.cc; see table_script.py.
+
+Standard input has the request as JSON. Each step prints one line of JSON:
+
+    columns   the places of the columns that the query may read, for each table
+    check     null, if the query suits the tables' types
+    run       the result's rows and warnings, and then the result as typed CSV
+
+Only errors with the code UNKNOWN may contain data.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import itertools
+import json
+import re
+import sys
+from collections.abc import Sequence
+from typing import Any
+
+from query_rules import Query, QueryError
+from table_script import OUT_OF_RANGE, UNKNOWN, declare, fail, limit_memory, line, load, private
+
+# A column of "f" has only that letter, and one of "" no value. "mixed" has some texts among
+# numbers or dates. Decimals are exact, so that 1.4 - 1.1 >= 0.3, and have room for a median.
+TYPES = {"": "VARCHAR", "text": "VARCHAR", "mixed": "VARCHAR", "boolean": "BOOLEAN", "f": "BOOLEAN",
+         "integer": "INTEGER", "bigint": "BIGINT", "decimal": "DECIMAL(20, 6)", "double": "DOUBLE",
+         "date": "DATE", "timestamp": "TIMESTAMP"}
+# For the types of a result: Parley's type, and the field of typed CSV.
+FIELDS = [
+    ("BOOLEAN", "boolean", "upper({0}::TEXT)"),
+    (r'\w*INT(EGER)?|DECIMAL\(\d+,0\)|"NULL"', "number", "{0}::TEXT"),
+    (r"DECIMAL\(\d+,\d+\)", "number", "rtrim(rtrim({0}::TEXT, '0'), '.')"),
+    ("DOUBLE|FLOAT", "number",
+     r"CASE WHEN NOT isnan({0}) THEN regexp_replace({0}::TEXT, '\.0$', '') END"),
+    (r"DATE|TIMESTAMP[\w ]*", "date", "{0}::TEXT"),
+    (r"VARCHAR[\w .]*|UUID|ENUM.*\)", "text",
+     "chr(0) || replace({0}::TEXT, chr(0), chr(65533)) || chr(0)")]
+
+
+def identifier(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+@dataclasses.dataclass
+class Column:
+    name: str
+    type: str
+    declared: bool = False
+    label: str = ""
+    levels: Sequence[str] = ()
+    marks: Sequence[str] = ()  # The texts that stand for NULL.
+    zones: Sequence[int] = ()
+
+
+@dataclasses.dataclass
+class Table:
+    name: str
+    names: list[str]  # Of all offered columns.
+    columns: list[Column]
+    file: int = -1
+    hidden: bool = False
+    literal: bool | None = None  # The option missing=empty.
+
+
+def choose_type(query: Query, column: Column) -> None:
+    """Text files do not say whether 250.10 is a code, but a query that treats it as one does."""
+    name = column.name
+    if column.declared or column.type == "text":
+        return
+    if column.type == "f" and re.search("sex|gender|geschl|sesso", name, re.I):
+        column.type = "text"
+    if name.lower() not in query.names:
+        return
+    same = {"integer": r"0|-?[1-9]\d*", "bigint": r"0|-?[1-9]\d*", "decimal": "(?!)",
+            "double": "(?!)", "boolean": "t|f|true|false", "f": "t|true|false"}
+    if column.type == "mixed" and not (query.only_casts(name) or query.takes_as_text(name)):
+        raise QueryError(
+            f"column {name} mixes numbers or dates with text, or has ambiguous dates, so the site "
+            f"needs replace=, dates= or type=; to take it as it is, write CAST({name} AS TEXT)")
+    if column.type in same and (
+            query.takes_as_text(name)
+            or (column.type in ("decimal", "double") and query.only_casts(name, "VARCHAR|TEXT"))
+            or any(text != "f" and not re.fullmatch(same[column.type], text, re.I)
+                   for text in query.compared_strings(name))):
+        column.type = "text"
+
+
+def create_tables(db: Any, tables: list[Table]) -> None:
+    for table in tables:
+        types = {column.name: TYPES[column.type] for column in table.columns}
+        db.execute(f"CREATE OR REPLACE TABLE {identifier(table.name)} (" + ",".join(
+            f"{identifier(name)} {kind}" for name, kind in types.items()) + ")")
+
+
+def bind(db: Any, query: Query, tables: list[Table], may_know_more: bool) -> None:
+    """Creates empty tables, and checks the query. A column without values gets any type that fits.
+
+    If `may_know_more`, such a column may have values that the caller has not seen.
+    """
+    volatile = {name for name, in db.execute(
+        "SELECT function_name FROM duckdb_functions() WHERE stability = 'VOLATILE'").fetchall()}
+    columns = [column for table in tables for column in table.columns]
+    for column in columns:
+        choose_type(query, column)
+    empty = [column for column in columns if not column.type and column.name.lower() in query.names]
+
+    def attempt(types: Sequence[str]) -> QueryError | None:
+        for column, kind in zip(empty, types):
+            column.type = kind
+        create_tables(db, tables)
+        try:
+            query.check_plan(volatile - {"error"})
+            result_fields(db.sql(query.sql))
+        except QueryError as error:
+            return error
+        return None
+
+    known = {column.name.lower(): column.type for column in columns if column.type}
+    first = [known.get(column.name.lower()) or (
+        "text" if query.takes_as_text(column.name) else
+        "date" if re.search("date|day$|time|start|stop|end$", column.name, re.I) else
+        "text" if query.compared_strings(column.name) else "double") for column in empty]
+    error = attempt(first)
+    if error is None or (error.of_types and empty and may_know_more):
+        return
+    # Tries the guesses that differ from the first in one column, then in two, and so on.
+    others = ([dict(zip(places, kinds)).get(i, kind) for i, kind in enumerate(first)]
+              for count in range(1, len(empty) + 1)
+              for places in itertools.combinations(range(len(empty)), count)
+              for kinds in itertools.product(
+                  ["date", "integer", "text", "boolean", "timestamp", "double"], repeat=count))
+    if not error.of_types or all(map(attempt, itertools.islice(others, 500))):
+        raise error
+
+
+def result_fields(result: Any) -> list[tuple[str, str]]:
+    fields = []
+    names = [name.lower() for name in result.columns]
+    for i, (name, kind) in enumerate(zip(result.columns, map(str, result.types))):
+        if name.lower() in names[:i]:
+            raise QueryError(f"the result has two columns named {name}; rename one with AS, or "
+                             "join with USING")
+        found = next((each for each in FIELDS if re.fullmatch(each[0], kind)), None)
+        if found is None:
+            raise QueryError(
+                f"the result's column {name} has the type {kind}, but must be a number, boolean, "
+                "date or text; for days, subtract as in b::date - a::date", of_types=True)
+        fields.append((found[1], f"coalesce({found[2].format(identifier(name))}, 'NA')"))
+    return fields
+
+
+def fill_table(db: Any, query: Query, table: Table) -> list[str]:
+    """Returns warnings about its columns."""
+    places = {f"c{i}": "VARCHAR" for i in range(len(table.columns) + 1)}
+    rows = (f"read_csv('/proc/self/fd/{table.file}', columns = {places}, auto_detect = false, "
+            "header = false, delim = ',', quote = '\"', escape = '\"', new_line = '\\n', "
+            "allow_quoted_nulls = false, buffer_size = 2100000)")
+    # A table with NA among its numbers is from a program such as R.
+    has_marks = any(column.marks and TYPES[column.type] != "VARCHAR" for column in table.columns)
+    values, fractions, warnings = [], {}, []
+    for i, column in enumerate(table.columns, 1):
+        marks, named = set(column.marks), column.name.lower() in query.names
+        if marks and TYPES[column.type] == "VARCHAR" and table.literal is not False:
+            marks = set() if table.literal else marks - query.compared_strings(column.name)
+            if marks and named and not has_marks:
+                warnings.append(f"column {column.name} has texts such as NA, which count as "
+                                "missing; set missing=empty if they are codes, or else missing=na")
+        text = f"c{i}"
+        if marks:
+            text = f"(CASE WHEN c{i} NOT IN ({', '.join(map(private, marks))}) THEN c{i} END)"
+        values.append(text + ("::DECIMAL(18, 6)" if column.type == "decimal" else ""))
+        if column.type == "decimal" and named and not column.declared:
+            fractions[column.name] = f"count(DISTINCT {text}) > count(DISTINCT {values[-1]})"
+    db.execute(f"INSERT INTO {identifier(table.name)} SELECT {', '.join(values)} FROM {rows}")
+    if fractions:
+        merges = db.execute(f"SELECT {', '.join(fractions.values())} FROM {rows}").fetchall()[0]
+        warnings += [f"column {name} has numbers such as 1.1 and 1.10, which count as equal; set "
+                     f"type={name}:text if they are codes, or else type={name}:number"
+                     for name in itertools.compress(fractions, merges)]
+    return [f"{table.name}: {warning}" for warning in warnings]
+
+
+def run_query(db: Any, query: Query, tables: list[Table], max_rows: int) -> None:
+    columns = [column for table in tables for column in table.columns]
+    warnings, shown = [], []
+    if len({zone for column in columns if column.name.lower() in query.names
+            for zone in column.zones}) > 1:
+        warnings.append("the times have different offsets from UTC, and each keeps its own clock, "
+                        "so durations can be off by that difference; export them in one offset")
+        shown += warnings
+    for table in tables:
+        warnings += (own := fill_table(db, query, table))
+        shown += ["the site's log has a warning about a hidden table"] * bool(own) if (
+            table.hidden) else own
+    result = db.sql(query.sql)
+    fields = result_fields(result)
+    result.limit(min(max_rows, 2**60) + 1).create('"#result"')
+    rows = db.execute('SELECT count(*) FROM "#result"').fetchall()[0][0]
+    if rows > max_rows:
+        fail(f"the result has more than {max_rows} rows (max_query_rows)", OUT_OF_RANGE)
+    print(json.dumps({"rows": rows, "warnings": warnings}))
+    for warning in dict.fromkeys(shown):
+        line("#parley-note", "warning: " + warning)
+    # A column that is selected unchanged keeps its label and its levels.
+    sources = {alias: column for column in reversed(columns) if column.label or column.levels
+               for alias in query.aliases(column.name)}
+    computed = {x.get("alias", "").lower() for x in query.expressions if "column_names" not in x}
+    for name, (kind, _) in zip(result.columns, fields):
+        source = sources.get(name.lower(), Column(name, ""))
+        if kind == "text" and source.levels and db.execute(
+                f'SELECT bool_and(list_contains(?, {identifier(name)}::TEXT)) FROM "#result"',
+                [source.levels]).fetchall()[0][0] is not False:
+            declare(name, "category", source.label, source.levels)
+        else:
+            declare(name, kind, "" if name.lower() in computed else source.label)
+    line(*result.columns)
+    db.execute(f"""SELECT concat_ws(',', {', '.join(x for _, x in fields)}) FROM "#result" """)
+    while batch := db.fetchmany(2048):
+        print("\n".join([row for row, in batch]))
+
+
+def connect(duckdb: Any, megabytes: int, tables: list[Table]) -> Any:
+    """Follows "Securing DuckDB" in its manual. One thread makes sums and row orders repeatable."""
+    db = duckdb.connect(config={
+        "threads": 1, "memory_limit": f"{megabytes}MB", "temp_directory": "",
+        "autoinstall_known_extensions": False, "autoload_known_extensions": False,
+        "python_enable_replacements": False,
+        "default_null_order": "NULLS_LAST_ON_ASC_FIRST_ON_DESC"})
+    db.execute(f"""
+        SET TimeZone = 'UTC'; SET Calendar = 'gregorian'; SET enable_progress_bar = false;
+        SET allowed_paths = {[f'/proc/self/fd/{table.file}' for table in tables]};
+        SET enable_external_access = false""")
+    limit_memory(megabytes * 1_200_000 + 600_000_000)  # DuckDB does not count everything.
+    return db
+
+
+def main(step: str) -> None:
+    # DuckDB would import these if it can, which takes longer than most queries.
+    sys.modules.update(dict.fromkeys(["numpy", "pandas", "pyarrow"]))  # type: ignore[arg-type]
+    duckdb = load("duckdb", "duckdb")
+    request = json.load(sys.stdin)
+    tables = [Table(**{**table, "columns": [Column(**each) for each in table.get("columns", [])]})
+              for table in request["tables"]]
+    try:
+        if len({table.name.lower() for table in tables}) < len(tables):
+            raise QueryError("two tables have the same name")
+        db = connect(duckdb, request["megabytes"], tables)
+        query = Query(db, request["sql"])
+        encoded = bytearray(query.sql.encode())  # As a subquery, it may have no semicolon.
+        for start, _ in duckdb.tokenize(query.sql):
+            encoded[start:start + 1] = encoded[start:start + 1].replace(b";", b" ")
+        query.sql = encoded.decode()
+        if step == "columns":
+            every = query.reads_all_columns()
+            print([[i for i, name in enumerate(table.names) if every or name.lower() in query.names]
+                   or [0] for table in tables])
+            return
+        bind(db, query, [table for table in tables if table.columns], step == "check")
+        db.execute("SET lock_configuration = true")
+        if step == "check":
+            print("null")
+        else:
+            run_query(db, query, tables, request["rows"])
+    except QueryError as error:
+        text, at = request["sql"].encode(), error.position
+        fail("invalid SQL%s: %s" % (
+            "" if at is None or at > len(text) else " in line %d" % (text[:at].count(b"\n") + 1),
+            error))
+    except RecursionError:
+        fail("invalid SQL: it is nested too deeply")
+    except (MemoryError, duckdb.OutOfMemoryException):
+        fail(f"the query needs more than {request['megabytes']} MB of memory (max_query_megabytes, "
+             "or half of the machine)", OUT_OF_RANGE)
+    except duckdb.Error as error:
+        fail("the query failed: " + private(" ".join(str(error).split())), UNKNOWN)

@@ -1,0 +1,89 @@
+#include "modules/tables/survey/table_warnings.h"
+
+#include <algorithm>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "common/base/printable.h"
+#include "common/config/survey_needs.h"
+#include "common/data/spelling.h"
+#include "common/setup/own_data_form.h"
+#include "common/setup/sources.h"
+#include "common/wire/checksum.h"
+#include "modules/tables/sources/column_types.h"
+
+namespace parley {
+namespace {
+
+constexpr size_t kMaxTableWarnings = 20, kMaxTableWarningBytes = 600;
+
+}  // namespace
+
+std::vector<std::string> TableWarnings(
+    const std::string& spec, const v1::RunConfig& config,
+    const std::vector<std::string>& person_columns) {
+  auto form = ReadOwnDataForm(spec);
+  auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+  if (csv == nullptr) return {};
+  absl::StatusOr<CsvRows> rows = OpenColumns(*csv);
+  if (!rows.ok()) return {};  // The run itself reports that.
+  // Only the columns that the run reads matter.
+  csv->columns = ColumnsToRead(config.data());
+  ReadOutcomes(config, *csv);
+  csv->without_target = csv->target.empty() && csv->outcome_column.empty();
+  const CsvLayout read = FindCsvLayout(*csv).value_or(rows->layout());
+  const std::vector<std::string>& names = rows->layout().names;
+  const auto person =
+      std::ranges::find_first_of(names, person_columns, {}, NameKey, NameKey);
+  absl::flat_hash_set<uint64_t> persons;
+  bool repeats = false;
+  while (rows->Next().value_or(false)) {
+    if (person == names.end() || repeats) continue;
+    const absl::string_view id = rows->fields()[person - names.begin()];
+    repeats = !IsMissing(id) && !persons.insert(Checksum(id)).second;
+  }
+  std::vector<std::string> warnings;
+  if (repeats && config.local().newton().cluster().empty()) {
+    warnings.emplace_back(
+        "the table has several rows for one person, and the result takes those "
+        "that it uses as independent; check the query's joins, or fit with "
+        "--cluster");
+  }
+  for (const auto& list : {rows->UnusedEdits(), read.doubts}) {
+    for (const std::string& warning : list) {
+      const std::string shown =
+          Printable(PublicWarning(warning), kMaxTableWarningBytes);
+      if (!shown.empty() && warnings.size() < kMaxTableWarnings)
+        warnings.push_back(shown);
+    }
+  }
+  return warnings;
+}
+
+std::vector<std::string> TableWarningsIn(const v1::UpdateReady& answer) {
+  const auto blob = answer.blobs().find(kTableWarningsBlob);
+  if (blob == answer.blobs().end()) return {};
+  return absl::StrSplit(blob->second, '\n', absl::SkipEmpty());
+}
+
+std::vector<std::string> WarningsOfSites(
+    const std::map<std::string, std::vector<std::string>>& by_site) {
+  std::map<std::string, std::vector<std::string>> sites;
+  for (const auto& [site, own] : by_site) {
+    for (size_t i = 0; i < own.size() && i <= kMaxTableWarnings; ++i)
+      sites[Printable(own[i], kMaxTableWarningBytes)].push_back(site);
+  }
+  std::vector<std::string> warnings;
+  warnings.reserve(sites.size());
+  for (const auto& [warning, names] : sites) {
+    warnings.push_back(absl::StrCat(
+        names.size() > 1 ? "sites " : "site ",
+        Printable(absl::StrJoin(names, ", "), kMaxTableWarningBytes), ": ",
+        warning));
+  }
+  return warnings;
+}
+
+}  // namespace parley

@@ -1,0 +1,32 @@
+// Warnings about a site's table that have no values, and so reach the analyst.
+#ifndef PARLEY_MODULES_TABLES_SURVEY_TABLE_WARNINGS_H_
+#define PARLEY_MODULES_TABLES_SURVEY_TABLE_WARNINGS_H_
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "parley/v1/coordinator.pb.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// The blob of a site's first answer that has them, one per line.
+inline constexpr char kTableWarningsBlob[] = "warnings";
+
+// Reads the table that `spec` names (own_data_form.h). The warnings do not
+// depend on the run's filter. The first of `person_columns` that the table has
+// identifies its persons.
+std::vector<std::string> TableWarnings(
+    const std::string& spec, const v1::RunConfig& config,
+    const std::vector<std::string>& person_columns);
+
+std::vector<std::string> TableWarningsIn(const v1::UpdateReady& answer);
+
+// Adds the sites to each warning, so that one that they share stands once.
+std::vector<std::string> WarningsOfSites(
+    const std::map<std::string, std::vector<std::string>>& by_site);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_SURVEY_TABLE_WARNINGS_H_

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""The guarantees of DuckDB queries. postgres_test.py checks their values.
+
+usage: duckdb_test.py BIN_DIR, with a Python that has the extra `tables`
+"""
+
+import os
+import pathlib
+import subprocess
+import sys
+import unittest
+import unittest.mock
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
+from query_sites import QuerySitesCase  # noqa: E402
+
+os.environ["PARLEY_PYTHON"] = sys.executable
+ROWS = "person_id,age,died,secret\n" + "".join(
+    f"{i},{30 + i % 47},{'ft'[i % 3 == 0]},x{i}\n" for i in range(90))
+
+
+class DuckDbTest(QuerySitesCase):
+    bin = pathlib.Path(sys.argv.pop(1)).resolve()
+
+    def query(self, sql, table=ROWS, options="", code=0):
+        self.write("q.sql", sql)
+        self.write("t.csv", table)
+        done = subprocess.run([self.bin / "parley", "data", "--duckdb=q.sql", f"csv:t.csv{options}"],
+                              cwd=self.cwd, text=True, capture_output=True)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done.stderr + done.stdout.replace("\u2060", "'")
+
+    def refusal(self, site):
+        self.write("s.textproto", site)
+        return self.call(f"parley-client --server {self.address} --site s.textproto --state s").stdout
+
+    def test_it_only_reads_the_offered_columns(self):
+        for sql, error in (
+                ("SELECT secret FROM t", "not found"), (f"FROM '{self.cwd}/t.csv'", "invalid SQL"),
+                ("FROM read_text('t.csv')", "only the data sets"),
+                ("FROM pg_settings", "invalid SQL"), ("COPY t TO 'out.csv'", "one SELECT"),
+                ("SELECT 1; SELECT 2", "one SELECT"), ("SELECT random()", "not allowed"),
+                ("SELECT current_timestamp", "not allowed"), ("FROM t USING SAMPLE 3", "allowed")):
+            self.assertIn(error, self.query(sql, options=",ignore=secret", code=1))
+        self.assertNotIn("x1", self.query("FROM t", options=",ignore=secret"))
+
+    def test_limits(self):
+        for limit, source in (
+                ("rows: 5", 'duckdb: "FROM range(6)"'),
+                ("minutes: 0.02", 'duckdb: "SELECT sum(range) FROM range(1e15::bigint)"'),
+                ("megabytes: 30", 'duckdb: "SELECT count(DISTINCT range) FROM range(1e9::int)"'),
+                ("megabytes: 1", 'command: "yes"')):
+            self.assertIn("(max_query_" + limit.split(":")[0],
+                          self.refusal(f'max_query_{limit} dataset {{ name: "d" {source} }}'))
+
+    def test_a_missing_or_old_package_is_named_at_the_start(self):
+        (self.cwd / "duckdb-1.4.dist-info").mkdir()
+        self.write("duckdb-1.4.dist-info/METADATA", "Name: duckdb\nVersion: 1.4\n")
+        for variables in ({"PARLEY_PYTHON": "absent"}, {"PYTHONPATH": str(self.cwd)}):
+            with unittest.mock.patch.dict(os.environ, variables):
+                self.assertIn("package duckdb", self.refusal(
+                    'dataset { name: "d" duckdb: "SELECT 1" hidden: true }'))
+
+    def test_types(self):
+        table = "day;x;code;sex\n31.01.2020;1.234,5;7;f\n01.03.2020;NA;8;f\n"
+        self.assertIn("\n2020-02-01,1234.5,'7,f\n2020-03-02,NA,'8,f\n", self.query(
+            "SELECT day + 1, x, code, sex FROM t", table, ",dates=day_first,type=code:text"))
+        self.assertIn("declared type integer", self.query("FROM t", table, ",type=x:integer", 1))
+        said = self.query("SELECT test, icd, seen FROM t", "test,icd,seen\nK,250.10,"
+                          "2020-01-01 00:30:00+01\nNA,250.1,2020-07-01 00:30:00.000123+02\n")
+        for text in ("such as NA", "count as equal", "offsets", "2020-07-01 00:30:00.000123\n"):
+            self.assertIn(text, said)
+        self.assertIn('"b","category","Grade","low","high"', self.query(
+            "SELECT a AS b FROM t", "#parley-column,a,category,Grade,low,high\na\nhigh\n"))
+
+    def test_warnings_reach_the_analyst(self):
+        sql = "SELECT t.* FROM t JOIN concept ON age < years AND died IS NOT NULL"
+        for site, form in (("a", "duckdb"), ("b", "sql")):
+            (self.cwd / site / "data").mkdir(parents=True)
+            self.write(f"{site}/data/t.csv", ROWS + "Total,4684,,\n")
+            self.write(f"{site}/data/concept.csv", "years\n60\n99\n")
+            self.site(site, f"""unit_column: "person_id"
+                dataset {{ name: "t" data: "csv:data/t.csv,type=person_id:text,type=died:boolean" }}
+                dataset {{ name: "concept" data: "csv:data/concept.csv" }}
+                dataset {{ name: "cohort" {form}: "{sql}" }}""")
+        for command in ("fit age~died", "describe --column age"):
+            said = " ".join(self.parley(f"{command} {self.address} --dataset cohort").split())
+            for text in ("sites a, b: t: a row looks like the totals", "several rows for one",
+                         "site b: the query runs in SQLite"):
+                self.assertEqual(said.count(text), 1, said)
+            self.assertNotIn("4684", said)
+        self.parley(f"fit years~1 {self.address} --dataset concept", 1)
+
+
+if __name__ == "__main__":
+    unittest.main()
