@@ -21,19 +21,22 @@ constexpr int64_t kMaxJointFeatures = 256;
 constexpr size_t kMaxCheckedClasses = 100;
 constexpr int kMaxComparedTerms = 20;
 
-std::vector<double> FeatureOf(const Batch<double>& rows, int64_t j) {
-  std::vector<double> values(rows.rows);
+// Copies features from `first` on. Reading several at once saves cache misses.
+void ReadFeatures(const Batch<double>& rows, int64_t first,
+                  absl::Span<std::vector<double>> columns) {
+  for (std::vector<double>& column : columns) column.assign(rows.rows, 0);
   for (int64_t i = 0; i < rows.rows; ++i) {
     if (!rows.sparse()) {
-      values[i] = rows.dense[i * rows.features + j];
+      const double* x = rows.dense + i * rows.features + first;
+      for (std::vector<double>& column : columns) column[i] = *x++;
       continue;
     }
     const auto* const end = rows.column + rows.row_begin[i + 1];
-    const auto* const at =
-        std::lower_bound(rows.column + rows.row_begin[i], end, j);
-    if (at != end && *at == j) values[i] = rows.value[at - rows.column];
+    for (const auto* at =
+             std::lower_bound(rows.column + rows.row_begin[i], end, first);
+         at != end && *at < first + std::ssize(columns); ++at)
+      columns[*at - first][i] = rows.value[at - rows.column];
   }
-  return values;
 }
 
 std::vector<std::vector<double>> OutcomesOf(
@@ -130,12 +133,15 @@ absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
           "the selected rows, with any weights, offsets or strata,",
           "spread the weight over more persons");
     }
+    std::vector<std::vector<double>> block(5);
     for (int64_t j = 0; j < features; ++j) {
+      if (j % block.size() == 0)
+        ReadFeatures(rows, j, absl::MakeSpan(block).subspan(0, features - j));
       if (j > 0 && j % joint == 0) {
         products.Separate();
         products.Add(ones);
       }
-      if (products.Add(FeatureOf(rows, j))) continue;
+      if (products.Add(block[j % block.size()])) continue;
       // The name of a category would say what is unique about the person.
       const std::string term = j < std::ssize(design.terms)
                                    ? design.terms[j].group

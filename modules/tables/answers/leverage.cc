@@ -15,14 +15,14 @@ namespace parley {
 void ColumnSpace::Add(absl::Span<const double> column) {
   const int64_t rows = std::ssize(leverages_);
   if (rank_ == rows) return;
-  Eigen::VectorXd x = Eigen::Map<const Eigen::VectorXd>(column.data(), rows);
-  if (!x.allFinite()) {
+  const Eigen::Map<const Eigen::VectorXd> given(column.data(), rows);
+  if ((0 * given).sum() != 0) {  // Unlike allFinite, this is vectorized.
     leverages_.assign(rows, INFINITY);
     return;
   }
-  const double largest = x.cwiseAbs().maxCoeff();
+  const double largest = given.cwiseAbs().maxCoeff();
   if (largest == 0) return;
-  x /= largest;
+  Eigen::VectorXd x = given / largest;
   x.normalize();
   // Gram-Schmidt. A second pass removes the rounding errors of a cancellation.
   const Eigen::Map<const Eigen::MatrixXd> basis(basis_.data(), rows, rank_);

@@ -168,12 +168,21 @@ absl::StatusOr<PersonHasher> PersonHasher::Create(
 // Without an identifier, it hashes the fields, each followed by a zero byte.
 uint64_t PersonHasher::operator()(const CsvRows& rows) {
   if (unit_) return KeyOfId(rows.fields()[*unit_]);
-  size_t size = 0;
-  for (const absl::string_view field : rows.written()) size += field.size() + 1;
-  text_.assign(size, '\0');
-  char* out = text_.data();
-  for (const absl::string_view field : rows.written())
-    out = std::ranges::copy(field, out).out + 1;
+  // Each field is followed by a zero. Those of a plain line are copied at once.
+  const std::vector<absl::string_view>& fields = rows.written();
+  const auto is_apart = [](absl::string_view a, absl::string_view b) {
+    return reinterpret_cast<uintptr_t>(a.end()) + 1 !=
+           reinterpret_cast<uintptr_t>(b.begin());
+  };
+  if (std::ranges::adjacent_find(fields, is_apart) == fields.end()) {
+    text_.assign(fields.front().begin(), fields.back().end()) += '\0';
+    for (const absl::string_view field : fields)
+      text_[field.end() - fields.front().begin()] = '\0';
+  } else {
+    text_.clear();
+    for (const absl::string_view field : fields)
+      text_.append(field.begin(), field.end()) += '\0';
+  }
   return Checksum(text_);
 }
 
