@@ -55,10 +55,7 @@ class DpClient final : public TaskStage {
   // Returns DataSummary.renyi_order for the configured survey.
   int32_t RenyiOrder() const;
 
-  // Returns whether the site or the data set limits epsilon.
-  bool HasLimit() const {
-    return setup_.site.has_max_epsilon() || site_ != nullptr;
-  }
+  bool HasLimit() const { return setup_.site.has_max_epsilon(); }
 
   // Returns whether the ledger has an update of the configured run.
   bool HasSentUpdates() const;

@@ -134,7 +134,7 @@ int PlanCommand(int argc, const char* const* argv) {
       if (!sql.ok()) return Complain(sql.status());
       v1::PlannedQuery& query = *plan->add_query();
       query.set_name(std::filesystem::path(file).stem().string());
-      *(duckdb ? query.mutable_duckdb() : query.mutable_sql()) = *sql;
+      SqlFieldOf(query, duckdb) = *sql;
     }
   }
   for (const std::string& set : sets) {

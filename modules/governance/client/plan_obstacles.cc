@@ -1,7 +1,6 @@
 #include "modules/governance/client/plan_obstacles.h"
 
 #include <algorithm>
-#include <filesystem>
 #include <limits>
 #include <set>
 #include <variant>

@@ -4,7 +4,6 @@
 #include <filesystem>
 #include <fstream>
 #include <set>
-#include <system_error>
 #include <utility>
 #include <variant>
 

@@ -15,6 +15,7 @@
 #include "modules/governance/rules/field_classes.h"
 #include "modules/governance/rules/run_needs.h"
 #include "modules/governance/rules/study_plan.h"
+#include "modules/tables/sources/sql_text.h"
 
 namespace parley {
 namespace {
@@ -78,7 +79,7 @@ absl::Status DraftDefinitions(const v1::RunConfig& run, v1::StudyPlan& plan) {
   } else {
     v1::PlannedQuery& query = *plan.add_query();
     query.set_name(dataset);
-    *(sql.duckdb ? query.mutable_duckdb() : query.mutable_sql()) = sql.text;
+    SqlFieldOf(query, sql.duckdb) = sql.text;
   }
   return absl::OkStatus();
 }

@@ -8,12 +8,10 @@
 #include <cstdlib>
 #include <filesystem>
 #include <memory>
-#include <set>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -27,7 +25,6 @@
 #include "common/setup/load.h"
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/tables/cli/csv_argument.h"
-#include "modules/tables/csv/typed_csv.h"
 #include "modules/tables/sources/table_file.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/fellow.h"

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
@@ -137,6 +138,9 @@ absl::Status PrintQueryResult(const std::string& sql_file, bool duckdb,
             absl::StrAppend(&result, bytes);
             return absl::OkStatus();
           }));
+  // They have been logged, and a saved file must not pass them on to analysts.
+  while (absl::StrContains(result.substr(0, kNoteLine.size() + 1), kNoteLine))
+    result.erase(0, result.find('\n') + 1);
   absl::FPrintF(stderr, "the result has %d rows\n", rows);
   return WriteFully(STDOUT_FILENO, "the output", result);
 }

@@ -72,8 +72,6 @@ absl::Status RunDatasetSql(const RunData& data, int index,
     if (!text.Reads(input.name()) || (planned && input.hidden())) continue;
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, TableOfDataset(input));
     if (names_columns && !csv.header.has_value()) csv.header = true;
-    if (duckdb && !csv.only_empty_is_missing && PrintsEmptyNulls(input))
-      csv.only_empty_is_missing = true;
     tables.push_back({input.name(), std::move(csv), input.hidden()});
   }
   const absl::Status ran =
@@ -166,6 +164,8 @@ absl::Status DatasetCopy::Make(const std::atomic<bool>* cancelled) {
   std::string stamp = absl::StrCat(run_id_);
   for (const v1::SiteDataset& dataset : data_.site.dataset())
     absl::StrAppend(&stamp, "\n", SpecOf(dataset), "\n", DefinitionOf(dataset));
+  // The option changes no copy of a command, and Parley 0.5 lacked it.
+  absl::StrReplaceAll({{".csv,missing=empty", ".csv"}}, &stamp);
   const std::string stamp_file = data_.copy_folder + "/complete",
                     inputs = data_.copy_folder + "/inputs";
   if (run_id_ != 0 && ReadWhole(stamp_file).value_or("") == stamp)

@@ -89,8 +89,13 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
     const ColumnInfo column = typers[i].info();
     v1::ColumnDetails& details = *dataset.mutable_resolved()->add_details();
     details.set_type(NameOfColumnType(column.type));
+    // The exact type of letters would reveal whether anybody has t, or m.
+    const std::string declared = DeclaredTypeOf(*csv, column.name);
     details.set_sql_type(
-        typers[i].DuckDbType(DeclaredTypeOf(*csv, column.name)).value_or(""));
+        absl::StrCat(declared.empty() && typers[i].has_only_letters()
+                         ? "letter"
+                         : typers[i].DuckDbType(declared).value_or(""),
+                     unit == places[i] ? kUnitTypeSuffix : ""));
     details.set_label(Printable(column.label));
     for (const std::string& level : column.levels) {
       if (std::ssize(persons[i][level]) >= rules.min_persons)

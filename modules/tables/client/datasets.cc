@@ -134,6 +134,21 @@ absl::Status InheritLimits(const v1::Site& stated, v1::Site input,
   return absl::OkStatus();
 }
 
+// Returns whether the data set's command is psql with its usual form of NULL.
+bool PrintsEmptyNulls(const v1::SiteDataset& dataset) {
+  const auto& words = dataset.command();
+  const std::string all = absl::AsciiStrToLower(absl::StrJoin(words, " "));
+  return std::ranges::any_of(words,
+                             [](const std::string& word) {
+                               return word == "psql" || word.ends_with("/psql");
+                             }) &&
+         std::ranges::none_of(
+             std::array{"null=", "pset null", "null '", "null as '"},
+             [&](const char* setting) {
+               return absl::StrContains(all, setting);
+             });
+}
+
 // Adds `dataset` to data.site, and then its inputs among the site's first
 // `count` data sets.
 absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
@@ -181,6 +196,8 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
         "them one name with rename=");
   if (!units.empty() && *units.begin() != site.unit_column())
     own.mutable_limits()->set_unit_column(*units.begin());
+  const bool has_sqlite = std::ranges::any_of(
+      data.site.dataset(), [](const auto& one) { return !one.sql().empty(); });
   for (v1::SiteDataset& each : *data.site.mutable_dataset()) {
     if (!IsQuery(each)) continue;
     each.mutable_data()->replace(
@@ -188,7 +205,7 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
         absl::StrCat(
             "csv:", data.copy_folder, &each == &own ? "/" : "/inputs/",
             each.name(), ".csv",
-            &each == &own && PrintsEmptyNulls(each) ? ",missing=empty" : ""));
+            !has_sqlite && PrintsEmptyNulls(each) ? ",missing=empty" : ""));
   }
   data.spec = SpecOf(own);
   return absl::OkStatus();
@@ -203,20 +220,6 @@ absl::Status UnreadableDataset(const std::string& name,
       {error.code(), absl::StrCat("this site cannot read its data set \"", name,
                                   "\"; the reason is in its own log")},
       kPublicMark);
-}
-
-bool PrintsEmptyNulls(const v1::SiteDataset& dataset) {
-  const auto& words = dataset.command();
-  const std::string all = absl::AsciiStrToLower(absl::StrJoin(words, " "));
-  return std::ranges::any_of(words,
-                             [](const std::string& word) {
-                               return word == "psql" || word.ends_with("/psql");
-                             }) &&
-         std::ranges::none_of(
-             std::array{"null=", "pset null", "null '", "null as '"},
-             [&](const char* setting) {
-               return absl::StrContains(all, setting);
-             });
 }
 
 std::string DefinitionOf(const v1::SiteDataset& dataset) {
@@ -252,7 +255,7 @@ absl::StatusOr<RunData> ChooseData(const v1::Site& site,
   v1::SiteDataset dataset;
   dataset.set_name(name);
   const SqlSource sql = PlannedSql(config);
-  *(sql.duckdb ? dataset.mutable_duckdb() : dataset.mutable_sql()) = sql.text;
+  SqlFieldOf(dataset, sql.duckdb) = sql.text;
   dataset.set_data(kOutputSpec);
   // The name becomes that of a file.
   data.planned = IsQuery(dataset) && IsDatasetName(name);

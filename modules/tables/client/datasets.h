@@ -31,9 +31,6 @@ absl::Status CheckReadable(const v1::Site& site);
 absl::Status UnreadableDataset(const std::string& name,
                                const absl::Status& error);
 
-// Returns whether the data set's command is psql with its usual form of NULL.
-bool PrintsEmptyNulls(const v1::SiteDataset& dataset);
-
 }  // namespace parley
 
 #endif  // PARLEY_MODULES_TABLES_CLIENT_DATASETS_H_

@@ -236,8 +236,7 @@ absl::Status ResolveSource(const std::string& folder,
                            v1::SiteDataset& dataset) {
   if (const std::string file = dataset.sql_file() + dataset.duckdb_file();
       !file.empty()) {
-    std::string& sql = dataset.sql_file().empty() ? *dataset.mutable_duckdb()
-                                                  : *dataset.mutable_sql();
+    std::string& sql = SqlFieldOf(dataset, dataset.sql_file().empty());
     PARLEY_ASSIGN_OR_RETURN(sql,
                             ReadSqlFile(std::filesystem::path(folder) / file));
   }

@@ -457,7 +457,8 @@ class Finder {
     for (size_t i = 0; i < layout_.file_columns; ++i) {
       // With differential privacy, no row may decide how another is read.
       if (options_.only_empty_is_missing == true && layout_.declared.empty() &&
-          (options_.lenient || FindValue(i, is_number) == nullptr))
+          (options_.lenient || FindValue(i, is_word) != nullptr ||
+           FindValue(i, is_number) == nullptr))
         layout_.literal.push_back(i);
       const bool keeps = options_.keeps_none && !options_.lenient;
       layout_.has_words[i] = (keeps && FindValue(i, is_word) != nullptr) ||

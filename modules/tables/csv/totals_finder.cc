@@ -10,7 +10,7 @@ namespace parley {
 namespace {
 
 bool IsTotalsLabel(absl::string_view text) {
-  constexpr absl::string_view kLabels[] = {
+  static constexpr absl::string_view kLabels[] = {
       "total",         "totals",         "grand total", "subtotal",
       "sum",           "mean",           "average",     "summe",
       "gesamt",        "gesamtergebnis", "ergebnis",    "mittelwert",
@@ -35,36 +35,54 @@ void TotalsFinder::Add(absl::Span<const absl::string_view> fields,
   for (size_t i = 0; rows_ == 1 && i < std::min<size_t>(fields.size(), 100);
        ++i)
     sums_.push_back({i});
-  // Long tables keep fewer sums, and none beyond the length of a sheet.
-  const size_t most = rows_ < 1000      ? 100
-                      : rows_ < 10'000  ? 8
-                      : rows_ < 1 << 20 ? 1
-                                        : 0;
-  if (sums_.size() > most)
-    sums_.erase(sums_.begin(), sums_.end() - static_cast<int>(most));
+  const bool lacks_id = first != fields.begin();
+  if (rows_ > kSummedRows) {
+    for (Sum& sum : sums_) {
+      if (sum.column >= fields.size()) continue;
+      const absl::string_view field = fields[sum.column];
+      if (!lacks_id && field.size() <= sum.longest) continue;
+      sum.longest = std::max(sum.longest, field.size());
+      if (double x = 0; ReadNumber(field, decimal, x) == nullptr &&
+                        IsTotal(x, sum.total, sum.terms))
+        matching_row_ = rows_;
+    }
+    return;
+  }
   for (auto sum = sums_.begin(); sum != sums_.end();) {
+    const absl::string_view field =
+        sum->column < fields.size() ? fields[sum->column] : "";
     double x = 0;
-    if (sum->column < fields.size() && !IsMissing(fields[sum->column]) &&
-        (ReadNumber(fields[sum->column], decimal, x) != nullptr || x < 0)) {
+    if (!IsMissing(field) &&
+        (ReadNumber(field, decimal, x) != nullptr || x < 0)) {
       sum = sums_.erase(sum);
       continue;
     }
-    if (sum->terms >= 8 && std::abs(x - sum->total) <= 1e-3 * x)
+    const auto others = static_cast<double>(rows_ - 1);
+    const bool is_total = IsTotal(x, sum->total, sum->terms);
+    // Any value of a constant column equals the mean.
+    if (is_total || (lacks_id && x != sum->first && x != std::floor(x) &&
+                     IsTotal(x * others, sum->total, sum->terms)))
       matching_row_ = rows_;
+    has_subtotal_ |= is_total && lacks_id;
     if (rows_ == 1) sum->first = x;
     sum->total += x;
     sum->terms += x > 0;
+    sum->longest = std::max(sum->longest, field.size());
     ++sum;
   }
+}
+
+bool TotalsFinder::IsTotal(double x, double sum, int64_t terms) const {
+  if (rows_ <= kSummedRows) return terms >= 8 && std::abs(x - sum) <= 1e-3 * x;
+  return terms >= 8 && x > sum * static_cast<double>(rows_) / kSummedRows / 3;
 }
 
 bool TotalsFinder::found() const {
   // A frequent label is a category, and an early match is chance.
   return (labelled_ > 0 && labelled_ <= std::max<int64_t>(3, rows_ / 10)) ||
-         (matching_row_ > 0 && matching_row_ + 5 > rows_) ||
-         std::ranges::any_of(sums_, [](const Sum& sum) {
-           return sum.terms > 8 &&
-                  std::abs(sum.total - 2 * sum.first) <= 1e-3 * sum.first;
+         has_subtotal_ || (matching_row_ > 0 && matching_row_ + 5 > rows_) ||
+         std::ranges::any_of(sums_, [this](const Sum& sum) {
+           return IsTotal(sum.first, sum.total - sum.first, sum.terms);
          });
 }
 

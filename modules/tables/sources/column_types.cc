@@ -53,6 +53,7 @@ ColumnTyper::ColumnTyper(const CsvLayout& layout, size_t column)
 void ColumnTyper::Add(absl::string_view field) {
   if (is_text_ || layout_->IsMissingIn(column_, field)) return;
   ++values_;
+  letters_ += field.size() == 1 && absl::ascii_islower(field[0]);
   double number = 0;
   Timestamp time;
   if (const auto integer = PlainInteger(field)) {
@@ -131,7 +132,7 @@ absl::StatusOr<std::string> ColumnTyper::DuckDbType(
   if (values_ == 0) return "";
   if (numbers) return has_codes_ ? "text" : whole_ ? integer : number;
   if (dates) return has_time_ ? "timestamp" : "date";
-  if (booleans) return f_ == values_ ? "f" : "boolean";
+  if (booleans) return f_ == values_ ? "letter" : "boolean";
   const bool may_mix = declared_.type != ColumnType::kText || numbers_ == 0;
   return may_mix && 2 * (numbers_ + dates_ + unclear_dates_) > values_ ? "mixed"
                                                                        : "text";

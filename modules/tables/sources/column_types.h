@@ -28,6 +28,9 @@ std::optional<int64_t> PlainInteger(absl::string_view field);
 // Returns the type option for the column, or "".
 std::string DeclaredTypeOf(const CsvOptions& csv, const std::string& column);
 
+// Follows the offered DuckDbType of the column that identifies persons.
+inline constexpr char kUnitTypeSuffix[] = " unit";
+
 // Thread-compatible.
 class ColumnTyper {
  public:
@@ -47,6 +50,9 @@ class ColumnTyper {
   // Returns a key of TYPES in query_table.py, or an error if the values do not
   // have the `declared` type.
   absl::StatusOr<std::string> DuckDbType(const std::string& declared) const;
+  bool has_only_letters() const {
+    return !is_text_ && letters_ == values_ && values_ > 0;
+  }
   // Returns whether DuckDB can read all numbers and dates as they are written.
   bool plain() const { return plain_; }
   // The offsets from UTC of its times, in minutes.
@@ -63,7 +69,7 @@ class ColumnTyper {
   bool is_long_ = false;  // A number has more than four decimals.
   double largest_ = 0;
   std::set<int> zones_;
-  int64_t t_ = 0, f_ = 0;
+  int64_t letters_ = 0, t_ = 0, f_ = 0;
   bool has_codes_ = false;  // Numbers such as 0420.
   int64_t truths_ = 0;      // Also yes, no, t and f.
   int64_t values_ = 0, numbers_ = 0, booleans_ = 0, dates_ = 0,

@@ -189,7 +189,7 @@ def convert_excel(path: str, table: str) -> None:
     calamine = load("python_calamine", "python-calamine")
     table, _, header = table.partition(":")  # No sheet has a colon in its name.
     # Calamine takes 32 bytes for each cell up to the farthest one, even if that is a stray.
-    limit_memory(500_000_000 + 300 * os.path.getsize(path))
+    limit_memory(500_000_000 + 100 * os.path.getsize(path))
     book = calamine.CalamineWorkbook.from_filelike(open(path, "rb"))
     sheets = [each.name for each in book.sheets_metadata
               if each.typ == calamine.SheetTypeEnum.WorkSheet]
@@ -202,13 +202,12 @@ def convert_excel(path: str, table: str) -> None:
     sheet = book.get_sheet_by_name(table or sheets[0])
     limit_memory(None)
     rows = {}
-    for number, cells in enumerate(sheet.to_python(preserve_errors=True),
-                                   1 + (sheet.start or (0, 0))[0]):
+    lines = sheet.iter_rows(preserve_errors=True) if sheet.height else []
+    for number, cells in enumerate(lines, 1):
         stripped = (x.strip() if isinstance(x, str) else x for x in cells)
         if cells.count("") < len(cells) and (
                 row := {place: x for place, x in enumerate(stripped) if x != ""}):
             rows[number] = row
-        cells.clear()
     if header and not (header.isdigit() and int(header) in rows):
         fail(f"the header cannot be row {header}, which is empty")
     at = int(header) if header else find_header(rows)

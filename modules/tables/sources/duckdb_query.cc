@@ -78,7 +78,7 @@ class DuckDbQuery {
       for (const Json& place : used.items()[i].items())
         columns.push_back(names[i][*place.AsInt64()]);
       PARLEY_ASSIGN_OR_RETURN(Json table, Export(tables[i], columns, output));
-      exported.Add(table.Set("names", Json::Array(names[i])));
+      exported.Add(std::move(table));
     }
     PARLEY_ASSIGN_OR_RETURN(const Json result, Ask("run", exported, output));
     for (const Json& warning : result.Find("warnings")->items())
@@ -220,7 +220,7 @@ class DuckDbQuery {
     return Json::Object()
         .Set("name", table.name)
         .Set("file", file)
-        .Set("hidden", table.hidden)
+        .Set("cover", table.hidden ? kHiddenTableWarning : "")
         .Set("literal", literal)
         .Set("columns", std::move(described));
   }
@@ -247,15 +247,17 @@ absl::Status CheckDuckDbQuery(const std::string& sql,
   for (const v1::OfferedDataset& table : tables) {
     Json columns = Json::Array();
     for (int i = 0; i < table.columns_size(); ++i) {
+      absl::string_view type;
+      if (i < table.details_size()) type = table.details(i).sql_type();
+      const bool is_unit = absl::ConsumeSuffix(&type, kUnitTypeSuffix);
       columns.Add(Json::Object()
                       .Set("name", table.columns(i))
-                      .Set("type", i < table.details_size()
-                                       ? table.details(i).sql_type()
-                                       : ""));
+                      .Set("type", type)
+                      .Set("is_unit", is_unit));
     }
     described.Add(Json::Object()
                       .Set("name", table.name())
-                      .Set("names", Json::Array(table.columns()))
+
                       .Set("columns", std::move(columns)));
   }
   return DuckDbQuery(sql, {.time = absl::Minutes(2)})

@@ -20,6 +20,10 @@ UNSTABLE = (r"now|.*current_(local)?time.*|transaction_timestamp|current_setting
 TEXT_FUNCTIONS = (r"!?~~.*|.*like_escape|regexp_.*|substr(ing)?|left|right|(char_)?length|[lr]?trim"
                   r"|(starts|ends)_with|split_part|replace|upper|lower|[lr]pad")
 AS_TEXT = "if it is a code, write CAST(column AS TEXT) where you first select it"
+ORDERING = "COMPARE_(GREATER|LESS|(NOT_)?BETWEEN).*"
+HINTS = {"name to_char": "use strftime(x, '%Y-%m')", "name to_date": "use strptime(x, '%Y%m%d')",
+         "schema ": "leave out the schema, or name it main",
+         "//(INTERVAL": "divide extract(epoch FROM x) instead of an interval"}
 
 
 class QueryError(Exception):
@@ -50,6 +54,9 @@ def serialize(db: Any, what: str, sql: str) -> Node:
     # The rest lists overloads, or suggests DuckDB's own tables and extensions.
     message = re.split(r"\n\s*(?:Candidate functions|LINE|Please try|Did you mean \"(?:pg|duckdb|"
                        r"sqlite|pragma)_)", tree["error_message"])[0]
+    for words, hint in HINTS.items():
+        if words in message:
+            message = re.split(r"[.!](\s|$)", message)[0].replace("//", "/") + "; " + hint
     raise QueryError(
         " ".join(message.split()), int(tree["position"]) if "position" in tree else None,
         bool(re.search(r"\btypes?\b|\bcasts?\b", message)) and tree["error_type"] != "catalog")
@@ -113,8 +120,17 @@ class Query:
         if node.get("type_name", "").upper() == "FLOAT" and self.text_at(node) == "float":
             return "FLOAT has only seven digits in DuckDB; write DOUBLE PRECISION"
         if node.get("type_name", "").upper() == "VARCHAR" and re.search(
-                r"\(\s*\d\s*\)|^char(acter)?$", self.text_at(node)):
+                r"\(\s*[1-4]?\d\s*\)|^char(acter)?$", self.text_at(node)):
             return "a cast does not shorten a text in DuckDB; write TEXT, or left(x, 3)"
+        inner = {each.get("function_name") for each in operands(node)} if "class" in node else ()
+        if "/" in inner and re.search("INT(?!ERVAL)", node.get("type_expr", {}).get("type_name", "")
+                                      .upper()):
+            return "a cast rounds a quotient differently in DuckDB; apply round() or floor() first"
+        if "row" in inner and re.match(f"{ORDERING}|OPERATOR_IS", node["type"]):
+            return "rows with NULL compare differently in DuckDB; compare each column"
+        if name.startswith("substr") and len(strings) > 1 and (
+                strings[1] or self.text_at(operands(node)[1]).startswith("-")):
+            return "substring needs a position from 1; use right() or regexp_extract()"
         if name == "regexp_full_match" and re.search(r"similar\s+to", self.sql, re.I):
             return "SIMILAR TO has other wildcards in DuckDB; use LIKE or ~"
         if re.fullmatch(r"!?~~\*?", name) and "\\" in strings[-1]:
@@ -160,6 +176,14 @@ class Query:
                    and column_of(operands(node)[0]) in self.aliases(column)
                    for node in self.uses(column))
 
+    def orders(self, column: str) -> bool:
+        """Returns whether the order of the column's values matters."""
+        return any(re.fullmatch(f"{ORDERING}|min|max|least|greatest|median|quantile.*",
+                                node.get("function_name") or node["type"], re.I)
+                   for node in self.uses(column)) or any(
+            column_of(order["expression"]) in self.aliases(column)
+            for node in self.nodes for order in node.get("orders", []))
+
     def only_casts(self, column: str, to: str = "") -> bool:
         """Returns whether each mention of the column, or of its new name, is in such a cast."""
         casts = [node for node in self.uses(column) if node["class"] == "CAST"
@@ -172,6 +196,8 @@ class Query:
         """Requires the tables, which may be empty."""
         plan = list(nodes(serialize(self.db, "plan", self.sql)))
         casts = {node.get("query_location") for node in self.expressions if node["class"] == "CAST"}
+        bounds = {each.get("query_location") for node in self.expressions for each in operands(node)
+                  if re.match(ORDERING, node["type"])}
         for node in plan:
             name, at = node.get("qname", {}).get("path", [""])[-1], node.get("query_location")
             if node.get("type") == "LOGICAL_GET" and name not in {"seq_scan", *TABLE_FUNCTIONS}:
@@ -179,7 +205,7 @@ class Query:
             if name in volatile or re.fullmatch(UNSTABLE, name):
                 raise QueryError(self.unstable(name), at)
             if node.get("type") == "OPERATOR_CAST" and (
-                    problem := cast_problem(node, is_written=at in casts)):
+                    problem := cast_problem(self.db, node, at in casts, at in bounds)):
                 raise QueryError(problem, at, True)
         # With this setting, the plan shows where PostgreSQL would drop a remainder.
         self.db.execute("SET integer_division = true")
@@ -201,7 +227,7 @@ def integer_divisions(plan: Iterable[Node]) -> Counter[int]:
                    and "INT" in node["return_type"]["id"].replace("INTERVAL", ""))
 
 
-def cast_problem(cast: Node, is_written: bool) -> str:
+def cast_problem(db: Any, cast: Node, is_written: bool, is_bound: bool) -> str:
     child = cast["children"][0]
     constant = child.get("value", {})
     source = constant.get("type") or child["return_type"]
@@ -210,15 +236,19 @@ def cast_problem(cast: Node, is_written: bool) -> str:
         return "a number loses its spelling if it becomes a text; round it, or " + AS_TEXT
     if source["id"] != "VARCHAR" or constant.get("is_null"):
         return ""
-    if constant and re.match("DATE|TIMESTAMP", target) and re.match(r"\d{1,3}\D", text):
-        return "write a date as 2020-01-31"
+    if constant and re.match("DATE|TIMESTAMP", target):
+        if not re.match(r"\d{4}", text) or db.execute(
+                "SELECT TRY_CAST(? AS TIMESTAMP) IS NULL", [text]).fetchall()[0][0]:
+            return "write a date as 2020-01-31"
+        if "ZONE" not in target and re.search("[-+Z]", text[11:]):
+            return "the time's zone would be dropped; write the site's local time"
     if is_written:
         return ""
     is_number = re.search("INT$|INTEGER|DECIMAL|DOUBLE|FLOAT", target)
     if is_number and not constant:
         return ("a text is compared with a number; write codes and labels in quotes, or convert "
                 "one side with CAST")
-    if is_number and not re.fullmatch(r"0|-?[1-9]\d*", text):
+    if is_number and (is_bound or not re.fullmatch(r"0|-?[1-9]\d*", text)):
         return "a number is compared with a text; remove the quotes, or " + AS_TEXT
     if target == "DATE" and re.search("[1-9]", text[10:19]):
         return "a date is compared with a time of day, which would be dropped; write TIMESTAMP"

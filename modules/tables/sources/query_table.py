@@ -22,11 +22,17 @@ from typing import Any
 from query_rules import Query, QueryError
 from table_script import OUT_OF_RANGE, UNKNOWN, declare, fail, limit_memory, line, load, private
 
-# A column of "f" has only that letter, and one of "" no value. "mixed" has some texts among
-# numbers or dates. Decimals are exact, so that 1.4 - 1.1 >= 0.3, and have room for a median.
-TYPES = {"": "VARCHAR", "text": "VARCHAR", "mixed": "VARCHAR", "boolean": "BOOLEAN", "f": "BOOLEAN",
-         "integer": "INTEGER", "bigint": "BIGINT", "decimal": "DECIMAL(20, 6)", "double": "DOUBLE",
-         "date": "DATE", "timestamp": "TIMESTAMP"}
+# A column of "" has no value, and one of "letter" may be psql's t and f. "mixed" has some texts
+# among numbers or dates. Decimals are exact, so that 1.4 - 1.1 >= 0.3, and have room for a median.
+TYPES = {"": "VARCHAR", "text": "VARCHAR", "mixed": "VARCHAR", "boolean": "BOOLEAN",
+         "letter": "BOOLEAN", "integer": "INTEGER", "bigint": "BIGINT", "decimal": "DECIMAL(20, 6)",
+         "double": "DOUBLE", "date": "DATE", "timestamp": "TIMESTAMP", "utc": "TIMESTAMPTZ"}
+# DuckDB divides in binary, where 1.2 / 0.8 < 1.5. Its // of doubles refuses a divisor of 0.
+DECIMAL_ARITHMETIC = """
+    CREATE MACRO "/"("#a", "#b") AS printf('%.15g', "#a"::DOUBLE // "#b"::DOUBLE)::DOUBLE;
+    CREATE MACRO round("#x") AS system.main.round("#x"), ("#x", "#n") AS cast_to_type(
+        coalesce(system.main.round(TRY_CAST(TRY_CAST("#x" AS TEXT) AS DECIMAL(38, 20)), "#n")::TEXT,
+                 "#x"::TEXT), system.main.round("#x", "#n"))"""
 # For the types of a result: Parley's type, and the field of typed CSV.
 FIELDS = [
     ("BOOLEAN", "boolean", "upper({0}::TEXT)"),
@@ -52,39 +58,50 @@ class Column:
     levels: Sequence[str] = ()
     marks: Sequence[str] = ()  # The texts that stand for NULL.
     zones: Sequence[int] = ()
+    is_unit: bool = False  # It identifies persons.
+    is_guess: bool = False  # Only a quoted constant suggests that these numbers are codes.
 
 
 @dataclasses.dataclass
 class Table:
     name: str
-    names: list[str]  # Of all offered columns.
     columns: list[Column]
+    names: Sequence[str] = ()  # Of all offered columns, in the first step.
     file: int = -1
-    hidden: bool = False
+    cover: str = ""  # For a hidden table, the text that replaces its warnings.
     literal: bool | None = None  # The option missing=empty.
 
 
 def choose_type(query: Query, column: Column) -> None:
     """Text files do not say whether 250.10 is a code, but a query that treats it as one does."""
     name = column.name
+    if column.type == "timestamp" and column.zones == [0]:
+        column.type = "utc"
+    elif column.zones and name.lower() in query.names and re.search(
+            r"time\s*zone|timestamptz", query.sql, re.I):
+        raise QueryError(f"column {name} is read on its local clock, without its zone; to convert "
+                         "between zones, the site must export it in UTC")
     if column.declared or column.type == "text":
         return
-    if column.type == "f" and re.search("sex|gender|geschl|sesso", name, re.I):
+    if column.type == "letter" and re.search("sex|gender|geschl|sesso", name, re.I):
         column.type = "text"
     if name.lower() not in query.names:
         return
-    same = {"integer": r"0|-?[1-9]\d*", "bigint": r"0|-?[1-9]\d*", "decimal": "(?!)",
-            "double": "(?!)", "boolean": "t|f|true|false", "f": "t|true|false"}
     if column.type == "mixed" and not (query.only_casts(name) or query.takes_as_text(name)):
         raise QueryError(
             f"column {name} mixes numbers or dates with text, or has ambiguous dates, so the site "
             f"needs replace=, dates= or type=; to take it as it is, write CAST({name} AS TEXT)")
-    if column.type in same and (
-            query.takes_as_text(name)
-            or (column.type in ("decimal", "double") and query.only_casts(name, "VARCHAR|TEXT"))
-            or any(text != "f" and not re.fullmatch(same[column.type], text, re.I)
-                   for text in query.compared_strings(name))):
-        column.type = "text"
+    strings = query.compared_strings(name)
+    is_fraction = column.type in ("decimal", "double")
+    if column.type == "letter":
+        if query.takes_as_text(name) or strings - {"t", "f", "true", "false", "0", "1"}:
+            column.type = "text"
+    elif is_fraction or column.type in ("integer", "bigint"):
+        if query.takes_as_text(name) or any(re.match(r"[0A-Z]\d", text) for text in strings) or (
+                is_fraction and query.only_casts(name, "VARCHAR|TEXT")):
+            column.type = "text"
+        elif is_fraction and not query.orders(name) and any("." in text for text in strings):
+            column.type, column.is_guess = "text", True
 
 
 def create_tables(db: Any, tables: list[Table]) -> None:
@@ -103,7 +120,12 @@ def bind(db: Any, query: Query, tables: list[Table], may_know_more: bool) -> Non
         "SELECT function_name FROM duckdb_functions() WHERE stability = 'VOLATILE'").fetchall()}
     columns = [column for table in tables for column in table.columns]
     for column in columns:
+        # A name that two tables share does not show which of them the query treats as text.
+        before = column.type
         choose_type(query, column)
+        if column.type == "text" != before and query.orders(column.name) and sum(
+                other.name.lower() == column.name.lower() for other in columns) > 1:
+            column.type = before
     empty = [column for column in columns if not column.type and column.name.lower() in query.names]
 
     def attempt(types: Sequence[str]) -> QueryError | None:
@@ -112,7 +134,10 @@ def bind(db: Any, query: Query, tables: list[Table], may_know_more: bool) -> Non
         create_tables(db, tables)
         try:
             query.check_plan(volatile - {"error"})
-            result_fields(db.sql(query.sql))
+            result_fields(result := db.sql(query.sql))
+            for unit in {x.name.lower() for x in columns if x.is_unit}.difference(
+                    map(str.lower, result.columns)):
+                raise QueryError(f"the result must have {unit}, by which the site counts persons")
         except QueryError as error:
             return error
         return None
@@ -151,6 +176,24 @@ def result_fields(result: Any) -> list[tuple[str, str]]:
     return fields
 
 
+def doubts_about(query: Query, column: Column, text: str) -> dict[str, str]:
+    """Returns possible warnings, each with the condition on the column's `text` that causes it."""
+    name = column.name
+    advice = f"set type={name}:text if they are codes, or else type={name}:number"
+    if column.type == "decimal":
+        return {f"column {name} has numbers such as 1.1 and 1.10, which count as equal; {advice}":
+                f"bool_or({text} LIKE '%._%0') AND bool_or({text} LIKE '%._')"}
+    if column.is_guess:
+        strings = ", ".join(map(private, query.compared_strings(name)))
+        return {f"column {name} is compared as text, so 1.1 and 1.10 differ; {advice}":
+                f"bool_or({text} NOT IN ({strings}) AND list_contains("
+                f"TRY_CAST([{strings}] AS DOUBLE[]), TRY_CAST({text} AS DOUBLE)))"}
+    if column.type == "text" and query.orders(name):
+        return {f"column {name} has durations, but is ordered as text; cast it to INTERVAL":
+                rf"bool_or(regexp_matches({text}, '^-?\d+( day| mon| year|\d\d:\d\d)'))"}
+    return {}
+
+
 def fill_table(db: Any, query: Query, table: Table) -> list[str]:
     """Returns warnings about its columns."""
     places = {f"c{i}": "VARCHAR" for i in range(len(table.columns) + 1)}
@@ -159,7 +202,7 @@ def fill_table(db: Any, query: Query, table: Table) -> list[str]:
             "allow_quoted_nulls = false, buffer_size = 2100000)")
     # A table with NA among its numbers is from a program such as R.
     has_marks = any(column.marks and TYPES[column.type] != "VARCHAR" for column in table.columns)
-    values, fractions, warnings = [], {}, []
+    values, doubts, warnings = [], {}, []
     for i, column in enumerate(table.columns, 1):
         marks, named = set(column.marks), column.name.lower() in query.names
         if marks and TYPES[column.type] == "VARCHAR" and table.literal is not False:
@@ -171,14 +214,12 @@ def fill_table(db: Any, query: Query, table: Table) -> list[str]:
         if marks:
             text = f"(CASE WHEN c{i} NOT IN ({', '.join(map(private, marks))}) THEN c{i} END)"
         values.append(text + ("::DECIMAL(18, 6)" if column.type == "decimal" else ""))
-        if column.type == "decimal" and named and not column.declared:
-            fractions[column.name] = f"count(DISTINCT {text}) > count(DISTINCT {values[-1]})"
+        if named and not column.declared:
+            doubts.update(doubts_about(query, column, text))
     db.execute(f"INSERT INTO {identifier(table.name)} SELECT {', '.join(values)} FROM {rows}")
-    if fractions:
-        merges = db.execute(f"SELECT {', '.join(fractions.values())} FROM {rows}").fetchall()[0]
-        warnings += [f"column {name} has numbers such as 1.1 and 1.10, which count as equal; set "
-                     f"type={name}:text if they are codes, or else type={name}:number"
-                     for name in itertools.compress(fractions, merges)]
+    if doubts:
+        warnings += itertools.compress(
+            doubts, db.execute(f"SELECT {', '.join(doubts.values())} FROM {rows}").fetchall()[0])
     return [f"{table.name}: {warning}" for warning in warnings]
 
 
@@ -192,8 +233,8 @@ def run_query(db: Any, query: Query, tables: list[Table], max_rows: int) -> None
         shown += warnings
     for table in tables:
         warnings += (own := fill_table(db, query, table))
-        shown += ["the site's log has a warning about a hidden table"] * bool(own) if (
-            table.hidden) else own
+        shown += [table.cover or warning for warning in own]
+    db.execute(DECIMAL_ARITHMETIC)
     result = db.sql(query.sql)
     fields = result_fields(result)
     result.limit(min(max_rows, 2**60) + 1).create('"#result"')
@@ -226,7 +267,7 @@ def connect(duckdb: Any, megabytes: int, tables: list[Table]) -> Any:
     db = duckdb.connect(config={
         "threads": 1, "memory_limit": f"{megabytes}MB", "temp_directory": "",
         "autoinstall_known_extensions": False, "autoload_known_extensions": False,
-        "python_enable_replacements": False,
+        "python_enable_replacements": False, "ieee_floating_point_ops": False,
         "default_null_order": "NULLS_LAST_ON_ASC_FIRST_ON_DESC"})
     db.execute(f"""
         SET TimeZone = 'UTC'; SET Calendar = 'gregorian'; SET enable_progress_bar = false;

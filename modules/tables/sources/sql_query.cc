@@ -315,13 +315,15 @@ std::string WarningLinesOf(const SqlTable& table, const CsvRows& rows) {
   std::set<std::string> lines;
   for (const auto& warnings : {rows.layout().doubts, rows.UnusedEdits()}) {
     for (const std::string& warning : warnings) {
+      // That advice is for formulas.
+      if (absl::StrContains(warning, "use as.numeric()")) continue;
       LogWarning(table.name, ": ", warning);
       const std::string shown = PublicWarning(warning);
       if (shown.empty()) continue;
       lines.insert(TypedCsvNote(absl::StrCat(
-          kWarningNote,
-          table.hidden ? "the site's log has a warning about a hidden table"
-                       : table.name + ": " + shown)));
+          kWarningNote, table.hidden
+                            ? kHiddenTableWarning
+                            : Printable(table.name + ": " + shown, 1000))));
     }
   }
   return absl::StrJoin(lines, "");

@@ -16,6 +16,9 @@
 
 namespace parley {
 
+inline constexpr char kHiddenTableWarning[] =
+    "the site's log has a warning about a hidden table";
+
 struct SqlTable {
   std::string name;
   CsvOptions source;  // The query sees the columns and values that a run would.

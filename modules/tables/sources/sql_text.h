@@ -21,6 +21,12 @@ inline constexpr char kSqliteWarning[] =
 // Returns the text with LF line ends, or an error if it is empty or too long.
 absl::StatusOr<std::string> ReadSqlFile(const std::string& path);
 
+// Returns the field of a PlannedQuery or a SiteDataset for that dialect.
+template <typename Message>
+std::string& SqlFieldOf(Message& message, bool duckdb) {
+  return duckdb ? *message.mutable_duckdb() : *message.mutable_sql();
+}
+
 struct SqlColumnUses {
   bool number = false;     // x + y, x > 1, sum(x), coalesce(x, 0) = 1
   bool condition = false;  // WHERE x

@@ -232,7 +232,9 @@ absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
       (format == nullptr ? table[0] != ':' || HeaderRowOf(table) < 1
                          : !format->has_tables)) {
     return absl::InvalidArgumentError(
-        path + ": the table option applies only to Excel and SQLite files");
+        path +
+        ": the table option applies only to Excel and SQLite files, and "
+        "header=ROW to Excel and CSV files");
   }
   if (format == nullptr) {
     std::move(close_file).Cancel();

@@ -80,9 +80,8 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
   v1::Provenance provenance;
   provenance.set_dataset(data.dataset());
   if (config.has_study()) provenance.set_study(config.study().name());
-  for (const v1::PlannedQuery& query : config.study().query()) {
-    if (query.name() == data.dataset()) provenance.set_sql(SqlOf(query).text);
-  }
+  if (const SqlSource sql = PlannedSql(config); !sql.empty())
+    provenance.set_sql(sql.text);
   provenance.set_outcome(data.outcome().empty() ? data.train().csv().target()
                                                 : data.outcome());
   provenance.set_where(data.where());

@@ -29,6 +29,9 @@ std::vector<std::string> TableWarnings(
   if (csv == nullptr) return {};
   absl::StatusOr<CsvRows> rows = OpenColumns(*csv);
   if (!rows.ok()) return {};  // The run itself reports that.
+  // With the names, it also finds the decimal separator.
+  if (auto named = OpenColumns(*csv, rows->FeatureColumns()); named.ok())
+    rows.emplace(*std::move(named));
   // Only the columns that the run reads matter.
   csv->columns = ColumnsToRead(config.data());
   ReadOutcomes(config, *csv);

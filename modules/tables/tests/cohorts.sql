@@ -75,3 +75,25 @@ SELECT max(raw) AS highest FROM lab
 
 -- Error: compared with a text
 SELECT id FROM visit WHERE coalesce(icd9, '0') = '250.10'
+
+SELECT value / 0.8 >= 1.5 AS injury, floor(value / 0.1) AS band, round(value / 4, 2) AS part, round(id, -1) AS ten FROM lab WHERE value <> '1'
+
+SELECT id FROM person WHERE smoker = '1' AND withdrawn = '0'
+
+-- Error: compared with a text
+SELECT max(value) AS highest FROM lab WHERE value <> '0.80'
+
+-- Error: compared with a text
+SELECT id FROM visit WHERE discharge BETWEEN '10' AND '3'
+
+-- Error: rounds a quotient
+SELECT (kg / 2.0)::int AS half FROM person
+
+-- Error: write a date
+SELECT id FROM visit WHERE day > '20200101'
+
+-- Error: does not shorten
+SELECT seen::varchar(10) AS day FROM visit
+
+-- Error: rows with NULL
+SELECT id FROM lab WHERE (test, taken) IS NOT NULL

@@ -69,7 +69,10 @@ class DuckDbTest(QuerySitesCase):
         said = self.query("SELECT test, icd, seen FROM t", "test,icd,seen\nK,250.10,"
                           "2020-01-01 00:30:00+01\nNA,250.1,2020-07-01 00:30:00.000123+02\n")
         for text in ("such as NA", "count as equal", "offsets", "2020-07-01 00:30:00.000123\n"):
-            self.assertIn(text, said)
+            self.assertEqual(said.count(text), 1, said)
+        self.assertIn("durations", self.query("SELECT max(stay) FROM t", "stay\n3 days\n"))
+        self.assertIn("as text", self.query("FROM t WHERE x = '10.0'", "x\n10\n2.5\n"))
+        self.assertIn("by zero", self.query("SELECT age / 0.0 > 3 FROM t", code=1))
         self.assertIn('"b","category","Grade","low","high"', self.query(
             "SELECT a AS b FROM t", "#parley-column,a,category,Grade,low,high\na\nhigh\n"))
 

@@ -76,6 +76,9 @@ class PostgresTest(QuerySitesCase):
         self.write("wrong.textproto", self.read("plan.textproto").replace("d.day <=", "atc <="))
         self.assertIn("would fail at site a: invalid SQL in line 6", self.parley(
             study.removeprefix("parley").replace("plan.", "wrong."), 2))
+        self.write("wrong.textproto", self.read("plan.textproto").replace("person_id, ext", "ext"))
+        self.assertIn("the result must have person_id", self.parley(
+            study.removeprefix("parley").replace("plan.", "wrong."), 2))
         self.assertEqual(self.lines("approve --state a/state"), [])
         process = self.start("fit.log", f"{study} --json")
         for site in SITES:

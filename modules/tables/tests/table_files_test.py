@@ -175,7 +175,8 @@ class TableFilesTest(unittest.TestCase):
     def test_totals_cause_a_warning(self) -> None:
         rows = [[f"P{i}", 40 + i, i * i % 7] for i in range(20)]
         for before, after in (([], []), ([], [["Mean", 49.5, 2]]), ([], [[None, 990, None]]),
-                              ([["All", 990, 41]], [])):
+                              ([["All", 990, 41]], []), (rows + [[None, 990, 41]], []),
+                              (rows * 150, [["All", 990 * 151, None]])):
             write_workbook("t.xlsx", rows=[["id", "age", "stay"], *before, *rows, *after])
             done = parley("fit", "stay ~ age", "t.xlsx")
             self.assertEqual("totals" in done.stdout + done.stderr, bool(before + after))

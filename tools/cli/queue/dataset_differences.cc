@@ -50,8 +50,11 @@ std::map<std::string, DatasetOffers> CollectOffers(
                 : v1::ColumnDetails::default_instance();
         const std::vector<std::string> levels(details.levels().begin(),
                                               details.levels().end());
-        column.variants[{details.type(), details.label(), levels}].insert(
-            site.name());
+        column
+            .variants[{details.sql_type() == "timestamp" ? "timestamp"
+                                                         : details.type(),
+                       details.label(), levels}]
+            .insert(site.name());
       }
     }
   }

@@ -44,7 +44,7 @@ uint64_t ValueKey(const CsvLayout& layout, size_t column,
                   absl::string_view field) {
   if (layout.IsMissingIn(column, field)) return PlannedColumn::kMissing;
   double x = 0;
-  if (const std::optional<bool> truth = TruthOf(field)) {
+  if (const std::optional<bool> truth = SqlTruthOf(field)) {
     x = *truth ? 1 : 0;
   } else if (ReadNumber(field, layout.decimal, x) != nullptr) {
     return Checksum(field);
