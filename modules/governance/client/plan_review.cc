@@ -138,7 +138,9 @@ absl::StatusOr<PlanVerdict> ReviewPlan(
         HasWeakerThresholds(RequestForPlan(options, approved), approved))
       verdict.differences.emplace_back(
           "The site's rules or data have changed since it approved the plan.");
-    if (waives && !ShowsWaiver(approved))
+    if (waives ? !ShowsWaiver(approved)
+               : approved.thresholds().has_secure_sum() &&
+                     !run.config().privacy().has_secure_sum())
       verdict.differences.emplace_back(
           "The site has approved the plan only for secure sums.");
     if (verdict.differences.empty()) verdict.approval = decision_on(*in_force);

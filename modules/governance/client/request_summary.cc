@@ -166,7 +166,6 @@ bool HasWeakerThresholds(const v1::RunRequest& request,
   return request.has_thresholds() && decided.has_thresholds() &&
          (now.max_leverage() > shown.max_leverage() ||
           now.similar_rows() < shown.similar_rows() ||
-          now.has_secure_sum() < shown.has_secure_sum() ||
           (shown.has_max_epsilon() &&
            (!now.has_max_epsilon() ||
             now.max_epsilon() > shown.max_epsilon())) ||

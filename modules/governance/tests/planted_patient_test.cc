@@ -53,7 +53,7 @@ constexpr char kPlan[] = R"pb(
     name: 's'
     purpose: 'p'
     analysts: 'alice'
-    sites: 'north'
+    sites: [ 'north', 'south', 'west' ]
     end_date: '2999-01-01'
     outcomes: [ 'sbp', 'died' ]
     weights: 'sbp'
@@ -188,7 +188,6 @@ class Analyst {
   }
 
   absl::Status Ask(v1::RunConfig run) {
-    if (pools_) run.mutable_privacy()->mutable_secure_sum();
     if (pools_ && gated_ && run.has_describe())
       run.mutable_describe()->set_min_rows(10);
     PARLEY_RETURN_IF_ERROR(Pass(run, RowReader::kSurvey));
@@ -428,7 +427,10 @@ std::string Investigate(int seed, bool gated, std::map<int, int>& answered,
   for (int i = 0; i < (only_kind < 0 ? 4 * kKinds : 16); ++i) {
     const int kind = only_kind < 0 ? (5 * seed + i) % kKinds : only_kind;
     const std::string question = RandomQuestion(kind, rng);
-    const auto run = LoadRunText(question + kPlan, absl::StrCat("run", i));
+    if (pools && question.find("by_site") != question.npos) continue;
+    const auto run = LoadRunText(
+        question + kPlan + (pools ? " privacy { secure_sum {} }" : ""),
+        absl::StrCat("run", i));
     EXPECT_OK(run);
     if (!run.ok()) continue;
     EXPECT_THAT(DifferencesFromPlan(run->study(), *run,

@@ -283,6 +283,17 @@ TEST_F(PlanReviewTest, OnlyWeakerThresholdsNeedANewApproval) {
   EXPECT_EQ(Check(), "");
 }
 
+TEST_F(PlanReviewTest, AnApprovalForSecureSumsCoversNoOtherRun) {
+  options_.site.mutable_secure_sum();
+  const Sets masked = {"privacy.secure_sum={}", "cohort.min=3",
+                       "study.sites=['north', 'south', 'west']"};
+  Check(masked);
+  Decide(true, Decision::kApproved);
+  options_.site.clear_secure_sum();
+  EXPECT_EQ(Check(masked), "");
+  EXPECT_THAT(Check({masked[2]}), HasSubstr("only for secure sums"));
+}
+
 TEST_F(PlanReviewTest, NamesWhatTheSiteWouldRefuse) {
   options_.site.add_submitters("alice");
   options_.site.add_models("linear_regression");

@@ -83,8 +83,8 @@ TEST(Validation, PooledRunsDifferByWholeBlocks) {
     const Json result = ValidationResult(validator, {});
     const Json& point = result.Find("thresholds")->items().at(0);
     const double used = *point.Find("threshold")->AsDouble();
-    EXPECT_EQ(used == settings.thresholds(0),
-              result.ToString().find("was moved") == std::string::npos);
+    // Whether it stays would otherwise reveal where single predictions lie.
+    EXPECT_NE(result.ToString().find("was moved"), std::string::npos);
     v1::ValidationQuestion exact;
     for (const double x : {-HUGE_VAL, used, HUGE_VAL}) exact.add_bin_edges(x);
     const double rows = site.Answer(exact, 1)->bins[1].rows;

@@ -114,37 +114,26 @@ PredictionHistogram::PredictionHistogram(const v1::Validation& settings,
     (above_[j - 1] = above_[j]).Add(bins_[j - 1]);
   }
   if (block_rows > 1) {
-    v1::Validation fixed = settings;
-    fixed.clear_thresholds();
-    Release(fixed, sums, static_cast<double>(block_rows));
-    for (const double edge : PredictionEdges(fixed, sums)) {
-      // The first edge above all rows would reveal the highest prediction.
-      if (const size_t i = IndexOf(edge);
-          IsReleased(i) && (above_[i].rows > 0 || edge == INFINITY))
-        allowed_.emplace(above_[i].rows, i);
-    }
+    Release(settings, sums, static_cast<double>(block_rows));
+    allowed_ = released_;
   }
   Release(settings, sums, static_cast<double>(min_rows));
 }
 
 void PredictionHistogram::Release(const v1::Validation& settings,
                                   const ValidationSums& sums, double gap) {
-  std::vector<size_t> candidates;
-  for (const double edge : PredictionEdges(settings, sums))
-    candidates.push_back(IndexOf(edge));
   decision_thresholds_ = DecisionThresholds(settings, sums);
   group_edges_ = {-INFINITY};
   const double rows = above_[0].rows;
   released_ = {0, rows};
   for (const double threshold : settings.thresholds())
-    TryRelease(NearestAllowed(threshold), gap);
+    TryRelease(IndexOf(threshold), gap);
 
   const double groups =
       std::clamp<double>(std::floor(rows / std::max(gap, kMinCalibrationRows)),
                          1, kCalibrationGroups);
   double complete = 0;  // The quantiles below the latest group's end.
-  for (const size_t i : candidates) {
-    if (above_[i].rows <= 0) break;
+  for (size_t i = 1; above_[i].rows > 0; ++i) {
     const double reached =
         std::min(std::floor(below_[i].rows * groups / rows), groups - 1);
     if (reached <= complete) continue;
@@ -158,24 +147,12 @@ void PredictionHistogram::Release(const v1::Validation& settings,
   for (const double threshold : decision_thresholds_)
     TryRelease(IndexOf(threshold), gap);
   std::ranges::sort(decision_thresholds_);
-  for (const size_t i : candidates)
+  for (size_t i = 0; i < edges_.size(); ++i)
     TryRelease(i, std::max(gap, rows / kRocPoints));
 }
 
 size_t PredictionHistogram::IndexOf(double edge) const {
   return std::ranges::lower_bound(edges_, edge) - edges_.begin();
-}
-
-size_t PredictionHistogram::NearestAllowed(double threshold) const {
-  const size_t edge = IndexOf(threshold);
-  if (allowed_.empty() || allowed_.contains(above_[edge].rows)) return edge;
-  return std::ranges::min_element(
-             allowed_, {},
-             [&](const auto& end) {
-               return std::abs(std::clamp(edges_[end.second], 0.0, 1.0) -
-                               threshold);
-             })
-      ->second;
 }
 
 void PredictionHistogram::TryRelease(size_t edge, double gap) {
@@ -218,9 +195,20 @@ double PredictionHistogram::NetBenefit(size_t edge, double threshold) const {
 }
 
 Json PredictionHistogram::AtThreshold(double threshold) const {
-  const size_t edge = NearestAllowed(threshold);
-  threshold = edges_[edge];
-  if (!IsReleased(edge) || !(threshold > 0 && threshold < 1)) return {};
+  if (!allowed_.empty()) {
+    const double wanted = std::exchange(threshold, INFINITY);
+    for (const Json& curve : {RocCurve(), DecisionCurve()}) {
+      for (const Json& point : curve.items()) {
+        const double x = *point.Find("threshold")->AsDouble();
+        if (x > 0 && x < 1 &&
+            std::abs(x - wanted) < std::abs(threshold - wanted))
+          threshold = x;
+      }
+    }
+    if (std::isinf(threshold)) return {};
+  }
+  const size_t edge = IndexOf(threshold);
+  if (!IsReleased(edge)) return {};
   const PredictionBin& yes = above_[edge];
   const PredictionBin& no = below_[edge];
   Json point = Json::Object();

@@ -3,7 +3,6 @@
 #define PARLEY_MODULES_STATISTICS_VALIDATION_PREDICTION_HISTOGRAM_H_
 
 #include <cstdint>
-#include <map>
 #include <set>
 #include <utility>
 #include <vector>
@@ -28,9 +27,9 @@ Json CalibrationPoints(const v1::Validation& settings,
 class PredictionHistogram {
  public:
   // The bins of `sums` must be those of PredictionEdges. If `block_rows`
-  // exceeds 1, only the ends of blocks of that size are released. These depend
-  // neither on the thresholds nor on `min_rows`, so two runs cannot differ by
-  // one row.
+  // exceeds 1, only the ends of blocks of that size are released, whatever
+  // `min_rows` is. The settings must then have no thresholds, which would move
+  // the blocks.
   PredictionHistogram(const v1::Validation& settings,
                       const ValidationSums& sums, int64_t min_rows,
                       int64_t block_rows = 1);
@@ -43,7 +42,7 @@ class PredictionHistogram {
   // Returns the AUC and its standard error, or NaN if an outcome is absent.
   std::pair<double, double> Auc(double binning_error) const;
   // Returns the measures at one of the run's thresholds, or null if they are
-  // withheld. With blocks, "threshold" is the nearest end of one.
+  // withheld. With blocks, it takes the nearest threshold that a curve shows.
   Json AtThreshold(double threshold) const;
   Json RocCurve() const;
   Json DecisionCurve() const;
@@ -51,8 +50,6 @@ class PredictionHistogram {
 
  private:
   size_t IndexOf(double edge) const;
-  size_t NearestAllowed(double threshold) const;
-  // Chooses the released edges among those of a run with these settings.
   void Release(const v1::Validation& settings, const ValidationSums& sums,
                double gap);
   // Releases the edge if no other is nearer than `gap` rows.
@@ -66,8 +63,7 @@ class PredictionHistogram {
   std::vector<PredictionBin> bins_;
   std::vector<PredictionBin> above_, below_;  // For each edge.
   std::set<double> released_;                 // The rows above such edges.
-  // The ends of the blocks, if there are any, by the rows above them.
-  std::map<double, size_t> allowed_;
+  std::set<double> allowed_;  // The same for the ends of any blocks.
   std::vector<double> group_edges_;
 };
 

@@ -88,12 +88,14 @@ absl::Status Validator::Take(const ValidationSums& sums) {
   }
   if (sums.slope) Step(true, *sums.slope);
   if (sums.intercept) Step(false, *sums.intercept);
+  v1::Validation binned = settings_;
+  if (block_rows_ > 1) binned.clear_thresholds();
   if (question_.step() == 1 &&
       (PredictsRisks(settings_) || settings_.numeric())) {
-    for (const double edge : PredictionEdges(settings_, sums))
+    for (const double edge : PredictionEdges(binned, sums))
       question_.add_bin_edges(edge);
   } else if (!sums.bins.empty()) {
-    histogram_.emplace(settings_, sums, min_rows_, block_rows_);
+    histogram_.emplace(binned, sums, min_rows_, block_rows_);
     sums_.binning_error = sums.binning_error;
     const auto& edges = histogram_->group_edges();
     planned_rows_.resize(edges.size());
