@@ -33,8 +33,8 @@ struct ChildOptions {
   int input = kInherit, output = kInherit, errors = kInherit;
   std::vector<int> keep_fds = {};  // They stay open despite FD_CLOEXEC.
   Group group = kSameGroup;
-  int death_signal = 0;  // The child gets it when the calling thread ends.
-  Reset reset = kNoSignals;        // The signals that are no longer ignored.
+  int death_signal = 0;      // The child gets it when the calling thread ends.
+  Reset reset = kNoSignals;  // The signals that are no longer ignored.
   const sigset_t* mask = nullptr;  // The blocked signals, if not the caller's.
 };
 

@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "client/program/hooks.h"
@@ -82,6 +83,11 @@ void CheckRows(const std::string& spec, const std::string& origin,
   DataSource lenient = source;
   if (csv != nullptr) std::get<CsvOptions>(lenient.kind).maker = NoFeatures();
   const absl::StatusOr<SourceTargets> read = LoadTargets(lenient);
+  if (origin != "--data" &&
+      absl::EndsWith(read.status().message(), "the file has no rows")) {
+    return report.Warn(kDataCheck, read.status().message(),
+                       absl::StrCat("only a query can read ", origin));
+  }
   if (!read.ok()) {
     return report.Fail(
         kDataCheck, read.status().message(),

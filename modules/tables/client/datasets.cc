@@ -324,6 +324,10 @@ absl::Status CheckReadable(const v1::Site& site) {
   // An error about its header could name any column.
   const absl::Status opened = OpenDataset(site, dataset);
   if (opened.ok()) return opened;
+  if (OpenDataset(site, dataset, /*needs_persons=*/false).ok())
+    return NoDataForRun(
+        "the data set \"", dataset.name(),
+        "\" lacks this site's unit_column, so only a query can read it");
   if (IsQuery(dataset))
     RemoveFile(OfferCachePath(site, dataset.name())).IgnoreError();
   return UnreadableDataset(dataset.name(), opened);

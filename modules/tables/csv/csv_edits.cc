@@ -84,6 +84,7 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
     PARLEY_ASSIGN_OR_RETURN(Column* const column,
                             find("declare the type of", name));
     column->is_text = type == "text";
+    column->is_number = type == "number" || type == "integer";
     column->is_boolean = type == "boolean";
     column->is_literal =
         column->is_text && options.only_empty_is_missing == true;
@@ -124,6 +125,7 @@ void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
     if (place >= fields.size()) continue;
     absl::string_view& field = fields[place];
     if (!column.may_have_text_na || field != "NA") field = Edit(column, field);
+    if (column.is_number) field = field == kTextMark ? "" : Unmarked(field);
     if (column.is_boolean && (field == "1" || field == "0"))
       field = field == "1" ? "t" : "f";
     if (column.is_boolean || (column.is_event && field.size() == 1)) {

@@ -47,7 +47,8 @@ class CsvEdits {
     std::map<double, size_t> by_number;
     std::optional<double> factor;
     std::string scaled;  // The latest scaled field.
-    bool is_text = false, is_boolean = false;  // By the type option.
+    // By the type option.
+    bool is_text = false, is_number = false, is_boolean = false;
     bool is_event = false;
     bool is_literal = false;  // As in CsvLayout.
     std::string marked;       // The latest marked field.

@@ -39,6 +39,9 @@ bool IsTextConstant(const Expression& x) {
 }
 
 std::string ComparisonKey(absl::string_view text, FieldForm form) {
+  // Sites may export the same boolean as t or as TRUE.
+  if (const auto truth = TruthOf(text); truth && Unmarked(text).size() > 3)
+    return *truth ? "t" : "f";
   return std::string(WithoutZeroFraction(CodeText(text, form)));
 }
 
@@ -89,7 +92,8 @@ absl::Status CheckCsvTexts(const Expression& expression, bool keeps_none) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the text \"", expression.text,
         "\" counts as a missing value; write NA or is.na(...) if you mean "
-        "that, or choose another label, such as \"absent\""));
+        "that, or choose another label, such as \"absent\"; a site can rename "
+        "such a code with replace="));
   }
   for (const Expression& arg : expression.args) {
     // A prefix is not a value.

@@ -128,6 +128,9 @@ class Finder {
 
   bool HasNumbersAsText(size_t column) const {
     return layout_.declared[column].type == ColumnType::kText &&
+           std::ranges::count(options_.types, layout_.names[column],
+                              [](const auto& type) { return type.first; }) ==
+               0 &&
            std::ranges::count(layout_.features, column) > 0 &&
            FindValue(column, IsMarkedText) != nullptr &&
            FindValue(column, [](absl::string_view field) {

@@ -63,7 +63,8 @@ void TotalsFinder::Add(absl::Span<const absl::string_view> fields,
     if (is_total || (lacks_id && x != sum->first && x != std::floor(x) &&
                      IsTotal(x * others, sum->total, sum->terms)))
       matching_row_ = rows_;
-    has_subtotal_ |= is_total && lacks_id;
+    has_subtotal_ |=
+        is_total && (lacks_id || std::abs(x - sum->total) < 1e-9 * x);
     if (rows_ == 1) sum->first = x;
     sum->total += x;
     sum->terms += x > 0;

@@ -284,6 +284,18 @@ std::string FindTruth(const std::vector<ClientColumn>& reports) {
   return word;
 }
 
+// They would be different categories, each at only some of the sites.
+bool MixesBooleans(const std::vector<ClientColumn>& reports) {
+  bool has_letter = false, has_word = false;
+  for (const ClientColumn& column : reports) {
+    for (const v1::TextCount& value : column.summary->text()) {
+      if (!SqlTruthOf(value.text())) return false;
+      (TruthOf(value.text()) ? has_word : has_letter) = true;
+    }
+  }
+  return has_letter && has_word;
+}
+
 }  // namespace
 
 void FittedColumn::SortAsDeclared(std::vector<std::string>& levels) {
@@ -302,6 +314,13 @@ absl::StatusOr<FittedColumn> FitColumn(
   if (IsDeclared(as)) return FittedColumn{PrepareDeclared(as), ""};
   for (const ClientColumn& column : reports) {
     PARLEY_RETURN_IF_ERROR(CheckRows(column));
+  }
+  if (MixesBooleans(reports)) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("column ", as.name(),
+                     " has t and f at some sites, but true and false at "
+                     "others; the former must add type=",
+                     as.name(), ":boolean to the options of their data"));
   }
   v1::PrepareColumn found = as;
   if (as.kind_case() == v1::PrepareColumn::KIND_NOT_SET) {

@@ -96,6 +96,9 @@ def open_parquet(path: str) -> Any:
     if len({frozenset(part.names) for part in parts}) > 1:
         line("#parley-note", "warning: the folder's parts have different columns, which count as "
              "missing where they are absent")
+    if len({os.path.splitext(file)[1] for file in found.files}) > 1:
+        line("#parley-note", "warning: the folder's files have different extensions, and all are "
+             "read; remove any backup copies")
     # Arrow would read the folder code=007 as the number 7.
     keys = arrow.schema(
         key.with_type(arrow.string()) if re.search(f"/{re.escape(key.name)}=0\\d", str(found.files))
@@ -165,13 +168,17 @@ def find_header(rows: dict[int, dict[int, Any]]) -> int:
     def texts(row: dict[int, Any]) -> int:
         return sum(isinstance(x, str) for x in row.values())
 
-    for (number, row), (_, below) in zip(first[:50], first[1:] + [(0, {})]):
+    for (number, row), (following, below) in zip(first[:50], first[1:] + [(0, {})]):
         if 3 * len(usual & row.keys()) < 2 * len(usual) or not texts(row):
             continue
         # A title, or the names of groups of columns, may stand above a fuller row of names.
-        if len(row) < len(below) == texts(below) and (
-                len(row) == 1 or 2 * sum(texts(x) == len(x) for _, x in first) < len(first)):
+        has_rival = len(below) == texts(below) > 1 and (
+            len(row) == 1 or 2 * sum(texts(x) == len(x) for _, x in first) < len(first))
+        if has_rival and (len(row) < len(below) or following > number + 1):
             continue
+        if has_rival:
+            line("#parley-note", f"warning: row {following} is read as data, but has only text; "
+                 f"delete it if it has units, or set the option header={following}")
         if any(not isinstance(x, str) and not plain(x).isdigit() for x in row.values()):
             if any(texts(x) == len(x) >= len(row) for n, x in first[:50] if n > number):
                 continue
@@ -320,4 +327,4 @@ def main(path: str, form: str, table: str, catalog: str) -> None:
     except MemoryError:
         fail("it does not fit in memory")
     except Exception as error:
-        fail(f"it is damaged, encrypted or unsupported: {private(error)}")
+        fail(f"it is damaged, encrypted or unsupported: {private(error).replace(path, '.')}")

@@ -123,9 +123,11 @@ class Query:
                 r"\(\s*[1-4]?\d\s*\)|^char(acter)?$", self.text_at(node)):
             return "a cast does not shorten a text in DuckDB; write TEXT, or left(x, 3)"
         inner = {each.get("function_name") for each in operands(node)} if "class" in node else ()
-        if "/" in inner and re.search("INT(?!ERVAL)", node.get("type_expr", {}).get("type_name", "")
-                                      .upper()):
-            return "a cast rounds a quotient differently in DuckDB; apply round() or floor() first"
+        if re.fullmatch("corr|regr_(slope|intercept|r2)", name) and not any(
+                x.get("function_name", "").lower() == "nullif" and operands(x)[0] is node
+                for x in self.expressions):
+            return (f"an undefined {name} is NaN in DuckDB, which exceeds every number; write "
+                    f"nullif({name}(y, x), 'NaN')")
         if "row" in inner and re.match(f"{ORDERING}|OPERATOR_IS", node["type"]):
             return "rows with NULL compare differently in DuckDB; compare each column"
         if name.startswith("substr") and len(strings) > 1 and (
@@ -227,14 +229,27 @@ def integer_divisions(plan: Iterable[Node]) -> Counter[int]:
                    and "INT" in node["return_type"]["id"].replace("INTERVAL", ""))
 
 
+def is_whole(node: Node) -> bool:
+    """Returns whether a number in a plan certainly has no fraction."""
+    name, children = node.get("qname", {}).get("path", [""])[-1], node.get("children", [])
+    kind = node.get("return_type") or node.get("value", {}).get("type", {})
+    return ("INT" in kind.get("id", "")
+            or (name in ("round", "floor", "ceil", "ceiling", "trunc") and len(children) == 1)
+            or (name in ("+", "-", "*", "abs", "__cast") and all(map(is_whole, children))))
+
+
 def cast_problem(db: Any, cast: Node, is_written: bool, is_bound: bool) -> str:
     child = cast["children"][0]
     constant = child.get("value", {})
     source = constant.get("type") or child["return_type"]
     target, text = cast["return_type"]["id"], str(constant.get("value", ""))
-    if target == "VARCHAR" and source.get("type_info", {}).get("scale", 0) >= 6:
-        return "a number loses its spelling if it becomes a text; round it, or " + AS_TEXT
-    if source["id"] != "VARCHAR" or constant.get("is_null"):
+    if target == "VARCHAR" and (source["id"] in ("DOUBLE", "FLOAT")
+                                or source.get("type_info", {}).get("scale", 0) >= 6):
+        return ("DuckDB spells this number differently, as in 1950.0; first cast it to INTEGER or "
+                "NUMERIC(20, 2), or " + AS_TEXT)
+    if source["id"] == "DOUBLE" and re.search("INT(EGER)?$", target) and not is_whole(child):
+        return "a cast rounds halves differently in DuckDB; apply round() or floor() inside it"
+    if source["id"] != "VARCHAR" or text.lower() == "nan" or constant.get("is_null"):
         return ""
     if constant and re.match("DATE|TIMESTAMP", target):
         if not re.match(r"\d{4}", text) or db.execute(

@@ -27,6 +27,7 @@ from table_script import OUT_OF_RANGE, UNKNOWN, declare, fail, limit_memory, lin
 TYPES = {"": "VARCHAR", "text": "VARCHAR", "mixed": "VARCHAR", "boolean": "BOOLEAN",
          "letter": "BOOLEAN", "integer": "INTEGER", "bigint": "BIGINT", "decimal": "DECIMAL(20, 6)",
          "double": "DOUBLE", "date": "DATE", "timestamp": "TIMESTAMP", "utc": "TIMESTAMPTZ"}
+CODE_NAMES = r"(.*code|icd_?(9|10)?(cm)?|dx|diag(nosis)?|(condition|procedure)_source_value)_?\d*"
 # DuckDB divides in binary, where 1.2 / 0.8 < 1.5. Its // of doubles refuses a divisor of 0.
 DECIMAL_ARITHMETIC = """
     CREATE MACRO "/"("#a", "#b") AS printf('%.15g', "#a"::DOUBLE // "#b"::DOUBLE)::DOUBLE;
@@ -84,6 +85,8 @@ def choose_type(query: Query, column: Column) -> None:
     if column.declared or column.type == "text":
         return
     if column.type == "letter" and re.search("sex|gender|geschl|sesso", name, re.I):
+        column.type = "text"
+    if column.type == "decimal" and re.fullmatch(CODE_NAMES, name, re.I):
         column.type = "text"
     if name.lower() not in query.names:
         return
@@ -282,7 +285,7 @@ def main(step: str) -> None:
     sys.modules.update(dict.fromkeys(["numpy", "pandas", "pyarrow"]))  # type: ignore[arg-type]
     duckdb = load("duckdb", "duckdb")
     request = json.load(sys.stdin)
-    tables = [Table(**{**table, "columns": [Column(**each) for each in table.get("columns", [])]})
+    tables = [Table(**table | {"columns": [Column(**each) for each in table.get("columns", [])]})
               for table in request["tables"]]
     try:
         if len({table.name.lower() for table in tables}) < len(tables):

@@ -76,7 +76,8 @@ absl::StatusOr<std::string> FindSasCatalog(std::filesystem::path path) {
 
 std::string ContentStamp(const std::string& path) {
   std::string stamp = FileStamp(path);
-  for (const std::string& part : PartsInFolder(path)) stamp += FileStamp(part);
+  for (const std::string& part : PartsInFolder(path))
+    absl::StrAppend(&stamp, part.substr(path.size()), FileStamp(part));
   return stamp;
 }
 

@@ -58,7 +58,7 @@ def quoted(value: str) -> str:
 
 
 def line(*texts: str) -> None:
-    print(",".join(map(quoted, texts)))
+    print(",".join(x if re.fullmatch(r"[\w#-]+", x) else quoted(x) for x in texts))
 
 
 def declare(name: str, kind: str, label: str = "", levels: Iterable[str] = (),

@@ -93,6 +93,7 @@ class Summarizer final : public CsvListener {
   absl::StatusOr<v1::DataSummary> Finish(const RowList& training) && {
     const auto dominated = [this](const std::string& name) {
       return site_->RevealsPerson("the mean and variance of " + Printable(name),
+                                  "ask the site to look for a row of totals, "
                                   "derive its logarithm, remove it");
     };
     std::map<std::string, v1::ColumnSummary> by_name;

@@ -172,7 +172,8 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
     return absl::InvalidArgumentError(absl::StrCat(
         "the clients' labels are incompatible: ", absl::StrJoin(labels, "; "),
         "; a client can map its labels with csv:FILE,replace=",
-        "COLUMN:OLD=NEW (", map.status().message(), ")"));
+        "COLUMN:OLD=NEW, or t and f with type=COLUMN:boolean (",
+        map.status().message(), ")"));
   }
   if (model->has_classes() && map->classes() > model->classes()) {
     return absl::InvalidArgumentError(absl::StrCat(

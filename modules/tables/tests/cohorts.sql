@@ -73,8 +73,10 @@ SELECT id, max(taken) - min(taken) AS span FROM lab GROUP BY id
 -- Error: mixes numbers
 SELECT max(raw) AS highest FROM lab
 
--- Error: compared with a text
-SELECT id FROM visit WHERE coalesce(icd9, '0') = '250.10'
+SELECT icd9, count(*) AS n FROM visit GROUP BY icd9
+
+-- Error: spells this number
+SELECT floor(kg / 10.0) * 10 || 's' AS band FROM person
 
 SELECT value / 0.8 >= 1.5 AS injury, floor(value / 0.1) AS band, round(value / 4, 2) AS part, round(id, -1) AS ten FROM lab WHERE value <> '1'
 
@@ -86,8 +88,13 @@ SELECT max(value) AS highest FROM lab WHERE value <> '0.80'
 -- Error: compared with a text
 SELECT id FROM visit WHERE discharge BETWEEN '10' AND '3'
 
--- Error: rounds a quotient
-SELECT (kg / 2.0)::int AS half FROM person
+-- Error: rounds halves
+SELECT half::int AS half FROM (SELECT kg / 2.0 AS half FROM person) p
+
+-- Error: NaN
+SELECT regr_slope(kg, id) > 0 AS rising FROM person GROUP BY id
+
+SELECT nullif(regr_slope(kg, id), 'NaN') > 0 AS rising, (floor(avg(kg) / 10) * 10)::int || 's' AS band FROM person GROUP BY id % 30
 
 -- Error: write a date
 SELECT id FROM visit WHERE day > '20200101'

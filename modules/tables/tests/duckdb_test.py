@@ -25,14 +25,16 @@ class DuckDbTest(QuerySitesCase):
     def query(self, sql, table=ROWS, options="", code=0):
         self.write("q.sql", sql)
         self.write("t.csv", table)
-        done = subprocess.run([self.bin / "parley", "data", "--duckdb=q.sql", f"csv:t.csv{options}"],
-                              cwd=self.cwd, text=True, capture_output=True)
+        done = subprocess.run(
+            [self.bin / "parley", "data", "--duckdb=q.sql", f"csv:t.csv{options}"],
+            cwd=self.cwd, text=True, capture_output=True)
         self.assertEqual(done.returncode, code, done.stderr)
         return done.stderr + done.stdout.replace("\u2060", "'")
 
     def refusal(self, site):
         self.write("s.textproto", site)
-        return self.call(f"parley-client --server {self.address} --site s.textproto --state s").stdout
+        return self.call(
+            f"parley-client --server {self.address} --site s.textproto --state s").stdout
 
     def test_it_only_reads_the_offered_columns(self):
         for sql, error in (
@@ -61,19 +63,26 @@ class DuckDbTest(QuerySitesCase):
                 self.assertIn("package duckdb", self.refusal(
                     'dataset { name: "d" duckdb: "SELECT 1" hidden: true }'))
 
+    def test_a_site_may_offer_an_empty_table(self):
+        self.write("death.csv", "person_id,day\n")
+        self.write("s.textproto", 'dataset { name: "death" data: "csv:death.csv,header=yes" }')
+        done = self.call(f"parley-client --server {self.address} --site s.textproto --check")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        self.assertIn("no rows", done.stdout)
+
     def test_types(self):
         table = "day;x;code;sex\n31.01.2020;1.234,5;7;f\n01.03.2020;NA;8;f\n"
         self.assertIn("\n2020-02-01,1234.5,'7,f\n2020-03-02,NA,'8,f\n", self.query(
             "SELECT day + 1, x, code, sex FROM t", table, ",dates=day_first,type=code:text"))
         self.assertIn("declared type integer", self.query("FROM t", table, ",type=x:integer", 1))
-        said = self.query("SELECT test, icd, seen FROM t", "test,icd,seen\nK,250.10,"
+        said = self.query("SELECT test, kind, seen FROM t", "test,kind,seen\nK,250.10,"
                           "2020-01-01 00:30:00+01\nNA,250.1,2020-07-01 00:30:00.000123+02\n")
         for text in ("such as NA", "count as equal", "offsets", "2020-07-01 00:30:00.000123\n"):
             self.assertEqual(said.count(text), 1, said)
         self.assertIn("durations", self.query("SELECT max(stay) FROM t", "stay\n3 days\n"))
         self.assertIn("as text", self.query("FROM t WHERE x = '10.0'", "x\n10\n2.5\n"))
         self.assertIn("by zero", self.query("SELECT age / 0.0 > 3 FROM t", code=1))
-        self.assertIn('"b","category","Grade","low","high"', self.query(
+        self.assertIn("b,category,Grade,low,high", self.query(
             "SELECT a AS b FROM t", "#parley-column,a,category,Grade,low,high\na\nhigh\n"))
 
     def test_warnings_reach_the_analyst(self):
@@ -92,7 +101,8 @@ class DuckDbTest(QuerySitesCase):
                          "site b: the query runs in SQLite"):
                 self.assertEqual(said.count(text), 1, said)
             self.assertNotIn("4684", said)
-        self.parley(f"fit years~1 {self.address} --dataset concept", 1)
+        self.assertIn("only a query can read it",
+                      self.parley(f"fit years~1 {self.address} --dataset concept", 1))
 
 
 if __name__ == "__main__":

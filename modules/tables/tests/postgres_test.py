@@ -107,7 +107,7 @@ class PostgresTest(QuerySitesCase):
                 return {"NA": "", "TRUE": "t", "FALSE": "f"}.get(field, field)
 
         def rows(text):
-            lines = [x for x in text.splitlines() if not re.match('"?#parley', x)]
+            lines = [x for x in text.splitlines() if not x.startswith("#")]
             return sorted(list(map(value, row)) for row in csv.reader(lines))
 
         schema, *queries = pathlib.Path(__file__).with_name("cohorts.sql").read_text().split("\n\n")

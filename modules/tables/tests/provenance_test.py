@@ -90,7 +90,8 @@ class ProvenanceTest(unittest.TestCase):
         self.assertEqual(self.parley("summary", "run/report.html").stdout, text)
         self.assertEqual(json.loads(self.parley("summary", "run", "--json").stdout)["provenance"],
                          self.recorded())
-        self.assertEqual((self.folder / "server.log").read_text().count(outcomes), 2)
+        # Each coordinator logs it at its start and at its end.
+        self.assertEqual((self.folder / "server.log").read_text().count(outcomes), 4)
 
         (self.folder / "run/provenance.json").unlink()  # As in a folder of Parley 0.3.
         self.assertIn("Rows: not counted", self.parley("summary", "run").stdout)

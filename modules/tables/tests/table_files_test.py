@@ -165,6 +165,10 @@ class TableFilesTest(unittest.TestCase):
         write_workbook("h.xlsx", rows=[["Ward 3"], ["kg", 2020, "land"], *rows])
         self.assertRegex(parley("data", "h.xlsx").stdout, "(?s)3 rows.*option header=2")
         self.assertNotIn("warning", parley("data", "table:h.xlsx,header=2").stdout)
+        write_workbook("m.xlsx", rows=[["Author", "Bob"], [], ["a", "b"], ["kg", "cm"],
+                                       *[[1, "2"]] * 9])
+        self.assertRegex(parley("data", "table:m.xlsx,type=b:number,replace=b:cm=NA").stdout,
+                         "(?s)row 3 as the header.*row 4 is read as data.* b +numbers")
         pathlib.Path("h.csv").write_text("a,b\nkg,day\n1,2020-01-31\n")
         self.assertRegex(parley("data", "csv:h.csv,header=2").stdout, "day +dates +- +2020-01-31")
         book = openpyxl.load_workbook("h.xlsx")
@@ -175,7 +179,7 @@ class TableFilesTest(unittest.TestCase):
     def test_totals_cause_a_warning(self) -> None:
         rows = [[f"P{i}", 40 + i, i * i % 7] for i in range(20)]
         for before, after in (([], []), ([], [["Mean", 49.5, 2]]), ([], [[None, 990, None]]),
-                              ([["All", 990, 41]], []), (rows + [[None, 990, 41]], []),
+                              ([["All", 990, 41]], []), (rows + [["Ward A", 990, 41]], []),
                               (rows * 150, [["All", 990 * 151, None]])):
             write_workbook("t.xlsx", rows=[["id", "age", "stay"], *before, *rows, *after])
             done = parley("fit", "stay ~ age", "t.xlsx")
@@ -190,6 +194,9 @@ class TableFilesTest(unittest.TestCase):
         self.assert_fit(EXPECTED["one"], "parts/")
         columns = columns_of("parts")
         self.assertEqual({*columns["zip"], *columns["at"]}, {"007", "1970-01-01 05:30:00+05:30"})
+        part = next(pathlib.Path("parts").rglob("*.parquet"))
+        shutil.copy(part, f"{part}.bak")
+        self.assertIn("backup copies", parley("data", "parts").stdout)
         pathlib.Path("parts/_delta_log").mkdir()
         self.assertIn("deleted rows", parley("data", "parts", fails=True).stderr)
 
@@ -201,7 +208,11 @@ class TableFilesTest(unittest.TestCase):
                 for i in range(60)))
             results.append(json.loads(parley("fit", "Surv(days, died) ~ test", "--where", "seen",
                                              "csv:p.csv,missing=empty", "--json").stdout))
+            shutil.copy("p.csv", f"{yes}.csv")
         self.assertEqual(*(result["log_likelihood"] for result in results))
+        words = "fit", "days ~ died", "--where", 'seen == "t"', "true.csv"
+        self.assertIn("type=died:boolean", parley(*words, "t.csv", fails=True).stderr)
+        self.assertIn("102 used", parley(*words, "csv:t.csv,type=died:boolean").stdout)
 
     def test_truncated_files_give_no_rows(self) -> None:
         for file in ("a.parquet", "a.xlsx", "a.db", "a.sav", "a.dta", "a.xpt"):
@@ -237,6 +248,15 @@ class SitesTest(QuerySitesCase):
         offers = self.parley(f"sites {self.address}")
         self.assertIn("Surname, Age", offers)
         self.assertNotIn("Secret", offers)
+
+    def test_a_new_empty_part_is_noticed(self) -> None:
+        os.environ["PARLEY_PYTHON"] = sys.executable
+        (self.cwd / "a/data/t/old").mkdir(parents=True)
+        shutil.copy("a.parquet", self.cwd / "a/data/t/old")
+        self.site("a", 'dataset { name: "t" data: "table:data/t" }')
+        self.assert_fit(EXPECTED["one"], self.address, "--dataset", "t")
+        self.write("a/data/t/old/b.parquet", "")
+        self.assertIn("cannot read", self.parley(f"fit age~kg {self.address} --dataset t", 1))
 
     def test_postgres_gives_the_same_fit_also_beside_files(self) -> None:
         self.start_postgres()

@@ -378,6 +378,7 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                                           "Data.outcome",
                                           "Data.where",
                                           "PlannedQuery.name",
+                                          "PlannedQuery.duckdb",
                                           "PlannedQuery.sql",
                                           "DerivedColumn.name",
                                           "DerivedColumn.expression",

@@ -108,6 +108,8 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Surveyed", "failure", kOpen},
       // It depends on the site's budget and the run's settings.
       {"DataSummary", "renyi_order", kOpen},
+      // With privacy.dp, they say only that a query runs in SQLite.
+      {"DataSummary", "warnings", kOpen},
       {"DataSummary", "column flow", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
       {"DataSummary", "response label_levels", kNever},

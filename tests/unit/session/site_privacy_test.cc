@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/disclosure_rules.h"
+#include "client/session/private_peer.h"
 #include "client/session/site.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
@@ -135,7 +136,12 @@ TEST_F(SitePrivacyTest, RequiresDifferentialPrivacyForItsUnit) {
   config.mutable_gossip();
   EXPECT_OK(AllowsPrivacy(site, config));
   config.mutable_evaluation()->set_central(true);
-  ExpectRefused(site, config, "gossip");
+  dp.clear_unit();
+  ASSERT_OK_AND_ASSIGN(auto client, DpClient::Create({"north", site}));
+  EXPECT_THAT(
+      ProtectPeer(nullptr, std::move(client), config, {}, /*has_part=*/true)
+          .status(),
+      StatusIs(absl::StatusCode::kFailedPrecondition, "data.test"));
 }
 
 }  // namespace
