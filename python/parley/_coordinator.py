@@ -58,6 +58,7 @@ class RunStatus:
         folder: Run folder on the coordinator's machine.
         clients: Status of each client.
         tags: The run's tags.
+        warnings: The warnings in the report of a run that has ended.
         direction_gap, log_loss: Gap to the reference direction, and natural logarithm of the
             loss. Requires diagnostics.direction_gap.
         consensus_distance: Gossip only. Mean squared distance of the peers' models from
@@ -123,6 +124,7 @@ class RunStatus:
     fleet: Mapping[str, int] | None = None
     study: Mapping[str, str] | None = None
     cause: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 def _status(m: Any) -> RunStatus:
@@ -151,7 +153,7 @@ def _status(m: Any) -> RunStatus:
         fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
         if m.HasField("fleet") else None,
         study={name: getattr(m.study, name) for name in ("name", "question", "where")}
-        if m.HasField("study") else None)
+        if m.HasField("study") else None, warnings=tuple(m.warnings))
 
 
 class Coordinator:

@@ -60,7 +60,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Register", "only_datasets returning once", kOpen},
       {"OfferedDataset", "name columns", kOpen},
       {"OfferedDataset", "details", kInside},
-      {"ColumnDetails", "type label levels", kOpen},
+      {"ColumnDetails", "type label levels sql_type", kOpen},
       {"TaskId", "run term round phase client attempt", kOpen},
       {"TaskProgress", "task", kInside},
       // In quarters; with dp only of the planned steps.

@@ -36,9 +36,11 @@ int ShowRun(CoordinatorConnection& coordinator, const std::string& run,
             bool json) {
   const auto last = ShowProgress(coordinator, run, json);
   if (!last.ok()) return Complain(last.status());
-  for (const std::string& warning : last->warnings())
-    EventPrinter().Warning(Printable(warning, 2000));
-  if (!json) absl::PrintF("%s\n", FormatEnd(*last));
+  if (!json) {
+    for (const std::string& warning : last->warnings())
+      EventPrinter().Warning(Printable(warning, 2000));
+    absl::PrintF("%s\n", FormatEnd(*last));
+  }
   if (last->state() == v1::FINISHED) return kExitOk;
   return last->state() == v1::STOPPED ? kExitStopped : kExitFailed;
 }
