@@ -59,6 +59,7 @@ parley_script_test(memory_test ${memory})
 parley_script_test(secure_memory_test FILE memory_test.py WITH secure ${memory})
 parley_script_test(connection_memory_test ${memory})
 parley_script_test(gossip_memory_test ${memory})
+set_property(TEST gossip_memory_test APPEND PROPERTY LABELS slow)
 
 # These need nginx, HAProxy or Prometheus.
 parley_process_tests(proxy SERVERS)
