@@ -133,6 +133,10 @@ class Query:
         if name.startswith("substr") and len(strings) > 1 and (
                 strings[1] or self.text_at(operands(node)[1]).startswith("-")):
             return "substring needs a position from 1; use right() or regexp_extract()"
+        if name == "regexp_matches" and re.search(r"\bregexp_matches\b", self.sql, re.I):
+            return "regexp_matches is a condition in DuckDB; use ~ or regexp_extract()"
+        if name == "date_part" and strings and re.fullmatch("(milli)?seconds?", strings[0], re.I):
+            return "seconds lose their fraction in DuckDB; extract epoch or microseconds"
         if name == "regexp_full_match" and re.search(r"similar\s+to", self.sql, re.I):
             return "SIMILAR TO has other wildcards in DuckDB; use LIKE or ~"
         if re.fullmatch(r"!?~~\*?", name) and "\\" in strings[-1]:

@@ -104,3 +104,9 @@ SELECT seen::varchar(10) AS day FROM visit
 
 -- Error: rows with NULL
 SELECT id FROM lab WHERE (test, taken) IS NOT NULL
+
+-- Error: is a condition
+SELECT regexp_matches(test, 'K') AS found FROM lab
+
+-- Error: lose their fraction
+SELECT extract(second FROM taken) AS s FROM lab
