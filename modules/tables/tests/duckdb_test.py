@@ -70,6 +70,15 @@ class DuckDbTest(QuerySitesCase):
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertIn("no rows", done.stdout)
 
+    def test_offered_types_do_not_show_whether_anybody_has_a_flag(self):
+        for site, rows in (("a", ROWS), ("b", ROWS.replace(",t,", ",f,"))):
+            (self.cwd / site / "data").mkdir(parents=True)
+            self.write(f"{site}/data/t.csv", rows)
+            self.site(site, 'dataset { name: "t" data: "csv:data/t.csv" }')
+        a, b = (site["datasets"] for site in self.lines(f"sites {self.address}"))
+        self.assertIn("letter", str(a))
+        self.assertEqual(a, b)
+
     def test_types(self):
         table = "day;x;code;sex\n31.01.2020;1.234,5;7;f\n01.03.2020;NA;8;f\n"
         self.assertIn("\n2020-02-01,1234.5,'7,f\n2020-03-02,NA,'8,f\n", self.query(
