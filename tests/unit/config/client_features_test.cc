@@ -108,6 +108,9 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
   EXPECT_OK(Check("aggregation { fed_buff { size: 2 } }", {}));
   EXPECT_THAT(Check("study { query {} }", {"study"}),
               StatusIs(StatusCode::kFailedPrecondition, "study.query"));
+  EXPECT_THAT(
+      Check("study { query { duckdb: 'SELECT 1' } }", {"study", "study.query"}),
+      StatusIs(StatusCode::kFailedPrecondition, "study.query.duckdb"));
   EXPECT_THAT(Check("study { weights: 'w' }", {"study"}),
               StatusIs(StatusCode::kFailedPrecondition, "study.weights"));
 }
