@@ -66,7 +66,16 @@ struct CsvLeniency {
   int64_t classes = 0;
 };
 
+// Where a table is in its file. The fields are those of CsvOptions.
+struct TableLocation {
+  std::string name = {};
+  int header_row = 0;
+
+  bool operator==(const TableLocation&) const = default;
+};
+
 struct CsvOptions {
+  TableLocation location() const { return {table, header_row}; }
   bool HasQuestion() const {
     return !outcome_column.empty() || where || !derived.empty() ||
            !auxiliary.empty();
@@ -164,8 +173,7 @@ struct CsvOptions {
   // Features that skip_missing does not look at.
   std::vector<std::string> may_lack = {};
   std::optional<CsvLeniency> lenient = {};
-  // The sheet or table to read, if the file has several. It may end in a colon
-  // and the number of the header's row.
+  // The sheet or table to read, if the file has several.
   std::string table = {};
   // The models of the derived columns that call predict(), by their names.
   std::map<std::string, std::shared_ptr<const RowModel>> models = {};
@@ -182,6 +190,7 @@ struct CsvOptions {
   std::vector<std::pair<std::string, std::string>> types = {};
   // Whether a text such as NA is a value, as in the output of a database.
   std::optional<bool> only_empty_is_missing = {};
+  int header_row = 0;  // From 1, or 0 if it is to be detected.
 };
 
 }  // namespace parley

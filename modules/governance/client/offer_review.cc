@@ -17,6 +17,7 @@
 #include "client/privacy/dp_request.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
+#include "client/session/site_apps.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
@@ -197,6 +198,11 @@ v1::RunRequest RequestFor(const SessionDriverOptions& options,
       if (!data->copy_folder.empty())
         request.add_sources(
             ToUtf8(dataset.name() + ": " + DefinitionOf(dataset)));
+    }
+    if (const v1::SiteApp* const app = FindSiteApp(data->site, run.config())) {
+      request.add_sources(absl::StrCat(
+          "the app in ", app->folder(),
+          app->node_config().empty() ? "" : ", with ", app->node_config()));
     }
     AddThresholds(*data, run.config(), request);
     request.set_site_min_rows(data->site.min_rows());

@@ -114,7 +114,8 @@ std::vector<std::string> RisksInSummary(const v1::RunRequest& request) {
   }
   if (request.pools())
     risks.emplace_back(
-        "The coordinator sees the totals over all sites, however small.");
+        "The coordinator sees all totals, however small; two may differ by few "
+        "rows.");
   if (has(Plan::EVALUATION))
     risks.emplace_back(
         "Analysts can choose predictions or cut-offs that single out a "
@@ -187,7 +188,9 @@ bool SummarizeRequest(const v1::RunRequest& request, v1::RequestText& text) {
               absl::c_linear_search(analysts, request.submitted_by())
           ? ""
           : ", the submitter",
-      run.checkpoints().withhold_final_model() ? "" : ", the sites",
+      run.checkpoints().withhold_final_model() || WorkloadOf(run).has_app
+          ? ""
+          : ", the sites",
       " and the coordinator's operators.");
   const std::string named = VisibleText(absl::StrJoin(analysts, ", ")) + others;
   const bool names = !open && named.size() <= kSummaryWidth;

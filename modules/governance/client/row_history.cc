@@ -90,8 +90,9 @@ absl::StatusOr<v1::RowHistory> RowHistory::Read() const {
                           }) &&
       are_whole(history.sets()) &&
       std::ranges::all_of(history.groups(), [&](const auto& sketch) {
-        return !sketch.groups().empty() && are_whole(sketch.groups()) &&
-               are_whole(sketch.pooled());
+        return (!sketch.groups().empty() || sketch.pooled().empty()) &&
+               are_whole(sketch.groups()) && are_whole(sketch.pooled()) &&
+               are_whole(sketch.cells());
       })) {
     return history;
   }

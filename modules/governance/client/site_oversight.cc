@@ -156,6 +156,7 @@ class SiteOversight final : public Oversight {
                               OptionsForRun(site_.options_, config));
       PARLEY_ASSIGN_OR_RETURN(holds_, Admit(options, config, RowReader::kSurvey,
                                             survey.submitted_by()));
+      site_.has_sent_warnings_ = true;
       v1::Surveyed answer;
       const v1::SiteGap& gap = site_.gate_.gap();
       if (!gap.left_out()) {
@@ -168,6 +169,13 @@ class SiteOversight final : public Oversight {
       if (!IsInPooledFit(gap))
         ApplyGap(gap, config.data(), *answer.mutable_summary());
       return answer;
+    }
+
+    std::vector<std::string> Warnings(const SessionDriverOptions& options,
+                                      const v1::RunConfig& config) override {
+      if (site_.has_sent_warnings_) return {};
+      const TableSnapshot::Scope scope(site_.gate_.snapshot());
+      return WarningsForAnalyst(config, options);
     }
 
     Closure Finish() override {
@@ -296,10 +304,11 @@ class SiteOversight final : public Oversight {
   const SessionDriverOptions& options_;
   Session& session_;
   Sequence* const sequence_;
-  Gate gate_;                   // Only the work uses it.
-  bool is_held_ = false;        // As Gate::is_held.
-  absl::Status refusal_;        // Of a run whose hold has been approved.
-  bool trains_on_all_ = false;  // A trainer exists, and leaves nobody out.
+  bool has_sent_warnings_ = false;  // Only the work uses it.
+  Gate gate_;                       // Only the work uses it.
+  bool is_held_ = false;            // As Gate::is_held.
+  absl::Status refusal_;            // Of a run whose hold has been approved.
+  bool trains_on_all_ = false;      // A trainer exists, and leaves nobody out.
   bool stopped_ = false;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;

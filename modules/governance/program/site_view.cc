@@ -216,6 +216,9 @@ Json ViewDatasets(const SessionDriverOptions& client) {
     if (dataset.hidden()) continue;
     add(dataset.name(), DefinitionOf(dataset), Json::Array(dataset.columns()));
   }
+  for (const v1::SiteApp& app : client.site.app())
+    add(app.resolved().name(),
+        "whatever the Flower app in " + app.folder() + " reads", Json::Array());
   if (!HasOnlyDatasets(client)) {
     add("",
         client.wants_part         ? "a partition of the data that a run names"

@@ -1,10 +1,10 @@
-parley_test(offer_test MACHINES
+parley_test(offer_test TSAN MACHINES
   SOURCES datasets_test.cc fit_requests_test.cc offer_review_test.cc record_test.cc
           gate_test.cc ${PARLEY_UNIT}/session/session_driver_fixture.cc
           ${PARLEY_UNIT}/session/session_machine_fixture.cc
   LIBS parley_client_session parley_client_state parley_test_support)
 
-parley_test(disclosure_test
+parley_test(disclosure_test TSAN
   SOURCES column_checks_test.cc planted_patient_test.cc study_plan_test.cc
   LIBS parley_client_session parley_client_state parley_test_support)
 target_compile_definitions(disclosure_test PRIVATE
@@ -16,4 +16,4 @@ set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_packag
 set_property(TEST ${python_site} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 
-parley_label_quick_tests()
+parley_label_tiers()

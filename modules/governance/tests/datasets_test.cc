@@ -8,12 +8,14 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/session_driver.h"
 #include "client/session/site.h"
 #include "common/base/status_macros.h"
 #include "modules/tables/client/dataset_copy.h"
 #include "modules/tables/client/dataset_offers.h"
 #include "modules/tables/client/load_datasets.h"
+#include "modules/tables/client/run_query.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 
@@ -113,6 +115,50 @@ TEST_F(DatasetsTest, OneInputDoesNotLoosenAnother) {
       StatusIs(absl::StatusCode::kInvalidArgument, "different unit_column"));
 }
 
+TEST_F(DatasetsTest, SqlPoolsSmallCountsOnlyIfAllItsInputsDo) {
+  v1::Site site = Open("copies: 'c' " + Dataset("a") + Dataset("b") +
+                       "dataset { name: 'v' sql: 'SELECT a.* FROM a, b' }")
+                      .value();
+  for (const int input : {0, 1}) {
+    site.mutable_dataset(input)
+        ->mutable_limits()
+        ->mutable_disclosure()
+        ->set_pool_with_pinned_sites(true);
+    ASSERT_OK_AND_ASSIGN(const RunData data, DataForRun(site, "", RunOn("v")));
+    EXPECT_EQ(data.site.disclosure().pool_with_pinned_sites(), input == 1);
+  }
+}
+
+TEST_F(DatasetsTest, AChangedHeaderOfACommandIsOfferedAfterARestart) {
+  const std::string text =
+      "copies: 'c' dataset { name: 'a' command: ['sh', '-c', 'cat a.csv'] }";
+  ASSERT_OK_AND_ASSIGN(const v1::Site site, Open(text));
+  WriteAll(folder_ + "/a.csv", "id,years\n1,70\n");
+  ASSERT_OK_AND_ASSIGN(const RunData data, DataForRun(site, "", RunOn("a")));
+  DatasetCopy copy(data);
+  ASSERT_OK(copy.Make());
+  EXPECT_THAT(CheckReadable(data.site).message(), HasSubstr("its own log"));
+  // Writing the site's file again would also discard the cached offer.
+  ASSERT_OK_AND_ASSIGN(v1::Site restarted, LoadSite(path_));
+  ASSERT_OK(OpenDatasets(path_, restarted));
+  EXPECT_THAT(restarted.dataset(0).columns(), ElementsAre("id", "years"));
+}
+
+TEST_F(DatasetsTest, ACopyIsKeptWhileItsRunMayResume) {
+  ASSERT_OK_AND_ASSIGN(const v1::Site site, Open("copies: 'c'"));
+  const std::string copy = CopyFolder(site, 1);
+  std::filesystem::create_directories(copy);
+  const auto is_kept_after = [&](const char* notice) {
+    v1::ServerMessage message;
+    message.mutable_notice()->set_text(notice);
+    RemoveCopiesIfIdle(site, message);
+    return std::filesystem::exists(copy);
+  };
+  EXPECT_TRUE(is_kept_after("waiting for run fit-1 to resume"));
+  EXPECT_TRUE(is_kept_after("waiting for a run: 0 active, 1 queued"));
+  EXPECT_FALSE(is_kept_after("waiting for a run: 0 active, 0 queued"));
+}
+
 TEST_F(DatasetsTest, PlannedSqlNeedsASiteThatApproves) {
   EXPECT_THAT(DataForRun(Open("copies: 'c' " + Dataset("a")).value(), "",
                          RunOnSql("SELECT * FROM a"))
@@ -133,6 +179,7 @@ TEST_F(DatasetsTest, OffersOnlyLevelsOfEnoughPersons) {
   EXPECT_THAT(details("unit_column: 'id'")[1].levels(),
               testing::ElementsAre("z", "a"));
   EXPECT_EQ(details("secure_sum {}")[1].levels_size(), 0);
+  EXPECT_EQ(details("submitters: 'alice'")[1].levels_size(), 0);
   EXPECT_EQ(details("max_epsilon: 1")[1].levels_size(), 0);
 }
 
@@ -266,6 +313,24 @@ TEST_F(DatasetsTest, TheStricterLimitApplies) {
   EXPECT_THAT(AllowsPrivacy(strict, run), IsRefused("secure_sum"));
   run.mutable_privacy()->mutable_secure_sum();
   EXPECT_THAT(AllowsPrivacy(strict, run), IsRefused("max_epsilon"));
+}
+
+TEST_F(DatasetsTest, ADataSetDoesNotLoosenTheSitesDefaults) {
+  v1::Site site =
+      Open("disclosure {} approval {} " +
+           Dataset(
+               "a",
+               "limits { min_rows: 1 max_leverage: 1 similar_rows: RECORD }"))
+          .value();
+  site.mutable_dataset(0)
+      ->mutable_limits()
+      ->mutable_disclosure()
+      ->set_pool_with_pinned_sites(true);
+  const v1::Site limits = DataForRun(site, "", RunOn("a"))->site;
+  EXPECT_EQ(limits.min_rows(), kDefaultSiteMinRows);
+  EXPECT_EQ(limits.max_leverage(), kDefaultMaxLeverage);
+  EXPECT_EQ(limits.similar_rows(), v1::Site::HOLD);
+  EXPECT_FALSE(limits.disclosure().pool_with_pinned_sites());
 }
 
 TEST_F(DatasetsTest, WarnsIfBudgetsAddUp) {

@@ -253,6 +253,18 @@ TEST_F(GateTest, ReadsTheFileOnceForTheSurveyAndTheTraining) {
   EXPECT_EQ(census.PersonsIn(census.used), 40);
 }
 
+TEST_F(GateTest, CountsAgainIfALogOrACatalogBesideTheFileChanges) {
+  RowCensus census;
+  const v1::RunConfig run = FilteredRun("id <= 50", "run");
+  ASSERT_OK(UpdateCensus(data_.spec, run, kSurvey, {}, census));
+  for (const char* name :
+       {"/rows.csv-wal", "/formats.sas7bcat", "/rows.sas7bcat"}) {
+    EXPECT_FALSE(*UpdateCensus(data_.spec, run, kSurvey, {}, census));
+    WriteAll(folder_ + name, "changed");
+    EXPECT_TRUE(*UpdateCensus(data_.spec, run, kSurvey, {}, census)) << name;
+  }
+}
+
 TEST_F(GateTest, AsksOnceForEachSetOfRows) {
   data_.site.mutable_disclosure();
   data_.site.set_min_rows(10);
@@ -496,6 +508,19 @@ TEST_F(GuardedSessionTest, AnUnapprovedRunLearnsNothingAboutItsRows) {
   Offer("id == 5");
   Work();
   EXPECT_EQ(last_sent().leave().reason(), "waiting for approval");
+}
+
+TEST_F(GuardedSessionTest, ConvertsAFileForItsRequestOffTheControlThread) {
+  // Only the format matters, and not whether the conversion succeeds.
+  WriteAll(state_folder_ + "/rows.csv",
+           "SQLite format 3" + std::string(512, '\0'));
+  site_.mutable_approval()->set_folder(state_folder_ + "/" + kApprovalsFolder);
+  const ApprovalFolder folder(site_.approval().folder());
+  Start();
+  Offer("id <= 50");
+  EXPECT_THAT(*folder.List(), IsEmpty());
+  Work();
+  EXPECT_THAT(*folder.List(), SizeIs(1));
 }
 
 }  // namespace

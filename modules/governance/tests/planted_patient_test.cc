@@ -485,6 +485,30 @@ TEST(PlantedPatientTest, IsNotFoundInPooledResults) {
               "");
 }
 
+// Other sites could make both classes large, without any patient between them.
+TEST(PlantedPatientTest, PooledClassesThatDifferInAFewPatientsAreHeld) {
+  Rng rng(1, "patient", 0, "test");
+  const std::string file = TestFolder() + "/rows.csv";
+  WriteAll(file, Patients(rng, 1));
+  Analyst analyst(file, /*persons=*/false, /*gated=*/true, /*pools=*/true);
+  int runs = 0;
+  const auto ask = [&](const char* classes) {
+    return analyst.Ask(
+        LoadRunText(
+            absl::StrCat(
+                "data { columns: 'sbp' derive { name: 'g' expression: '",
+                classes,
+                "' } } "
+                "describe { by: 'g' } privacy { secure_sum {} } cohort { min: "
+                "3 }"),
+            absl::StrCat("run", ++runs))
+            .value());
+  };
+  EXPECT_OK(ask("cut(id, c(-1, 3, 11, 200, 999))"));
+  EXPECT_OK(ask("cut(id, c(-1, 3, 11, 100, 999))"));
+  EXPECT_EQ(ask("cut(id, c(-1, 6, 11, 200, 999))").message(), "held");
+}
+
 TEST(PlantedPatientTest, TheQuestionsHaveEveryWorkloadAndOption) {
   Rng rng(1, "questions", 0, "test");
   std::set<std::string> used;

@@ -9,6 +9,7 @@
 #include "client/state/ledger.h"
 #include "modules/governance/client/offer_review.h"
 #include "modules/governance/client/request_text.h"
+#include "modules/governance/client/run_recorder.h"
 #include "modules/governance/client/site_record.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/session/session_driver_fixture.h"
@@ -52,6 +53,24 @@ TEST_F(RecordTest, IsSyncedBeforeTheFirstAnswerIsSent) {
   EXPECT_EQ(record.entries[0].counts.answers, 1);
   EXPECT_EQ(record.entries[0].counts.bytes, last_sent().ByteSizeLong() + 8);
   EXPECT_EQ(record.entries[0].run.request().parameters(), 2);
+}
+
+TEST_F(RecordTest, CountsAnAttachedTallyAsPartOfItsMessage) {
+  SessionDriverOptions options;
+  options.state_folder = state_folder_;
+  options.keeps_record = true;
+  RunRecorder recorder(&options);
+  uint64_t sent = 0;
+  for (const int size : {1, 122, 20'000}) {
+    v1::Tally tally;
+    tally.add_entries()->set_name(std::string(size, 'a'));
+    v1::ClientMessage message;
+    message.mutable_update_ready()->set_weight(1);
+    ASSERT_TRUE(recorder.Record(message, &tally));
+    *message.mutable_update_ready()->mutable_tally() = tally;
+    sent += message.ByteSizeLong();
+    EXPECT_EQ(Read().entries.at(0).counts.bytes, sent) << size;
+  }
 }
 
 TEST_F(RecordTest, AResultThatCannotBeRecordedStaysAtTheSite) {

@@ -223,6 +223,26 @@ TEST_F(PlanReviewTest, OneApprovalCoversAllRunsUntilTheEnd) {
   EXPECT_THAT(Check(), HasSubstr("ended on 2999-01-01"));
 }
 
+TEST_F(PlanReviewTest, SqlRunsOnlyForThePlansAnalystsUntilItsEnd) {
+  options_.site.set_copies(path_ + "/copies");
+  options_.site.add_dataset()->set_name("visits");
+  v1::Registered offer;
+  *offer.mutable_config() =
+      Fit({"study.query[0]={name: 'q' sql: 'SELECT * FROM visits'}",
+           "data.dataset=q"});
+  const auto check = [&](const char* submitter) {
+    offer.set_submitted_by(submitter);
+    const auto awaits = OfferReview(options_, offer).CheckQuery();
+    return awaits.value_or(std::string(awaits.status().message()));
+  };
+  EXPECT_THAT(check("alice"), HasSubstr("waiting for approval"));
+  Decide(true, Decision::kApproved);
+  EXPECT_EQ(check("alice"), "");
+  EXPECT_THAT(check("bob"), HasSubstr("do not include bob"));
+  options_.wall_clock = [] { return EndOfStudy(Fit().study()); };
+  EXPECT_THAT(check("alice"), HasSubstr("ended on 2999-01-01"));
+}
+
 TEST_F(PlanReviewTest, WithdrawingAlsoStopsRunsThatWereApprovedAlone) {
   ApprovePlan();
   const Sets outside = {"data.formula=sbp ~ hiv"};
@@ -247,6 +267,9 @@ TEST_F(PlanReviewTest, AnAmendmentReplacesThePlanOnceItIsApproved) {
               HasSubstr("Covariates, added: hiv"));
   EXPECT_EQ(Check({amended, "data.formula=sbp ~ hiv"}), "");
   EXPECT_EQ(Check(), "");
+  // An outsider's run does not file the earlier plan again.
+  EXPECT_THAT(Check({}, "bob"), HasSubstr("do not include bob"));
+  EXPECT_EQ(Decide(true, Decision::kRejected), "");
   // Going back is an amendment too.
   EXPECT_THAT(Check({"data.formula=sbp ~ sex"}), HasSubstr("study's plan"));
   EXPECT_THAT(Decide(true, Decision::kApproved),
@@ -401,6 +424,18 @@ TEST(FieldClassesTest, ARequestLeadsWithTheQuestionAndOmitsDefaults) {
   EXPECT_EQ(text.facts(0).text(), "Linear regression: sbp ~ age");
   EXPECT_EQ(text.facts(1).text(), "pressure: Why?");
   EXPECT_THAT(FormatRequest(text), Not(HasSubstr("precision")));
+}
+
+TEST(StudyPlanTest, TheEndOfALongCommentDoesNotPassForSql) {
+  v1::RunRequest request;
+  request.set_plan(true);
+  v1::PlannedQuery& query =
+      *request.mutable_config()->mutable_study()->add_query();
+  query.set_name("q");
+  query.set_duckdb("FROM visits\n-- " + std::string(60, '-') +
+                   " WHERE consent");
+  EXPECT_THAT(FormatRequest(DescribeRequest(request)),
+              ::testing::ContainsRegex("same line. +WHERE consent"));
 }
 
 }  // namespace

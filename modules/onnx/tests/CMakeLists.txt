@@ -1,4 +1,4 @@
-parley_test(onnx_test
+parley_test(onnx_test TSAN
   SOURCES exported_model_test.cc
   LIBS parley_files parley_onnx parley_onnx_proto parley_test_support)
 target_compile_definitions(onnx_test PRIVATE
@@ -6,4 +6,4 @@ target_compile_definitions(onnx_test PRIVATE
 parley_needs_onnxruntime(onnx_test)
 parley_process_tests(exported exported_data exported_peers ONNXRUNTIME)
 
-parley_label_quick_tests()
+parley_label_tiers()

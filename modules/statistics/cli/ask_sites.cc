@@ -179,7 +179,7 @@ absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
 absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
                                     v1::RunConfig& config,
                                     std::vector<std::string>& warnings) {
-  const std::string dataset = WantedDataset(config);
+  const std::string dataset = WantedOffer(config);
   v1::Cohort& cohort = *config.mutable_cohort();
   const std::set<std::string> named(cohort.clients().begin(),
                                     cohort.clients().end());

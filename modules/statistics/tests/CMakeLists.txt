@@ -1,4 +1,4 @@
-parley_test(description_test
+parley_test(description_test TSAN
   SOURCES describer_test.cc description_test.cc pooled_rows_test.cc validation_test.cc
   LIBS parley_statistics parley_base)
 parley_test(intervals_test
@@ -16,4 +16,4 @@ parley_script_test(recipes_test WITH 8 PROPERTIES COST 60 TIMEOUT 900)
 parley_script_test(many_recipes_test FILE recipes_test.py WITH 100
   PROPERTIES LABELS slow TIMEOUT 7200)
 
-parley_label_quick_tests()
+parley_label_tiers()

@@ -233,7 +233,7 @@ GroupSums::GroupSums(Declarations& declarations,
 }
 
 GroupSums::~GroupSums() {
-  if (sketch_.groups().empty() ||
+  if ((sketch_.groups().empty() && sketch_.cells().empty()) ||
       !site_.seen_.insert(Checksum(sketch_.SerializeAsString())).second)
     return;
   *site_.pending_.add_groups() = sketch_;
@@ -260,6 +260,13 @@ Permit GroupSums::Add(const RowList& rows, bool is_needed) {
 }
 
 void GroupSums::Pool(absl::Span<const RowList> classes) {
+  if (!site_.compares()) return;
+  for (const RowList& rows : classes) {
+    v1::RowSet cell = site_.SetOf(rows);
+    if (!rows.empty() &&
+        std::ranges::count(sketch_.groups(), DigestOf(cell), DigestOf) == 0)
+      *sketch_.add_cells() = std::move(cell);
+  }
   if (sketch_.groups().empty()) return;
   const int64_t least = site_.options_.rule.min_persons;
   RowList few;

@@ -128,8 +128,7 @@ class Declarations {
   }
 
   // The same for a column's sums, unless one person dominates a large group.
-  // The
-  // gate compares them with earlier sums only for differences of one person.
+  // Pass the groups to GroupSums::Pool as well.
   Permit PooledSums(const std::string& column, absl::Span<const double> values,
                     absl::Span<const RowList> groups);
 

@@ -190,6 +190,26 @@ bool DifferenceRule::CouldComplete(const v1::GroupSketch& table,
          std::ranges::any_of(other.pooled(), completes);
 }
 
+bool DifferenceRule::HasCloseCell(const v1::GroupSketch& table,
+                                  const v1::GroupSketch& other) const {
+  const v1::RowSet none = EmptyRowSet();
+  return std::ranges::any_of(table.cells(), [&](const v1::RowSet& cell) {
+    if (std::ranges::count(other.cells(), DigestOf(cell), DigestOf) > 0)
+      return false;
+    const auto is_close = [&](const v1::RowSet& set) {
+      const int64_t apart = Apart(cell, set), a = Apart(cell, none),
+                    b = Apart(set, none);
+      // Any two small sets differ in few persons, and may share one by chance.
+      const int64_t shared = (a + b - apart) / 2;
+      return IsSmall(apart) && shared >= 2 &&
+             (shared == std::min(a, b) || shared >= apart) &&
+             !Accepts(cell, set);
+    };
+    return std::ranges::any_of(other.groups(), is_close) ||
+           std::ranges::any_of(other.cells(), is_close);
+  });
+}
+
 bool ShareColumn(const v1::GroupSketch& a, const v1::GroupSketch& b) {
   return std::ranges::find_first_of(a.columns(), b.columns()) !=
          a.columns().end();

@@ -47,11 +47,16 @@ struct DifferenceRule {
                    absl::Span<const v1::GroupSketch* const> known) const;
 
   // Returns whether a group of `other` is nearly a union of some of
-  // table.pooled,
-  // and so could be what the coordinator has withheld to hide the few other
-  // rows.
+  // table.pooled, and so could be what the coordinator has withheld to hide the
+  // few other rows.
   bool CouldComplete(const v1::GroupSketch& table,
                      const v1::GroupSketch& other) const;
+
+  // Returns whether one of table.cells is a group or cell of `other` but for a
+  // few persons. The coordinator may release both, if the other sites add
+  // enough.
+  bool HasCloseCell(const v1::GroupSketch& table,
+                    const v1::GroupSketch& other) const;
 
   int64_t min_persons = 1;
   bool by_person = false;               // All rows of a person have one hash.

@@ -56,7 +56,7 @@ absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
   for (const std::string& argument : arguments) {
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(argument, target));
     std::string stem = std::filesystem::path(csv.path).stem();
-    if (!csv.table.empty() && csv.table[0] != ':') stem += "-" + csv.table;
+    if (!csv.table.empty()) stem += "-" + csv.table;
     if (!csv.site.empty()) stem = csv.site;
     ++uses[stem];
     files.push_back({stem, std::move(csv)});
@@ -99,6 +99,7 @@ std::string CsvArgumentOf(const CsvOptions& csv) {
   if (csv.decimal_comma)
     add("decimal_comma=", *csv.decimal_comma ? "yes" : "no");
   if (csv.header) add("header=", *csv.header ? "yes" : "no");
+  if (csv.header_row > 0) add("header=", csv.header_row);
   for (const auto& [column, type] : csv.types) add("type=", column, ":", type);
   if (csv.only_empty_is_missing)
     add("missing=", *csv.only_empty_is_missing ? "empty" : "na");

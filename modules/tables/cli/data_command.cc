@@ -123,10 +123,7 @@ absl::Status PrintQueryResult(const std::string& sql_file, bool duckdb,
         CsvOptions csv,
         ReadCsvArgument(argument.substr(named ? name.size() + 1 : 0), ""));
     const std::string file = std::filesystem::path(csv.path).filename();
-    if (!named)
-      name = HeaderRowOf(csv.table) > 0
-                 ? csv.table.substr(0, csv.table.rfind(':'))
-                 : csv.table;
+    if (!named) name = csv.table;
     if (name.empty()) name = file.substr(0, file.find('.'));
     if (text.Reads(name)) tables.push_back({name, std::move(csv)});
   }

@@ -35,6 +35,8 @@ std::string CsvFields(const CsvOptions& csv) {
       absl::StrCat("path: ", StringLiteral(error ? csv.path : path),
                    " target: ", StringLiteral(csv.target));
   if (!csv.table.empty()) text += " table: " + StringLiteral(csv.table);
+  if (csv.header_row > 0)
+    absl::StrAppend(&text, " header_row: ", csv.header_row);
   for (const std::string& column : csv.ignore) {
     absl::StrAppend(&text, " ignore: ", StringLiteral(column));
   }

@@ -108,6 +108,7 @@ void CheckDatasetLimits(const v1::Site& site, const v1::Site& own,
       {"gossip", own.has_gossip()},
       {"notify[0]", !own.notify().empty()},
       {"approval.folder", !own.approval().folder().empty()},
+      {"app[0]", !own.app().empty()},
       {"dataset[0]", !own.dataset().empty()}};
   for (const auto& [field, given] : of_site) {
     if (!given) continue;

@@ -122,8 +122,8 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
   return output;
 }
 
-// With privacy.dp, a warning that one row can cause must stay in the site's
-// log.
+}  // namespace
+
 std::vector<std::string> WarningsForAnalyst(
     const v1::RunConfig& config, const SessionDriverOptions& options) {
   const auto& datasets = options.site.dataset();
@@ -141,8 +141,6 @@ std::vector<std::string> WarningsForAnalyst(
     warnings.emplace_back(kSqliteWarning);
   return warnings;
 }
-
-}  // namespace
 
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
   const auto data_of = [spec, site = options.site,

@@ -3,6 +3,7 @@
 #define PARLEY_MODULES_TABLES_CLIENT_SURVEY_JOB_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
@@ -15,6 +16,11 @@ namespace parley {
 // Sets `survey`, `count` and `table` of `options` so that they read the data
 // that `spec` names (own_data_form.h), or the run's data set in `options.site`.
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
+
+// Returns the warnings about the site's table. With privacy.dp, those that one
+// row can cause stay in the site's log.
+std::vector<std::string> WarningsForAnalyst(
+    const v1::RunConfig& config, const SessionDriverOptions& options);
 
 // Returns a summary, an answer, or a failure that the coordinator may retry.
 // After an error, the client leaves the run.

@@ -98,7 +98,7 @@ class Finder {
     if (option == nullptr) return absl::OkStatus();
     PARLEY_ASSIGN_OR_RETURN(
         CsvRecords records,
-        CsvRecords::Open(options_.path, ',', options_.table));
+        CsvRecords::Open(options_.path, ',', options_.location()));
     if (!records.Next().ok() || records.declared().empty())
       return absl::OkStatus();
     return absl::InvalidArgumentError(absl::StrCat(
@@ -147,7 +147,7 @@ class Finder {
       if (options_.separator.value_or(separator) != separator) continue;
       PARLEY_ASSIGN_OR_RETURN(
           CsvSample sample,
-          ReadCsvSample(options_.path, separator, options_.table));
+          ReadCsvSample(options_.path, separator, options_.location()));
       samples.push_back(std::move(sample));
     }
     return samples;
@@ -158,7 +158,7 @@ class Finder {
     // The first candidate separator is right for most files.
     PARLEY_ASSIGN_OR_RETURN(
         sample_, ReadCsvSample(options_.path, options_.separator.value_or(','),
-                               options_.table));
+                               options_.location()));
     size_t at = 0;
     const bool typed = !sample_.rows.empty() &&
                        sample_.declared.size() == sample_.rows[0].fields.size();

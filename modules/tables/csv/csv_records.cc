@@ -10,7 +10,6 @@
 #include "common/base/status_macros.h"
 #include "modules/tables/csv/csv_line.h"
 #include "modules/tables/csv/table_snapshot.h"
-#include "modules/tables/sources/table_file.h"
 
 namespace parley {
 namespace {
@@ -70,11 +69,11 @@ bool IsBlank(absl::string_view line) {
 
 absl::StatusOr<CsvRecords> CsvRecords::Open(const std::string& path,
                                             char separator,
-                                            const std::string& table) {
+                                            const TableLocation& table) {
   PARLEY_ASSIGN_OR_RETURN(auto file, TableSnapshot::Open(path, table));
   PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(std::move(file)));
   CsvRecords records(path, separator, std::move(lines));
-  records.first_line_ = HeaderRowOf(table);
+  records.first_line_ = table.header_row;
   return records;
 }
 

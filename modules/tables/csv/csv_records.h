@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "common/data/csv/csv_options.h"
 #include "common/data/input/line_reader.h"
 #include "modules/tables/csv/typed_csv.h"
 
@@ -19,7 +20,7 @@ class CsvRecords {
   // Also opens the other formats of OpenTableFile, whose separator is a comma.
   static absl::StatusOr<CsvRecords> Open(const std::string& path,
                                          char separator,
-                                         const std::string& table = "");
+                                         const TableLocation& table = {});
 
   // Advances to the next non-blank row, or returns false at the end. Returns
   // InvalidArgument for malformed quotes, after which the next call continues

@@ -35,7 +35,7 @@ absl::StatusOr<CsvRows> CsvRows::Open(const CsvOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(CsvLayout layout, FindCsvLayout(options));
   PARLEY_ASSIGN_OR_RETURN(
       CsvRecords records,
-      CsvRecords::Open(options.path, layout.separator, options.table));
+      CsvRecords::Open(options.path, layout.separator, options.location()));
   PARLEY_ASSIGN_OR_RETURN(CsvEdits edits, CsvEdits::Create(options, layout));
   return CsvRows(options, std::move(layout), std::move(records),
                  std::move(edits));

@@ -29,7 +29,7 @@ bool IsNumberText(absl::string_view text, double& value) {
 }  // namespace
 
 absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
-                                        const std::string& table) {
+                                        const TableLocation& table) {
   PARLEY_ASSIGN_OR_RETURN(CsvRecords records,
                           CsvRecords::Open(path, separator, table));
   CsvSample sample{.separator = separator, .utf16 = records.utf16()};

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/data/csv/csv_options.h"
 #include "modules/tables/csv/typed_csv.h"
 
 namespace parley {
@@ -31,7 +32,7 @@ struct CsvSample {
 
 // Passes on InputFile's errors.
 absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
-                                        const std::string& table = "");
+                                        const TableLocation& table = {});
 
 // Returns the index of the header row that contains `column`, or rows.size() if
 // there is none. The match is case-sensitive if `exactly` is true.

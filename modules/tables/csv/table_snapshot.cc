@@ -20,7 +20,7 @@ TableSnapshot*& TableSnapshot::Current() {
 }
 
 std::string TableSnapshot::Follow(const std::string& path,
-                                  const std::string& table) {
+                                  const TableLocation& table) {
   std::string version = TableFileVersion(path);
   if (path == path_ && table == table_ && version == version_) return version;
   path_ = path;
@@ -47,7 +47,7 @@ std::string TableSnapshot::Follow(const std::string& path,
 }
 
 absl::StatusOr<std::unique_ptr<InputFile>> TableSnapshot::Open(
-    const std::string& path, const std::string& table) {
+    const std::string& path, const TableLocation& table) {
   const TableSnapshot* const snapshot = Current();
   if (snapshot == nullptr || snapshot->bytes_ == nullptr ||
       !snapshot->IsOf(path) || snapshot->table_ != table)

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
+#include "common/data/csv/csv_options.h"
 #include "common/data/input/input_file.h"
 
 namespace parley {
@@ -36,7 +37,7 @@ class TableSnapshot {
   // Reads the file unless the snapshot has its current version, which it
   // returns. A file that is too large for that, or cannot be read, is left to
   // the readers.
-  std::string Follow(const std::string& path, const std::string& table);
+  std::string Follow(const std::string& path, const TableLocation& table);
   // The rows that pass the test will count as incomplete. It may be null.
   void LeaveOut(RowTest test) { left_out_ = std::move(test); }
   void FreeMemory() {
@@ -46,14 +47,15 @@ class TableSnapshot {
 
   // Like OpenTableFile.
   static absl::StatusOr<std::unique_ptr<InputFile>> Open(
-      const std::string& path, const std::string& table);
+      const std::string& path, const TableLocation& table);
   static RowTest LeftOut(const std::string& path);
 
  private:
   static TableSnapshot*& Current();
   bool IsOf(const std::string& path) const;
 
-  std::string path_, table_, version_;
+  std::string path_, version_;
+  TableLocation table_;
   std::shared_ptr<const std::string> bytes_;
   RowTest left_out_;
 };

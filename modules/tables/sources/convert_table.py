@@ -192,9 +192,8 @@ def find_header(rows: dict[int, dict[int, Any]]) -> int:
          "table:FILE,header=3")
 
 
-def convert_excel(path: str, table: str) -> None:
+def convert_excel(path: str, table: str, header: int) -> None:
     calamine = load("python_calamine", "python-calamine")
-    table, _, header = table.partition(":")  # No sheet has a colon in its name.
     # Calamine takes 32 bytes for each cell up to the farthest one, even if that is a stray.
     limit_memory(500_000_000 + 100 * os.path.getsize(path))
     book = calamine.CalamineWorkbook.from_filelike(open(path, "rb"))
@@ -215,9 +214,9 @@ def convert_excel(path: str, table: str) -> None:
         if cells.count("") < len(cells) and (
                 row := {place: x for place, x in enumerate(stripped) if x != ""}):
             rows[number] = row
-    if header and not (header.isdigit() and int(header) in rows):
+    if header and header not in rows:
         fail(f"the header cannot be row {header}, which is empty")
-    at = int(header) if header else find_header(rows)
+    at = header or find_header(rows)
     if not header:
         line("#parley-note", "guessed header")  # For csv_layout.cc.
     if at > 1:
@@ -316,12 +315,12 @@ def convert_statistics(path: str, form: str, catalog: str) -> None:
     print_rows(columns)
 
 
-def main(path: str, form: str, table: str, catalog: str) -> None:
+def main(path: str, form: str, table: str, header: str, catalog: str) -> None:
     try:
         if form == "parquet":
             convert_parquet(path)
         elif form == "excel":
-            convert_excel(path, table)
+            convert_excel(path, table, int(header))
         else:
             convert_statistics(path, form, catalog)
     except MemoryError:

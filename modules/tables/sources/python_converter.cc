@@ -82,14 +82,15 @@ absl::Status RunTableScript(const std::string& script,
 }
 
 absl::Status ConvertWithPython(int file, const std::string& format,
-                               const std::string& table,
+                               const TableLocation& table,
                                const std::string& catalog, ByteSink output) {
   absl::Status status = RunTableScript(
       "convert_table",
       format == "parquet" ? "pyarrow"
       : format == "excel" ? "python-calamine"
                           : "pyreadstat",
-      {.words = {absl::StrCat("/proc/self/fd/", file), format, table, catalog},
+      {.words = {absl::StrCat("/proc/self/fd/", file), format, table.name,
+                 absl::StrCat(table.header_row), catalog},
        .time_limit = absl::Hours(1),
        .keep_fds = {file}},
       output);

@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/child_process.h"
+#include "common/data/csv/csv_options.h"
 
 namespace parley {
 
@@ -20,7 +21,7 @@ absl::Status RunTableScript(const std::string& script,
 // `catalog` is the absolute path of a SAS catalog, or empty. After an error,
 // the output is incomplete. Messages quote whatever may come from the file.
 absl::Status ConvertWithPython(int file, const std::string& format,
-                               const std::string& table,
+                               const TableLocation& table,
                                const std::string& catalog, ByteSink output);
 
 }  // namespace parley

@@ -14,7 +14,6 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/mutex.h"
@@ -108,7 +107,7 @@ class ConvertedTable {
 
   // Returns a new descriptor of the CSV. Other callers wait for a conversion.
   absl::StatusOr<int> Open(const TableFormat& format,
-                           const std::string& table) {
+                           const TableLocation& table) {
     MutexLock lock(mu_);
     if (csv_ < 0) {
       PARLEY_ASSIGN_OR_RETURN(const int csv, MakeNamelessFile());
@@ -130,7 +129,7 @@ class ConvertedTable {
     return TableFileVersion(PathOfOpenFile(source_)) + FileStamp(catalog_);
   }
 
-  absl::Status Convert(const TableFormat& format, const std::string& table,
+  absl::Status Convert(const TableFormat& format, const TableLocation& table,
                        int csv) const {
     const auto write = [csv](absl::string_view bytes) {
       return AppendToNamelessFile(csv, bytes, "its rows");
@@ -139,7 +138,7 @@ class ConvertedTable {
                       id(format.id);
     lseek(source_, 0, SEEK_SET);
     absl::Status status =
-        id == "sqlite" ? ConvertSqliteFile(source_, table, write)
+        id == "sqlite" ? ConvertSqliteFile(source_, table.name, write)
                        : ConvertWithPython(source_, id, table, catalog_, write);
     if (before == ContentStamp(PathOfOpenFile(source_))) return status;
     return absl::FailedPreconditionError(
@@ -164,10 +163,14 @@ class ConvertedTables {
   }
 
   std::shared_ptr<ConvertedTable> Get(int file, const std::string& catalog,
-                                      const std::string& table) {
+                                      const TableLocation& table) {
     const auto copy = std::make_shared<ConvertedTable>(file, catalog);
     MutexLock lock(mu_);
-    return copies_.emplace(copy->version() + "/" + table, copy).first->second;
+    return copies_
+        .emplace(absl::StrCat(copy->version(), "/", table.header_row, "/",
+                              table.name),
+                 copy)
+        .first->second;
   }
 
  private:
@@ -177,14 +180,6 @@ class ConvertedTables {
 };
 
 }  // namespace
-
-int HeaderRowOf(const std::string& table) {
-  const size_t colon = table.rfind(':');
-  int row = 0;
-  return colon != table.npos && absl::SimpleAtoi(table.substr(colon + 1), &row)
-             ? row
-             : 0;
-}
 
 bool IsParquetFolder(const std::string& path) {
   // A run's folder may also contain such a file.
@@ -216,7 +211,7 @@ std::string TableFileVersion(const std::string& path) {
 }
 
 absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
-    const std::string& path, const std::string& table) {
+    const std::string& path, const TableLocation& table) {
   static ConvertedTables& copies = *new ConvertedTables;
   copies.DropStale();
   const bool is_folder = IsParquetFolder(path);
@@ -229,9 +224,8 @@ absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
       std::max<ssize_t>(pread(file, begin.data(), begin.size(), 0), 0));
   static constexpr TableFormat kFolder = {"parquet", "Parquet", false};
   const TableFormat* const format = is_folder ? &kFolder : TableFormatOf(begin);
-  if (!table.empty() &&
-      (format == nullptr ? table[0] != ':' || HeaderRowOf(table) < 1
-                         : !format->has_tables)) {
+  if ((!table.name.empty() && (format == nullptr || !format->has_tables)) ||
+      (table.header_row > 0 && format != nullptr && format->id != "excel")) {
     return absl::InvalidArgumentError(
         path +
         ": the table option applies only to Excel and SQLite files, and "

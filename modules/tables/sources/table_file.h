@@ -6,6 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "common/data/csv/csv_options.h"
 #include "common/data/input/input_file.h"
 
 namespace parley {
@@ -16,10 +17,7 @@ namespace parley {
 // sheet, table or view. Returns InvalidArgument if the conversion fails, and
 // passes on InputFile's errors. Thread-safe.
 absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
-    const std::string& path, const std::string& table);
-
-// Returns the row that a table option such as "Visits:3" names, or 0.
-int HeaderRowOf(const std::string& table);
+    const std::string& path, const TableLocation& table);
 
 // Returns whether it is a folder of Parquet parts, as Spark and Arrow write it.
 bool IsParquetFolder(const std::string& path);

@@ -19,11 +19,13 @@
 #include "common/data/spelling.h"
 #include "common/setup/build.h"
 #include "common/setup/positive_class.h"
+#include "common/setup/sources.h"
 #include "modules/tables/prepare/categories.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/survey.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -260,6 +262,12 @@ v1::Provenance TrainProvenance(const v1::RunConfig& config,
     provenance.add_warnings(warning);
   }
   if (dp) return provenance;
+  if (const v1::Source& train = config.data().train(); train.has_csv()) {
+    for (const std::string& warning : TableWarnings(
+             std::get<CsvOptions>(SourceOf(config, train, "train").kind),
+             config, {}))
+      provenance.add_warnings("data.train: " + warning);
+  }
   const absl::StatusOr<v1::RowFlow> flow =
       summary.ok() ? FlowOfParts(config, summary->flow()) : summary.status();
   if (flow.ok()) {

@@ -26,17 +26,23 @@ std::vector<std::string> TableWarnings(
     const std::vector<std::string>& person_columns) {
   auto form = ReadOwnDataForm(spec);
   auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  if (csv == nullptr) return {};
-  absl::StatusOr<CsvRows> rows = OpenColumns(*csv);
+  return csv == nullptr ? std::vector<std::string>()
+                        : TableWarnings(*csv, config, person_columns);
+}
+
+std::vector<std::string> TableWarnings(
+    CsvOptions csv, const v1::RunConfig& config,
+    const std::vector<std::string>& person_columns) {
+  absl::StatusOr<CsvRows> rows = OpenColumns(csv);
   if (!rows.ok()) return {};  // The run itself reports that.
   // With the names, it also finds the decimal separator.
-  if (auto named = OpenColumns(*csv, rows->FeatureColumns()); named.ok())
+  if (auto named = OpenColumns(csv, rows->FeatureColumns()); named.ok())
     rows.emplace(*std::move(named));
   // Only the columns that the run reads matter.
-  csv->columns = ColumnsToRead(config.data());
-  ReadOutcomes(config, *csv);
-  csv->without_target = csv->target.empty() && csv->outcome_column.empty();
-  const CsvLayout read = FindCsvLayout(*csv).value_or(rows->layout());
+  csv.columns = ColumnsToRead(config.data());
+  ReadOutcomes(config, csv);
+  csv.without_target = csv.target.empty() && csv.outcome_column.empty();
+  const CsvLayout read = FindCsvLayout(csv).value_or(rows->layout());
   const std::vector<std::string>& names = rows->layout().names;
   const auto person =
       std::ranges::find_first_of(names, person_columns, {}, NameKey, NameKey);

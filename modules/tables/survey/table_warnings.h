@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/data/csv/csv_options.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 
@@ -19,6 +20,9 @@ inline constexpr char kTableWarningsBlob[] = "warnings";
 // identifies its persons.
 std::vector<std::string> TableWarnings(
     const std::string& spec, const v1::RunConfig& config,
+    const std::vector<std::string>& person_columns);
+std::vector<std::string> TableWarnings(
+    CsvOptions csv, const v1::RunConfig& config,
     const std::vector<std::string>& person_columns);
 
 std::vector<std::string> TableWarningsIn(const v1::UpdateReady& answer);

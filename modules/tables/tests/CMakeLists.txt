@@ -1,4 +1,4 @@
-parley_test(csv_test
+parley_test(csv_test TSAN
   SOURCES csv_layout_test.cc csv_question_test.cc csv_test.cc sql_query_test.cc table_file_test.cc
   LIBS parley_tables parley_test_support PkgConfig::SQLITE)
 parley_test(prepare_test
@@ -12,7 +12,7 @@ parley_test(question_test SOURCES formula_test.cc question_test.cc survey_test.c
   LIBS parley_costs parley_test_support)
 target_compile_definitions(question_test PRIVATE
   PARLEY_FORMULA_DESIGNS="${CMAKE_CURRENT_SOURCE_DIR}/formula_designs.R")
-parley_test(survey_machine_test MACHINES
+parley_test(survey_machine_test TSAN MACHINES
   SOURCES survey_machine_test.cc survey_questions_test.cc
   LIBS parley_server_algorithms parley_client_session parley_test_support)
 
@@ -33,4 +33,4 @@ add_test(NAME oldest_table_packages COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/oldes
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_BINARY_DIR}/venv)
 set_tests_properties(oldest_table_packages PROPERTIES TIMEOUT 1800 LABELS "slow;servers")
 
-parley_label_quick_tests()
+parley_label_tiers()

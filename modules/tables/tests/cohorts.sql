@@ -110,3 +110,12 @@ SELECT regexp_matches(test, 'K') AS found FROM lab
 
 -- Error: lose their fraction
 SELECT extract(second FROM taken) AS s FROM lab
+
+-- Error: position from 1
+SELECT substring(zip, -2, 5) AS tail FROM person
+
+-- Error: position from 1
+SELECT substring(icd9 FROM '25') AS chapter FROM visit
+
+-- Error: zone would be dropped
+SELECT id FROM lab WHERE taken > '2020-01-03 00:30:00+01'

@@ -73,6 +73,8 @@ class DataTest(unittest.TestCase):
         told = reader.run("parley evaluate clinics.safetensors new.csv "
                           "--target outcome --json")
         self.assertIn(f'"accuracy":{right}', told)
+        self.assertIn("which an .npz file lacks",
+                      reader.run("parley model export clinics.safetensors bare.npz 2>&1"))
 
     def as_scikit_learn(self):
         """The accuracy of its unpenalised logistic regression on all rows."""

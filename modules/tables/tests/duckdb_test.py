@@ -88,6 +88,8 @@ class DuckDbTest(QuerySitesCase):
                           "2020-01-01 00:30:00+01\nNA,250.1,2020-07-01 00:30:00.000123+02\n")
         for text in ("such as NA", "count as equal", "offsets", "2020-07-01 00:30:00.000123\n"):
             self.assertEqual(said.count(text), 1, said)
+        self.assertIn("export it in UTC", self.query(
+            "SELECT seen AT TIME ZONE 'UTC' FROM t", "seen\n2020-01-01 00:30:00+01\n", code=1))
         self.assertIn("durations", self.query("SELECT max(stay) FROM t", "stay\n3 days\n"))
         self.assertIn("as text", self.query("FROM t WHERE x = '10.0'", "x\n10\n2.5\n"))
         self.assertIn("by zero", self.query("SELECT age / 0.0 > 3 FROM t", code=1))
@@ -112,6 +114,24 @@ class DuckDbTest(QuerySitesCase):
             self.assertNotIn("4684", said)
         self.assertIn("only a query can read it",
                       self.parley(f"fit years~1 {self.address} --dataset concept", 1))
+
+    def test_totals_are_named_in_a_run_without_a_survey(self):
+        table = "x,y\n" + "".join(f"{i},{i % 7}\n" for i in range(1, 41)) + "820,120\n"
+        self.write("t.csv", table)
+        for site in "ab":
+            (self.cwd / site / "data").mkdir(parents=True)
+            self.write(f"{site}/data/t.csv", table.replace("820,120\n", "") if site == "b"
+                       else table)
+            self.site(site, 'dataset { name: "t" data: "csv:data/t.csv,target=y" }')
+        run = ("model { linear_regression {} features: 1 } stop { rounds: 2 } "
+               "local { gd {} step_size { initial: 1e-6 } } ")
+        self.write("own", run + 'data { dataset: "t" columns: "x" } cohort { min: 2 }')
+        said = " ".join(self.parley(f"submit own --to {self.address} --watch").split())
+        self.assertEqual(said.count("site a: a row looks like the totals"), 1, said)
+        self.write("parts", run + 'data { train { csv { path: "t.csv" target: "y" } } '
+                                  'partition { parts: 2 } }')
+        self.parley("simulate parts --dir out")
+        self.assertIn("data.train: a row looks like", (self.cwd / "out/report.html").read_text())
 
 
 if __name__ == "__main__":

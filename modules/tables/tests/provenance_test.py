@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import pty
+import shutil
 import subprocess
 import sys
 import unittest
@@ -28,6 +29,7 @@ ROWS = "age,ward,died,left\n" + "".join(
     for i in range(80))
 DATA = 'prepare { auto {} } columns: ["age", "ward"] where: "is.na(age) | age >= 30"'
 FIT = "model { logistic {} } local { newton {} }"
+GD = "model { logistic {} } local { gd {} step_size { initial: 0.1 } }"
 
 
 class ProvenanceTest(unittest.TestCase):
@@ -48,10 +50,11 @@ class ProvenanceTest(unittest.TestCase):
         return self.enterContext(Server(BIN, self.folder / "x.textproto", self.folder / "run",
                                         "--log", self.folder / "server.log", *flags))
 
-    def client(self, server: Server, name: str, target: str = "died") -> subprocess.Popen[bytes]:
+    def client(self, server: Server, name: str, target: str = "died",
+               *flags: str) -> subprocess.Popen[bytes]:
         client = self.enterContext(subprocess.Popen(
             [BIN / "parley-client", "--server", server.address, "--name", name, "--log",
-             f"{name}.log", "--data", f"csv:rows.csv,target={target},skip_missing=yes"],
+             f"{name}.log", "--data", f"csv:rows.csv,target={target},skip_missing=yes", *flags],
             cwd=self.folder))
         self.addCleanup(client.kill)
         return client
@@ -64,6 +67,21 @@ class ProvenanceTest(unittest.TestCase):
 
     def recorded(self) -> Any:
         return json.loads((self.folder / "run/provenance.json").read_text())
+
+    def test_rows_that_change_after_the_survey_cause_a_warning(self) -> None:
+        for mode, parts in (("", ""), ("gossip { topology { ring {} } }", "partition {parts: 2}")):
+            shutil.rmtree(self.folder / "run", ignore_errors=True)
+            for rounds, lines in ((2, 81), (4, 41)):
+                (self.folder / "rows.csv").write_text("".join(ROWS.splitlines(True)[:lines]))
+                server = self.serve(
+                    f"{GD} {mode} data {{ {DATA} {parts} }} cohort {{ min: 2 }} "
+                    f"stop {{ rounds: {rounds} }}", *["--resume"] * (rounds > 2))
+                clients = [self.client(server, name, "died", f"--state={name}{bool(mode)}")
+                           for name in "ab"]
+                self.assertEqual(server.wait(), 0)
+                self.assertEqual([client.wait(PATIENCE) for client in clients], [0, 0])
+                self.assertEqual("were trained on" in str(self.recorded()["warnings"]), rounds > 2)
+            self.assertRegex((self.folder / "run/status.json").read_text(), "on 48 rows.* 120 rows")
 
     def test_a_resumed_fit_states_its_sites_outcomes_and_rows(self) -> None:
         run = f"{FIT} data {{ {DATA} }} cohort {{ min: 2 }}"

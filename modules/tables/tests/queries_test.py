@@ -150,6 +150,31 @@ class QueriesTest(QuerySitesCase):
         self.assertIn("the guarantee would not hold",
                       self.parley(f"submit dp.textproto --to {self.address} --study plan", 2))
 
+    def test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again(self):
+        self.rows(60)
+        self.write("a/export.sh", "echo $$ > pid\n" + EXPORT)
+        self.site("a", "approval {} " + SITE)
+        self.write("a/slow", "")
+        self.write("plan", PLAN % "SELECT * FROM rows")
+        fit = self.start("fit.log", f"parley fit y~x {self.address} --study plan")
+        self.approve("a", "s")
+        self.wait_until(self.calls)
+        command = pathlib.Path("/proc", self.read("a/pid").strip())
+        self.parley("approve --state a/state s --withdraw")
+        self.wait_until(lambda: not command.exists())
+        (self.cwd / "a/slow").unlink()
+        self.approve("a", "s")
+        self.assertEqual(fit.wait(120), 0, self.read("fit.log"))
+        self.assertEqual(self.calls(), 2)
+
+    def test_a_study_refuses_columns_that_the_analyst_has_prepared(self):
+        self.write("plan", PLAN.replace("FIT", "TRAINING") % "SELECT * FROM rows")
+        self.write("t.textproto", TRAINING.replace(
+            '"rows"', '"half" prepare { auto {} prepared { name: "x" number { scale: 1 } } }')
+            + "cohort { min: 1 } stop { rounds: 1 }")
+        self.assertIn("data.prepare.prepared cannot be set in a study",
+                      self.parley(f"submit t.textproto --to {self.address} --study plan", 2))
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -13,6 +13,7 @@
 #include "common/base/data_root.h"
 #include "common/base/text_mark.h"
 #include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/csv/table_snapshot.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
@@ -89,6 +90,18 @@ TEST_F(TableFileTest, FollowsTheWriteAheadLogAndCreatesNone) {
   Close();
   EXPECT_EQ(Read(), "1;2;");
   EXPECT_FALSE(fs::exists(path_ + "-wal"));
+}
+
+TEST_F(TableFileTest, ReadersShareASnapshotUntilItFollowsTheFile) {
+  Sql("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 1 x");
+  TableSnapshot snapshot;
+  snapshot.Follow(path_, {});
+  Sql("INSERT INTO t VALUES (2)");
+  EXPECT_EQ(Read(), "1;2;");
+  const TableSnapshot::Scope scope(snapshot);
+  EXPECT_EQ(Read(), "1;");
+  snapshot.Follow(path_, {});
+  EXPECT_EQ(Read(), "1;2;");
 }
 
 TEST_F(TableFileTest, FailsWithoutRows) {

@@ -1,4 +1,4 @@
-parley_test(trees_test SOURCES histogram_test.cc trees_test.cc
+parley_test(trees_test TSAN SOURCES histogram_test.cc trees_test.cc
   LIBS parley_trees parley_test_support)
 parley_process_tests(trees)
 
@@ -9,4 +9,4 @@ set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600 FIXTURES_REQUIRED pytho
   ENVIRONMENT "PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site;PARLEY_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 parley_needs_pypi(xgboost_test)
 
-parley_label_quick_tests()
+parley_label_tiers()

@@ -10,6 +10,7 @@ import csv
 import json
 import math
 import pathlib
+import re
 import signal
 import statistics
 import struct
@@ -131,6 +132,8 @@ class TreesTest(SiteCase):
         site = self.client("all", "--data", "csv:rows.csv,target=ill", own_data=False)
         self.assertEqual([server.wait(), site.wait()], [0, 0])
         run, lines = server.folder, rounds_of(server.folder)
+        started = re.findall(r"training of round 1\b", (self.folder / "all.log").read_text())
+        self.assertEqual(len(started), 1)
         best = min(lines, key=lambda line: line["held_out"]["loss"])
         self.assertEqual(best["round"] + 3, len(lines))
         copy = next((self.folder / "all").rglob("*.safetensors"))

@@ -273,7 +273,7 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
   std::string key;
   if (csv != nullptr && (checks_rows_ || reader == RowReader::kSurvey)) {
-    const std::string version = snapshot_.Follow(csv->path, csv->table);
+    const std::string version = snapshot_.Follow(csv->path, csv->location());
     if (std::exchange(version_, version) != version) census_.key.clear();
     key =
         absl::StrCat(version, reader == RowReader::kSurvey, data.spec, ";",

@@ -233,6 +233,8 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
                other.terms() == sketch.terms() &&
                std::ranges::equal(other.pooled(), sketch.pooled(), {}, DigestOf,
                                   DigestOf) &&
+               std::ranges::equal(other.cells(), sketch.cells(), {}, DigestOf,
+                                  DigestOf) &&
                std::ranges::equal(other.groups(), sketch.groups(), {}, DigestOf,
                                   DigestOf);
       });
@@ -256,7 +258,9 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
     int close = -1;
     for (int i = 0; i < std::ssize(known) && close < 0; ++i) {
       if (rule_.CouldComplete(sketch, *known[i]) ||
-          rule_.CouldComplete(*known[i], sketch))
+          rule_.CouldComplete(*known[i], sketch) ||
+          rule_.HasCloseCell(sketch, *known[i]) ||
+          rule_.HasCloseCell(*known[i], sketch))
         close = i;
     }
     for (int size = 1; size <= sketch.groups_size() && close < 0; ++size)

@@ -1,4 +1,4 @@
-parley_test(analysis_test OPTIMIZED
+parley_test(analysis_test TSAN OPTIMIZED
   SOURCES centralized_descent_test.cc direction_spread_test.cc direction_test.cc exact_prox_test.cc
           implicit_bias_theory_test.cc least_norm_test.cc least_squares_test.cc
           logistic_minimum_test.cc margin_descent_test.cc max_margin_test.cc reference_test.cc

@@ -1,4 +1,4 @@
-parley_test(studies_test
+parley_test(studies_test TSAN
   SOURCES cells_test.cc study_progress_test.cc study_results_test.cc
           study_runner_test.cc implicit_bias_findings_test.cc report_page_test.cc
   LIBS parley_studies parley_test_support)
