@@ -251,7 +251,9 @@ class GossipDriver::Impl {
                    has_changed = machine_.epoch() > 0]() -> Closure {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
       if (result.ok()) state_->LimitStep(has_changed ? 1 : 4);
-      return [this, result = std::move(result)] {
+      return [this, fingerprint = state_->Fingerprint(task.round),
+              result = std::move(result)] {
+        round_.fingerprint = fingerprint;
         if (result.ok()) round_.trained = *result;
         Handle(gossip_event::Trained{result.status(), round_.trained.examples});
       };
@@ -537,7 +539,8 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
   }
   auto state = std::make_unique<PeerState>(
       options.algorithm, std::move(options.start), hello.index(),
-      static_cast<int>(peers), options.machine.joins && options.machine.flows);
+      static_cast<int>(peers), options.machine.joins && options.machine.flows,
+      options.scratch_folder);
   if (seams.checkpoints != nullptr) {
     PARLEY_RETURN_IF_ERROR(RestoreState(*seams.checkpoints, options, *state));
   }

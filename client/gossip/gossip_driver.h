@@ -48,6 +48,7 @@ struct GossipRound {
   absl::Duration elapsed;                // of the round
   AverageDirectionReport measured = {};  // by RoundWatcher::AfterRound
   bool evaluation_follows = false;       // on_evaluation is called next.
+  uint64_t fingerprint = 0;              // As in PeerReport.
 };
 
 struct GossipDriverOptions {
@@ -58,6 +59,7 @@ struct GossipDriverOptions {
   SharedStrings addresses;  // of all peers
   ParameterVector start;    // this peer's initial model
   int64_t graph_epoch = 0;  // of the first schedule
+  std::string scratch_folder;  // As for PeerState.
   // The checkpoint in GossipDriverSeams::checkpoints to start from, if any.
   std::optional<v1::PeerCheckpoint> resumes_from;
   // Both run on the node's sequence and must not block. `state` does not change

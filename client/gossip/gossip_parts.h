@@ -43,6 +43,8 @@ struct GossipMachineOptions {
   bool saves = false;  // It has a place for checkpoints.
   // The number of rounds by which its trainer must know of a checkpoint.
   int checkpoint_notice = 0;
+  // How much longer than edge_timeout a round waits for a connected neighbour.
+  absl::Duration training_wait = {};
   v1::PeerSettings settings = {};
   int64_t evaluate_every = 0;  // evaluation.every
   bool holds_average = false;  // As HoldsAverage.

@@ -57,6 +57,7 @@ v1::PeerReport ReportOf(const GossipRound& round, const PeerState& state,
   const PeerBooks books = BooksOf(/*peer=*/0, state);
   v1::PeerReport report;
   report.set_round(round.round);
+  report.set_fingerprint(round.fingerprint);
   report.set_examples(round.trained.examples);
   report.mutable_scalars()->insert(round.trained.metrics.begin(),
                                    round.trained.metrics.end());

@@ -8,7 +8,9 @@
 #include "client/gossip/number_chunks.h"
 #include "client/gossip/vectors.h"
 #include "common/base/status_macros.h"
+#include "common/files/scratch_file.h"
 #include "common/wire/failure.h"
+#include "common/wire/fingerprint.h"
 
 namespace parley {
 namespace {
@@ -21,15 +23,6 @@ bool IsSegment(const v1::PeerStep& step) {
   return IsOnRing(step) || step.use() == v1::ALL_TO_ALL;
 }
 
-// One that nobody else holds, of so many elements.
-void Renew(DType dtype, int64_t elements,
-           std::shared_ptr<ParameterVector>* numbers) {
-  if (*numbers && (*numbers)->elements() == elements && HeldAlone(*numbers)) {
-    return;
-  }
-  *numbers = std::make_shared<ParameterVector>(dtype, elements);
-}
-
 // The same numbers, which nobody else holds.
 void Detach(std::shared_ptr<ParameterVector>* numbers) {
   if (HeldAlone(*numbers)) return;
@@ -39,8 +32,10 @@ void Detach(std::shared_ptr<ParameterVector>* numbers) {
 }  // namespace
 
 PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
-                     int self, int peers, bool joins)
-    : algorithm_(MakeAlgorithm(options, self, start.dtype(), start.elements())),
+                     int self, int peers, bool joins,
+                     std::string scratch_folder)
+    : scratch_folder_(std::move(scratch_folder)),
+      algorithm_(MakeAlgorithm(options, self, start.dtype(), start.elements())),
       traits_(TraitsOf(options)),
       fused_(HoldsAverage(options) && !options.weighs_rows),
       holds_average_(HoldsAverage(options)),
@@ -54,6 +49,15 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
     base_ = ParameterVector(x_.dtype(), x_.elements());
     Prepare(1, false);  // a step may end without any exchange before
   }
+}
+
+void PeerState::Renew(int64_t elements,
+                      std::shared_ptr<ParameterVector>* numbers) const {
+  if (*numbers && (*numbers)->elements() == elements && HeldAlone(*numbers)) {
+    return;
+  }
+  *numbers = std::make_shared<ParameterVector>(
+      ScratchVector(scratch_folder_, x_.dtype(), elements));
 }
 
 // ------------------------------------------------------------- local steps
@@ -94,6 +98,10 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   return result;
 }
 
+uint64_t PeerState::Fingerprint(int64_t round) const {
+  return trained_sum_ == 0 ? 0 : FingerprintOf(round, delta_);
+}
+
 void PeerState::LimitStep(double factor) {
   if (factor * omega_ < 0.99) ScaleBy(factor * omega_, &delta_);
 }
@@ -108,10 +116,10 @@ void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
 void PeerState::Prepare(int64_t round, bool plain) {
   plain_ = plain;
   const int64_t elements = x_.elements() * (plain ? 1 : traits_.sent_models);
-  Renew(x_.dtype(), elements, &sent_);
+  Renew(elements, &sent_);
   if (traits_.pairs &&
       !plain) {  // who tells of a local step may read it meanwhile
-    Renew(x_.dtype(), elements, &mixed_);
+    Renew(elements, &mixed_);
     SetZero(mixed_.get());
   } else if (mixed_ != nullptr) {
     spare_ = std::move(mixed_);
@@ -168,7 +176,7 @@ ParameterVector& PeerState::Mixed() {
     return *mixed_;
   }
   mixed_ = std::move(spare_);
-  Renew(x_.dtype(), sent_->elements(), &mixed_);
+  Renew(sent_->elements(), &mixed_);
   SetZero(mixed_.get());
   return *mixed_;
 }
@@ -356,7 +364,9 @@ uint64_t PeerState::ModelHash() const {
 }
 
 ParameterVector PeerState::Model() const {
-  ParameterVector model = x_.Clone();
+  ParameterVector model =
+      ScratchVector(scratch_folder_, x_.dtype(), x_.elements());
+  CopyInto(x_, &model);
   if (omega_ != 1 && omega_ != 0) ScaleBy(1 / omega_, &model);
   return model;
 }
@@ -438,9 +448,9 @@ PeerState::Range PeerState::PieceOf(Range range, int piece) const {
 void PeerState::OpenAllToAll(bool plain) {
   const int64_t elements = x_.elements() * (plain ? 1 : traits_.sent_models);
   if (mixed_ != nullptr) spare_ = std::move(mixed_);
-  Renew(x_.dtype(), elements, &spare_);
+  Renew(elements, &spare_);
   const Range last = SlotOf((self_ + peers_ - 1) % peers_, elements);
-  Renew(x_.dtype(), std::max(elements, last.end), &staged_);
+  Renew(std::max(elements, last.end), &staged_);
 }
 
 // Adds in the ring's order: segment s starts with peer s.
@@ -531,7 +541,7 @@ std::shared_ptr<PayloadSink> PeerState::Staging(const gossip_effect::Arm& arm) {
     elements = range.end - range.begin;
   }
   if (staged_ == nullptr) staged_ = std::move(spare_);
-  Renew(x_.dtype(), elements, &staged_);
+  Renew(elements, &staged_);
   if (step.use() == v1::EXCHANGE && algorithm_->edge_states() != nullptr) {
     return algorithm_->edge_states()->SinkFor(arm.peer, staged_);
   }

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -48,8 +49,10 @@ class PeerState {
   using Flow = Balance;
 
   // `self` of `peers`. `joins`: with nothing, ω = 0, where edges give away.
+  // `scratch_folder` is for ScratchVector, which holds the transfers and
+  // copies.
   PeerState(const AlgorithmOptions& options, ParameterVector start, int self,
-            int peers, bool joins);
+            int peers, bool joins, std::string scratch_folder = "");
 
   // Of pairs: the local steps that come are made from this x.
   void TakeSnapshot();
@@ -59,6 +62,8 @@ class PeerState {
   // Push-sum divides a change by ω, which falls if transfers are lost or peers
   // join. Call this after Train, so that the step grows by at most `factor`.
   void LimitStep(double factor);
+  // Of the latest Train; call it before the next one or Prepare.
+  uint64_t Fingerprint(int64_t round) const;
 
   void Weigh(const gossip_effect::Weigh& weigh);
 
@@ -140,6 +145,8 @@ class PeerState {
     int64_t begin, end;
   };
 
+  // Makes it a vector of so many elements that nobody else holds.
+  void Renew(int64_t elements, std::shared_ptr<ParameterVector>* numbers) const;
   // Returns segment `index` of a vector that is cut into one per peer.
   Range Segment(int index, int64_t elements) const;
   // Returns the segment that moves in a step of an average, in either plan.
@@ -162,6 +169,7 @@ class PeerState {
   double MeanOmega() const;
   double Sum() const;
 
+  const std::string scratch_folder_;
   const std::unique_ptr<Algorithm> algorithm_;
   const AlgorithmTraits traits_;
   // Whether the algorithm is exact_average without an outer step or weights.

@@ -1,4 +1,5 @@
-add_library(parley_client_program STATIC bridge_dp_sgd.cc bridge_trainer.cc client_flags.cc client_program.cc gossip_peer.cc
+add_library(parley_client_program STATIC
+  app_trainer.cc bridge_dp_sgd.cc bridge_trainer.cc client_flags.cc client_program.cc gossip_peer.cc
   next_check_in.cc outcome.cc peer_endpoint.cc peer_evaluator.cc peer_folder.cc peer_metrics.cc peer_results.cc
   peer_watcher.cc rendezvous_peer.cc site_flags.cc
   check/check_report.cc check/checks.cc check/coordinator_checks.cc check/tcp_check.cc)

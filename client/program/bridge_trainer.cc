@@ -29,8 +29,9 @@ class BridgeTrainer final : public Trainer,
                             private MessageResponder,
                             private LoopTrainer {
  public:
-  BridgeTrainer(Bridge* bridge, uint64_t run, v1::RunConfig config)
-      : bridge_(bridge), run_(run), config_(std::move(config)) {}
+  BridgeTrainer(Bridge* bridge, uint64_t run, v1::RunConfig config,
+                std::optional<int32_t> part)
+      : bridge_(bridge), run_(run), part_(part), config_(std::move(config)) {}
 
   ~BridgeTrainer() override {
     v1::BridgeRequest request;
@@ -42,6 +43,7 @@ class BridgeTrainer final : public Trainer,
     v1::BridgeRequest request;
     v1::BridgeBegin& begin = *request.mutable_begin();
     begin.set_run(run_);
+    if (part_) begin.set_part(*part_);
     *begin.mutable_config() = std::move(config_);
     *begin.mutable_spec() = SpecToProto(start.spec);
     begin.set_state_folder(start.state_folder);
@@ -154,16 +156,17 @@ class BridgeTrainer final : public Trainer,
 
   Bridge* const bridge_;
   const uint64_t run_;
+  const std::optional<int32_t> part_;
   v1::RunConfig config_;  // Until Begin.
 };
 
 }  // namespace
 
-std::unique_ptr<Trainer> MakeBridgeTrainer(Bridge* bridge,
-                                           v1::RunConfig config) {
+std::unique_ptr<Trainer> MakeBridgeTrainer(Bridge* bridge, v1::RunConfig config,
+                                           std::optional<int32_t> part) {
   static std::atomic<uint64_t> runs = 0;
   const uint64_t run = ++runs;
-  auto script = std::make_unique<BridgeTrainer>(bridge, run, config);
+  auto script = std::make_unique<BridgeTrainer>(bridge, run, config, part);
   if (!ProtectsRows(config)) return script;
   return MakePrivateBridgeTrainer(std::move(script), bridge, run,
                                   std::move(config));

@@ -15,6 +15,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "client/program/app_trainer.h"
 #include "client/program/hooks.h"
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
@@ -142,7 +143,7 @@ absl::Status CheckOnceFlags(const ClientSettings& settings) {
   }
   return absl::InvalidArgumentError(
       "--once cannot be combined with --gossip, --http, --evaluate-only, or a "
-      "site file with approval, submitters, hours or data sets: such a "
+      "site file with approval, submitters, hours, data sets or apps: such a "
       "client stays connected");
 }
 
@@ -226,11 +227,19 @@ absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
         "columns, and only if it trains by itself; give this program a site "
         "file without dataset"));
   }
+  const bool has_apps = !settings->session.site.app().empty();
+  if (has_apps && (settings->bridge != nullptr || !program.has_bridge)) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(settings->site_file,
+                     " offers a Flower app, which only parley-client can "
+                     "start, and only without --app or a script"));
+  }
   const std::string& value = data == kNoDataFlag ? program.default_data : data;
   // A script has its own rows, so by default it asks for no partition. With a
   // partition, a run could name the file of a data set.
   if ((settings->bridge != nullptr && value == program.default_data) ||
-      (has_datasets && data == kNoDataFlag && !settings->gossip.any())) {
+      ((has_datasets || has_apps) && data == kNoDataFlag &&
+       !settings->gossip.any())) {
     return absl::OkStatus();
   }
   return ReadData(program, value, settings);
@@ -282,6 +291,11 @@ std::vector<std::string> DatasetWarnings(const ClientSettings& settings) {
         "with --data part:..., a run may name the file of a data set in "
         "data.train, and then neither its columns nor its limits apply; omit "
         "--data to offer only the data sets");
+  }
+  if (site.has_max_epsilon() && !site.app().empty()) {
+    warnings.emplace_back(
+        "max_epsilon does not cover the runs of this site's apps, which can "
+        "send anything that they can read");
   }
   std::erase(warnings, "");
   return warnings;
@@ -405,7 +419,8 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   if (program.has_bridge) {
     flags->Section("Flower apps");
     flags->Add("app", &app, "DIR",
-               "Run the ClientApp of the Flower app in this folder.");
+               "Run only the ClientApp of the Flower app in this folder.\n"
+               "To offer data too, name the app in the site file instead.");
     flags->Add("node-config", &node_config, "KEY=VALUE",
                "With --app, the node's config, as for\n"
                "flower-supernode. May be repeated.");
@@ -465,6 +480,7 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
     status =
         HooksOf<SessionHooks>().datasets.open(site.site, session.site, nullptr);
   }
+  if (status.ok() && !settings->check) status = OpenSiteApps(session.site);
   if (status.ok()) {
     status = site.PrepareApprovals(settings->state, session.name, &session.site,
                                    settings->check);

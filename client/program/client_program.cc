@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/clock.h"
+#include "client/program/app_trainer.h"
 #include "client/program/bridge_dp_sgd.h"
 #include "client/program/bridge_trainer.h"
 #include "client/program/builtin_client.h"
@@ -31,6 +32,7 @@
 #include "client/session/config_trainer.h"
 #include "client/session/hooks.h"
 #include "client/session/run_data.h"
+#include "client/session/site_apps.h"
 #include "client/state/identity.h"
 #include "common/base/clock.h"
 #include "common/base/data_root.h"
@@ -310,16 +312,18 @@ int BuiltinClientMain(int argc, char** argv) {
        .check_data = CheckBuiltinData,
        .factory = [](const ClientSettings& settings) -> TrainerFactory {
          if (Bridge* const bridge = settings.bridge.get()) {
-           return
-               [bridge](const v1::RunConfig& config, std::optional<int32_t>) {
-                 return MakeBridgeTrainer(bridge, config);
-               };
+           return [bridge](const v1::RunConfig& config,
+                           std::optional<int32_t> part) {
+             return MakeBridgeTrainer(bridge, config, part);
+           };
          }
          return [own_data = settings.own_data, name = settings.session.name,
                  only = settings.session.evaluate_only,
                  site = settings.session.site](const v1::RunConfig& config,
                                                std::optional<int32_t> part)
                     -> absl::StatusOr<std::unique_ptr<Trainer>> {
+           if (const v1::SiteApp* const app = FindSiteApp(site, config))
+             return MakeAppTrainer(LimitsForApp(site, *app), config);
            PARLEY_ASSIGN_OR_RETURN(const RunData data,
                                    DataForRun(site, own_data, config, name));
            return MakeConfigTrainer(config, part, data.spec, only, name);

@@ -196,6 +196,7 @@ class ListedPeer {
     GossipDriverOptions& node = run.node;
     hello_.set_incarnation(NewIncarnation());
     node.machine.hello = hello_;
+    if (config.has_loop()) node.scratch_folder = part_.folder;
     node.machine.settings =
         PeerSettingsOf(config, static_cast<int>(node.addresses.size()));
     // There are no epochs, but a link that breaks in the average at the end

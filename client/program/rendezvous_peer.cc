@@ -140,6 +140,11 @@ class RendezvousPeer final : public PeerHost {
     Executor* const control =
         options_.control ? options_.control : &control_.emplace(1);
     settings_ = run.node.machine.settings = setup.membership.settings();
+    if (config.has_loop()) {
+      run.node.scratch_folder = options_.state;
+      // The coordinator removes a peer whose loop has stalled.
+      run.node.machine.training_wait = absl::Minutes(10);
+    }
     trainer_.emplace(setup.trainer);
     evaluator_.emplace(config, setup.name, &*trainer_, work,
                        settings_.evaluates_average());
@@ -349,7 +354,10 @@ class RendezvousPeer final : public PeerHost {
       *report.mutable_average_direction() = ToMessage(round.measured);
     }
     // The time depends on the sizes of the batches.
-    if (results_.config.privacy().has_dp()) report.clear_seconds();
+    if (results_.config.privacy().has_dp()) {
+      report.clear_seconds();
+      report.clear_fingerprint();
+    }
     std::optional<ParameterVector> model;
     const int64_t rounds = node_->machine().rounds();
     // The last round is evaluated at the end, beside the average.

@@ -137,6 +137,10 @@ absl::Status SiteFlags::PrepareApprovals(const std::string& state,
                      "recorded: use --state DIR"));
   }
   if (!limits->has_approval()) {
+    for (v1::SiteApp& app : *limits->mutable_app()) {
+      PARLEY_RETURN_IF_ERROR(
+          PrepareApprovals(state, name, app.mutable_limits(), check_only));
+    }
     for (v1::SiteDataset& dataset : *limits->mutable_dataset()) {
       if (state.empty() && dataset.limits().has_approval()) {
         return absl::InvalidArgumentError(absl::StrCat(

@@ -259,10 +259,13 @@ void PeerStream::Advance(std::optional<bool> written) {
 
 void PeerStream::OnRead(bool ok) {
   if (!ok) {
-    return Close(
-        absl::UnavailableError(
-            "the other peer closed the connection, or the network failed"),
-        /*flush=*/false);
+    absl::Status why;
+    // If two dials cross, the peer hangs up before its key has been checked.
+    if (!pinned_keys_.empty() && !ChainOf(PeerAuthContext().get()).empty())
+      why = CheckPin();
+    why.Update(absl::UnavailableError(
+        "the other peer closed the connection, or the network failed"));
+    return Close(why, /*flush=*/false);
   }
   const size_t bytes = in_.Length();
   absl::Status status;
@@ -277,23 +280,27 @@ void PeerStream::OnRead(bool ok) {
   read_pacer_.After(bytes, [this] { Read(&in_); });
 }
 
+absl::Status PeerStream::CheckPin() {
+  const auto chain = ParsePeerChain(ChainOf(PeerAuthContext().get()));
+  const auto pin =
+      chain.empty()
+          ? pinned_keys_.end()
+          : pinned_keys_.find(FingerprintOfCertificate(chain[0].get()));
+  if (pin != pinned_keys_.end() &&
+      pin->second == NameInCertificate(chain[0].get()))
+    return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      "the other peer is not trusted: its key is not pinned in "
+      "secure_sum.sites");
+}
+
 absl::Status PeerStream::WatchPeer() {
   const auto explain = [](const absl::Status& why) {
     return absl::Status(
         why.code(),
         absl::StrCat("the other peer is not trusted: ", why.message()));
   };
-  if (!pinned_keys_.empty()) {
-    const auto chain = ParsePeerChain(ChainOf(PeerAuthContext().get()));
-    const auto pin =
-        chain.empty()
-            ? pinned_keys_.end()
-            : pinned_keys_.find(FingerprintOfCertificate(chain[0].get()));
-    if (pin == pinned_keys_.end() ||
-        pin->second != NameInCertificate(chain[0].get()))
-      return explain(absl::PermissionDeniedError(
-          "its key is not pinned in secure_sum.sites"));
-  }
+  if (!pinned_keys_.empty()) PARLEY_RETURN_IF_ERROR(CheckPin());
   auto watch = TrustWatch::Start(
       tls_, PeerAuthContext().get(), peer_role_,
       [weak = weak_from_this(), explain](const absl::Status& why) {

@@ -102,6 +102,7 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   void Advance(std::optional<bool> written = std::nullopt);
   // What was read. An error: the peer does not keep to the protocol.
   absl::Status Take() REQUIRES(taking_);
+  absl::Status CheckPin();
   // Verifies the peer, and breaks the link if it later loses our trust.
   absl::Status WatchPeer() REQUIRES(taking_);
   absl::Status TakeMessage(v1::PeerMessage message) REQUIRES(taking_);

@@ -28,6 +28,7 @@ add_library(parley_client_session STATIC
   session_driver.cc
   session_setup.cc
   site.cc
+  site_apps.cc
   site_hours.cc
   site_results.cc
   site_workload.cc

@@ -12,6 +12,7 @@
 #include "absl/strings/strip.h"
 #include "client/session/hooks.h"
 #include "client/session/site.h"
+#include "client/session/site_apps.h"
 #include "client/session/site_hours.h"
 #include "client/state/identity.h"
 #include "client/state/ledger.h"
@@ -213,12 +214,17 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
                         "requires secure_sum.sites; run parley pin first");
   CheckSiteBudget(site, complaints);
   HooksOf<SessionHooks>().datasets.check(site, complaints);
-  for (int i = 0; i < site.dataset_size(); ++i) {
-    for (Problem problem : CheckSite(site.dataset(i).limits())) {
-      problem.path.insert(0, absl::StrCat("dataset[", i, "].limits."));
-      problems.push_back(std::move(problem));
+  CheckSiteApps(site, complaints);
+  const auto check_limits = [&problems](const char* field, const auto& offers) {
+    for (int i = 0; i < offers.size(); ++i) {
+      for (Problem problem : CheckSite(offers[i].limits())) {
+        problem.path.insert(0, absl::StrCat(field, "[", i, "].limits."));
+        problems.push_back(std::move(problem));
+      }
     }
-  }
+  };
+  check_limits("dataset", site.dataset());
+  check_limits("app", site.app());
   return problems;
 }
 
@@ -232,6 +238,8 @@ absl::Status ResolveDatasets(const std::string& path, v1::Site& site) {
       std::filesystem::absolute(path, ignored).parent_path().lexically_normal();
   if (!site.copies().empty())
     site.set_copies((std::filesystem::path(folder) / site.copies()).string());
+  for (v1::SiteApp& app : *site.mutable_app())
+    app.mutable_resolved()->set_working_folder(folder);
   std::map<std::string, const v1::Site*> users;  // By their ledger.
   if (!site.ledger().empty()) users[normal(site.ledger())] = &site;
   for (v1::SiteDataset& dataset : *site.mutable_dataset()) {

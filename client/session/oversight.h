@@ -6,6 +6,8 @@
 #define PARLEY_CLIENT_SESSION_OVERSIGHT_H_
 
 #include <memory>
+#include <string>
+#include <vector>
 
 #include "client/session/machine/session_events.h"
 #include "client/session/session_driver.h"
@@ -34,6 +36,11 @@ class RowAdmission {
         absl::FailedPreconditionError(
             "a survey needs the module tables, which this client lacks"),
         kPublicMark);
+  }
+  // Returns the warnings about the trainer's data that no survey has sent.
+  virtual std::vector<std::string> Warnings(const SessionDriverOptions&,
+                                            const v1::RunConfig&) {
+    return {};
   }
   // Returns what must run on the sequence before the result is used.
   virtual Closure Finish() {

@@ -12,6 +12,7 @@
 #include "client/session/counted_chunks.h"
 #include "client/session/final_model.h"
 #include "client/session/hooks.h"
+#include "client/session/loop_position.h"
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/oversight.h"
@@ -212,6 +213,13 @@ class SessionDriver::Impl final : private Oversight::Session {
   void Perform(session_effect::Send& e) {
     if (!connection_) return;
     const bool announces = e.message.has_update_ready();
+    // They are repeated, because a coordinator may crash before it stores them.
+    if (announces || e.message.has_peer_reports())
+      e.message.mutable_warnings()->Add(warnings_.begin(), warnings_.end());
+    if (e.message.has_heartbeat() && bench_ && position_ != nullptr) {
+      if (const auto at = position_->Get())
+        e.message.mutable_heartbeat()->set_loop_position(*at);
+    }
     const Attachments attached =
         announces && job_
             ? job_->TakeAttachments(e.message.update_ready(), !e.without_chunks)
@@ -352,19 +360,31 @@ class SessionDriver::Impl final : private Oversight::Session {
                                            *seams_.transport, privacy_,
                                            [this] { return !ends_; })
                                : factory.status();
+              if (bench.ok())
+                (*bench)->warnings =
+                    admission->Warnings(options, registered.config());
+              LoopPosition* position = nullptr;
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
                 trainer =
                     TrainWithin(options.site, seams_.clock, std::move(trainer));
+                if (registered.config().has_loop()) {
+                  auto followed =
+                      std::make_unique<LoopPosition>(std::move(trainer));
+                  position = followed.get();
+                  trainer = std::move(followed);
+                }
                 if (absl::Status opened = OpenPeer(registered); !opened.ok()) {
                   bench = std::move(opened);
                 }
               }
-              return [this, trainer, finish = admission->Finish(),
+              return [this, trainer, position, finish = admission->Finish(),
                       bench = std::move(bench)]() mutable {
                 const absl::Status status = bench.status();
                 if (bench.ok()) {
                   bench_ = *std::move(bench);
+                  warnings_ = bench_->warnings;
+                  position_ = position;
                   StartDeferredDownload();
                   if (const auto note = LocalTensorsNote(*bench_);
                       note && options_.may_restart) {
@@ -419,7 +439,9 @@ class SessionDriver::Impl final : private Oversight::Session {
               absl::StatusOr<v1::UpdateReady> result =
                   WorkWithin(*site, seams_.clock, *job, *bench);
               if (result.ok()) job->DetachTally(*result);
-              return [this, job, begin, result = std::move(result)]() mutable {
+              return [this, job, begin, warnings = bench->warnings,
+                      result = std::move(result)]() mutable {
+                warnings_ = std::move(warnings);
                 if (result.ok()) {
                   result->set_seconds(
                       absl::ToDoubleSeconds(seams_.clock->Now() - begin));
@@ -744,6 +766,8 @@ class SessionDriver::Impl final : private Oversight::Session {
   bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;
   bool has_loop_ = false;                 // The joined run has `loop`.
+  const LoopPosition* position_ = nullptr;  // It belongs to bench_.
+  std::vector<std::string> warnings_;       // A copy of those of bench_.
   bool trains_on_copy_ = false;           // As in TaskJob::TakeChunks.
   std::shared_ptr<const v1::Site> site_;  // The limits of the joined run.
   std::shared_ptr<SpareVectors> spares_;  // from the first task on

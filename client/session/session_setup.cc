@@ -168,6 +168,8 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
     hello.add_features(kNoModulesFeature);
   hello.set_software(options.software);
   *hello.mutable_datasets() = OffersOf(options.site);
+  for (const v1::SiteApp& app : options.site.app())
+    hello.add_apps(app.resolved().name());
   hello.set_only_datasets(HasOnlyDatasets(options));
   hello.set_wants_part(options.wants_part);
   if (options.part) hello.set_part(*options.part);

@@ -162,6 +162,7 @@ absl::Status AllowsUpdate(const v1::Site& site, int64_t bytes) {
 bool HoldsRuns(const v1::Site& site) {
   return site.has_approval() || site.similar_rows() == v1::Site::HOLD ||
          site.approve_exact_analyses() ||
+         std::ranges::any_of(site.app(), HoldsRuns, &v1::SiteApp::limits) ||
          std::ranges::any_of(site.dataset(), HoldsRuns,
                              &v1::SiteDataset::limits);
 }
@@ -176,6 +177,7 @@ bool IsOutsideBudget(const v1::Site& site, const v1::RunConfig& config) {
 bool ReviewsRuns(const v1::Site& site) {
   return HoldsRuns(site) || !site.submitters().empty() ||
          !site.hours().empty() ||
+         std::ranges::any_of(site.app(), ReviewsRuns, &v1::SiteApp::limits) ||
          std::ranges::any_of(site.dataset(), ReviewsRuns,
                              &v1::SiteDataset::limits);
 }
@@ -400,8 +402,15 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
     PARLEY_RETURN_IF_ERROR(AllowsSteps(site, job.local_steps()));
   }
   if (result.ok() && task.kind() == v1::MESSAGE) {
-    PARLEY_RETURN_IF_ERROR(
-        AllowsUpdate(site, static_cast<int64_t>(BytesOf(result->payloads()))));
+    const auto bytes = static_cast<int64_t>(BytesOf(result->payloads()));
+    PARLEY_RETURN_IF_ERROR(AllowsUpdate(site, bytes));
+    // Only the size of an app's reply is known. A secure sum sends doubles.
+    if (const int64_t room = bytes / (task.has_secure() ? 8 : 4);
+        !AllowsParameters(site, room).ok()) {
+      return OverLimit(absl::StrCat("the reply's ", bytes, " bytes count as ",
+                                    room, " parameters"),
+                       "max_parameters", absl::StrCat(site.max_parameters()));
+    }
   }
   return result;
 }

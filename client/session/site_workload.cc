@@ -17,15 +17,16 @@ absl::Status AllowsOpaqueMessages(const v1::Site& site,
                   site.has_secure_sum() && !config.privacy().has_secure_sum()),
         std::pair("max_epsilon", site.has_max_epsilon()),
         std::pair("unit_column", !site.unit_column().empty()),
-        std::pair("max_parameters", site.has_max_parameters()),
         std::pair("max_local_steps", site.has_max_local_steps())}) {
     if (!is_set) continue;
     return RefusedBySite(
-        absl::StrCat("the run's messages are opaque, so this site cannot apply "
-                     "its rule to them; either the site drops that rule, or "
-                     "the coordinator adds ",
-                     field == absl::string_view("secure_sum") ? "--secure-sum"
-                                                              : "--own-round"),
+        absl::StrCat(
+            "the run's messages are opaque, so this site cannot apply "
+            "its rule to them; ",
+            field == absl::string_view("secure_sum")
+                ? "the run needs --secure-sum"
+                : "either the site exempts the app by offering it in its site "
+                  "file, or the coordinator adds --own-round"),
         field);
   }
   return absl::OkStatus();

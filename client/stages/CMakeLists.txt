@@ -1,6 +1,7 @@
 # The stages of a task's result, and the table that orders them.
 add_library(parley_client_stages STATIC
   compression_stage.cc
+  duplicate_stage.cc
   masking_stage.cc
   overlap.cc
   repeat_stage.cc

@@ -19,6 +19,7 @@ struct StageSetup {
 // Each returns null if the run does not use its stage.
 std::shared_ptr<TaskStage> MakeHandlerStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeOverlapStage(const StageSetup& setup);
+std::shared_ptr<TaskStage> MakeDuplicateStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeNoiseStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeCompressionStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeRepeatStage(const StageSetup& setup);
@@ -29,6 +30,7 @@ inline constexpr decltype(&MakeHandlerStage) kStageTable[] = {
     MakeHandlerStage,
     // It follows the handler directly, because it trains ahead with that alone.
     MakeOverlapStage,
+    MakeDuplicateStage,
     // Only the stages before it see exact results. If it protects rows, it
     // trains by itself and does not run them.
     MakeNoiseStage,

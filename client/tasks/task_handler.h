@@ -56,6 +56,7 @@ struct Workbench {
   PersonalSettings personal = {};
   // Takes the place of `held_model` in a federated run with `loop`.
   std::shared_ptr<LoopModel> loop = {};
+  std::vector<std::string> warnings = {};  // As in ClientMessage.
 };
 
 struct TaskHandler {

@@ -1,3 +1,3 @@
-add_library(parley_bridge STATIC bridge.cc shared_bytes.cc)
+add_library(parley_bridge STATIC app_process.cc bridge.cc shared_bytes.cc)
 target_link_libraries(parley_bridge PUBLIC parley_proto parley_model parley_base)
 target_precompile_headers(parley_bridge REUSE_FROM parley_precompiled_messages)

@@ -35,6 +35,10 @@ absl::Status ScriptEnded() {
   return absl::AbortedError("the script that started this program has ended");
 }
 
+absl::Status CallCancelled() {
+  return absl::CancelledError("the task was cancelled");
+}
+
 absl::Status ProtocolError(absl::string_view what) {
   return absl::AbortedError(absl::StrCat(
       "protocol error: the script that started this program sent ", what));
@@ -56,12 +60,19 @@ absl::StatusOr<std::unique_ptr<Bridge>> Bridge::Create(int64_t descriptor) {
         "--bridge-fd: ", descriptor, " is not a connected Unix stream socket"));
   }
   fcntl(socket, F_SETFD, FD_CLOEXEC);
-  // Processes that the script forked may keep its end of the socket open.
-  const int script = static_cast<int>(syscall(SYS_pidfd_open, peer.pid, 0));
-  return std::unique_ptr<Bridge>(new Bridge(socket, script));
+  return std::unique_ptr<Bridge>(
+      new Bridge(socket, peer.pid, /*is_child=*/false));
 }
 
-Bridge::Bridge(int socket, int script) : socket_(socket), script_(script) {
+std::unique_ptr<Bridge> Bridge::ToChild(int socket, pid_t child) {
+  return std::unique_ptr<Bridge>(new Bridge(socket, child, /*is_child=*/true));
+}
+
+// Processes that the script forked may keep its end of the socket open.
+Bridge::Bridge(int socket, pid_t script, bool is_child)
+    : socket_(socket),
+      script_(static_cast<int>(syscall(SYS_pidfd_open, script, 0))),
+      is_child_(is_child) {
   // Signals are for the main thread, which may not have blocked them yet.
   sigset_t all, before;
   sigfillset(&all);
@@ -83,9 +94,16 @@ Bridge::~Bridge() {
 
 absl::StatusOr<v1::BridgeResult> Bridge::Call(
     const v1::BridgeRequest& request, const BridgeCallOptions& options) {
+  const auto cancelled = [&options] {
+    return options.cancelled != nullptr && *options.cancelled;
+  };
   MutexLock turn(call_mu_);
   {
     MutexLock lock(mu_);
+    while (abandoned_ && broken_.ok()) {
+      if (cancelled()) return CallCancelled();
+      changed_.WaitUntil(mu_, std::chrono::steady_clock::now() + kCancelCheck);
+    }
     PARLEY_RETURN_IF_ERROR(broken_);
     call_ = &options;
   }
@@ -98,9 +116,13 @@ absl::StatusOr<v1::BridgeResult> Bridge::Call(
                            std::chrono::steady_clock::now() + kCancelCheck);
       }
       if (answer_) return *std::exchange(answer_, std::nullopt);
+      if (is_child_ && cancel_sent) {
+        call_ = nullptr;
+        abandoned_ = true;
+        return CallCancelled();
+      }
     }
-    if (options.cancelled != nullptr && *options.cancelled &&
-        !std::exchange(cancel_sent, true)) {
+    if (cancelled() && !std::exchange(cancel_sent, true)) {
       v1::BridgeRequest cancel;
       cancel.mutable_cancel();
       Notify(cancel);
@@ -167,7 +189,8 @@ void Bridge::ReadReplies() {
   broken_ = status;
   // First, so that the program leaves for this reason and not for a failed
   // call.
-  if (!closing_) StopSignals::Raise(std::string(status.message()));
+  if (!closing_ && !is_child_)
+    StopSignals::Raise(std::string(status.message()));
   if (std::exchange(call_, nullptr) != nullptr) answer_ = status;
   changed_.SignalAll();
 }
@@ -188,6 +211,7 @@ absl::Status Bridge::ReadReply() {
     return ProtocolError("an invalid message");
   }
   if (reply.has_stop()) {
+    if (is_child_) return ScriptEnded();
     StopSignals::Raise(reply.stop());
     return absl::OkStatus();
   }
@@ -201,6 +225,7 @@ absl::Status Bridge::ReadReply() {
     }
     return absl::OkStatus();
   }
+  if (std::exchange(abandoned_, false)) return absl::OkStatus();
   if (std::exchange(call_, nullptr) == nullptr) {
     return ProtocolError("an answer without a call");
   }

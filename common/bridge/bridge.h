@@ -1,7 +1,9 @@
 // The program's end of the connection to a script, such as the Python package,
-// that started the program and provides functions for it (FORMAT.md).
+// that provides functions for it (FORMAT.md).
 #ifndef PARLEY_COMMON_BRIDGE_BRIDGE_H_
 #define PARLEY_COMMON_BRIDGE_BRIDGE_H_
+
+#include <sys/types.h>
 
 #include <atomic>
 #include <cstdint>
@@ -28,13 +30,16 @@ struct BridgeCallOptions {
   std::atomic<double>* fraction = nullptr;
 };
 
-// Thread-safe. If the script asks for it, ends, or breaks the protocol, the
-// bridge stops this program through StopSignals::Raise.
+// Thread-safe. If a script that started this program asks for it, ends, or
+// breaks the protocol, the bridge stops the program through StopSignals::Raise.
 class Bridge {
  public:
   // Takes ownership of `descriptor`. Returns InvalidArgument if it is not a
   // connected Unix stream socket.
   static absl::StatusOr<std::unique_ptr<Bridge>> Create(int64_t descriptor);
+  // The same for a script that is this program's `child`. A call that is
+  // cancelled then returns Cancelled at once, and its answer is discarded.
+  static std::unique_ptr<Bridge> ToChild(int socket, pid_t child);
   ~Bridge();
 
   // Sends a request and waits for the answer, however long that takes.
@@ -50,7 +55,7 @@ class Bridge {
   void NotifyExit(const absl::Status& status);
 
  private:
-  Bridge(int socket, int script);
+  Bridge(int socket, pid_t script, bool is_child);
 
   void Send(const v1::BridgeRequest& request,
             absl::Span<const ParameterVector* const> memory);
@@ -61,6 +66,7 @@ class Bridge {
 
   const int socket_;
   const int script_;  // Readable once the script has ended; -1 if unsupported.
+  const bool is_child_;
 
   Mutex call_mu_;  // Held for the whole of a call.
   Mutex send_mu_;
@@ -69,6 +75,7 @@ class Bridge {
   const BridgeCallOptions* call_ GUARDED_BY(mu_) = nullptr;
   std::optional<absl::StatusOr<v1::BridgeResult>> answer_ GUARDED_BY(mu_);
   absl::Status broken_ GUARDED_BY(mu_);
+  bool abandoned_ GUARDED_BY(mu_) = false;  // A cancelled call is unanswered.
   bool closing_ GUARDED_BY(mu_) = false;
 
   std::thread reader_;

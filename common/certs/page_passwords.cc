@@ -1,17 +1,22 @@
 #include "common/certs/page_passwords.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <filesystem>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/files/private_file.h"
 #include "common/http/login.h"
+#include "common/rpc/tls/key_material.h"
 
 namespace parley {
 
@@ -31,6 +36,26 @@ absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
   if (removed == 0) return false;
   PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, absl::StrJoin(lines, "\n")));
   return true;
+}
+
+bool IsRevokedUser(const std::string& name, const TlsFiles& tls,
+                   const std::string& authority, const std::string& tokens) {
+  const auto keys = LatestKeys(tls);
+  if (!keys.ok() || (*keys)->trust == nullptr) return !tls.crl.empty();
+  const absl::Time revoked = (*keys)->trust->lists().LatestRevocationOf(name);
+  if (revoked == absl::UnixEpoch()) return false;
+  struct stat file = {};
+  std::error_code error;
+  if (authority.empty() ||
+      !std::filesystem::equivalent(tokens, authority + "/.." + kServeTokens,
+                                   error) ||
+      stat(tokens.c_str(), &file) != 0 ||
+      absl::FromTimeT(file.st_mtime) < revoked)
+    return true;
+  const auto folder =
+      AuthorityFolder::Open(authority, AuthorityFolder::kRead, absl::Now());
+  const auto latest = folder.ok() ? (*folder)->Find(name) : std::nullopt;
+  return !latest || latest->revoked;
 }
 
 }  // namespace parley

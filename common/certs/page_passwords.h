@@ -2,9 +2,12 @@
 #ifndef PARLEY_COMMON_CERTS_PAGE_PASSWORDS_H_
 #define PARLEY_COMMON_CERTS_PAGE_PASSWORDS_H_
 
+#include <string>
+
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "common/certs/authority_folder.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 
@@ -16,6 +19,13 @@ inline constexpr char kServeTokens[] = "/tokens";
 // those who were revoked `since`. Returns whether there were any.
 absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
                                          absl::Time since);
+
+// Returns whether the lists of `tls` revoke `name`. That ends only if there is
+// an `authority` that has admitted the name again, and `tokens` has been saved
+// since. It must be the file that RemovePagePasswords edits, because any other
+// may still have the old password.
+bool IsRevokedUser(const std::string& name, const TlsFiles& tls,
+                   const std::string& authority, const std::string& tokens);
 
 }  // namespace parley
 

@@ -90,7 +90,13 @@ void OverrideForLoop(v1::RunConfig* config) {
        config->model().custom().name().empty())) {
     config->mutable_model()->mutable_custom()->set_name("loop");
   }
-  if (config->has_gossip()) return;
+  if (config->has_gossip()) {
+    if (config->cohort().min() > 0) {
+      DEFAULT(config->mutable_data()->mutable_partition(), parts,
+              config->cohort().min());
+    }
+    return;
+  }
   // A site's loop cannot go back, and keeps only its latest two updates.
   DEFAULT(config->mutable_checkpoints(), every, 1);
   DEFAULT(config->mutable_limits(), staging_disk_bytes, int64_t{1} << 60);

@@ -371,10 +371,13 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
                          FormatBytes(costs.bytes_per_peer),
                          costs.payloads_per_peer));
     line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
-    line(
-        "memory per peer",
-        absl::StrCat(FormatBytes(costs.client_memory), ", ", costs.peer_vectors,
-                     " model copies plus data", kNotCounted));
+    line("memory per peer",
+         absl::StrCat(
+             FormatBytes(costs.client_memory), ", ", costs.peer_vectors,
+             config.has_loop()
+                 ? " model copies beyond its own training; with a state "
+                   "folder, those for large transfers are in files"
+                 : absl::StrCat(" model copies plus data", kNotCounted)));
     line("extra memory on failure",
          absl::StrCat(FormatBytes(costs.doubt_memory),
                       " on a peer, per interrupted model exchange"));

@@ -135,6 +135,7 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
                         (config.evaluation().central() ? 1 : 0) +
                         (settings.evaluates_average() ? 1 : 0) +
                         (settings.keeps_best() ? 1 : 0);
+  if (config.has_loop()) --costs->peer_vectors;  // The script has the gradient.
   costs->client_memory = Plus(
       Times(model_bytes, costs->peer_vectors),
       CompressionBytes(algorithm, costs->payload_bytes, model_bytes / size));

@@ -53,6 +53,9 @@ absl::Status CountLoop(const v1::RunConfig& config, RunCosts& costs) {
       Plus(Times(vectors, whole),
            copies + sum +
                std::min(costs.staged_bytes, config.limits().staging_bytes()));
+  // With fragments, the residual is in a file, and a step copies one fragment.
+  if (codes_down && fragment < whole)
+    costs.coordinator_memory -= 3 * (whole - fragment);
   costs.copy_memory = whole;
   return absl::OkStatus();
 }

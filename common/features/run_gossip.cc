@@ -157,7 +157,11 @@ double ContractionInRound(const v1::RunConfig& config, int64_t round,
 int MinimumPeers(const v1::RunConfig& config, int peers) {
   const v1::Cohort& cohort = config.cohort();
   if (cohort.has_min_to_continue()) return cohort.min_to_continue();
-  return cohort.has_min() ? cohort.min() : (peers + 1) / 2;
+  // For loops, as in a federated run, only a minimum below all peers is a
+  // floor.
+  const bool is_floor =
+      cohort.has_min() && (!config.has_loop() || cohort.min() < peers);
+  return is_floor ? cohort.min() : (peers + 1) / 2;
 }
 
 bool RanksRounds(const v1::RunConfig& config) {

@@ -9,6 +9,7 @@ add_library(parley_files STATIC
   peer_models.cc
   private_file.cc
   safetensors.cc
+  scratch_file.cc
   tensor_file.cc
   zip_reader.cc
   zip_writer.cc

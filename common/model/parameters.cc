@@ -184,11 +184,16 @@ ParameterVector ParameterVector::Uninitialized(DType dtype, int64_t elements) {
 ParameterVector ParameterVector::Adopt(DType dtype, std::string bytes) {
   bytes.reserve(sizeof bytes);  // Only a string on the heap is aligned.
   const auto whole = std::make_shared<std::string>(std::move(bytes));
-  ParameterVector slice;
-  slice.dtype_ = dtype;
-  slice.elements_ = static_cast<int64_t>(whole->size() / SizeOf(dtype));
-  slice.data_.reset(whole->data());
-  slice.data_.get_deleter().whole = whole;
+  return Adopt(dtype, static_cast<int64_t>(whole->size() / SizeOf(dtype)),
+               {whole, whole->data()});
+}
+
+ParameterVector ParameterVector::Adopt(DType dtype, int64_t elements,
+                                       std::shared_ptr<char> memory) {
+  ParameterVector slice(dtype, 0);
+  slice.elements_ = elements;
+  slice.data_.reset(memory.get());
+  slice.data_.get_deleter().whole = std::move(memory);
   return slice;
 }
 

@@ -84,6 +84,9 @@ class ParameterVector {
                                int64_t begin, int64_t end);
   // Returns such a slice of all of `bytes`, without copying them.
   static ParameterVector Adopt(DType dtype, std::string bytes);
+  // Returns such a slice of `memory`.
+  static ParameterVector Adopt(DType dtype, int64_t elements,
+                               std::shared_ptr<char> memory);
 
   DType dtype() const { return dtype_; }
   int64_t elements() const { return elements_; }

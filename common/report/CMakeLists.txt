@@ -38,6 +38,7 @@ add_library(parley_report STATIC
   gossip_privacy.cc
   html_report.cc
   latest_evaluation.cc
+  loop_figures.cc
   measured_peers.cc
   noised_scores.cc
   report_run.cc

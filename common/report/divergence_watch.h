@@ -16,7 +16,7 @@ namespace parley {
 // Takes the rounds of a federated or gossip run in order. A loss is compared
 // with its first value and with its best stretch of rounds, never with a single
 // good round, so that noise and damped oscillations do not count. The rules are
-// in docs/run-files.md. Thread-compatible.
+// in WARNINGS.md. Thread-compatible.
 class DivergenceWatch {
  public:
   explicit DivergenceWatch(const v1::RunConfig& config);

@@ -92,7 +92,8 @@ v1::Summary Summarize(const RoundReport& report) {
   const auto& [round, asked, counted, refused, train_loss, metrics, test_set,
                held_out, peers, evaluations, direction, average_direction,
                bytes_up, bytes_down, edges, flows, seconds, model_hash, clients,
-               elapsed_seconds, epsilon, evaluators, evaluated_examples] = report;
+               elapsed_seconds, epsilon, evaluators, evaluated_examples,
+               training, warnings] = report;
   v1::Summary summary;
   Scalars scalars(&summary);
   scalars.Add("loss", "training", train_loss);

@@ -71,6 +71,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"direction\":", Json::Array(run.direction).ToString(),
         ",\"privacy\":", Json::Array(run.privacy).ToString(),
         ",\"warnings\":", Json::Array(run.warnings).ToString(),
+        ",\"loop\":", run.loop.ToString(),
         ",\"description\":", run.description.ToString(), ResultMembers(run),
         ",\"chosen\":", run.chosen.ToString(), ",\"provenance\":",
         run.provenance

@@ -35,7 +35,8 @@ void Visit(Report& report, Object& line) {
   auto& [round, asked, counted, refused, train_loss, metrics, test_set,
          held_out, peers, evaluations, direction, average_direction, bytes_up,
          bytes_down, edges, flows, seconds, model_hash, clients,
-         elapsed_seconds, epsilon, evaluators, evaluated_examples] = report;
+         elapsed_seconds, epsilon, evaluators, evaluated_examples, training,
+         warnings] = report;
   line.Member("round", round);
   line.Member("elapsed_seconds", elapsed_seconds);
   line.Member("train_loss", train_loss);
@@ -52,6 +53,8 @@ void Visit(Report& report, Object& line) {
   line.Member("evaluations", evaluations);
   line.IfAny("evaluators", evaluators);
   line.IfAny("evaluated_examples", evaluated_examples);
+  line.IfAny("training", training);
+  line.IfAny("warnings", warnings);
   line.IfAny("direction", direction);
   line.IfAny("average_direction", average_direction);
   line.Member("bytes_up", bytes_up);

@@ -146,6 +146,7 @@ absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
   run.warnings = warnings.Get();
+  if (config.has_loop()) run.loop = warnings.loop().ToJson();
   PARLEY_RETURN_IF_ERROR(ReadResults(folder, config, counted, &run));
   if (!config.diagnostics().has_direction_gap()) return run;
   PARLEY_ASSIGN_OR_RETURN(run.direction, ReadDirectionWords(folder));

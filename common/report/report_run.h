@@ -31,6 +31,7 @@ struct ReportRun {
   std::vector<std::string> privacy;   // PrivacySentences
   std::vector<std::string> warnings;  // of RunWarnings
   std::optional<GossipFacts> gossip;  // of a gossip run
+  Json loop;                          // LoopFigures::ToJson, or null
   Json description;                   // description.json, or null
   Json chosen;                        // As ReadChosenRound sets it, or null.
   Json result;                        // The workload's, or null.

@@ -185,6 +185,11 @@ struct RoundReport {
   // their total weight, which is 0 with privacy.dp.
   std::vector<std::string> evaluators = {};
   double evaluated_examples = 0;
+  // With `loop`: what each site has reported of its training, for at most
+  // kMaxEvaluations sites. It is empty in a secure sum.
+  std::vector<ClientEvaluation> training = {};
+  // Warnings for the run's result that have arisen in this round.
+  std::vector<std::string> warnings = {};
 
   // That of `evaluations`.
   const EvaluationReport& mean_evaluation() const {

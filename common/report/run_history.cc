@@ -119,7 +119,8 @@ void RunHistory::Add(const RoundReport& report) {
   const auto& [number, asked, counted, refused, train_loss, metrics, test_set,
                held_out, peers, evaluations, direction, average_direction,
                bytes_up, bytes_down, edges, flows, seconds, model_hash, clients,
-               elapsed_seconds, epsilon, evaluators, evaluated_examples] = report;
+               elapsed_seconds, epsilon, evaluators, evaluated_examples,
+               training, warnings] = report;
   bytes_up_ += bytes_up;
   bytes_down_ += bytes_down;
   if (elapsed_seconds < last_elapsed_) seconds_before_ += last_elapsed_;

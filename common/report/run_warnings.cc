@@ -73,7 +73,9 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       dp_(config.privacy().dp()),
       divergence_(config),
       has_personal_models_(HasPersonalModels(config)),
-      gossip_(config) {
+      gossip_(config),
+      loop_(config),
+      corpus_parts_(config.loop().parts()) {
   if (ChoosesBest(config)) ranking_.emplace(config);
   // The metrics of ad_psgd omit peers that are merely slow.
   if (config.has_gossip() ? !config.gossip().has_ad_psgd()
@@ -95,7 +97,13 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
 }
 
 std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
+  if (site_rounds_ && round_ > 0)
+    unreported_rounds_ += std::max<int64_t>(0, report.round - round_ - 1);
   round_ = report.round;
+  loop_.Add(report);
+  for (const std::string& text : report.warnings) {
+    if (std::ranges::count(stated_, text) == 0) stated_.push_back(text);
+  }
   if (site_rounds_ && !report.counted.empty()) {
     ++counted_rounds_;
     for (const std::string& site : report.asked)
@@ -204,11 +212,22 @@ std::string RunWarnings::JudgeNoised() const {
 }
 
 std::vector<std::string> RunWarnings::Get() const {
-  std::vector<std::string> warnings;
+  std::vector<std::string> warnings = stated_;
   if (const std::string missed = MissedRounds(); !missed.empty()) {
     warnings.push_back(missed);
   }
+  if (unreported_rounds_ > 0) {
+    warnings.push_back(absl::StrCat(
+        "the metrics and their counts lack ", unreported_rounds_,
+        " rounds whose reports did not arrive; the model includes them"));
+  }
   if (round_ == 0) return warnings;
+  if (site_rounds_ && std::ssize(*site_rounds_) < corpus_parts_) {
+    warnings.push_back(absl::StrCat(
+        "the run trained on at most ", site_rounds_->size(), " of the ",
+        corpus_parts_,
+        " parts of the corpus (loop.parts), because no more sites took part"));
+  }
   gossip_.AppendWarnings(&warnings);
   if (const auto verdict = divergence_.Verdict()) warnings.push_back(*verdict);
   for (const auto& [setting, measure] : awaited_) {

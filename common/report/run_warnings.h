@@ -10,6 +10,7 @@
 
 #include "common/report/divergence_watch.h"
 #include "common/report/gossip_watch.h"
+#include "common/report/loop_figures.h"
 #include "common/report/round_ranking.h"
 #include "common/report/round_report.h"
 #include "parley/v1/run.pb.h"
@@ -31,6 +32,10 @@ class RunWarnings {
 
   // Returns one sentence for each warning.
   std::vector<std::string> Get() const;
+
+  // Those among them that the rounds have stated, and so hold during the run.
+  const std::vector<std::string>& stated() const { return stated_; }
+  const LoopFigures& loop() const { return loop_; }
 
   // Returns the best round if it is the run's result, and otherwise null.
   const BestRound* chosen() const;
@@ -61,7 +66,11 @@ class RunWarnings {
   // With `loop` or gossip, in how many rounds each site has counted.
   std::optional<std::map<std::string, int64_t>> site_rounds_;
   int64_t counted_rounds_ = 0;  // Those in `site_rounds_`.
+  int64_t unreported_rounds_ = 0;
   GossipWatch gossip_;
+  LoopFigures loop_;
+  int32_t corpus_parts_;
+  std::vector<std::string> stated_;
 };
 
 }  // namespace parley

@@ -17,8 +17,8 @@
 namespace parley {
 
 // Takes a run's evaluated rounds in order, and relates each to a reference
-// round, which is the caller's best so far. docs/best-round.md states the
-// rules. Pure and thread-compatible.
+// round, which is the caller's best so far. WARNINGS.md states the rules.
+// Pure and thread-compatible.
 class SameSites {
  public:
   using Numbers = std::map<std::string, double>;

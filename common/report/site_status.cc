@@ -75,6 +75,10 @@ void AddSiteTasks(const std::vector<v1::RunStatus>& runs,
       }
       const v1::ClientStatus* const row = rows[site.name()];
       if (row == nullptr && site.state() != kSiteActive) continue;
+      if (row != nullptr && row->state() == kSiteStalled && site.connected()) {
+        site.set_state(kSiteStalled);
+        site.set_detail(row->reason());
+      }
       absl::StrAppend(site.mutable_task(), site.task().empty() ? "" : "; ",
                       run.run(), ": ", TaskInRun(run, row));
     }

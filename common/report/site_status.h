@@ -14,6 +14,7 @@ namespace parley {
 inline constexpr char kSiteRefused[] = "refused";
 inline constexpr char kSiteLost[] = "lost";
 inline constexpr char kSiteDisconnected[] = "disconnected";
+inline constexpr char kSiteStalled[] = "stalled";
 inline constexpr char kSiteLeft[] = "left";
 inline constexpr char kSiteAwaitingApproval[] = "waiting for approval";
 inline constexpr char kSiteOutsideHours[] = "outside hours";
@@ -21,15 +22,17 @@ inline constexpr char kSiteActive[] = "active";
 inline constexpr char kSiteIdle[] = "idle";
 
 // All states, the most urgent first.
-inline constexpr std::array<const char*, 8> kSiteStates = {
-    kSiteRefused,          kSiteLost,         kSiteDisconnected, kSiteLeft,
-    kSiteAwaitingApproval, kSiteOutsideHours, kSiteActive,       kSiteIdle};
+inline constexpr std::array<const char*, 9> kSiteStates = {
+    kSiteRefused,      kSiteLost,   kSiteDisconnected,
+    kSiteStalled,      kSiteLeft,   kSiteAwaitingApproval,
+    kSiteOutsideHours, kSiteActive, kSiteIdle};
 
 // Returns whether the site is connected, or is away only because it holds a run
 // or is outside its hours.
 bool IsSiteUp(const v1::SiteStatus& site);
 
-// Sets the task of each site from the statuses of its runs.
+// Sets the task of each site, and whether it has stalled, from the statuses of
+// its runs.
 void AddSiteTasks(const std::vector<v1::RunStatus>& runs,
                   v1::ListSitesReply* sites);
 

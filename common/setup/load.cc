@@ -173,7 +173,9 @@ absl::Status RefusePyTorchFile(const std::string& file) {
 // averaged.
 absl::Status TakeSpec(v1::RunConfig* config) {
   const ReadingStartModel reading;
-  const std::string& file = config->start().file();
+  const std::string file = config->has_loop() && config->start().has_run()
+                               ? config->start().run() + "/model.safetensors"
+                               : config->start().file();
   PARLEY_RETURN_IF_ERROR(RefusePyTorchFile(file));
   const bool is_custom = config->model().has_custom() ||
                          (config->has_loop() && config->model().kind_case() ==
@@ -187,8 +189,9 @@ absl::Status TakeSpec(v1::RunConfig* config) {
   v1::Custom* const custom = config->mutable_model()->mutable_custom();
   // parley.torch.save notes the fingerprint of the weights that do not travel.
   const FileNotes notes = ReadFileNotes(file).value_or(FileNotes());
-  if (const auto frozen = notes.find("frozen_weights"); frozen != notes.end()) {
-    custom->mutable_params()->insert({frozen->first, frozen->second});
+  for (const char* const key : {"frozen_weights", "frozen_tensors"}) {
+    if (notes.contains(key))
+      custom->mutable_params()->insert({key, notes.at(key)});
   }
   const bool takes_precision = config->precision() == v1::DTYPE_UNSPECIFIED &&
                                custom->spec().dtype() == v1::DTYPE_UNSPECIFIED;
@@ -304,6 +307,14 @@ void MakePathsAbsolute(const std::string& folder, Message* message) {
   ReplacePaths(message, "",
                [&folder](const std::string&, const std::string& path) {
                  return Absolute(folder, path);
+               });
+}
+
+void ChangePaths(Message* message,
+                 const std::function<std::string(const std::string&)>& change) {
+  ReplacePaths(message, "",
+               [&change](const std::string&, const std::string& path) {
+                 return change(path);
                });
 }
 

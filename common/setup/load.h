@@ -60,6 +60,9 @@ absl::StatusOr<WrittenRun> ReadWrittenRun(
 // relative, anywhere in the message, start at `folder` from then on.
 void MakePathsAbsolute(const std::string& folder,
                        google::protobuf::Message* message);
+// Replaces each path in the message by what `change` returns for it.
+void ChangePaths(google::protobuf::Message* message,
+                 const std::function<std::string(const std::string&)>& change);
 // What is left to do once all that was written is in place: finds the parts and
 // tensors that files tell of, fills the defaults in, and says all that is
 // wrong.

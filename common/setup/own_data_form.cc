@@ -160,7 +160,6 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
              "site", "person", "type", "missing"});
   if (!options) return std::nullopt;
   CsvOptions csv{.path = options->path, .hides_ignored = true};
-  int header_row = 0;
   for (const auto& [name, value] : options->values) {
     const std::optional<bool> truth = TruthOf(value);
     if (name == "target") {
@@ -199,8 +198,9 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       if (value != "empty" && value != "na") return std::nullopt;
       csv.only_empty_is_missing = value == "empty";
     } else if (name == "header" && !truth) {
-      if (!absl::SimpleAtoi(value, &header_row) || header_row < 1)
+      if (!absl::SimpleAtoi(value, &csv.header_row) || csv.header_row < 1)
         return std::nullopt;
+      csv.header = true;
     } else if (name == "dates") {
       if (value != "day_first" && value != "month_first") return std::nullopt;
       csv.dates = value == "day_first" ? DateOrder::kDay : DateOrder::kMonth;
@@ -219,10 +219,6 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
     } else {
       csv.skip_missing = *truth;
     }
-  }
-  if (header_row > 0) {
-    absl::StrAppend(&csv.table, ":", header_row);
-    csv.header = true;
   }
   return csv;
 }

@@ -112,6 +112,8 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
       CsvOptions options;
       options.path = source.csv().path();
       options.table = source.csv().table();
+      options.header_row = source.csv().header_row();
+      if (options.header_row > 0) options.header = true;
       options.target = source.csv().target();
       options.ignore = {source.csv().ignore().begin(),
                         source.csv().ignore().end()};

@@ -17,7 +17,7 @@ inline bool IsDevice(const v1::Register& client) {
   return absl::c_linear_search(client.features(), kCheckInFeature) &&
          absl::c_linear_search(client.kinds(), v1::TRAIN) &&
          !absl::c_linear_search(client.features(), kReviewsFeature) &&
-         client.datasets().empty();
+         client.datasets().empty() && client.apps().empty();
 }
 
 }  // namespace parley

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -52,6 +53,7 @@ class Aggregator : public Checkpointable {
     int64_t round = 0;                        // From 1.
     const ParameterVector* values = nullptr;  // That the clients started from.
     absl::Span<const double> factors = {};    // As in effect::Aggregate.
+    std::string* warning = nullptr;  // May receive one, if it is still empty.
   };
 
   // Receives the result for the elements from `begin` on. If `rule` is kCopy,

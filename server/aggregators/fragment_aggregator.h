@@ -16,7 +16,8 @@ namespace parley {
 // the round ends.
 class FragmentAggregator final : public Aggregator {
  public:
-  // Its aggregators must not use Context::values, or keep state in checkpoints.
+  // Its aggregators get the whole model as Context::values, and must not keep
+  // state in checkpoints.
   using Factory = std::function<std::unique_ptr<Aggregator>(
       const Fragment& fragment, int64_t round)>;
 

@@ -14,9 +14,14 @@ namespace parley {
 // be opened before Report. Clients have weighted their updates themselves.
 class MaskedAggregator final : public Aggregator {
  public:
-  // Borrows `sum` and `executor`; the latter may be null.
-  MaskedAggregator(MaskedSum* sum, size_t payload, Executor* executor)
-      : sum_(*sum), payload_(payload), executor_(executor) {}
+  // Borrows the pointers, of which the last two may be null. With the model's
+  // `fragment`, Report warns of a tensor whose update is lost in the rounding.
+  MaskedAggregator(MaskedSum* sum, size_t payload, Executor* executor,
+                   const Fragment* fragment = nullptr)
+      : sum_(*sum),
+        payload_(payload),
+        executor_(executor),
+        fragment_(fragment) {}
 
   void Accumulate(const Contribution& contribution) override;
   bool settles() const override { return true; }
@@ -28,10 +33,12 @@ class MaskedAggregator final : public Aggregator {
 
  private:
   ParameterVector& integers() { return sum_.payloads(payload_ + 1).back(); }
+  std::string FindLostPrecision(const Context& context);
 
   MaskedSum& sum_;
   const size_t payload_;
   Executor* const executor_;
+  const Fragment* const fragment_;
   bool empty_ = true;  // The next contribution overwrites the integers.
 };
 

@@ -102,7 +102,8 @@ absl::Status CheckNeedsNoScript(const v1::RunConfig& config,
   if (WorkloadOf(config).has_app) {
     return absl::FailedPreconditionError(
         "the run sets messages, so it needs its app, which is not available "
-        "here; start it with `parley run APP`");
+        "here; start it with `parley run APP`, or submit it to a queue that "
+        "has --apps");
   }
   const bool aggregates = ScriptAggregates(config, strategies);
   if (!aggregates && !config.evaluation().custom()) return absl::OkStatus();

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/files/scratch_file.h"
 
 namespace parley {
 namespace {
@@ -14,15 +15,16 @@ constexpr char kResidualSection[] = "compress.residual";
 
 }  // namespace
 
-StepCoder::StepCoder(Codec codec, size_t fragment)
+StepCoder::StepCoder(Codec codec, size_t fragment,
+                     const std::string& scratch_folder)
     : codec_(std::move(codec)),
       section_(fragment == 0 ? kResidualSection
                              : absl::StrCat(kResidualSection, ".", fragment)),
-      previous_(codec_.spec().dtype(), codec_.spec().elements()),
-      residual_(codec_.spec().dtype(), codec_.spec().elements()) {}
+      residual_(ScratchVector(scratch_folder, codec_.spec().dtype(),
+                              codec_.spec().elements())) {}
 
 void StepCoder::BeforeStep(const ParameterVector& model) {
-  std::copy_n(model.data(), model.bytes(), previous_.data());
+  previous_ = model.Clone();
 }
 
 template <typename T>
@@ -46,6 +48,7 @@ absl::StatusOr<std::string> StepCoder::AfterStep(ParameterVector& model) {
   absl::StatusOr<std::string> coded =
       codec_.EncodeWithFeedback(model, &residual_);
   std::copy_n(previous_.data(), previous_.bytes(), model.data());
+  previous_ = {};
   if (!coded.ok()) return coded;
   PARLEY_RETURN_IF_ERROR(codec_.Apply(*coded, &model));
   return coded;

@@ -15,11 +15,12 @@ namespace parley {
 // If aggregation would move the model x by d, the model moves by the decoded
 // step Q(d + e) instead, and the residual e becomes d + e - Q(d + e). Clients
 // that apply the coded steps therefore hold exactly the coordinator's model.
-// It keeps two vectors of the model's size.
+// It keeps one vector of the model's size, and another during a step.
 class StepCoder final : public StepFilter {
  public:
-  // It codes the fragment with this index.
-  explicit StepCoder(Codec codec, size_t fragment = 0);
+  // It codes the fragment with this index. The residual is a ScratchVector.
+  explicit StepCoder(Codec codec, size_t fragment = 0,
+                     const std::string& scratch_folder = "");
 
   void BeforeStep(const ParameterVector& model) override;
   // Replaces the change since BeforeStep with the decoded step.

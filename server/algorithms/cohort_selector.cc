@@ -42,7 +42,7 @@ std::string AwaitedText(RoundContext& context) {
   for (const std::string& name : config.cohort().clients()) {
     if (context.registry.Find(name) == nullptr) absent.add_clients(name);
   }
-  return WantedText(absent) + DatasetText(WantedDataset(config));
+  return WantedText(absent) + DatasetText(WantedOffer(config));
 }
 
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
@@ -93,8 +93,13 @@ int32_t CohortSelector::Floor() const {
   }
   if (cohort_.quorum() < 1) return ShareOf(cohort_.quorum(), min);
   // By default a run outlasts the loss of a site, but not its refusal.
+  // A loop that has had all its sites ignores the refusal of a further one.
+  const auto counts = [&](const auto& refusal) {
+    return std::ssize(loop_sites_) < min || loop_sites_.contains(refusal.first);
+  };
   const bool refused =
-      !data.has_train() && !context_.registry.misfits().refusals().empty();
+      !data.has_train() &&
+      absl::c_any_of(context_.registry.misfits().refusals(), counts);
   return refused || cohort_.too_few() == v1::Cohort::WAIT ||
                  cohort_.too_few() == v1::Cohort::FAIL
              ? min
@@ -271,6 +276,8 @@ void CohortSelector::Select(int64_t round, step::RunPhase& phase,
       size.needed = static_cast<int32_t>(phase.members.size());
     }
   }
+  if (config.has_loop())
+    loop_sites_.insert(phase.members.begin(), phase.members.end());
   phase.policy = PolicyFor(size.needed);
   if (updates == 1) return;
   PhasePolicy& policy = phase.policy;

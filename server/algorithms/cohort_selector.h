@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "server/round/round_context.h"
@@ -59,6 +60,7 @@ class CohortSelector {
   RoundContext& context_;
   const v1::Cohort& cohort_;
   int64_t most_registered_ = 0;
+  std::set<std::string> loop_sites_;  // Those that a loop has selected.
   absl::Time first_registration_ = absl::InfiniteFuture();
   int64_t previous_round_ = 0;  // These two are only kept with `loop`.
   std::vector<std::string> previous_members_;

@@ -33,6 +33,9 @@ class MessagesProgram final : public RoundProgram {
   }
 
   ProgramStep Begin(Round& round) override {
+    if (auto wait = AwaitExpected(context_, round.number))
+      return *std::move(wait);
+    if (auto wait = AwaitHolders(round.number)) return *std::move(wait);
     // Once the app has started, it decides which clients it needs.
     if (round.number == 1 && context_.app_steps.empty()) {
       if (auto wait = selector_.Gate(round.number)) return *std::move(wait);
@@ -59,6 +62,20 @@ class MessagesProgram final : public RoundProgram {
   }
 
  private:
+  // An app may finish long before a site's administrator has decided.
+  std::optional<step::Wait> AwaitHolders(int64_t round) const {
+    const auto have = static_cast<int32_t>(context_.registry.size());
+    const int32_t missing = context_.options.config.cohort().expected() - have;
+    if (round > 1 || missing <= 0 ||
+        context_.registry.misfits().HoldsText().empty())
+      return std::nullopt;
+    return step::Wait{.reason = absl::StrCat(
+                          "to start without these sites, submit the app with "
+                          "--set cohort.expected=",
+                          std::max(1, context_.options.config.cohort().min())),
+                      .awaited = missing};
+  }
+
   ProgramStep StartSum(Round& round) {
     if (!context_.options.config.privacy().has_secure_sum()) {
       return step::End{v1::FAILED,

@@ -1,6 +1,7 @@
 # Assembles runs from round programs, aggregators and observers.
 add_library(parley_server_assembly STATIC
   federated_run.cc
+  installed_app.cc
   masked_sum_store.cc
   survey_run.cc
 )

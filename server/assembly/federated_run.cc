@@ -25,6 +25,7 @@
 #include "server/aggregators/strategy_aggregator.h"
 #include "server/aggregators/variance_reflector.h"
 #include "server/algorithms/programs.h"
+#include "server/assembly/installed_app.h"
 #include "server/assembly/masked_sum_store.h"
 #include "server/observers/observers.h"
 #include "server/round/message_relay.h"
@@ -118,10 +119,12 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
         MaskedSum(SumLayoutOf(config, model.spec), pipeline.fragments));
     aggregators[kModelPayload] = std::make_unique<FragmentAggregator>(
         pipeline.fragments,
-        [sum = sums->sum(), parallel = options.parallel](const Fragment&,
-                                                         int64_t round) {
+        [sum = sums->sum(), parallel = options.parallel,
+         noised = config.privacy().has_dp()](const Fragment& fragment,
+                                             int64_t round) {
           sum->SelectRound(round);
-          return std::make_unique<MaskedAggregator>(sum, 0, parallel);
+          return std::make_unique<MaskedAggregator>(
+              sum, 0, parallel, noised ? nullptr : &fragment);
         },
         /*settles=*/true);
     for (size_t i = 0; i < states.size(); ++i) {
@@ -158,7 +161,9 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
   }
   const std::vector<Codec> codecs = DownloadCodecs(config, model.shared);
   for (size_t i = 0; i < codecs.size(); ++i) {
-    pipeline.filters.push_back(std::make_unique<StepCoder>(codecs[i], i));
+    // A round needs the residual of only one fragment.
+    pipeline.filters.push_back(std::make_unique<StepCoder>(
+        codecs[i], i, codecs.size() > 1 ? options.folder : ""));
   }
   driver.model = std::make_unique<ModelStore>(
       model.shared, std::move(model.start), std::move(pipeline));
@@ -197,19 +202,17 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
   const bool has_app = WorkloadOf(config).has_app;
   const bool needs_script = ScriptAggregates(config, options.strategies) ||
                             (config.evaluation().custom() && !replay);
-  if ((needs_script || has_app) && options.bridge == nullptr) {
+  if ((needs_script || (has_app && options.apps.empty())) &&
+      options.bridge == nullptr) {
     PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(config, options.strategies));
   }
 
   RoundDriverOptions driver;
-  if (has_app) {
-    if (HasBegun(options.folder)) {
-      return absl::FailedPreconditionError(
-          "a run with messages cannot be resumed, because its app's state is "
-          "in no checkpoint; use a new folder");
-    }
-    driver.relay =
-        std::make_shared<MessageRelay>(options.bridge, OpenVectorSum);
+  if (has_app && HasBegun(options.folder)) {
+    return absl::AbortedError(absl::StrCat(
+        "a run with messages cannot be resumed, because its app's state is in "
+        "no checkpoint; ",
+        options.apps.empty() ? "use a new folder" : "submit it again"));
   }
   std::unique_ptr<CheckpointReader> checkpoint;
   if (!options.folder.empty()) {
@@ -219,6 +222,15 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
                                             .resume = options.resume,
                                             .durable = options.durable}));
     checkpoint = driver.store->TakeCheckpoint();
+  }
+  if (has_app) {
+    std::unique_ptr<AppProcess> app;
+    if (options.bridge == nullptr) {
+      PARLEY_ASSIGN_OR_RETURN(app,
+                              StartInstalledApp(options.apps, options.folder));
+    }
+    driver.relay = std::make_shared<MessageRelay>(
+        std::move(app), options.bridge, OpenVectorSum);
   }
   const bool observes_start =
       config.diagnostics().has_direction_gap() && !replay;

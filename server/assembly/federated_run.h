@@ -18,7 +18,8 @@ class Bridge;
 struct FederatedRunOptions : BasicDriverOptions {
   bool durable = true;  // If it is false, a power failure may lose the run.
   std::vector<CustomStrategy> strategies = {};
-  Bridge* bridge = nullptr;      // To the script, if there is one; borrowed.
+  Bridge* bridge = nullptr;  // To the script, if there is one; borrowed.
+  std::string apps = {};  // Without a script, the folder of the installed apps.
   Executor* parallel = nullptr;  // Splits the work by range; may be null.
   // Runs on the driver's sequence and must not block.
   absl::AnyInvocable<void(const RoundReport&)> on_round = {};

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <system_error>
@@ -20,13 +21,14 @@
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/setup/load.h"
+#include "common/wire/peer_checkpoint.h"
 #include "server/host/run_names.h"
 #include "server/host/run_removal.h"
 #include "server/host/run_times.h"
 #include "server/run/run_files.h"
+#include "server/store/movable_paths.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
-#include "common/wire/peer_checkpoint.h"
 
 namespace parley {
 namespace {
@@ -103,7 +105,7 @@ std::string QueueFolder::FolderOf(const std::string& run) const {
 absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
   const std::string path = FolderOf(kQueueFile);
   std::vector<v1::RunConfig> runs;
-  passed_over_.clear();
+  unloadable_.clear();
   to_complete_.clear();
   std::error_code error;
   if (!std::filesystem::exists(path, error)) return runs;
@@ -137,7 +139,14 @@ absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
       LogWarning("skipping ", folder, ": ", config.status().message(),
                  "; fix the folder and restart, or remove the run's line from ",
                  path);
-      passed_over_.emplace_back(name);
+      v1::RunStatus& status = unloadable_.emplace_back(
+          ReadRunMembers(folder).value_or(v1::RunStatus()));
+      status.set_run(std::string(name));
+      status.set_folder(folder);
+      status.set_state(v1::FAILED);
+      status.set_detail(absl::StrCat(
+          "it cannot be loaded: ", Printable(config.status().message(), 1000),
+          "; correct that file and restart the coordinator, or use parley rm"));
     }
   }
   return runs;
@@ -182,12 +191,13 @@ absl::Status QueueFolder::Add(WrittenRun* run,
                          absl::StrCat(submitted_by, "\n"));
   }
   if (status.ok()) {
-    status = ReplaceFile(absl::StrCat(folder, "/", kWrittenFile),
-                         PrintWritten(*run));
+    status = ReplaceFile(
+        absl::StrCat(folder, "/", kWrittenFile),
+        ChangeRunText(run->text, WithMovablePaths(run->written, folder)));
   }
   if (status.ok()) {
-    status =
-        ReplaceFile(absl::StrCat(folder, "/", kRunFile), PrintRun(run->config));
+    status = ReplaceFile(absl::StrCat(folder, "/", kRunFile),
+                         PrintRun(WithMovablePaths(run->config, folder)));
   }
   if (status.ok()) status = RememberRunNames(path_, {name});
   if (!status.ok()) Drop(name);
@@ -236,7 +246,11 @@ void QueueFolder::Drop(const std::string& run) const {
 
 absl::Status QueueFolder::Save(const std::vector<std::string>& runs) const {
   std::string text;
-  for (const auto* names : {&passed_over_, &to_complete_, &runs}) {
+  for (const v1::RunStatus& status : unloadable_) {
+    if (std::ranges::count(runs, status.run()) == 0 && !IsOver(status.run()))
+      absl::StrAppend(&text, status.run(), "\n");
+  }
+  for (const auto* names : {&to_complete_, &runs}) {
     for (const std::string& run : *names) absl::StrAppend(&text, run, "\n");
   }
   const std::string path = FolderOf(kQueueFile);

@@ -41,6 +41,8 @@ class QueueFolder {
   // Those whose files are damaged are passed over, with a word in the log, and
   // stay in the queue for the next start.
   absl::StatusOr<std::vector<v1::RunConfig>> Unfinished();
+  // Returns those runs as failed ones, with the reason.
+  const std::vector<v1::RunStatus>& unloadable() const { return unloadable_; }
   // Writes what is missing of those that are over: their coordinator died on
   // it. They stay in the queue until then. An error: the disk is full.
   absl::Status CompleteEnds();
@@ -77,7 +79,7 @@ class QueueFolder {
 
   const std::string path_;
   const std::unique_ptr<FolderLock> lock_;
-  std::vector<std::string> passed_over_;  // by Unfinished
+  std::vector<v1::RunStatus> unloadable_;  // by Unfinished
   std::vector<std::string> to_complete_;  // their ends
 };
 

@@ -15,6 +15,8 @@
 #include "common/report/metrics_log.h"
 #include "common/report/site_report.h"
 #include "common/setup/load.h"
+#include "server/assembly/installed_app.h"
+#include "server/host/folder_archive.h"
 #include "server/observers/best_model.h"
 #include "server/rendezvous/start_file.h"
 #include "server/round/personal_start.h"
@@ -51,6 +53,8 @@ absl::StatusOr<Form> FormOf(v1::RunFile file) {
       return Form{kExportedFile, false, true};
     case v1::RUN_FILE_START:
       return Form{kGossipStartFile, false, true};
+    case v1::RUN_FILE_APP:
+      return Form{kAppFolder, false};
     case v1::RUN_FILE_FINAL_MODEL:
       return Form{kModelFile, false, true};
     default:
@@ -143,6 +147,8 @@ std::string WhyMissing(const std::string& folder, v1::RunFile file) {
       return over ? "the run ended before completing its first round"
                   : "the first line is written when round 1 completes";
     case v1::RUN_FILE_MODEL:
+      if (IsThere(folder, kAppFolder))
+        return "a Flower app saves its own files; export them to a .tar file";
       if (gossip) return WhyNoGossipModel(*config, /*best=*/false, over);
       if (over) return "the run ended before completing its first round";
       return config.ok() ? FirstModel(*config)
@@ -186,6 +192,10 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
     return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
   }
   auto opened = absl::WrapUnique(new RunFileReader);
+  if (file == v1::RUN_FILE_APP) {
+    PARLEY_RETURN_IF_ERROR(opened->OpenArchive(folder));
+    return opened;
+  }
   absl::Status status =
       file == v1::RUN_FILE_MODEL
           ? opened->OpenModel(folder)
@@ -266,7 +276,41 @@ absl::Status RunFileReader::OpenModel(const std::string& folder) {
   return absl::IsNotFound(opened) && !damaged.ok() ? damaged : opened;
 }
 
+absl::Status RunFileReader::OpenArchive(const std::string& folder) {
+  if (!IsThere(folder, kAppFolder))
+    return absl::NotFoundError("no submitted Flower app has run in " + folder);
+  archived_ = absl::StrCat(folder, "/", kAppFolder);
+  PARLEY_ASSIGN_OR_RETURN(members_, ListFilesBelow(archived_));
+  std::ranges::reverse(members_);
+  if (!members_.empty()) return absl::OkStatus();
+  return absl::NotFoundError(
+      "the app has saved no file in its working folder, " + archived_);
+}
+
+absl::Status RunFileReader::OpenNextMember() {
+  head_.assign(-end_ % kTarBlock, '\0');
+  head_sent_ = 0;
+  while (!members_.empty()) {
+    const std::string name = std::move(members_.back());
+    members_.pop_back();
+    const std::string path = absl::StrCat(archived_, "/", name);
+    if (std::error_code error; std::filesystem::is_symlink(path, error)) {
+      head_ += TarHeader(name, 0, std::filesystem::read_symlink(path, error));
+      continue;
+    }
+    absl::Status opened = OpenPlain(path, false, 0);
+    if (absl::IsNotFound(opened)) continue;  // A running app has deleted it.
+    head_ += TarHeader(name, end_);
+    return opened;
+  }
+  archived_.clear();
+  head_.append(2 * kTarBlock, '\0');
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::string> RunFileReader::Next() {
+  if (!archived_.empty() && head_sent_ == head_.size() && at_ == end_)
+    PARLEY_RETURN_IF_ERROR(OpenNextMember());
   if (head_sent_ < head_.size()) {
     std::string piece = head_.substr(head_sent_, kPiece);
     head_sent_ += piece.size();

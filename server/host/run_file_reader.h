@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -37,12 +38,18 @@ class RunFileReader {
   absl::Status OpenPlain(const std::string& path, bool grows, uint64_t offset);
   absl::Status OpenCheckpoint(const std::string& path);
   absl::Status OpenModel(const std::string& folder);
+  absl::Status OpenArchive(const std::string& folder);
+  absl::Status OpenNextMember();
 
   std::string head_;                   // Precedes the file's bytes.
   size_t head_sent_ = 0;               // Bytes of head_.
   std::unique_ptr<FileReader> plain_;  // Either this or checkpoint_ is set.
   std::unique_ptr<CheckpointReader> checkpoint_;
   uint64_t at_ = 0, end_ = 0;  // Offsets in the file.
+  // Until the end of an archive, its folder and the remaining files, last
+  // first.
+  std::string archived_;
+  std::vector<std::string> members_;
 };
 
 }  // namespace parley

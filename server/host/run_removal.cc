@@ -22,6 +22,7 @@
 #include "common/features/rules/rules.h"
 #include "common/files/fence.h"
 #include "common/files/file_io.h"
+#include "common/setup/load.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
 #include "server/run/run_files.h"
@@ -51,32 +52,6 @@ bool IsInside(const std::string& path, const fs::path& folder) {
     if (fs::equivalent(at, folder, error)) return true;
   }
   return false;
-}
-
-// A run needs its start until it ends, because it returns there if it loses its
-// checkpoints.
-absl::Status CheckNotNeeded(const fs::path& parent, const std::string& name) {
-  std::error_code error;
-  if (!fs::is_regular_file(parent / kQueueFile, error)) return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(const std::string queue,
-                          ReadWhole(parent / kQueueFile));
-  for (const absl::string_view line :
-       absl::StrSplit(queue, '\n', absl::SkipEmpty())) {
-    const std::string other(line);
-    if (ReadOutcome(parent / other).ok()) continue;
-    if (other == name) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          "run ", name, " has not ended; stop it first with parley stop"));
-    }
-    const v1::RunConfig config = ParseRunFile(parent / other);
-    if (StartsFrom(config, parent / name)) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(config.has_study() ? "another run" : "run " + other,
-                       " starts from the model of run ", name,
-                       "; stop it or wait until it ends"));
-    }
-  }
-  return absl::OkStatus();
 }
 
 std::string SummaryOfRun(const fs::path& folder) {
@@ -147,8 +122,12 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);
   v1::RunConfig config;
-  (void)parser.ParseFromString(ReadWhole(folder / kRunFile).value_or(""),
-                               &config);
+  const absl::StatusOr<std::string> text = ReadWhole(folder / kRunFile);
+  if (absl::IsNotFound(text.status())) return config;
+  if (!parser.ParseFromString(text.value_or(""), &config) ||
+      config.name().empty())
+    config.mutable_study();
+  MakePathsAbsolute(folder, &config);
   return config;
 }
 
@@ -169,6 +148,34 @@ bool StartsFrom(const v1::RunConfig& config, const std::string& folder) {
       [&](const std::string& input) {
         return !input.empty() && IsInside(input, folder);
       });
+}
+
+// A run needs its start until it ends, because it returns there if it loses its
+// checkpoints.
+absl::Status CheckNotNeeded(const fs::path& parent, const std::string& name,
+                            bool may_be_queued) {
+  std::error_code error;
+  if (!fs::is_regular_file(parent / kQueueFile, error)) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const std::string queue,
+                          ReadWhole(parent / kQueueFile));
+  for (const absl::string_view line :
+       absl::StrSplit(queue, '\n', absl::SkipEmpty())) {
+    const std::string other(line);
+    if (ReadOutcome(parent / other).ok()) continue;
+    if (other == name) {
+      if (may_be_queued) continue;
+      return absl::FailedPreconditionError(absl::StrCat(
+          "run ", name, " has not ended; stop it first with parley stop"));
+    }
+    const v1::RunConfig config = ParseRunFile(parent / other);
+    if (StartsFrom(config, parent / name)) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(config.has_study() ? "another run" : "run " + other,
+                       " starts from the model of run ", name,
+                       "; stop it or wait until it ends"));
+    }
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<RemovedRun> RemoveRun(const std::string& parent,

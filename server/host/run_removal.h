@@ -27,11 +27,18 @@ struct RemovedRun {
 };
 
 // Returns as much of the folder's run file as can be parsed, without opening
-// the files that it names.
+// the files that it names. A damaged file may have lost its study, so it gets
+// one without members.
 v1::RunConfig ParseRunFile(const std::filesystem::path& folder);
 
 // Returns what RunViewer needs to know about the run in `folder`, or NotFound.
 absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder);
+
+// Returns FailedPrecondition if the queue in `parent` has not ended the run, or
+// another run that starts from it.
+absl::Status CheckNotNeeded(const std::filesystem::path& parent,
+                            const std::string& name,
+                            bool may_be_queued = false);
 
 // Returns whether the run reads its model from `folder`.
 bool StartsFrom(const v1::RunConfig& config, const std::string& folder);

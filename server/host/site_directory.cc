@@ -114,6 +114,7 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   site.status.set_software(SiteText(hello.software(), kMaxSoftwareBytes));
   *site.status.mutable_datasets() = hello.datasets();
   site.status.set_only_datasets(hello.only_datasets());
+  *site.status.mutable_apps() = hello.apps();
   SetCertificate(session.certificate, site.status);
   ++version_;
 }
@@ -233,7 +234,12 @@ void SiteDirectory::Close(Id id, const absl::Status& why) {
       session.left ? session.unfit && session.more_runs : session.retry;
   // A connection that merely ends does not replace the reason that another
   // session of the site has just given.
-  if (refused || timed_out) {
+  if (refused && registered && session.more_runs &&
+      absl::IsFailedPrecondition(why)) {
+    // It lacks something that this run needs, and returns for the next.
+    status.set_state(kSiteDisconnected);
+    status.clear_detail();
+  } else if (refused || timed_out) {
     status.set_state(refused ? kSiteRefused : kSiteLost);
     status.set_detail(reason);
   } else if (!reconnects &&
@@ -534,6 +540,8 @@ void SiteDirectory::Restore(const std::vector<v1::SiteStatus>& sites) {
     status.set_last_contact(time(saved.last_contact()));
     status.set_certificate_begin(time(saved.certificate_begin()));
     status.set_certificate_end(time(saved.certificate_end()));
+    if (CheckOfferedApps(saved.apps()).ok())
+      *status.mutable_apps() = saved.apps();
     if (CheckOfferedDatasets(saved.datasets()).ok()) {
       *status.mutable_datasets() = saved.datasets();
       status.set_only_datasets(saved.only_datasets());

@@ -139,6 +139,7 @@ class HttpServer::Impl {
         files_(options.security.tls),
         host_names_(options.host_names),
         role_may_view_(options.role_may_view),
+        is_revoked_(options.is_revoked),
         is_operator_(options.is_operator),
         sites_(options.sites),
         page_(absl::StrReplaceAll(kLiveHtml, {{"<!-- body -->", kBodyHtml}})),
@@ -322,6 +323,7 @@ class HttpServer::Impl {
   const TlsFiles files_;
   std::vector<std::string> host_names_;
   const decltype(Options::role_may_view) role_may_view_;
+  const decltype(Options::is_revoked) is_revoked_;
   const decltype(Options::is_operator) is_operator_;
   const decltype(Options::sites) sites_;
   const std::string page_;
@@ -465,6 +467,11 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request,
     PARLEY_RETURN_IF_ERROR(login_->Check(visitor, &user));
     if (!user) return ViewerOf(certificate);
     if (user->empty()) return ViewerOf({});
+    if (*user != kEveryUser && is_revoked_ && is_revoked_(*user))
+      return absl::PermissionDeniedError(
+          *user +
+          " has been revoked; a member who has joined again can log in with "
+          "the new certificate");
     return RunViewer{*user, *user == kEveryUser};
   };
 }

@@ -52,6 +52,8 @@ class HttpServer {
     std::function<bool(const std::string& name)> may_view = nullptr;
     // The same for the role in the visitor's PEM certificate.
     std::function<bool(const std::string& certificate)> role_may_view = nullptr;
+    // Whether the owner of a personal password is revoked. Null: nobody is.
+    std::function<bool(const std::string& name)> is_revoked = nullptr;
     // Returns whether a visitor sees the runs of all studies. Both texts are
     // empty without a certificate. Thread-safe. If it is null, nobody does.
     std::function<bool(const std::string& name, const std::string& certificate)>

@@ -70,7 +70,7 @@ constexpr Number kNumbers[] = {
      MetricType::Gauge, Always<&v1::RunStatus::rounds>},
     {"parley_loss",
      "Latest loss on the test set or, without one, on the clients' held-out "
-     "rows.",
+     "rows. With `loop`, it is the training loss.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.has_loss(), s.loss()); }},
     {"parley_accuracy",
@@ -276,6 +276,22 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs,
                                                run.status.measures().end());
     for (const auto& [name, value] : sorted) {
       AddTo(measures, {{"run", run.status.run()}, {"measure", name}}, value);
+    }
+  }
+  MetricFamily& figures = family(
+      "parley_site_training",
+      "Latest round, tokens_per_second, step_seconds, idle_share, loss, "
+      "validation_loss and validation_round of each site's training loop.",
+      MetricType::Gauge);
+  for (const ScrapedRun& run : runs) {
+    for (const v1::SiteFigures& site : run.status.site_figures()) {
+      for (const auto& [name, value] : site.figures()) {
+        AddTo(figures,
+              {{"run", run.status.run()},
+               {"client", site.name()},
+               {"measure", name}},
+              value);
+      }
     }
   }
   MetricFamily& states =

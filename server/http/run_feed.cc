@@ -72,6 +72,7 @@ absl::Status RunFeed::RefreshRounds() {
   const auto take = [this](RoundReport round, int64_t begin) REQUIRES(mu_) {
     run_.history.Add(round);
     if (warnings_) warnings_->Add(round);
+    if (!round.warnings.empty()) result_times_.clear();
     counted_.Add(config_, round);
     lines_.emplace_back(round.round, begin);
     last_seconds_ = std::move(round.seconds);
@@ -90,7 +91,8 @@ absl::Status RunFeed::RefreshResults() {
   std::vector times = {TimeOf(kDescriptionFile), TimeOf(kProvenanceFile)};
   if (times == result_times_) return absl::OkStatus();
   run_.warnings.clear();
-  if (ended_ && warnings_) run_.warnings = warnings_->Get();
+  if (warnings_)
+    run_.warnings = ended_ ? warnings_->Get() : warnings_->stated();
   PARLEY_RETURN_IF_ERROR(ReadResults(folder_, config_, counted_, &run_));
   if (!ended_) {  // Which sites and rows count is not known yet.
     run_.provenance.reset();
@@ -109,6 +111,7 @@ absl::StatusOr<RunFeed::Update> RunFeed::Since(Seen* seen, bool ended) {
   PARLEY_RETURN_IF_ERROR(RefreshConfig());
   PARLEY_RETURN_IF_ERROR(RefreshRounds());
   PARLEY_RETURN_IF_ERROR(RefreshResults());
+  if (warnings_ && config_.has_loop()) run_.loop = warnings_->loop().ToJson();
   const Seen before = std::exchange(*seen, {edition_, run_.history.seen()});
   if (before.edition != edition_) {
     return Update{.whole = true, .json = ReportJson({&run_, 1})};
@@ -117,7 +120,7 @@ absl::StatusOr<RunFeed::Update> RunFeed::Since(Seen* seen, bool ended) {
   return Update{.json = absl::StrCat(
                     "{", run_.history.ToJsonMembers(before.rounds),
                     ",\"direction\":", Json::Array(run_.direction).ToString(),
-                    "}")};
+                    ",\"loop\":", run_.loop.ToString(), "}")};
 }
 
 absl::StatusOr<RunFeed::Lines> RunFeed::LinesAfter(int64_t round) {

@@ -9,10 +9,12 @@
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -34,6 +36,7 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/certs/online_authority.h"
+#include "common/certs/page_passwords.h"
 #include "common/certs/revocation_receipt.h"
 #include "common/config/run_text.h"
 #include "common/features/rules/fault_rules.h"
@@ -198,6 +201,11 @@ absl::StatusOr<LiveView> StartLiveView(const ServerSettings& settings,
   options.may_view = [access](const std::string& name) {
     return access->MayView(name);
   };
+  options.is_revoked = [tls = settings.rpc.security.tls,
+                        authority = settings.authority,
+                        tokens = settings.http_token](const std::string& name) {
+    return IsRevokedUser(name, tls, authority, tokens);
+  };
   options.role_may_view = [access](const std::string& certificate) {
     return access->RoleMayView(certificate);
   };
@@ -322,6 +330,8 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   options.max_clients =
       static_cast<int>(settings.max_clients.value_or(options.max_clients));
   options.keep_runs = settings.keep_runs;
+  if (std::error_code ignored; !settings.apps.empty())
+    options.apps = std::filesystem::absolute(settings.apps, ignored);
   options.on_expired = [&access](const std::string& run,
                                  const RemovedRun& removed) {
     access.access()->Record("removed", {}, run,

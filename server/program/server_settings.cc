@@ -79,6 +79,9 @@ void ServerSettings::AddTo(Flags* flags) {
              "Keep only the N runs that ended last, and delete the others\n"
              "with their models, as `parley rm` does. Requires --queue.\n"
              "Default: keep all runs.");
+  flags->Add("apps", &apps, "DIR",
+             "Folder with a subfolder for each Flower app that may be\n"
+             "submitted. Requires --queue.");
 
   flags->Section("Standby");
   flags->Add("standby", &standby, "",
@@ -213,6 +216,8 @@ absl::Status ServerSettings::Check() const {
     return absl::InvalidArgumentError(queue ? "--keep-runs must be at least 1"
                                             : "--keep-runs requires --queue");
   }
+  if (!apps.empty() && !queue)
+    return absl::InvalidArgumentError("--apps requires --queue");
   if (queue && bridge_fd) {
     return absl::InvalidArgumentError(
         "--bridge-fd cannot be combined with --queue: a script provides the "

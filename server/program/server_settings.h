@@ -46,6 +46,7 @@ struct ServerSettings {
   std::optional<int64_t> at_once;
   std::optional<int64_t> max_clients;
   std::optional<int64_t> keep_runs;
+  std::string apps;
   std::vector<CustomStrategy> strategies;
   std::vector<std::string> listen;
   RpcServer::Options rpc;     // TakeUpEndpoint sets its addresses

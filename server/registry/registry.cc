@@ -106,12 +106,13 @@ absl::Status CheckIdentity(const v1::Register& request,
         request.except_runs_size(), " entries; at most ", kMaxExceptRuns,
         " are allowed"));
   }
+  PARLEY_RETURN_IF_ERROR(CheckOfferedApps(request.apps()));
   return CheckOfferedDatasets(request.datasets());
 }
 
 absl::Status CheckAsked(const v1::Cohort& cohort, const std::string& dataset,
                         const v1::Register& client) {
-  PARLEY_RETURN_IF_ERROR(CheckHasDataset(dataset, client));
+  PARLEY_RETURN_IF_ERROR(CheckHasOffer(dataset, client));
   if (client.once() && cohort.check_in_seconds() == 0) {
     return absl::FailedPreconditionError(
         "the client was started with --once, but the run needs its clients to "
@@ -194,8 +195,9 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->incarnation = request.incarnation();
   known->session = session;
   known->part = part;
-  known->part_may_change =
-      part && !request.has_part() && Has(request, kPartChangeFeature);
+  known->part_may_change = part && !options_.shares_corpus &&
+                           !request.has_part() &&
+                           Has(request, kPartChangeFeature);
   known->voids_sums = Has(request, kVoidSumsFeature);
   known->wants_final_model = Has(request, kFinalModelFeature);
   known->splits_by_content = Has(request, kContentSplitFeature);
@@ -220,7 +222,10 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
 
 absl::StatusOr<std::optional<int32_t>> Registry::LeasePart(
     const v1::Register& request, absl::Time now) {
-  if (!request.wants_part() || !options_.dataset.empty()) return std::nullopt;
+  const bool wants_part = options_.shares_corpus
+                              ? !Has(request, "loop.own_part")
+                              : request.wants_part();
+  if (!wants_part || !options_.dataset.empty()) return std::nullopt;
   if (options_.parts == 0) {
     return absl::FailedPreconditionError(
         "the run has no data.train to partition: give the client its own data "
@@ -320,7 +325,10 @@ absl::Status Registry::PartsTaken(std::optional<int32_t> part, absl::Time now) {
   }
   return absl::FailedPreconditionError(absl::StrCat(
       taken, part ? ": request another partition, or use --data part:auto"
-                  : ": raise data.partition.parts, or start fewer clients"));
+             : options_.shares_corpus
+                 ? ": the run has more sites than loop.parts; a site with its "
+                   "own data sets PARLEY_PARTS=1"
+                 : ": raise data.partition.parts, or start fewer clients"));
 }
 
 void Registry::Yield(const std::string& name, absl::Time from) {

@@ -95,6 +95,7 @@ struct RegistryOptions {
   absl::Duration lease;
   int32_t max_clients = 10000;
   int32_t parts = 0;  // of the named data set; 0: there is none
+  bool shares_corpus = false;  // The parts are those of loop.parts instead.
   std::vector<v1::Encoding> encodings;  // that every client must know
   std::vector<ClientFeature> required_features;
   // Returns why the run has no use for such a client. If it is null, every

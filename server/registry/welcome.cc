@@ -30,10 +30,13 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
       2 * absl::Seconds(config.cohort().check_in_seconds());
   if (config.data().has_train()) {
     registry.parts = config.data().partition().parts();
+  } else if (config.loop().parts() > 0) {
+    registry.parts = config.loop().parts();
+    registry.shares_corpus = true;
   }
   registry.required_features = RequiredFeatures(config);
   registry.cohort = CohortWithinStudy(config);
-  registry.dataset = WantedDataset(config);
+  registry.dataset = WantedOffer(config);
   return registry;
 }
 

@@ -39,6 +39,12 @@ void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
   }
 }
 
+double WeightOfMetric(const std::string& name, v1::Gossip::Weights weights,
+                      double rows) {
+  const bool is_loss = name == "loss" || name == "first_loss";
+  return is_loss && weights == v1::Gossip::ROWS ? std::max(rows, 1.0) : 1;
+}
+
 void NoteUnequalRows(std::vector<double> rows, RoundReport* report) {
   // A peer that has just joined has not trained yet.
   const size_t idle =

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/report/round_report.h"
+#include "parley/v1/run.pb.h"
 #include "server/aggregators/held_out_measures.h"
 
 namespace parley {
@@ -29,6 +30,11 @@ class PeerEvaluations {
  private:
   std::vector<ClientEvaluation> test_set_, held_out_;
 };
+
+// Returns a peer's weight in the mean of a training metric. In a loss, it
+// counts as it does in the run's objective.
+double WeightOfMetric(const std::string& name, v1::Gossip::Weights weights,
+                      double rows);
 
 // Sets kRowsRatio if the peers' `rows` call for it. Peers without any are left
 // out.

@@ -34,7 +34,9 @@ RegistryOptions ToRegistryOptions(const RendezvousMachineOptions& options) {
   for (const auto* members :
        {&membership.notes().former(), &membership.member()}) {
     for (const v1::Membership::Member& member : *members) {
-      if (!member.has_part() && membership.epoch() > 0) continue;
+      if (!member.has_part() &&
+          (membership.epoch() > 0 || registry.shares_corpus))
+        continue;
       owners[member.has_part() ? member.part() : member.index()] =
           member.name();
     }
@@ -182,6 +184,8 @@ void RendezvousMachine::Impl::On(event::MessageReceived& e) {
   if (peer != nullptr && !peers_.Waits(peer->name)) peer->heard_at = out_.now;
   switch (message.kind_case()) {
     case v1::ClientMessage::kHeartbeat:
+      if (options_.config.has_loop() && !message.heartbeat().has_peer_status())
+        return WatchSteps(*client, message.heartbeat());
       if (peer == nullptr || !message.heartbeat().has_peer_status()) return;
       if (const absl::Status valid =
               CheckPeerStatus(message.heartbeat().peer_status());
@@ -193,6 +197,8 @@ void RendezvousMachine::Impl::On(event::MessageReceived& e) {
     case v1::ClientMessage::kResultPiece:
       return result_.OnPiece(client->name, message.result_piece());
     case v1::ClientMessage::kPeerReports:
+      if (!stalled_.contains(client->name))
+        steps_.OnWaiting(client->name, out_.now);
       return OnReports(e.session, *session, message.peer_reports());
     case v1::ClientMessage::kPeerDone:
       return OnDone(e.session, *session, message.peer_done());
@@ -241,6 +247,9 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   const auto admission = reception_.Admit(id, session, request, fits);
   if (!admission) return;
   diverged_.erase(admission->client->name);
+  stalled_.erase(admission->client->name);
+  if (admission->kind != Admission::Kind::kResumed)
+    steps_.Forget(admission->client->name);
   const Client& client = *admission->client;
   if (admission->kind == Admission::Kind::kNew) {
     out_.Say(absl::StrCat(client.name, " joined, ", registry_.size(), " of ",
@@ -280,7 +289,8 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
 RoundLedger RendezvousMachine::Impl::MakeLedger(int64_t told_rounds) const {
   const bool pairs = TraitsOf(AlgorithmOptionsOf(options_.config)).pairs;
   RoundLedger ledger(peers_.MembersOf(1), rounds_, told_rounds,
-                     /*in_step=*/!pairs, options_.config.model());
+                     /*in_step=*/!pairs, options_.config.model(),
+                     options_.config.gossip().weights());
   ledger.EndAfter(LastRound());
   return ledger;
 }
@@ -303,6 +313,8 @@ void RendezvousMachine::Impl::Lose(const std::string& name,
   registry_.Yield(name);
   peers_.Lose(name, reason, out_.now);
   progress_.SetProblem(name, "");
+  steps_.Forget(name);
+  stalled_.erase(name);
   out_.Say(absl::StrCat(name, " ", reason, "; ", registry_.size(), " of ",
                         peers_.peers(), " peers are registered"));
 }

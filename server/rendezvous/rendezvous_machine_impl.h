@@ -25,6 +25,7 @@
 #include "server/rendezvous/round_ledger.h"
 #include "server/run/outbox.h"
 #include "server/run/reception.h"
+#include "server/run/step_watch.h"
 
 namespace parley {
 
@@ -55,6 +56,7 @@ class RendezvousMachine::Impl {
 
   void Lose(const std::string& name, const std::string& reason);
   void Expire();
+  void WatchSteps(const Client& client, const v1::Heartbeat& heartbeat);
   void EndIfDiverged();
   void EndIfModelIsGone();
   void EndIfDone();
@@ -137,6 +139,8 @@ class RendezvousMachine::Impl {
   bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;
   std::set<std::string> diverged_;  // The peers that have left for that reason.
+  StepWatch steps_{options_.config};
+  std::set<std::string> stalled_;  // They count as lost, but are connected.
   bool ended_ = false;
   bool resumes_ = false;  // it was stopped to be taken up again
   // Of a run that was taken up again: peers that are not back by then are lost.

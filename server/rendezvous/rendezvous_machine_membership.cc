@@ -94,6 +94,30 @@ void RendezvousMachine::Impl::UpdateConnections() {
   for (const PeerEntry& entry : peers_.entries()) update(entry.name);
 }
 
+void RendezvousMachine::Impl::WatchSteps(const Client& client,
+                                         const v1::Heartbeat& heartbeat) {
+  const std::string& name = client.name;
+  heartbeat.has_loop_position()
+      ? steps_.OnWorking(name, heartbeat.loop_position(), out_.now)
+      : steps_.OnWaiting(name, out_.now);
+  const std::optional<std::string> silence = steps_.Silence(name, out_.now);
+  if (!silence && stalled_.erase(name) > 0) {
+    // It registers again, and joins like a peer that was cut off.
+    return reception_.End(
+        client.session,
+        absl::UnavailableError(
+            "the run went on while this site's loop stood still"));
+  }
+  const auto others =
+      absl::c_count_if(peers_.entries(), [this](const PeerEntry& entry) {
+        return !entry.lost && !steps_.Silence(entry.name, out_.now);
+      });
+  if (silence && steps_.HasStalled(name, out_.now) && others > 0 &&
+      stalled_.insert(name).second) {
+    peers_.Lose(name, "has made " + *silence, out_.now);
+  }
+}
+
 void RendezvousMachine::Impl::ResumeIfDue() {
   // If no peer is left to complete that stop, the run is meant to continue.
   if (inherited_stop_ && peers_.done() == 0 && !peers_.AnyHasModel()) {
@@ -285,6 +309,7 @@ void RendezvousMachine::Impl::ChangeEpochIfDue() {
                           peers_.peers() == 1 ? "" : "s", "; ", next->what));
     pause_.clear();
     TellMembership();
+    for (const std::string& name : stalled_) SendMembership(name);
   }
   if (stays_ == epochs_.stays() || !pause_.empty()) return;
   stays_ = epochs_.stays();

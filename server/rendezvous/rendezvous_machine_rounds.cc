@@ -171,6 +171,7 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
                           "the reason, see the peers' logs"),
              LogLevel::kWarning);
   }
+  report.warnings = reception_.TakeWarnings();
   progress_.Take(report);
   owes_ = true;
   out_.Add(effect::TellRound{std::move(report)});
@@ -387,6 +388,7 @@ void RendezvousMachine::Impl::TellStatus() {
     status.set_no_client_fits(true);
   }
   status.set_lost(registry_.lost());
+  if (!end_) steps_.Describe(out_.now, status);
   registry_.TellCertificates(&status);
   out_.Add(effect::StatusChanged{std::move(status)});
 }

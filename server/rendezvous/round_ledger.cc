@@ -8,6 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
+#include "common/report/loop_figures.h"
 #include "common/report/measured_peers.h"
 #include "common/wire/peer_metric_names.h"
 #include "server/rendezvous/peer_evaluations.h"
@@ -66,8 +67,10 @@ std::optional<double> SketchedContraction(
 }
 
 RoundLedger::RoundLedger(const std::vector<std::string>& names, int64_t rounds,
-                         int64_t told, bool in_step, v1::Model model)
+                         int64_t told, bool in_step, v1::Model model,
+                         v1::Gossip::Weights weights)
     : model_(std::move(model)),
+      weights_(weights),
       rounds_(rounds),
       told_(told),
       in_step_(in_step) {
@@ -182,7 +185,6 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
   RoundReport told;
   told.round = round;
   std::vector<const v1::PeerReport*> all;
-  // Peers count alike, as in the average that the run ends with.
   std::map<std::string, std::pair<double, double>> sums;
   double seconds = 0, bound = 0;
   int64_t used = 0, lost = 0;
@@ -199,6 +201,12 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
           {average.confusion().begin(), average.confusion().end()});
     }
     told.counted.push_back(names_[peer]);
+    if (report.scalars().contains(kStepSeconds) &&
+        told.training.size() < kMaxEvaluations) {
+      told.training.push_back(
+          EvaluationBy(names_[peer], report.examples(),
+                       {report.scalars().begin(), report.scalars().end()}));
+    }
     all.push_back(&report);
     if (report.has_average_direction()) {
       told.average_direction = FromMessage(report.average_direction());
@@ -209,8 +217,9 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
         continue;
       }
       if (sums.size() >= kMaxRoundMetrics && !sums.contains(name)) continue;
-      sums[name].first += value;
-      sums[name].second += 1;
+      const double weight = WeightOfMetric(name, weights_, report.examples());
+      sums[name].first += weight * value;
+      sums[name].second += weight;
     }
     seconds = std::max(seconds, report.seconds());
     bound += report.neighbour_distance();

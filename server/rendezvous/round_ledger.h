@@ -41,7 +41,8 @@ class RoundLedger {
   // Rounds up to `told` were given out before. `names` are the peers that there
   // are, by index. `in_step`: see AuditConservation. `model`: that of the run.
   RoundLedger(const std::vector<std::string>& names, int64_t rounds,
-              int64_t told, bool in_step = true, v1::Model model = {});
+              int64_t told, bool in_step = true, v1::Model model = {},
+              v1::Gossip::Weights weights = {});
 
   // The run ends before all its rounds are done.
   void EndAfter(int64_t round) { rounds_ = round; }
@@ -91,6 +92,7 @@ class RoundLedger {
   void AddTraffic(const Reports& reports, RoundReport* report) const;
 
   v1::Model model_;
+  v1::Gossip::Weights weights_;
   int64_t rounds_;
   int64_t told_;
   bool in_step_;

@@ -182,12 +182,49 @@ void CohortPhase::Pump() {
   }
 }
 
+int32_t CohortPhase::Declined() const {
+  const Misfits& misfits = context().registry.misfits();
+  return static_cast<int32_t>(
+      std::ranges::count_if(misfits.refusals(), [&](const auto& refusal) {
+        const std::string& name = refusal.first;
+        const std::optional<size_t> i = tasks().Find(name);
+        return i && tasks()[*i].state == State::kFailed && tasks()[*i].left &&
+               !misfits.Holds(name) && !misfits.exhausted().contains(name);
+      }));
+}
+
+int32_t CohortPhase::QuorumOfWilling() const {
+  // A secure sum starts again instead, and a series of sums needs all clients.
+  if (policy().threshold > 0 || spec().same_clients || context().fleet)
+    return quorum_;
+  return std::min(quorum_,
+                  std::max({static_cast<int32_t>(tasks().size()) - Declined(),
+                            context().options.config.cohort().min(),
+                            context().requirements.min_clients}));
+}
+
 bool CohortPhase::AwaitsOnlyDeparted() const {
-  if (!context().fleet || policy().threshold == 0) return false;
+  if (policy().threshold == 0) return false;
+  if (!context().fleet) {
+    const int32_t declined = Declined();
+    return declined > 0 &&
+           std::cmp_equal(tasks().complete() + declined, tasks().size()) &&
+           tasks().complete() >= context().options.config.cohort().min();
+  }
   for (size_t i = 0; i < tasks().size(); ++i) {
     if (tasks()[i].state != State::kComplete && !tasks()[i].left) return false;
   }
   return tasks().complete() < quorum_;
+}
+
+bool CohortPhase::AwaitsOnlyStalled() const {
+  if (!context().options.config.has_loop()) return false;
+  for (size_t i = 0; i < tasks().size(); ++i) {
+    if (tasks()[i].state < State::kComplete &&
+        !context().steps.HasStalled(tasks()[i].client, context().out.now))
+      return false;
+  }
+  return true;
 }
 
 absl::Time CohortPhase::NextTimer() const {
@@ -206,8 +243,10 @@ bool CohortPhase::Suffices() const {
 Phase::Verdict CohortPhase::verdict() const {
   const int32_t complete = tasks().complete();
   const bool late = context().out.now >= policy().deadline;
+  const int32_t quorum = QuorumOfWilling();
   if (complete >= needed_ ||
-      ((tasks().open() == 0 || late) && complete >= quorum_)) {
+      ((tasks().open() == 0 || late || AwaitsOnlyStalled()) &&
+       complete >= quorum)) {
     return Verdict::kComplete;
   }
   if (OutOfPatience()) {
@@ -222,7 +261,7 @@ Phase::Verdict CohortPhase::verdict() const {
     return Verdict::kTooFew;
   }
   const bool gives_up =
-      !policy().wait && (late || complete + tasks().open() < quorum_);
+      !policy().wait && (late || complete + tasks().open() < quorum);
   return gives_up || Hopeless() ? Verdict::kTooFew : Verdict::kOpen;
 }
 
@@ -240,8 +279,10 @@ int32_t CohortPhase::Vacancies() const {
 
 void CohortPhase::Close(v1::RoundCommitted& record) {
   const int32_t complete = tasks().complete();
-  Finish(complete >= needed_ ? absl::StrCat("not needed: ", complete,
-                                            " other clients responded first")
+  Finish(complete >= needed_   ? absl::StrCat("not needed: ", complete,
+                                              " other clients responded first")
+         : AwaitsOnlyStalled() ? "stalled: its training loop made no step, so "
+                                 "the round continued without it"
          : OutOfPatience()
              ? "timed out: the round continued without this client"
              : "late: the round's deadline had passed",

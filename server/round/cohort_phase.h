@@ -46,9 +46,14 @@ class CohortPhase final : public Phase {
   bool CloseFirstFailed(size_t end);
   void Finish(absl::string_view reason, bool count, v1::RoundCommitted& record);
   void WarnOfMissing();
-  // Whether a fleet's secure sum lacks only devices that have left the run.
+  // Whether a secure sum lacks only devices that left, or sites that declined.
   // Nobody can replace them within the phase, so waiting is of no use.
   bool AwaitsOnlyDeparted() const;
+  // Counts the members that have left because they cannot take part in the run.
+  int32_t Declined() const;
+  // Returns the quorum without those members, as far as cohort.min allows.
+  int32_t QuorumOfWilling() const;
+  bool AwaitsOnlyStalled() const;
   bool Suffices() const;  // The responses so far, once patience has run out.
   bool OutOfPatience() const { return context().out.now >= continues_at(); }
 

@@ -127,6 +127,7 @@ void MessagePhase::EndTask(size_t i, absl::StatusOr<UpdateId> reply) {
 void MessagePhase::Deliver(int64_t id, absl::StatusOr<UpdateId> reply) {
   expiries_.erase({pending_.at(id).expires, id});
   pending_.erase(id);
+  active_at_ = context().out.now;
   context().out.Add(effect::Deliver{id, std::move(reply)});
 }
 
@@ -165,9 +166,9 @@ Phase::Counts MessagePhase::counts() const {
 
 std::string MessagePhase::WaitsFor() const {
   if (!pending_.empty()) return Phase::WaitsFor();
-  return absl::StrCat(
-      "waiting for the app's next message (", context().registry.size(), " of ",
-      context().options.config.cohort().min(), " clients registered)");
+  return absl::StrCat("waiting for the app's next message (",
+                      context().registry.size(), " clients registered)",
+                      Idle() ? "; its log shows whether it needs more" : "");
 }
 
 }  // namespace parley

@@ -37,8 +37,10 @@ class MessagePhase final : public Phase {
   void Abandon(absl::string_view reason, v1::RoundCommitted& record) override;
   void TellCounted() override {}  // Each client is told when it has replied.
   Counts counts() const override;
-  // Between messages, the app is working.
-  bool Idle() const override { return false; }
+  // An app that sends nothing for long is probably waiting for more clients.
+  bool Idle() const override {
+    return pending_.empty() && context().out.now >= active_at_ + kPatience;
+  }
   std::string WaitsFor() const override;
 
  private:
@@ -66,6 +68,7 @@ class MessagePhase final : public Phase {
   void Deliver(int64_t id, absl::StatusOr<UpdateId> reply);
 
   int64_t round_ = 0;
+  absl::Time active_at_ = absl::InfiniteFuture();  // Of the latest delivery.
   std::map<int64_t, Pending> pending_;
   std::set<std::pair<absl::Time, int64_t>> expiries_;  // Of pending_.
   std::map<std::string, Mailbox> mailboxes_;  // Of those who have messages.

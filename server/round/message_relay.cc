@@ -7,6 +7,7 @@
 
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/bridge/app_process.h"
 #include "common/bridge/bridge.h"
 #include "common/bridge/shared_bytes.h"
 #include "common/privacy/fixed_point.h"
@@ -30,14 +31,30 @@ void AddRoundTotal(v1::TaskKind kind,
 
 }  // namespace
 
+MessageRelay::MessageRelay(std::unique_ptr<AppProcess> process, Bridge* bridge,
+                           Unmask unmask)
+    : process_(std::move(process)),
+      bridge_(process_ ? process_->bridge() : *bridge),
+      unmask_(unmask) {}
+
+MessageRelay::~MessageRelay() { Close(); }
+
 void MessageRelay::Start(
-    std::function<void(absl::StatusOr<event::AppStep>)> on_step) {
+    std::function<void(absl::StatusOr<event::AppStep>)> on_step,
+    std::function<void(std::string)> on_line) {
+  if (process_ != nullptr) process_->ForwardOutput(std::move(on_line));
   thread_ = std::thread([this, on_step = std::move(on_step)] {
     for (bool more = true; more;) {
       absl::StatusOr<event::AppStep> step = Collect();
-      // If the script is gone, the bridge stops the program.
-      if (closing_ || absl::IsAborted(step.status())) return;
+      const bool gone = absl::IsAborted(step.status());
+      // If the program's own script is gone, the bridge stops the program.
+      if (closing_ || (gone && process_ == nullptr)) return;
       more = step.ok() && !step->finish;
+      // The app's files and output are complete before the run ends.
+      if (!more && process_ != nullptr) {
+        const absl::Status end = process_->End();
+        if (gone) step = end;
+      }
       on_step(std::move(step));
     }
   });
@@ -46,6 +63,7 @@ void MessageRelay::Start(
 void MessageRelay::Close() {
   closing_ = true;
   if (thread_.joinable()) thread_.join();
+  if (process_ != nullptr) process_->End().IgnoreError();
 }
 
 absl::StatusOr<event::AppStep> MessageRelay::Collect() {
@@ -57,6 +75,7 @@ absl::StatusOr<event::AppStep> MessageRelay::Collect() {
       bridge_.Call(request, {.memory = {&block}, .cancelled = &closing_}));
   const v1::BridgeStep& given = result.step();
   event::AppStep step = {.finish = given.finish()};
+  step.warnings.assign(given.warnings().begin(), given.warnings().end());
   if (given.has_end_round() || given.finish()) {
     v1::RoundCommitted& record = step.end_round.emplace();
     AddRoundTotal(v1::TRAIN, given.end_round().training(), record);
@@ -100,10 +119,12 @@ absl::StatusOr<event::AppStep> MessageRelay::Collect() {
 
 void MessageRelay::Deliver(int64_t id,
                            const absl::StatusOr<absl::string_view>& reply,
-                           const std::vector<std::string>& summed_clients) {
+                           const std::vector<std::string>& summed_clients,
+                           double unit) {
   v1::BridgeRequest request;
   v1::BridgeDelivery& delivery = *request.mutable_delivery();
   delivery.set_id(id);
+  delivery.set_unit(unit);
   delivery.mutable_clients()->Assign(summed_clients.begin(),
                                      summed_clients.end());
   const absl::StatusOr<ParameterVector> block =
@@ -138,7 +159,7 @@ void MessageRelay::DeliverSum(const effect::DeliverSum& result) {
   Deliver(result.id,
           absl::string_view(reinterpret_cast<const char*>(numbers.data()),
                             numbers.size() * sizeof(double)),
-          result.clients);
+          result.clients, result.unit);
 }
 
 void MessageRelay::Announce(const effect::Presence& presence) {

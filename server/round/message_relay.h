@@ -1,11 +1,12 @@
 // Connects a run with `messages` to its app, which runs in the script that
-// started the coordinator.
+// started the coordinator, or in a child process.
 #ifndef PARLEY_SERVER_ROUND_MESSAGE_RELAY_H_
 #define PARLEY_SERVER_ROUND_MESSAGE_RELAY_H_
 
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <thread>
 #include <vector>
@@ -17,6 +18,7 @@
 
 namespace parley {
 
+class AppProcess;
 class Bridge;
 
 // Call Start once, and Close before whatever its function uses is destroyed.
@@ -27,19 +29,22 @@ class MessageRelay {
   using Unmask = absl::StatusOr<Tally> (*)(const effect::OpenSum& request,
                                            ParameterVector& vector);
 
-  // Borrows `bridge`.
-  MessageRelay(Bridge* bridge, Unmask unmask)
-      : bridge_(*bridge), unmask_(unmask) {}
-  ~MessageRelay() { Close(); }
+  // The app runs in `process`, or else behind the borrowed `bridge`.
+  MessageRelay(std::unique_ptr<AppProcess> process, Bridge* bridge,
+               Unmask unmask);
+  ~MessageRelay();
 
   // Calls `on_step` with each step of the app, on a thread of its own. An error
-  // is the last call, and means that the app has failed.
-  void Start(std::function<void(absl::StatusOr<event::AppStep>)> on_step);
+  // is the last call, and means that the app has failed. A child's output goes
+  // to `on_line`.
+  void Start(std::function<void(absl::StatusOr<event::AppStep>)> on_step,
+             std::function<void(std::string)> on_line);
   void Close();
 
   // Tells the app a message's reply, or an error as in effect::Deliver.
   void Deliver(int64_t id, const absl::StatusOr<absl::string_view>& reply,
-               const std::vector<std::string>& summed_clients = {});
+               const std::vector<std::string>& summed_clients = {},
+               double unit = 0);
   void Announce(const effect::Presence& presence);
 
   // These add up the masked vectors of an AppSum, which all have one size, and
@@ -55,6 +60,7 @@ class MessageRelay {
   // Waits for the app's next step. Returns Aborted if the script is gone.
   absl::StatusOr<event::AppStep> Collect();
 
+  const std::unique_ptr<AppProcess> process_;  // May be null.
   Bridge& bridge_;
   const Unmask unmask_;
   ParameterVector sum_;

@@ -130,7 +130,7 @@ absl::Status ModelStore::UpdateModel(int64_t round,
   };
   Aggregator& aggregator = *pipeline_.aggregators.at(kModelPayload);
   PARLEY_RETURN_IF_ERROR(
-      aggregator.Report({round, model_.get(), factors}, apply));
+      aggregator.Report({round, model_.get(), factors, &warning_}, apply));
   whole_ = finite;
   return absl::OkStatus();
 }

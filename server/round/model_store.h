@@ -77,6 +77,8 @@ class ModelStore {
                                      absl::Span<const double> factors = {});
   // Returns the encoded step of the latest Aggregate once, if there is one.
   std::string TakeStep() { return std::exchange(step_, {}); }
+  // Returns the first warning of an aggregation, or an empty string.
+  const std::string& warning() const { return warning_; }
   // Replaces the model's numbers from `first` on with finite values, and
   // returns its hash.
   uint64_t Assign(absl::Span<const double> values, int64_t first = 0);
@@ -105,6 +107,7 @@ class ModelStore {
   std::shared_ptr<ParameterVector> model_;
   std::map<std::string, std::shared_ptr<ParameterVector>> states_;
   std::string step_;
+  std::string warning_;
   bool whole_ = true;
 };
 

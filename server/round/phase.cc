@@ -135,9 +135,12 @@ std::string Phase::WaitsFor() const {
     const bool reports = slot.state == State::kAsked && slot.progress;
     if (named.size() < kMaxNamed) {
       const bool left = client == nullptr && slot.left;
-      named.push_back(
-          absl::StrCat(slot.client, " (", left ? "left" : Describe(slot),
-                       reports ? ", " + Percent(*slot.progress) : "", ")"));
+      named.push_back(absl::StrCat(
+          slot.client, " (",
+          left ? "left"
+               : context_.steps.Silence(slot.client, context_.out.now)
+                     .value_or(Describe(slot)),
+          reports ? ", " + Percent(*slot.progress) : "", ")"));
     } else {
       ++others;
       if (reports) slowest = std::min(slowest.value_or(1), *slot.progress);

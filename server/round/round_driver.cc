@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
@@ -256,6 +257,9 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         held.clear();
         aggregate_.round = 0;
         aggregating_ = false;
+        if (!model_->warning().empty() &&
+            !std::exchange(warned_of_model_, true))
+          unreported_.push_back(model_->warning());
         StopIfInterrupted(hash->status());
         Handle(event::Aggregated{hash->status(), hash->value_or(0),
                                  /*unchanged=*/!hash->ok() && model_->whole(),
@@ -383,12 +387,23 @@ void RoundDriver::CallObservers(size_t first, const ObserverCall& call,
 void RoundDriver::OnStart() {
   if (run_over()) return;
   if (relay_ != nullptr) {
-    relay_->Start([this](absl::StatusOr<event::AppStep> step) {
+    const auto on_step = [this](absl::StatusOr<event::AppStep> step) {
       OnSequence([this, step = std::move(step)]() mutable {
-        if (step.ok()) return Handle(*std::move(step));
-        Handle(event::StopRequested{std::string(step.status().message()),
-                                    v1::FAILED});
+        if (!step.ok()) {
+          return Handle(event::StopRequested{
+              std::string(step.status().message()), v1::FAILED});
+        }
+        unreported_.insert(unreported_.end(), step->warnings.begin(),
+                           step->warnings.end());
+        Handle(*std::move(step));
       });
+    };
+    // An app that prints faster than the log is written has to wait.
+    relay_->Start(on_step, [this, pending = std::make_shared<int>()](
+                               const std::string& line) {
+      while (pending.use_count() > 1000) absl::SleepFor(absl::Milliseconds(1));
+      OnSequence(
+          [this, pending, line] { Say(LogLevel::kInfo, "app: " + line); });
     });
   }
   if (!prepare_) return PrepareObservers();
@@ -438,6 +453,8 @@ void RoundDriver::Perform(effect::Record& e) {
 }
 
 void RoundDriver::Perform(effect::ReportRound& e) {
+  for (std::string& warning : std::exchange(unreported_, {}))
+    e.warnings.push_back(std::move(warning));
   const RoundReport report = Summarize(e, Seconds());
   Append(report);
   if (report.epsilon) notes_[kEpsilonNote] = Json(*report.epsilon).ToString();
@@ -488,7 +505,7 @@ void RoundDriver::Perform(effect::EndRun& e) {
                  WriteFile([this] { return WriteModel(); },
                            [this](const absl::Status& written) {
                              if (!written.ok()) Fail(written);
-                             FinishEnd();
+                             FinishEnd(std::move(unreported_));
                            });
                });
 }

@@ -156,6 +156,8 @@ class RoundDriver final : public BasicDriver,
   bool aggregating_ = false;           // on compute_
   std::map<std::string, double> next_values_;  // of the last committed round
   PartHolders parts_;                          // as the journal has them
+  std::vector<std::string> unreported_;        // Warnings for the next report.
+  bool warned_of_model_ = false;
 
   WorkLane compute_;
   SequenceTimer patience_timer_;

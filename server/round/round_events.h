@@ -97,6 +97,7 @@ struct AppStep {
   std::vector<OutgoingMessage> messages = {};
   bool finish = false;  // The run ends with `end_round`.
   std::optional<AppSum> sum = {};  // A step that has it has nothing else.
+  std::vector<std::string> warnings = {};  // For the run's result.
 };
 
 }  // namespace event
@@ -196,6 +197,8 @@ struct ReportRound {
   uint64_t bytes_up = 0, bytes_down = 0;  // in this round
   std::vector<std::pair<std::string, double>> phase_seconds;
   int32_t registered = 0;
+  bool has_loop = false;
+  std::vector<std::string> warnings = {};
 };
 struct WriteCheckpoint {
   int64_t round;

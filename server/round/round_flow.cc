@@ -335,6 +335,7 @@ void RoundFlow::Commit() {
 
   report.round = std::move(round_.record);
   report.skipped = round_.skipped;
+  report.has_loop = config_.has_loop();
   report.held_out_confusion = std::move(round_.confusion);
   report.bytes_up = context_.transfers.bytes_up() - report.bytes_up;
   report.bytes_down = context_.transfers.bytes_down() - report.bytes_down;

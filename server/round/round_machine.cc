@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/config/workload.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/wire/check_in.h"
 #include "server/registry/welcome.h"
 #include "server/round/fleet/check_in_desk.h"
@@ -141,6 +142,8 @@ class RoundMachine::Impl {
   }
   void On(event::MisfitNoted& e) {
     context_.registry.misfits().Add(e.client, e.reason, /*asked=*/false);
+    if (e.reason.starts_with(kOtherAppVersion))
+      reception_.Warn(e.client, e.reason);
   }
   void On(event::RunWritten& e);
   void On(event::StopRequested& e) {
@@ -156,6 +159,7 @@ class RoundMachine::Impl {
   void OnRegister(SessionId id, Session& session, const v1::Register& request);
   void RecordPart(const Client& client);
   void MaybeSortParts();
+  void WatchSteps(const Client& client, const v1::ClientMessage& message);
   void OnLeave(SessionId id, const std::string& name, const v1::Leave& leave);
   // Of a client that is not there. A replay's clients keep theirs.
   void YieldPart(const std::string& name) {
@@ -167,6 +171,14 @@ class RoundMachine::Impl {
   // Removes a client that has no open task.
   void Forget(const std::string& name);
   bool has_app() const { return WorkloadOf(context_.options.config).has_app; }
+  // Fits and descriptions name the sites that they lack in their own results.
+  void WarnOfAbsentSites() {
+    if (!has_app() && (desk_ || WorkloadOf(context_.options.config).answers !=
+                                    Workload::Answers::kUpdates))
+      return;
+    for (const auto& [name, reason] : context_.registry.misfits().refusals())
+      reception_.Warn(name, "absent from some or all rounds: " + reason);
+  }
 
   void EndRun();
   void TellWaiting();
@@ -244,7 +256,11 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
     SetTimer();
   }
   std::vector<RoundEffect> effects = out_.Take();
-  for (const RoundEffect& effect : effects) {
+  for (RoundEffect& effect : effects) {
+    if (auto* const report = std::get_if<effect::ReportRound>(&effect)) {
+      WarnOfAbsentSites();
+      report->warnings = reception_.TakeWarnings();
+    }
     const auto* send = std::get_if<effect::Send>(&effect);
     if (send != nullptr && send->message.has_task()) {
       reception_.PayForTask(send->session);
@@ -272,6 +288,7 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
   }
   if (ended_ && !message.has_leave()) return;
   if (client->is_device) desk_->OnMessage(*client, message);
+  if (context_.options.config.has_loop()) WatchSteps(*client, message);
   const auto owns = [&](const v1::TaskId& task) {
     const bool own = task.client() == client->name &&
                      task.run() == out_.run() && task.term() == out_.term();
@@ -327,6 +344,29 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
   }
 }
 
+void RoundMachine::Impl::WatchSteps(const Client& client,
+                                    const v1::ClientMessage& message) {
+  StepWatch& steps = context_.steps;
+  if (message.has_progress()) {
+    const v1::TaskProgress& progress = message.progress();
+    return steps.OnWorking(
+        client.name,
+        static_cast<double>(progress.task().round()) + progress.fraction(),
+        out_.now);
+  }
+  if (message.has_leave() || message.has_task_failed())
+    return steps.Forget(client.name);
+  if (!message.has_heartbeat()) return steps.OnWaiting(client.name, out_.now);
+  for (const Phase* const phase : flow_.phases()) {
+    const std::optional<size_t> i = phase->tasks().Find(client.name);
+    if (!i || phase->tasks()[*i].state != TaskTable::State::kAsked) continue;
+    // A site downloads only if its loop has answered the previous task.
+    phase->tasks()[*i].lane.download != 0
+        ? steps.OnWaiting(client.name, out_.now)
+        : steps.OnWorking(client.name, std::nullopt, out_.now);
+  }
+}
+
 // -------------------------------------------------------------- registration
 
 void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
@@ -335,6 +375,8 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   if (!admission) return;
   Client& client = *admission->client;
   if (admission->part_is_new) RecordPart(client);
+  if (admission->kind != Admission::Kind::kResumed)
+    context_.steps.Forget(client.name);
   client.is_device = desk_ && IsDevice(request);
   if (client.Can(v1::TRAIN) || context_.options.config.evaluation().only()) {
     if (!desk_ || !context_.fleet->barred.contains(client.name)) {
@@ -380,6 +422,8 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
       client.answered_version.reset();
       client.excluded_until_round = client.missed_rounds = 0;
       out_.Say(absl::StrCat(client.name, " reconnected after a restart"));
+      if (has_app())
+        reception_.Warn(client.name, "restarted, and lost its context.state");
       break;
   }
   flow_.OnRegistered(client, admission->kind);
@@ -418,6 +462,7 @@ void RoundMachine::Impl::Forget(const std::string& name) {
   context_.registry.Remove(name);
   YieldPart(name);
   context_.pool.Remove(name);
+  context_.steps.Forget(name);
   context_.evaluators.erase(name);
   if (has_app()) out_.Add(effect::Presence{name, false});
   context_.gone_at = out_.now;

@@ -25,11 +25,12 @@ std::optional<double> Take(std::map<std::string, double>& values,
 }
 
 // Of all clients, or of kMaxEvaluations by rank.
-std::vector<ClientEvaluation> Evaluations(const v1::RoundCommitted& round) {
+std::vector<ClientEvaluation> Evaluations(const v1::RoundCommitted& round,
+                                          v1::TaskKind kind) {
   std::vector<ClientEvaluation> all;
-  if (TotalOf(round, v1::EVALUATE) != nullptr) return all;
+  if (TotalOf(round, kind) != nullptr) return all;
   for (const v1::TaskOutcome& outcome : round.outcomes()) {
-    if (!outcome.counted() || outcome.kind() != v1::EVALUATE) continue;
+    if (!outcome.counted() || outcome.kind() != kind) continue;
     all.push_back(
         EvaluationBy(outcome.client(), outcome.weight(),
                      {outcome.scalars().begin(), outcome.scalars().end()}));
@@ -99,7 +100,9 @@ RoundReport Summarize(const effect::ReportRound& round,
     held_out[name] = value;
   }
   report.held_out = EvaluationOf(std::move(held_out), round.held_out_confusion);
-  report.evaluations = Evaluations(round.round);
+  report.evaluations = Evaluations(round.round, v1::EVALUATE);
+  if (round.has_loop) report.training = Evaluations(round.round, v1::TRAIN);
+  report.warnings = round.warnings;
   if (!report.held_out.empty() &&
       (report.evaluations.empty() ||
        report.evaluations.size() == kMaxEvaluations)) {

@@ -89,6 +89,7 @@ void StatusReporter::ReportStatus() {
     row.set_state(misfits.Holds(name) ? "waiting" : "failed");
     row.set_reason(reason);
   }
+  if (!flow_.ended()) context_.steps.Describe(now, status);
   context_.registry.TellCertificates(&status);
   context_.out.Add(effect::StatusChanged{std::move(status)});
 }

@@ -42,6 +42,8 @@ class StatusFilter {
     status.clear_detail();
     status.clear_folder();
     status.clear_client();
+    status.clear_warnings();
+    status.clear_site_figures();
   }
 
  private:
@@ -470,8 +472,11 @@ absl::Status AdminService::AdmitReader(const Caller& caller,
     access_->Record("read", caller, run,
                     request.offset() > 0 ? "the rest of the run's final model"
                                          : "the run's final model");
-  } else if (file == v1::RUN_FILE_MODEL || file == v1::RUN_FILE_BEST_MODEL) {
-    access_->Record("read", caller, run, "the run's model");
+  } else if (file == v1::RUN_FILE_MODEL || file == v1::RUN_FILE_BEST_MODEL ||
+             file == v1::RUN_FILE_APP) {
+    access_->Record(
+        "read", caller, run,
+        file == v1::RUN_FILE_APP ? "the app's files" : "the run's model");
   }
   return status;
 }

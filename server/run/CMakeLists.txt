@@ -2,13 +2,16 @@
 add_library(parley_server_run STATIC
   absentees.cc
   basic_driver.cc
+  changed_rows.cc
   farewell.cc
   metric_watch.cc
   reception.cc
   run_files.cc
   run_log.cc
   session_table.cc
+  site_warnings.cc
   status_board.cc
+  step_watch.cc
   work_lane.cc
 )
 target_link_libraries(parley_server_run PUBLIC

@@ -19,6 +19,7 @@
 #include "common/setup/hooks.h"
 #include "common/wire/failure.h"
 #include "server/run/run_files.h"
+#include "server/store/movable_paths.h"
 
 namespace parley {
 namespace {
@@ -69,7 +70,9 @@ absl::Status BasicDriver::OpenFiles() {
   if (config.model().has_exported()) {
     PARLEY_RETURN_IF_ERROR(KeepExported(config.mutable_model()));
   }
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kRunFile), PrintRun(config)));
+  PARLEY_RETURN_IF_ERROR(
+      ReplaceFile(store_->Path(kRunFile),
+                  PrintRun(WithMovablePaths(config, options_.folder))));
   if (Describes(config) && config.data().has_train() && rounds_before_ == 0) {
     PARLEY_ASSIGN_OR_RETURN(
         const Json description,
@@ -233,6 +236,7 @@ void BasicDriver::Append(const RoundReport& report) {
   if (const auto warning = warnings_->Add(report)) {
     Say(LogLevel::kWarning, *warning);
   }
+  for (const std::string& text : report.warnings) Say(LogLevel::kWarning, text);
   AppendTo(metrics_.get(), report);
 }
 
@@ -403,6 +407,10 @@ v1::RunStatus BasicDriver::Status() {
   *status.mutable_tags() = options_.config.tags();
   status.set_submitted_by(options_.submitted_by);
   SetStudy(options_.config, &status);
+  warnings_->loop().Describe(status);
+  if (!run_over_)
+    status.mutable_warnings()->Assign(warnings_->stated().begin(),
+                                      warnings_->stated().end());
   return status;
 }
 
@@ -449,12 +457,13 @@ void BasicDriver::Perform(effect::EndRun& e) {
             [this](const absl::Status&) { FinishEnd(); });
 }
 
-void BasicDriver::FinishEnd() {
+void BasicDriver::FinishEnd(std::vector<std::string> unreported) {
   status_ = Status();
   RecordEnd();
   const auto ended = std::make_shared<v1::RunStatus>(status_);
   for (const auto& text : warnings_->Get()) ended->add_warnings(text);
-  WriteFile([this, ended] { return WriteEnd(*ended); },
+  WriteFile([this, ended,
+             late = std::move(unreported)] { return WriteEnd(*ended, late); },
             [this, ended](const absl::Status& written) {
               *status_.mutable_warnings() = ended->warnings();
               for (const std::string& text : status_.warnings()) {
@@ -485,7 +494,8 @@ void BasicDriver::RecordEnd() {
   if (!failed && !failure_.ok()) RecordEnd();
 }
 
-absl::Status BasicDriver::WriteEnd(v1::RunStatus& status) {
+absl::Status BasicDriver::WriteEnd(v1::RunStatus& status,
+                                   const std::vector<std::string>& unreported) {
   if (store_ == nullptr) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(store_->SyncAll());
   // It only shows what the other files say: the run is good without it.
@@ -495,6 +505,7 @@ absl::Status BasicDriver::WriteEnd(v1::RunStatus& status) {
     if (IsDiskFull(report)) return report;
     LogWarning("cannot write ", kReportFile, ": ", report.message());
   }
+  for (const std::string& text : unreported) status.add_warnings(text);
   // This comes last, so that a run that has it also has its report.
   return ReplaceFile(store_->Path(kStatusFile), StatusJson(status));
 }

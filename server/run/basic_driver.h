@@ -139,7 +139,8 @@ class BasicDriver : public RunDriver {
   // FinishEnd comes after the last WriteFile: what fails later would be missing
   // in what it writes.
   void BeginEnd(const effect::EndRun& e);
-  void FinishEnd();
+  // `unreported` are warnings that came after the last report of a round.
+  void FinishEnd(std::vector<std::string> unreported = {});
 
  private:
   struct FileWrite {
@@ -159,7 +160,8 @@ class BasicDriver : public RunDriver {
   v1::RunStatus ShownStatus();  // with what it waits for
   void TellWatchers();
   void RecordEnd();
-  absl::Status WriteEnd(v1::RunStatus& status);
+  absl::Status WriteEnd(v1::RunStatus& status,
+                        const std::vector<std::string>& unreported);
   void TellEnd();
   void TellDismissed();
   // Returns the seconds of this start in which the run was not stalled.

@@ -165,6 +165,7 @@ Reception::Heard Reception::Hear(const event::MessageReceived& e) {
     registry_->misfits().Restart();
   } else if (message.has_update_ready() || message.has_peer_reports()) {
     registry_->misfits().Clear();
+    warnings_.Add(client->name, message);
   }
   return {session, client};
 }

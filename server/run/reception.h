@@ -19,6 +19,7 @@
 #include "server/run/outbox.h"
 #include "server/run/run_events.h"
 #include "server/run/session_table.h"
+#include "server/run/site_warnings.h"
 
 namespace parley {
 
@@ -113,6 +114,11 @@ class Reception {
     return Lingers() ? linger_until_ : deliver_until_;
   }
 
+  std::vector<std::string> TakeWarnings() { return warnings_.Take(); }
+  void Warn(const std::string& site, const std::string& text) {
+    warnings_.Warn(site, text);
+  }
+
  private:
   // `name` is the name that the client requested, if any.
   void Refuse(SessionId id, const Session& session, const absl::Status& why,
@@ -138,6 +144,7 @@ class Reception {
   RunOutbox* const out_;
   const std::function<void(Client&)> on_disconnected_;
   SessionTable sessions_;
+  SiteWarnings warnings_;
   // By client, the sessions that have an offer and are not admitted. They have
   // no lease.
   std::map<std::string, SessionId> undecided_;

@@ -25,6 +25,7 @@
 #include "common/setup/load.h"
 #include "common/wire/failure.h"
 #include "google/protobuf/descriptor.h"
+#include "server/run/changed_rows.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -52,6 +53,7 @@ absl::StatusOr<ReportRun> ReadEndedRun(const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(ReportRun run, ReadReportRun(folder, config));
   run.state = absl::AsciiStrToLower(v1::RunState_Name(status.state()));
   run.reason = status.detail();
+  PARLEY_RETURN_IF_ERROR(WarnOfChangedRows(config, folder, run));
   return run;
 }
 
@@ -101,6 +103,7 @@ std::string StatusJson(const v1::RunStatus& status) {
     json.Set("warnings", Json::Array(std::vector(status.warnings().begin(),
                                                  status.warnings().end())));
   }
+  if (!status.advice().empty()) json.Set("advice", status.advice());
   // This keeps the run hidden even if its run file is damaged.
   if (status.has_study()) json.Set("study", status.study().name());
   if (status.models() > 0) json.Set("models", status.models());
@@ -192,6 +195,7 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
       if (warning.AsString()) status.add_warnings(ToUtf8(*warning.AsString()));
     }
   }
+  status.set_advice(string("advice"));
   status.set_delta(number("delta").value_or(0));
   status.set_seconds(number("seconds").value_or(0));
   status.set_bytes_up(static_cast<uint64_t>(whole("bytes_up")));

@@ -1,6 +1,7 @@
 add_library(parley_server_store STATIC
   checkpoint.cc
   journal.cc
+  movable_paths.cc
   recorded_run.cc
   resumed_run.cc
   run_store.cc

@@ -19,6 +19,7 @@
 #include "common/features/run_gossip.h"
 #include "common/report/metrics_log.h"
 #include "parley/v1/admin.pb.h"
+#include "server/store/movable_paths.h"
 #include "server/store/recorded_run.h"
 
 namespace parley {
@@ -143,7 +144,9 @@ absl::Status RunStore::TakeUp() {
   } else if (options_.resume && opened != nullptr &&
              options_.config.has_privacy() &&
              google::protobuf::util::MessageDifferencer::Equals(
-                 Decisive(opened->config()), Decisive(options_.config))) {
+                 Decisive(AfterMove(opened->config(), options_.config,
+                                    options_.folder)),
+                 Decisive(options_.config))) {
     // Clients may have charged a first round that the journal has lost.
     run_id_ = opened->run_id();
   }
@@ -229,7 +232,8 @@ absl::Status RunStore::MayGoOn(const v1::RunOpened* opened) const {
   google::protobuf::util::MessageDifferencer differencer;
   std::string difference;
   differencer.ReportDifferencesToString(&difference);
-  if (differencer.Compare(Decisive(opened->config()),
+  if (differencer.Compare(Decisive(AfterMove(opened->config(), options_.config,
+                                             options_.folder)),
                           Decisive(options_.config))) {
     return absl::OkStatus();
   }

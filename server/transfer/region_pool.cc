@@ -1,36 +1,15 @@
 #include "server/transfer/region_pool.h"
 
-#include <fcntl.h>
 #include <sys/mman.h>
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstdlib>
 
 #include "absl/strings/str_cat.h"
+#include "common/files/scratch_file.h"
 
 namespace parley {
 namespace {
 
 // Updates of a few numbers share nothing: a page each is the least.
 constexpr uint64_t kPage = 4096;
-
-// A file without a name; gone when its last descriptor or mapping is.
-absl::StatusOr<int> UnnamedFile(const std::string& folder) {
-  int fd = open(folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-  if (fd >= 0) return fd;
-  // Not every file system has it.
-  std::string name = absl::StrCat(folder, "/staging-XXXXXX");
-  fd = mkostemp(name.data(), O_CLOEXEC);
-  if (fd < 0) {
-    return absl::ErrnoToStatus(
-        errno,
-        absl::StrCat("cannot create a temporary file for incoming updates in ",
-                     folder));
-  }
-  unlink(name.c_str());
-  return fd;
-}
 
 }  // namespace
 
@@ -84,7 +63,8 @@ absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
                                  : options_.memory_bytes + options_.disk_bytes;
       if (!MakeRoom(store, region.bytes_, limit)) continue;
       absl::StatusOr<char*> data =
-          on_disk ? MapFile(region.bytes_) : MapMemory(region.bytes_);
+          on_disk ? MapScratchFile(options_.folder, region.bytes_)
+                  : MapMemory(region.bytes_);
       if (!data.ok()) return data.status();
       region.data_ = *data;
       store.mapped += region.bytes_;
@@ -132,25 +112,6 @@ absl::StatusOr<char*> RegionPool::MapMemory(uint64_t bytes) const {
         "not enough memory to buffer an incoming update of ", bytes, " bytes"));
   }
   madvise(data, bytes, MADV_HUGEPAGE);  // a hint: fewer page faults
-  return static_cast<char*>(data);
-}
-
-absl::StatusOr<char*> RegionPool::MapFile(uint64_t bytes) const {
-  absl::StatusOr<int> fd = UnnamedFile(options_.folder);
-  if (!fd.ok()) return fd.status();
-  // Blocks are taken now: a disk that fills up later would raise SIGBUS.
-  const int error = posix_fallocate(*fd, 0, static_cast<off_t>(bytes));
-  void* const data = error != 0 ? MAP_FAILED
-                                : mmap(nullptr, bytes, PROT_READ | PROT_WRITE,
-                                       MAP_SHARED, *fd, 0);
-  const int map_error = errno;
-  close(*fd);
-  if (data == MAP_FAILED) {
-    return absl::ErrnoToStatus(
-        error != 0 ? error : map_error,
-        absl::StrCat("cannot buffer an incoming update of ", bytes,
-                     " bytes in ", options_.folder));
-  }
   return static_cast<char*>(data);
 }
 

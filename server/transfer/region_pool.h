@@ -83,7 +83,6 @@ class RegionPool {
   // Unmaps kept mappings, oldest first, until `bytes` more are within the
   // limit. Returns false if that is impossible.
   static bool MakeRoom(Store& store, uint64_t bytes, uint64_t limit);
-  absl::StatusOr<char*> MapFile(uint64_t bytes) const;
   absl::StatusOr<char*> MapMemory(uint64_t bytes) const;
 
   const Options options_;

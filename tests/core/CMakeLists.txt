@@ -1,3 +1,3 @@
 # The programs without modules, which every build has in core/.
 parley_process_tests(core)
-parley_label_quick_tests()
+parley_label_tiers()

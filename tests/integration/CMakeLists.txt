@@ -3,7 +3,7 @@
 # Federated runs and queues.
 parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
-parley_process_tests(advice cores reconnect)
+parley_process_tests(advice cores reconnect signals)
 
 # Gossip.
 parley_process_tests(direct gossip gossip_end gossip_failures gossip_nat gossip_outage
@@ -102,4 +102,4 @@ parley_script_test(docker_test ${slow} TIMEOUT 1200)
 add_test(NAME docker_build_test COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/docker_build_test.sh)
 set_tests_properties(docker_build_test ${slow} TIMEOUT 3000 SKIP_RETURN_CODE 77)
 
-parley_label_quick_tests()
+parley_label_tiers()

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import unittest
@@ -15,7 +16,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
-from waiting import wait_for_text  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds, for what takes a few
@@ -40,8 +41,7 @@ class CohortTest(unittest.TestCase):
 
     def client(self, server: Server, name: str, *flags: str) -> subprocess.Popen[bytes]:
         client = subprocess.Popen([BIN / "parley-client", "--server", server.address, "--name",
-                                   name, "--data", "part:auto", "--log",
-                                   self.folder / f"{name}.log", *flags])
+                                   name, "--log", self.folder / f"{name}.log", *flags])
         self.addCleanup(client.wait)
         self.addCleanup(client.kill)  # first
         return client
@@ -54,6 +54,33 @@ class CohortTest(unittest.TestCase):
                               timeout=PATIENCE, check=False)
         self.assertEqual(done.returncode, code, f"{words}: {done.stdout}{done.stderr}")
         return done.stdout if code == 0 else done.stderr
+
+    def test_sites_that_decline_hold_up_no_round(self) -> None:
+        rows, limits, run = (self.folder / name for name in ("rows.csv", "limits", "r.textproto"))
+        rows.write_text("x,y\n" + "".join(f"{i},{i % 2}\n" for i in range(20)))
+        limits.write_text('models: "mlp"')
+        run.write_text('model { logistic {} features: 1 } data { columns: "x" } cohort { min: 3 } '
+                       "local { gd {} step_size { initial: 0.01 } } stop { rounds: 2 }")
+        with Server(BIN, None, self.folder / "runs") as server:
+            for name in "abcwxyz":
+                self.client(server, name, f"--data=csv:{rows},target=y",
+                            *[f"--site-file={limits}"] * (name > "c"))
+            for number, setting in enumerate(
+                    ["seed=1", "privacy.secure_sum={}", "cohort.too_few=FAIL"], 1):
+                wait_until(lambda: self.parley("sites", server.address).count(" idle ") == 7,
+                           "the sites")
+                self.parley("submit", run, server.address, "--watch", "--set", setting)
+                folder = self.folder / f"runs/r-{number}"
+                self.assertEqual([sorted(one["counted"]) for one in rounds_of(folder)],
+                                 [list("abc")] * 2)
+                self.assertNotIn("(left)", (folder / "log").read_text())
+                self.assertIn("sites w, x, y, z: absent", (folder / "status.json").read_text())
+
+            self.parley("submit", run, server.address, "--set", "stop.rounds=1000000")
+            wait_until(lambda: rounds_of(self.folder / "runs/r-4"), "a round")
+            self.client(server, "late", f"--data=csv:{rows},target=y", f"--site-file={limits}")
+            wait_until(lambda: re.search("late[, w-z]*: absent",
+                                         (self.folder / "runs/r-4/log").read_text()), "the warning")
 
     def test_clients_of_a_queue_hear_of_runs_that_ask_for_them(self) -> None:
         german = self.write("german", 'clients: "clinic-*" label { key: "country" value: "de" }')

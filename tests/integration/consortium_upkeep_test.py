@@ -4,6 +4,8 @@
 usage: consortium_upkeep_test.py BIN_DIR
 """
 
+import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -24,6 +26,13 @@ from waiting import wait_for_text, wait_until  # noqa: E402
 RELEASED = TOP / "tests/released/0.4.0"
 TRAINING = """model { logistic {} features: 1 } data { columns: "x" } cohort { min: 1 }
 local { gd {} step_size { initial: 0.01 } } stop { rounds: 100 } checkpoints { every: 1 }
+"""
+PLAN = """name: "dose" purpose: "A test." analysts: "alice" sites: ["north", "south"]
+end_date: "2999-01-01" outcomes: "y" covariates: "x" analyses: FIT
+query { name: "low" sql: "SELECT * FROM rows WHERE x < 0.66" }
+"""
+QUERYING_SITE = """approval {}
+dataset { name: "rows" command: ["sh", "-c", "echo >> %s.calls; cat rows.csv"] }
 """
 
 
@@ -183,7 +192,74 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             path = self.folder / "backup-0" / file
             path.write_text("".join(path.read_text().splitlines(True)[:-1]))
             self.assertIn(why, self.call("parley restore backup-0 other", code=1))
-            self.assertFalse((self.folder / "other").exists())
+            self.assertEqual(os.listdir(self.folder / "other"), ["restore-failed"])
+        self.assertIn("repeat `parley restore`", self.call("parley serve other", code=1))
+        self.call("parley restore backup-1 other")
+
+    def test_runs_continue_in_a_moved_folder_or_are_listed_with_the_reason(self):
+        def runs():
+            return {run["run"]: run for run in map(
+                json.loads, self.call("parley ls --json").splitlines())}
+
+        hub = self.serve()
+        site = self.site(f"parley join {self.invite('north')} --data csv:rows.csv,target=y")
+        self.call("parley join " + self.invite("alice --role analyst"))
+        shutil.copy(self.folder / "rows.csv", self.folder / "hub/data")
+        submit = "parley submit run.textproto hub --set stop.rounds=2"
+        self.call(f"{submit} --watch")
+        submit += " --set start.run=hub/runs/run-1"
+        self.call(f"{submit} --name begun --set stop.rounds=1000000 "
+                  "--set 'data.test={csv {path: \"hub/data/rows.csv\" target: \"y\"}}'")
+        self.until(lambda: any(self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]")), "a round")
+        for name in ("waiting", "damaged", "cut"):
+            self.call(f"{submit} --name {name}")
+        self.stop(hub)
+        (self.folder / "hub/runs/damaged-1/run.textproto").write_text('name: "damaged-1" modle {}')
+        (self.folder / "hub/runs/cut-1/run.textproto").write_text('name: "cut-1" model {')
+        self.call("parley backup hub backup")
+        (self.folder / "hub").rename(self.folder / "moved")
+        told = self.call("parley restore backup restored --resume")
+        self.assertIn("damaged-1 will not resume", told)
+        self.assertIn("These runs will resume: begun-1, waiting-1.", told)
+
+        self.serve("parley serve moved")
+        self.assertRegex(runs()["damaged-1"]["detail"], "cannot be loaded: .*modle")
+        self.assertNotIn("cut-1", runs())  # It may belong to a study of other analysts.
+        self.assertIn("modle", self.call("parley ls moved --json"))
+        self.assertIn("starts from", self.call("parley rm moved --run run-1", code=1))
+        with open(self.folder / "moved/runs/damaged-1/run.textproto", "a") as file:
+            file.write('start { run: "../cut-1" }')
+        self.assertIn("starts from", self.call("parley rm moved --run cut-1", code=1))
+        self.assertFalse((self.folder / "moved/runs/cut-1/status.json").exists())
+        self.until(lambda: runs()["begun-1"]["state"] == "RUNNING", "the resumed run")
+        self.call("parley stop moved --run begun-1")
+        self.call("parley watch moved --run waiting-1")
+        self.call("parley rm moved --run damaged-1")
+        self.assertNotIn("damaged-1", runs())
+        self.stop(site)
+
+    def test_a_revocation_ends_a_login_from_any_file_of_passwords(self):
+        def get(path):
+            connection = http.client.HTTPConnection("127.0.0.1", self.http, timeout=120)
+            self.addCleanup(connection.close)
+            connection.request("GET", path, headers={"Authorization": "Bearer " + "b" * 16})
+            return connection.getresponse()
+
+        tokens = self.folder / "passwords"
+        tokens.touch(0o600)
+        tokens.write_text("user=bob " + "b" * 16)
+        self.serve(more=f"-- --http-token {tokens}")
+        self.call("parley join " + self.invite("bob --role analyst"))
+        page = get("/events")
+        self.assertEqual(page.status, 200)
+        self.call("parley certs revoke bob --dir hub")
+        tokens.touch()
+        self.assertEqual(get("/").status, 403)
+        with contextlib.suppress(http.client.IncompleteRead):
+            page.read()  # The open page ends too.
+        self.call(f"parley join {self.invite('bob --role analyst')} --dir bob-again")
+        tokens.touch()
+        self.assertEqual(get("/").status, 403)
 
     def test_a_refused_command_changes_nothing(self):
         hub = self.serve()
@@ -254,6 +330,64 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call('parley fit "died ~ age" --family binomial --clients 2')
         self.assertEqual(self.addresses("south"), [two, one])
         self.assertIn("the running", self.call("parley certs revoke south --dir hub"))
+
+    def test_coordinators_of_one_folder_keep_each_others_settings(self):
+        one, two, page = (f"127.0.0.1:{port}" for port in (self.port, reserve_port(), self.http))
+
+        def saved(field):
+            return re.findall(rf'(?m)^{field}: "(.*)"',
+                              (self.folder / "hub/serve.textproto").read_text())
+
+        leader = self.serve_at(one, more=f"--listen {one} -- --standby")
+        standby = self.start(f"parley serve hub --address {two} --listen {two} --http {page}",
+                             "standing by")
+        self.assertEqual((saved("listen"), saved("http")), ([one], ["127.0.0.1:0"]))
+        self.stop(standby)
+        self.stop(leader)
+        self.serve_at(one)
+        self.assertEqual(saved("address"), [one, two])
+
+    def test_a_study_keeps_its_approval_and_its_queried_rows_through_a_takeover(self):
+        sites = ("north", "south")
+        (self.folder / "plan").write_text(PLAN)
+        leader = self.serve_at(f"127.0.0.1:{self.port}", more="-- --standby")
+        self.start(f"parley serve hub --address 127.0.0.1:{self.http}", "standing by")
+        self.call(f"parley join {self.invite('alice --role analyst')}")
+        self.call(f"parley join {self.invite('bob --role analyst')} --dir bob")
+        self.env["PARLEY_PYTHON"] = "absent"  # The sites need not look for DuckDB.
+        for site in sites:
+            (self.folder / f"{site}.site").write_text(QUERYING_SITE % site)
+            self.site(f"parley join {self.invite(site)} --site-file {site}.site")
+        question = "parley fit y~x --study plan --clients 2 --json"
+        fit = self.start(question, "its SQL (north, south)")
+        self.call("parley approve --state north dose --yes")
+        wait_for_text(self.folder / "hub/runs/fit-1/log", "north joined")
+        leader.kill()
+        wait_for_text(self.log, "reconnected")
+        self.call("parley approve --state south dose --yes")
+        self.assertEqual(fit.wait(120), 0, self.log.read_text())
+        for site in sites:  # The first call found the columns.
+            self.assertEqual((self.folder / f"{site}.calls").read_text().count("\n"), 2)
+        resumed, undisturbed = (json.loads(re.search(r"(?m)^\{.*", text)[0])
+                                for text in (self.log.read_text(), self.call(question)))
+        self.assertEqual((resumed["rows"], resumed["terms"]), (80, undisturbed["terms"]))
+        self.until((self.folder / "north/results/fit-1.safetensors").exists, "the result")
+        self.assertIn("fit-1", self.call("parley ls"))
+        self.assertNotIn("fit-1", self.call("parley ls --kit bob/member.kit"))
+
+    def test_a_device_enrols_again_with_a_line_from_before_a_move(self):
+        new = f"127.0.0.1:{self.http}"
+        join = "parley join %s --dir device --data csv:rows.csv,target=y --no-start"
+        hub = self.serve_at(f"127.0.0.1:{self.port}")
+        self.call(join % self.invite("meter --devices 2"))
+        # A new line makes it enrol again, as an expired certificate would.
+        self.call("parley certs revoke meter --dir hub")
+        line = self.invite("meter --devices 2")
+        self.stop(hub)
+        self.serve_at(new)
+        self.call(f"parley join device --address {new} --no-start")
+        self.call(join % line)
+        self.assertEqual(self.addresses("device"), [new])
 
     def test_a_fleet_joins_with_one_invitation(self):
         self.serve()

@@ -49,8 +49,9 @@ VARIES = {
     "goodbye": ("reason", "results"),
     "leave": ("reason",),
 }
-# Fields of gossip messages that are newer than all recordings, by message type.
-NEWER = {"Membership": ("settings",), "PeerLeave": ("completed",), "PeerDone": ("since",)}
+# Fields that are newer than all recordings, by message type.
+NEWER = {"Membership": ("settings",), "PeerLeave": ("completed",), "PeerDone": ("since",),
+         "UpdateReady": ("fingerprint",)}
 # Of a client; a coordinator looks for those that it knows.
 FEATURES_OF_01 = ("inline", "gossip")
 

@@ -203,6 +203,12 @@ class FleetTest(SiteCase):
         wait_until(lambda: saved.stat().st_mtime_ns == check_in(1)[0].stat().st_mtime_ns)
         self.assertEqual(check_in(9), [])
         self.assertIn("took part in none", refusal("device9", run))
+        # A client that stays may have the model of another run in its --save-model file.
+        saved.unlink()
+        own = self.write("own.safetensors", "another model")
+        self.device(1, f"--save-model={own}", *key("device1"))
+        wait_until(saved.exists)
+        self.assertEqual(own.read_text(), "another model")
 
     def test_two_devices_with_one_name_are_reported(self):
         self.host(RUN)

@@ -251,6 +251,19 @@ class ResumeTest(PeersTest):
         self.assertEqual([line["round"] for line in rounds_of(self.folder / "run")],
                          list(range(1, last + 21)))
 
+    def test_the_loss_with_weights_by_rows_is_that_of_the_pooled_rows(self):
+        (self.folder / "rows.csv").write_text("x,y,site\n" + "1,1,a\n" * 30 + "1,5,b\n" * 10)
+        (self.folder / "run.textproto").write_text("""
+            model { linear_regression {} } stop { rounds: 1 }
+            local { gd {} step_size { initial: 0.1 } }
+            data { train { csv { path: "rows.csv" target: "y" ignore: "site" } }
+                   partition { by_column { column: "site" } } }
+            gossip { topology { ring {} } weights: ROWS }""")
+        for command in ("run", "simulate"):
+            self.parley(command, "run.textproto", "--dir", command)
+            self.assertAlmostEqual(rounds_of(self.folder / command)[0]["train_loss"],
+                                   (30 * 1 + 10 * 25) / 40 / 2, places=5)
+
     def test_rows_are_counted_again_on_resuming(self):
         def train(rounds, *counts):
             self.write(2, gossip="exact_average {} weights: ROWS", rounds=rounds, own_data=True)

@@ -29,6 +29,7 @@
 #include "server/run/run_log.h"
 #include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
+#include "tests/rules/virtual_loop.h"
 
 namespace parley::rules {
 namespace {
@@ -287,12 +288,16 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
   options.log = [&trace](LogLevel, absl::string_view text) {
     absl::StrAppend(&trace.log, text, "\n");
   };
-  AnswerSurveysFrom(options.own_data, options);
-  TrainerFactory factory = [name, data = options.own_data, rows = given.rows](
-                               const v1::RunConfig& config,
-                               std::optional<int32_t> part)
+  // A client that reads tables itself is known to have no app.
+  if (!run_file_.starts_with("messages"))
+    AnswerSurveysFrom(options.own_data, options);
+  TrainerFactory factory = [this, name, data = options.own_data,
+                            rows = given.rows](const v1::RunConfig& config,
+                                               std::optional<int32_t> part)
       -> absl::StatusOr<std::unique_ptr<Trainer>> {
     if (WorkloadOf(config).has_app) return MakeAppClient(rows);
+    if (config.has_loop())
+      return std::make_unique<ConstantLoop>(&world_, absl::Seconds(1), 1);
     return MakeConfigTrainer(config, part, data, /*evaluate_only=*/false, name);
   };
   if (given.trainer) factory = given.trainer;

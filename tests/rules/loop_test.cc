@@ -5,15 +5,18 @@
 #include <cmath>
 
 #include "absl/strings/str_cat.h"
-#include "client/sdk/loop_trainer.h"
 #include "common/costs/explain.h"
 #include "common/features/fragments.h"
 #include "common/files/parameter_file.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
+#include "common/report/site_status.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"
+#include "server/run/reception.h"
+#include "server/run/step_watch.h"
 #include "tests/rules/federation.h"
+#include "tests/rules/virtual_loop.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley::rules::loop_test {
@@ -27,45 +30,6 @@ constexpr char kRun[] = R"(
                             tensors { name: "scale" }
                             tensors { name: "running_var" shape: 30 } } } }
     loop { steps: 2 fragments: 3 } cohort { min: 4 } stop { rounds: 30 })";
-
-float ChangeOf(int64_t element) { return static_cast<float>(element % 5 + 1); }
-
-// All sites make the same change, so the result does not depend on who counts.
-class ConstantLoop final : public Trainer, private LoopTrainer {
- public:
-  // The first fragment changes `first` times as much as the others.
-  ConstantLoop(World* world, absl::Duration time, float first)
-      : world_(*world), time_(time), first_(first) {}
-  absl::StatusOr<TrainResult> Train(const TrainTask&,
-                                    ParameterVector&) override {
-    return absl::InternalError("unexpected training");
-  }
-  absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
-                                       const ParameterVector&) override {
-    return absl::InternalError("unexpected evaluation");
-  }
-  LoopTrainer* AsLoop() override { return this; }
-
- private:
-  absl::StatusOr<TrainResult> TrainFragment(const TrainTask& task,
-                                            const Exchange& exchange) override {
-    EXPECT_NE(std::exchange(round_, task.round), task.round)
-        << "a loop cannot repeat a round";
-    world_.Spend(time_);
-    for (int64_t i = exchange.begin; i < exchange.end; ++i) {
-      exchange.trained.As<float>()[i - exchange.begin] =
-          exchange.model.As<float>()[i] +
-          ChangeOf(i) * (exchange.begin == 0 ? first_ : 1);
-    }
-    return TrainResult{.examples = 2, .local_steps = 2};
-  }
-  void End(const absl::Status&) override {}
-
-  World& world_;
-  const absl::Duration time_;
-  const float first_;
-  int64_t round_ = 0;
-};
 
 SiteOptions Loop(Federation& run, absl::Duration time = absl::Seconds(10),
                  float first = 1) {
@@ -122,6 +86,32 @@ TEST_P(LoopRun, AHungSiteCostsOneDeadline) {
   run.RunFor(absl::Seconds(205));
   EXPECT_EQ(run.status().round(), 20);
   Finish(run);
+}
+
+TEST_P(LoopRun, AStallIsShownAndBoundedByDefault) {
+  Federation run(kRun, {GetParam()});
+  Start(run, absl::Minutes(20));
+  run.RunFor(absl::Seconds(110));
+  EXPECT_EQ(run.status().round(), 1);
+  EXPECT_THAT(run.status().detail(), HasSubstr("d (no step since"));
+  run.RunFor(absl::Seconds(130));
+  EXPECT_GE(run.status().round(), 10);
+  v1::ListSitesReply sites;
+  v1::SiteStatus& d = *sites.add_site();
+  d.set_name("d");
+  d.set_connected(true);
+  d.add_runs(run.status().run());
+  AddSiteTasks({run.status()}, &sites);
+  EXPECT_EQ(d.state(), "stalled");
+  Finish(run);
+}
+
+TEST_P(LoopRun, IdenticalUpdatesCauseAWarning) {
+  Federation run(kRun, {GetParam(), "stop.rounds=3"});
+  Start(run);
+  EXPECT_THAT(run.RunToEnd().warnings(),
+              ::testing::ElementsAre(
+                  HasSubstr("sites a, b, c, d: updates were identical")));
 }
 
 TEST_P(LoopRun, ASiteThatIsAlwaysLateIsAskedEverMoreRarely) {
@@ -208,6 +198,118 @@ TEST(LoopRules, AResumedRunWaitsForScriptsThatStartSlowly) {
   }
   for (const RoundReport& round : Finish(run))
     EXPECT_EQ(round.counted.size(), 4);
+}
+
+TEST(LoopRules, TheLimitOfAStallFollowsThePausesOfTheLastDay) {
+  StepWatch watch(*LoadRunText(kRun, "run.textproto"));
+  const auto at = [](int minutes) {
+    return absl::UnixEpoch() + absl::Minutes(minutes);
+  };
+  for (int minute = 0; minute <= 60; ++minute) {
+    EXPECT_FALSE(watch.HasStalled("slow", at(minute)));
+    watch.OnWorking("slow", minute / 100.0, at(minute));
+  }
+  watch.OnWorking("slow", 0.6, at(62));
+  EXPECT_TRUE(watch.HasStalled("slow", at(63)));
+  watch.OnWorking("other", 1, at(61));
+  watch.OnWorking("slow", 0.7, at(70));  // Both have evaluated.
+  watch.Forget("other");
+  EXPECT_FALSE(watch.HasStalled("slow", at(89)));
+  EXPECT_TRUE(watch.HasStalled("slow", at(91)));
+  watch.OnWorking("slow", 0.8, at(300));  // It has hung.
+  EXPECT_TRUE(watch.HasStalled("slow", at(341)));
+  watch.OnWorking("other", 0, at(2000));
+  EXPECT_TRUE(watch.HasStalled("other", at(2003)));
+}
+
+TEST(LoopRules, PartsLastThroughRestarts) {
+  Federation run(kRun, {"loop.parts=5"});
+  std::map<std::string, std::set<int>> parts;
+  const auto start = [&](const std::string& name) {
+    run.StartSite(name, {.trainer = [&, name](const v1::RunConfig& config,
+                                              std::optional<int32_t> part) {
+                    parts[name].insert(part.value_or(-1));
+                    return Loop(run).trainer(config, part);
+                  }});
+    run.RunFor(absl::Seconds(2));
+  };
+  ASSERT_OK(run.StartCoordinator());
+  for (const char* name : {"d", "c", "b", "a"}) start(name);
+  run.RunFor(absl::Seconds(25));
+  for (const char* name : {"a", "b", "c", "d"}) run.KillSite(name);
+  run.CrashCoordinator();
+  ASSERT_OK(run.StartCoordinator());
+  run.RunFor(absl::Minutes(5));
+  for (const char* name : {"a", "b", "c", "d"}) start(name);
+  EXPECT_THAT(run.RunToEnd().warnings(),
+              ::testing::Contains(HasSubstr("4 of the 5 parts")));
+  EXPECT_EQ(parts,
+            (decltype(parts){{"a", {3}}, {"b", {2}}, {"c", {1}}, {"d", {0}}}));
+}
+
+TEST(LoopRules, ARefusedSpareSiteDoesNotMakeTheOthersWait) {
+  Federation run(kRun, {"loop.parts=4"});
+  Start(run);
+  run.RunFor(absl::Seconds(25));
+  run.StartSite("e", Loop(run));
+  run.RunFor(absl::Seconds(2));
+  run.KillSite("e");
+  run.KillSite("a");
+  run.RunFor(absl::Seconds(60));
+  EXPECT_GE(run.status().round(), 6);
+}
+
+TEST(LoopRules, AFigureIsShownWithItsRound) {
+  LoopFigures figures(*LoadRunText(kRun, "run.textproto"));
+  RoundReport round;
+  round.round = 3;
+  round.training = {
+      {.client = "a", .measures = {{kIdleShare, 0.5}, {"validation_loss", 9}}}};
+  figures.Add(round);
+  round.round = 7;
+  round.training[0].measures.clear();
+  figures.Add(round);
+  v1::RunStatus status;
+  figures.Describe(status);
+  EXPECT_THAT(SiteFiguresTable(status).at(1),
+              ::testing::ElementsAre("a", "7", "-", "-", "-", "-", "9", "3"));
+}
+
+// 100 steps of 1 s and a wait of 100 s. 1,900 steps make the wait 5 % of 2,000
+// s.
+TEST(LoopRules, TheAdviceFollowsFromTheSlowestSitesWait) {
+  LoopFigures figures(*LoadRunText(kRun, "run.textproto", {"loop.steps=100"}));
+  RoundReport round;
+  round.training = {{.client = "a", .measures = {{kIdleShare, 0.5}}},
+                    {.client = "b", .measures = {{kIdleShare, 0.9}}}};
+  figures.Add(round);
+  EXPECT_THAT(figures.Advice(),
+              ::testing::AllOf(HasSubstr("{ steps: 1900 }"),
+                               HasSubstr("{ steps: 240 delay: 120 }"),
+                               HasSubstr("max_seconds")));
+}
+
+TEST(LoopRules, ALargeModelGetsMoreTimeForItsFinalDownload) {
+  Registry registry({.lease = absl::Seconds(15)});
+  EffectOutbox<std::variant<effect::Send, effect::EndSession, effect::Say>> out(
+      "run", 1);
+  out.now = absl::UnixEpoch();
+  v1::ServerMessage welcome;
+  welcome.mutable_registered()->set_heartbeat_ms(5000);
+  Reception reception(welcome, absl::Seconds(15), &registry, &out, nullptr, {});
+  event::SessionOpened opened = {1};
+  reception.Open(opened);
+  event::MessageReceived hello = {1};
+  hello.message.mutable_register_()->set_name("a");
+  hello.message.mutable_register_()->add_features("final_model");
+  reception.Identify(*reception.Hear(hello).session, hello.message.register_());
+  v1::Goodbye goodbye;
+  goodbye.set_final_model(v1::Goodbye::OFFERED);
+  reception.Close(goodbye, {.model_bytes = 28'000'000'000, .delivers = true});
+  out.now += absl::Hours(7);
+  EXPECT_TRUE(reception.Delivers());
+  out.now += absl::Hours(2);
+  EXPECT_FALSE(reception.Delivers());
 }
 
 TEST(LoopRules, ExplainStatesTheMemoryPerParameter) {

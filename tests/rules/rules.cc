@@ -490,8 +490,11 @@ void CheckOlderClient(const Case& c) {
   const auto releases = ReleasedFeatures();
   ASSERT_GE(releases.size(), 4U);
   bool takes_part = false;
-  for (const auto& [release, features] : releases) {
+  for (const auto& [release, all] : releases) {
     SCOPED_TRACE(release);
+    auto features = all;
+    // A client that runs an app has never announced this.
+    if (std::string(c.row->name) == "messages") std::erase(features, "names");
     takes_part |= c.row->first_release && release == c.row->first_release;
     ASSERT_OK_AND_ASSIGN(
         const auto run,

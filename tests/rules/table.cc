@@ -166,6 +166,10 @@ constexpr Cell kNeedsTheSite = Refused("run: parley-server --resume");
 // A share of noise is never used twice, so a repeated sum is charged again.
 constexpr Cell kChargedAgain = Refused("privacy budget");
 constexpr Cell kNotWithGossip = Refused("cannot be combined with gossip");
+constexpr Cell kOnlyTheLoopReads =
+    NotApplicable("only the loop reads a site's data");
+constexpr FailureCells kLoopFailures = {kHolds, kHolds, kOnlyTheLoopReads,
+                                        kHolds, kHolds};
 
 }  // namespace
 
@@ -356,6 +360,25 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
        .delivery = kNotWithGossip,  // The peers' model cannot be withheld.
+       .older_client = kHolds},
+
+      {.name = "loop",
+       .run_file = R"(
+         model { custom { spec { tensors { name: "w" shape: [6, 2] } } } }
+         loop { steps: 2 fragments: 2 } aggregation { momentum {} } stop { rounds: 3 })",
+       .read_result = ReadModel,
+       .discloses = "own training loop",
+       .first_release = "0.5.0",
+       .plain = kLoopFailures,
+       .secure_sum = kHolds,
+       .secure = kLoopFailures,
+       .approval = kHolds,
+       .record = kHolds,
+       .min_rows_of_filter =
+           Refused("choose the rows and columns in your own code"),
+       .min_rows_of_file = kOnlyTheLoopReads,
+       .provenance = kOnlyTheLoopReads,
+       .delivery = Refused("each site's loop ends with the final model"),
        .older_client = kHolds},
 
       {.name = "messages",

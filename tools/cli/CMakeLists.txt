@@ -69,6 +69,7 @@ add_library(parley_cli STATIC
   queue/show_run.cc
   queue/sites_command.cc
   queue/stop_command.cc
+  queue/app_run.cc
   queue/submit_command.cc
   planning/topology_command.cc
   planning/topology_text.cc

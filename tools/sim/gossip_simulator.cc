@@ -96,7 +96,7 @@ struct Traffic {
 // A round of all peers, while they come in.
 struct OpenRound {
   ConsensusMeter models, sent, mixed;
-  std::map<std::string, std::pair<double, int>> trained;  // sums and counts
+  std::map<std::string, std::pair<double, double>> trained;  // sums and weights
   RoundReport report;
   std::vector<PeerBooks> books;
   struct Found {
@@ -189,8 +189,10 @@ class Recorder {
     const bool honest = !IsFaulty(options_.config, peer);
     for (const auto& [name, value] : told.trained.metrics) {
       if (!honest) break;
-      round.trained[name].first += value;
-      ++round.trained[name].second;
+      const double weight = WeightOfMetric(
+          name, options_.config.gossip().weights(), told.trained.examples);
+      round.trained[name].first += weight * value;
+      round.trained[name].second += weight;
     }
     round.traffic.Add(peer, told, members_, InFull());
     round.report.metrics[kUsedEdges] += told.used_edges;

@@ -38,8 +38,11 @@ class StartBarrier {
   }
   // Returns when the grace period ends. A neighbour that is gone ends it early.
   absl::Time GraceEnd() const;
-  // Returns `deadline`, postponed if the grace period is running.
+  // Returns `deadline`, postponed if the grace period is running, or if the
+  // neighbour may still be training.
   absl::Time Extend(absl::Time deadline) const {
+    if (!context_.rounds.IsFinal() && !context_.epoch.next())
+      deadline += context_.options.training_wait;
     return InGracePeriod() ? std::max(deadline, grace_until_) : deadline;
   }
 

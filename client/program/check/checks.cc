@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/program/app_trainer.h"
 #include "client/program/hooks.h"
 #include "client/session/hooks.h"
 #include "client/session/run_data.h"
@@ -130,6 +131,13 @@ void CheckDatasetFiles(const ClientSettings& settings, CheckReport& report) {
     return report.Fail(kDataCheck, opened.message(),
                        "correct the data set or its file");
   }
+  if (const absl::Status opened = OpenSiteApps(site); !opened.ok()) {
+    return report.Fail("app", opened.message(),
+                       "correct the site file, the app or the Python packages");
+  }
+  for (const v1::SiteApp& app : site.app())
+    report.Pass("app",
+                absl::StrCat(app.folder(), " has ", app.resolved().name()));
   for (const std::string& warning : DatasetWarnings(settings)) {
     report.Warn(kDataCheck, warning, "see \"Data sets\" in docs/site-admin.md");
   }

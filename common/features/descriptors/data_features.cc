@@ -100,6 +100,8 @@ void AddSourceOptions(std::vector<Feature>& table) {
       {"regression.true_models", false,
        [](Source s) { return s.regression().true_models() > 1; }},
       {"csv.table", false, [](Source s) { return !s.csv().table().empty(); }},
+      {"csv.header_row", false,
+       [](Source s) { return s.csv().header_row() > 0; }},
       {"arrays", true, [](Source s) { return s.has_arrays(); }},
       {"libsvm.zero_based", true,
        [](Source s) { return s.libsvm().zero_based(); }},

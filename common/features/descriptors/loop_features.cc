@@ -13,7 +13,7 @@ std::string FragmentUpdates(const Request& request) {
       " steps of this site's own training loop, the number of ",
       request.run.loop().weight() == v1::Loop::TOKENS ? "steps and tokens"
                                                       : "steps",
-      ", and the training loss.");
+      ", its speed, and its training and validation losses.");
 }
 
 }  // namespace
@@ -34,6 +34,9 @@ std::vector<Feature> LoopFeatures() {
                  {kNeedsCoordinator});
   fragments.excludes = {
       {"aggregation.custom", "a custom strategy expects whole models"}};
+  Feature parts = Constraint(
+      {"loop.parts", [](Run r) { return r.loop().parts() > 0; }}, {});
+  parts.capability = Capability{.by = By::kTrainer};
   return {
       {.setting = {"loop", [](Run r) { return r.has_loop(); }},
        .needs = Claims{{kModelUpdates, "it sends changes to the model"},
@@ -59,6 +62,7 @@ std::vector<Feature> LoopFeatures() {
             {"aggregation.q_fed_avg",
              "it needs each site's loss before its first step"}}},
       std::move(fragments),
+      std::move(parts),
       Constraint({"loop.delay", [](Run r) { return r.loop().delay() > 0; }},
                  {kNeedsCoordinator}),
       Constraint({"loop.keep", [](Run r) { return r.loop().keep() > 0; }},

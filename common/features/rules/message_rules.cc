@@ -24,6 +24,8 @@ v1::RunConfig MessageSettingsOf(const v1::RunConfig& config) {
   *app.mutable_params() = config.model().custom().params();
   v1::Cohort& cohort = *kept.mutable_cohort();
   if (config.cohort().has_min()) cohort.set_min(config.cohort().min());
+  if (config.cohort().expected() > 0)
+    cohort.set_expected(config.cohort().expected());
   *cohort.mutable_clients() = config.cohort().clients();
   *cohort.mutable_label() = config.cohort().label();
   kept.mutable_wire()->set_inline_bytes(config.wire().inline_bytes());
@@ -45,7 +47,8 @@ void CheckMessageRules(const v1::RunConfig& config, Complaints& complaints) {
     complaints.Incompatible(
         std::string(run.field(i)->name()), "messages",
         "the app runs its own rounds, so only name, tags, limits, cohort.min, "
-        "cohort.clients, cohort.label, wire.inline_bytes, privacy.secure_sum "
+        "cohort.expected, cohort.clients, cohort.label, wire.inline_bytes, "
+        "privacy.secure_sum "
         "and the name and params of model.custom apply");
   }
 }

@@ -10,6 +10,7 @@
 #include "common/base/printable.h"
 #include "common/config/run_queries.h"
 #include "common/features/rules/wanted_clients.h"
+#include "common/wire/protocol.h"
 
 namespace parley {
 namespace {
@@ -17,6 +18,31 @@ namespace {
 constexpr char kDatasetNameRule[] =
     "must be 1 to 64 characters from A-Z a-z 0-9 . _ - and begin with a letter "
     "or a digit";
+constexpr size_t kMaxAppName = 200;
+
+absl::Status CheckHasApp(const std::string& app, const v1::Register& client) {
+  const auto has = [&client](const char* feature) {
+    return std::ranges::count(client.features(), feature) > 0;
+  };
+  // A client that was started with --app does not say which one it has. One
+  // that reads tables itself announces all features, even without an app.
+  if (client.apps().empty()
+          ? has("messages") && !(has(kSurveyFeature) && has(kNamesFeature))
+          : std::ranges::count(client.apps(), app) > 0) {
+    return absl::OkStatus();
+  }
+  for (const std::string& own : client.apps()) {
+    if (own.starts_with(app.substr(0, app.find("==")) + "=="))
+      return absl::FailedPreconditionError(kOtherAppVersion + Printable(own));
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat("the run uses messages of the app ", Printable(app),
+                   ", but the client offers ",
+                   client.apps().empty()
+                       ? "no app; use parley-client 0.6 or later, with an app "
+                         "in its site file"
+                       : Printable(absl::StrJoin(client.apps(), ", "), 150)));
+}
 
 }  // namespace
 
@@ -52,13 +78,37 @@ absl::Status CheckOfferedDatasets(const OfferedDatasets& datasets) {
       " bytes in total; at most ", kMaxOfferedBytes, " are allowed"));
 }
 
-std::string WantedDataset(const v1::RunConfig& config) {
+absl::Status CheckOfferedApps(
+    const google::protobuf::RepeatedPtrField<std::string>& apps) {
+  if (apps.size() <= kMaxDatasets &&
+      std::ranges::all_of(apps, [](const std::string& app) {
+        return app.size() <= kMaxAppName;
+      })) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat("a client may offer at most ", kMaxDatasets,
+                   " apps, with names of at most ", kMaxAppName, " bytes"));
+}
+
+std::string WantedOffer(const v1::RunConfig& config) {
+  if (config.has_messages()) {
+    const v1::Custom& app = config.model().custom();
+    const auto version = app.params().find("flower.version");
+    return absl::StrCat(
+        "@", app.name(),
+        version == app.params().end() ? "" : "==" + version->second);
+  }
   return PlannedSql(config).empty() ? config.data().dataset() : kPlannedDataset;
 }
 
-absl::Status CheckHasDataset(const std::string& dataset,
-                             const v1::Register& client) {
+absl::Status CheckHasOffer(const std::string& dataset,
+                           const v1::Register& client) {
   if (dataset == kPlannedDataset) return absl::OkStatus();
+  if (IsAppName(dataset)) return CheckHasApp(dataset, client);
+  if (client.only_datasets() && client.datasets().empty() &&
+      !client.apps().empty())
+    return absl::FailedPreconditionError("the client offers only Flower apps");
   if (dataset.empty() ? !client.only_datasets()
                       : std::ranges::count(client.datasets(), dataset,
                                            &v1::OfferedDataset::name) > 0) {

@@ -28,19 +28,29 @@ void CheckDatasetName(const std::string& path, absl::string_view name,
 
 // Returns InvalidArgument for an invalid name, or if a limit is exceeded.
 absl::Status CheckOfferedDatasets(const OfferedDatasets& datasets);
+absl::Status CheckOfferedApps(
+    const google::protobuf::RepeatedPtrField<std::string>& apps);
 
 bool IsDatasetName(absl::string_view name);
 
 // Returns the data set that a client must offer: data.dataset, or
 // kPlannedDataset if the run's plan defines it. Only a site can tell whether it
-// has its tables.
+// has its tables. For a run with `messages`, it returns the app as in
+// Register.apps.
 inline constexpr char kPlannedDataset[] = "*";
-std::string WantedDataset(const v1::RunConfig& config);
+std::string WantedOffer(const v1::RunConfig& config);
+inline bool IsAppName(const std::string& wanted) {
+  return wanted.starts_with('@');
+}
+
+// The start of the next function's error for a site that is probably outdated.
+inline constexpr char kOtherAppVersion[] =
+    "left out, because it has another version of the app: ";
 
 // Returns FailedPrecondition, listing what the client offers instead, if it has
 // no data for a run with this data.dataset, which may be empty.
-absl::Status CheckHasDataset(const std::string& dataset,
-                             const v1::Register& client);
+absl::Status CheckHasOffer(const std::string& dataset,
+                           const v1::Register& client);
 
 // Called by CheckRules (rules.h).
 void CheckDatasetRules(const v1::RunConfig& config, Complaints& complaints);

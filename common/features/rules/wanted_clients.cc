@@ -194,13 +194,14 @@ std::string WantedText(const v1::Cohort& cohort) {
 }
 
 std::string DatasetText(const std::string& dataset) {
+  if (IsAppName(dataset)) return " with the app " + dataset;
   return dataset.empty() || dataset == kPlannedDataset
              ? ""
              : " with the data set \"" + dataset + "\"";
 }
 
 std::string WantedText(const v1::RunConfig& config) {
-  return WantedText(config.cohort()) + DatasetText(WantedDataset(config));
+  return WantedText(config.cohort()) + DatasetText(WantedOffer(config));
 }
 
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints) {

@@ -23,6 +23,7 @@
 //     0 evaluated only, 1 counted, 2 asked only, 3 + i refused for refusals[i];
 //   refusals: [{reason, times, first, last (rounds), clients, more_clients}];
 //   privacy: sentences on the run's guarantees (PrivacySentences);
+//   loop: {table, advice} of a run with `loop` (LoopFigures), or null;
 //   warnings: sentences on what is wrong with the result (RunWarnings);
 //   direction: sentences on what diagnostics.direction_gap measures against;
 //   measured: {round, elapsed, bytes_up, bytes_down, numbers: columns by name (of

@@ -23,6 +23,10 @@ const METRIC_TITLES = {
   log_loss: "Logarithm of the loss before local training",
   effective_steps: "Effective number of local steps",
   accuracy: "Training accuracy",
+  tokens_per_second: "Tokens per second at a site",
+  step_seconds: "Seconds per optimizer step",
+  idle_share: "Share of the time that a site waits",
+  validation_loss: "Sites' validation loss before each round's end",
 };
 const phaseTitle = (name) => name.replaceAll("_", " ");
 // Error bounds and noise levels accompany a measure, and are not measures themselves.

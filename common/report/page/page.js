@@ -274,6 +274,18 @@ function matrixSpecs(run) {
           ...qualities(run, order)];
 }
 
+function showLoop({loop}) {
+  byId("loop").replaceChildren();
+  if (!loop?.table.length) return;
+  const table = element("table");
+  loop.table.forEach((row, r) => table.insertRow().append(...row.map((textContent, c) =>
+      element(r === 0 ? "th" : "td", {textContent, className: c > 0 ? "number" : ""}))));
+  byId("loop").append(element("article", {className: "card"},
+      element("h2", {textContent: "Latest figures from each site's loop"}),
+      element("div", {className: "scroll"}, table),
+      ...loop.advice ? noteLines([`Advice: ${loop.advice}.`]) : []));
+}
+
 function showRefusals(run) {
   const box = byId("refusals");
   box.replaceChildren();
@@ -382,6 +394,7 @@ function showTexts(data, run) {
   showDisagreement(data.runs);
   showGraph(run, data.runs.length === 1);
   showAudit(data.runs);
+  showLoop(run);
   showSites(run);
   showRefusals(run);
   byId("run-file").hidden = run.run_file === "";

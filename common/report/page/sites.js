@@ -5,7 +5,7 @@
 const MOST_ROWS = 200;      // are drawn until the reader asks for all
 const FILTER_FROM = 11;     // rows
 const STATE_TONES = {
-  refused: "bad", lost: "bad", failed: "bad", disconnected: "warn", left: "warn",
+  refused: "bad", lost: "bad", failed: "bad", disconnected: "warn", left: "warn", stalled: "bad",
   "waiting for approval": "warn", "outside hours": "warn", active: "good",
   running: "good", finished: "good", stopped: "warn", paused: "warn"};
 const toneOf = (state) => own(STATE_TONES, state) ?? "";

@@ -43,7 +43,7 @@ class HeldSink final : public ChunkSink {
 
 void SetAudience(const v1::RunConfig& config, HostedRun& run) {
   run.cohort = CohortWithinStudy(config);
-  run.dataset = WantedDataset(config);
+  run.dataset = WantedOffer(config);
   run.fleet = FinishedFleetOf(config);
 }
 

@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/validate.h"
@@ -18,6 +19,7 @@
 #include "common/setup/load.h"
 #include "common/setup/probe_data.h"
 #include "server/aggregators/script_functions.h"
+#include "server/assembly/installed_app.h"
 #include "server/round/run_model.h"
 
 namespace parley {
@@ -74,7 +76,7 @@ absl::Status CheckStudyPath(const std::string& queue,
 
 // Returns the submitted run, or all that is wrong with its file and its data.
 absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request,
-                                   absl::Span<const CustomStrategy> strategies,
+                                   const RunHostOptions& options,
                                    const PathCheck& check) {
   const std::vector<std::string> sets(request.sets().begin(),
                                       request.sets().end());
@@ -93,7 +95,18 @@ absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request,
   }
   PARLEY_RETURN_IF_ERROR(CheckRun(run.config));
   PARLEY_RETURN_IF_ERROR(CheckHasNoFaults(run.config));
-  PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(run.config, strategies));
+  if (WorkloadOf(run.config).has_app && !options.apps.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(
+        const v1::Custom app,
+        ResolveInstalledApp(options.apps, run.written.model().custom()));
+    for (v1::RunConfig* config : {&run.written, &run.config}) {
+      v1::Custom& own = *config->mutable_model()->mutable_custom();
+      own.set_name(app.name());
+      *own.mutable_params() = app.params();
+    }
+  } else {
+    PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(run.config, options.strategies));
+  }
   PARLEY_RETURN_IF_ERROR(MatchStartModel(&run.config));
   PARLEY_ASSIGN_OR_RETURN(const DataFacts facts, ProbeData(run.config));
   StateFacts(facts, &run.config);
@@ -107,6 +120,8 @@ absl::Status RunQueue::Restore() {
   absl::Status saved = folder_->CompleteEnds();
   PARLEY_ASSIGN_OR_RETURN(auto ended,
                           EndedRuns(folder_->path(), RunTable::kMaxEnded));
+  ended.insert(ended.end(), folder_->unloadable().begin(),
+               folder_->unloadable().end());
   {
     MutexLock lock(*mu_);  // No other thread uses the host yet.
     for (v1::RunStatus& status : ended) {
@@ -137,7 +152,7 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
   }
   v1::SubmitReply reply;
   absl::StatusOr<WrittenRun> submitted =
-      ReadRun(request, options_->strategies,
+      ReadRun(request, *options_,
               std::bind_front(CheckStudyPath, folder_->path(), submitter));
   absl::Status added = submitted.status();
   if (added.ok()) {
@@ -215,6 +230,12 @@ absl::StatusOr<RemovedRun> RunQueue::Remove(const std::string& name) {
       return StillClosing(name);
     }
   }
+  for (const v1::RunStatus& status : folder_->unloadable()) {
+    if (status.run() != name || folder_->IsOver(name)) continue;
+    PARLEY_RETURN_IF_ERROR(
+        CheckNotNeeded(folder_->path(), name, /*may_be_queued=*/true));
+    PARLEY_RETURN_IF_ERROR(folder_->WriteEnd(status));
+  }
   absl::StatusOr<RemovedRun> removed = RemoveRun(folder_->path(), name);
   if (run != nullptr && absl::IsNotFound(removed.status())) {
     removed = RemovedRun{.summary = "its folder was already gone"};
@@ -278,7 +299,7 @@ absl::Status RunQueue::CheckCanSubmit() {
 }
 
 void RunQueue::ExpectSitesWithDataset(v1::RunConfig& config) {
-  const std::string dataset = WantedDataset(config);
+  const std::string dataset = WantedOffer(config);
   const v1::Cohort cohort = CohortWithinStudy(config);
   if (dataset.empty() || cohort.expected() > 0 || config.has_gossip() ||
       ChecksIn(config)) {

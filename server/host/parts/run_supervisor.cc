@@ -211,6 +211,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunSupervisor::MakeDriver(
   options.started = surveyed != nullptr && surveyed->started;
   options.strategies = options_->strategies;
   options.bridge = options_->bridge;
+  options.apps = options_->apps;
   if (!options_->has_queue()) options.linger = kLinger;
   return AssembleFederatedRun(std::move(options));
 }

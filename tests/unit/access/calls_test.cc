@@ -186,7 +186,7 @@ TEST_F(CallsTest, WhatGoesOnEndsWithTheRightToIt) {
 
   // More than is on its way while the first piece is read.
   queue_.folder = folder_;
-  WriteAll(folder_ + "/run.textproto", "");
+  WriteAll(folder_ + "/run.textproto", "name: \"run\"");
   WriteAll(folder_ + "/report.html", "");
   std::filesystem::resize_file(folder_ + "/report.html", 64 << 20);
   SetPolicy(kEye);

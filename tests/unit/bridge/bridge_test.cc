@@ -7,12 +7,15 @@
 
 #include <array>
 #include <csignal>
+#include <cstdlib>
 #include <cstring>
 #include <future>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/stop_signals.h"
+#include "common/bridge/app_process.h"
 
 namespace parley {
 namespace {
@@ -77,6 +80,42 @@ class BridgeTest : public ::testing::Test {
   int script_ = -1;
   int memory_ = -1;
 };
+
+TEST_F(BridgeTest, ChildsAnswerToACancelledCallIsDiscarded) {
+  TearDown();
+  std::array<int, 2> ends = {};
+  ASSERT_EQ(socketpair(AF_UNIX, SOCK_STREAM, 0, ends.data()), 0);
+  script_ = ends[1];
+  bridge_ = Bridge::ToChild(ends[0], getpid());
+  const std::atomic<bool> cancelled = true;
+  EXPECT_TRUE(
+      absl::IsCancelled(StartCall({.cancelled = &cancelled}).get().status()));
+  EXPECT_TRUE(Receive().has_train());
+  EXPECT_TRUE(Receive().has_cancel());
+  auto next = StartCall();
+  v1::BridgeReply reply;
+  reply.mutable_result()->set_examples(1);
+  Send(reply);
+  EXPECT_TRUE(Receive().has_train());
+  reply.mutable_result()->set_examples(2);
+  Send(reply);
+  EXPECT_EQ(next.get()->examples(), 2);
+}
+
+TEST_F(BridgeTest, EndOfAnAppFailsItsCallsButNotTheProgram) {
+  setenv("PARLEY_APP_PYTHON", "echo", /*replace=*/1);
+  auto app = AppProcess::Start({"\nold\r\033[92mlast\033[0m\n"}, "");
+  unsetenv("PARLEY_APP_PYTHON");
+  ASSERT_TRUE(app.ok());
+  std::vector<std::string> lines;
+  (*app)->ForwardOutput(
+      [&lines](std::string line) { lines.push_back(std::move(line)); });
+  EXPECT_TRUE(absl::IsAborted((*app)->bridge().Call({}).status()));
+  EXPECT_THAT(std::string((*app)->End().message()),
+              HasSubstr("exited with code 0"));
+  EXPECT_THAT(lines, testing::Contains("last"));
+  EXPECT_EQ(signals_.Wait(absl::ZeroDuration()), 0);
+}
 
 TEST_F(BridgeTest, ScriptChangesSharedVectorInPlace) {
   ParameterVector vector(DType::kFloat32, 3);

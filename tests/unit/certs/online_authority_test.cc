@@ -219,6 +219,31 @@ TEST_F(OnlineAuthorityTest, RecoveredRevocationCoversARenewalAfterTheRestore) {
   EXPECT_EQ(*RecoverRevocations(*FolderOn(201), lists), "");
 }
 
+TEST_F(OnlineAuthorityTest, RecoveryCanBeRepeatedAfterAFailureAtAnyWrite) {
+  const std::string stolen = CertificateFor(key_.get());
+  BackUp();
+  ASSERT_TRUE(FolderOn(1)->Revoke({"north"}).ok());
+  const std::string lists = Restore();
+  const std::string renewed =
+      RefreshMember(path_, stolen, Day(200))->credentials.certificate();
+  int failing_call = 0;
+  for (bool completed = false; !completed; ++failing_call) {
+    BackUp();
+    {
+      const auto folder = FolderOn(200);
+      FaultyDisk disk(path_);
+      disk.SetWatcher([&, calls = 0](const std::string&) mutable {
+        if (calls++ == failing_call) disk.Fail(path_, EIO);
+      });
+      completed = RecoverRevocations(*folder, lists).ok();
+    }
+    ASSERT_TRUE(RecoverRevocations(*FolderOn(200), lists).ok());
+    EXPECT_FALSE(Admits(renewed, 200)) << failing_call;
+    Restore();
+  }
+  EXPECT_GT(failing_call, 1);
+}
+
 TEST_F(OnlineAuthorityTest, RecoveredRevocationRemovesThePassword) {
   const std::string hub = path_;
   path_ += "/certs";

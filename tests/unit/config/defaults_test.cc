@@ -107,6 +107,7 @@ std::map<std::string, const char*> MeansSomething() {
           {"evaluation.measures", "more is measured than loss and accuracy"},
           {"checkpoints.best", "it is kept of models up to 64 MiB"},
           {"checkpoints.best_by", "the loss"},
+          {"loop.stall_seconds", "two minutes, or the round's deadline"},
           {"limits.unfit_seconds", "a day"},
           {"gossip.weights", "equal, with a warning if the sizes differ"},
           {"gossip.evaluate_average", "only if the run needs it"},

@@ -126,6 +126,8 @@ const std::map<std::string, Use>& Uses() {
       {"messages", kRefused},
       {"loop.steps", kHonoured},
       {"loop.max_seconds", kHonoured},
+      {"loop.parts", kHonoured},
+      {"loop.stall_seconds", kHonoured},
       {"loop.delay", kRefused},
       // These are refused only for other values than the 1 that is tried here.
       {"loop.fragments", kHonoured},

@@ -52,17 +52,17 @@ TEST(WantedClientsTest, AsksForOneOfTheNamesAndAllLabels) {
 
 TEST(WantedClientsTest, AClientMustOfferTheRunsDataset) {
   v1::Register client;
-  EXPECT_OK(CheckHasDataset("", client));
-  EXPECT_THAT(CheckHasDataset("labs", client).message(),
+  EXPECT_OK(CheckHasOffer("", client));
+  EXPECT_THAT(CheckHasOffer("labs", client).message(),
               HasSubstr("(it offers none)"));
   client.add_datasets()->set_name("cohort");
   client.add_datasets()->set_name("labs");
-  EXPECT_OK(CheckHasDataset("", client));
-  EXPECT_OK(CheckHasDataset("labs", client));
-  EXPECT_THAT(CheckHasDataset("Labs", client).message(),
+  EXPECT_OK(CheckHasOffer("", client));
+  EXPECT_OK(CheckHasOffer("labs", client));
+  EXPECT_THAT(CheckHasOffer("Labs", client).message(),
               HasSubstr("(it offers labs, cohort)"));
   client.set_only_datasets(true);
-  EXPECT_THAT(CheckHasDataset("", client).message(),
+  EXPECT_THAT(CheckHasOffer("", client).message(),
               HasSubstr("only named data sets (cohort, labs)"));
 }
 

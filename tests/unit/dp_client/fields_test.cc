@@ -54,10 +54,11 @@ std::map<std::string, FieldClass> FieldClasses() {
        "software wants_part part except_runs",
        kOpen},
       {"Register", "peer_address peer_status", kNever},
-      {"Heartbeat", "peer_status", kNever},
+      {"Heartbeat", "peer_status loop_position", kNever},
+      {"UpdateReady", "fingerprint", kNever},
       // The site's file and the headers of its data decide these.
       {"Register", "datasets", kInside},
-      {"Register", "only_datasets returning once", kOpen},
+      {"Register", "apps only_datasets returning once", kOpen},
       {"OfferedDataset", "name columns", kOpen},
       {"OfferedDataset", "details", kInside},
       {"ColumnDetails", "type label levels sql_type", kOpen},
@@ -110,6 +111,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"DataSummary", "renyi_order", kOpen},
       // With privacy.dp, they say only that a query runs in SQLite.
       {"DataSummary", "warnings", kOpen},
+      {"ClientMessage", "warnings", kOpen},
       {"DataSummary", "column flow", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
       {"DataSummary", "response label_levels", kNever},

@@ -26,3 +26,5 @@ parley_test(gossip_test OPTIMIZED
 if(NOT PARLEY_CORE)
   set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
 endif()
+
+parley_label_tiers()

@@ -233,6 +233,18 @@ TEST_F(SiteDirectoryTest, RefusalsAreListedUnderTheCertificatesName) {
   EXPECT_EQ(First().detail(), "revoked");
 }
 
+TEST_F(SiteDirectoryTest, SiteThatOneRunRefusesIsExpectedBack) {
+  const Id id = Register("north");
+  v1::ServerMessage message;
+  message.set_run("a");
+  message.mutable_goodbye()->set_reason("it lacks a feature");
+  message.mutable_goodbye()->set_more_runs(true);
+  sites_.OnSent(id, message);
+  sites_.Close(id, absl::FailedPreconditionError("it lacks a feature"));
+  EXPECT_EQ(First().state(), "disconnected");
+  EXPECT_EQ(First().last_error(), "run a: it lacks a feature");
+}
+
 TEST_F(SiteDirectoryTest, ForgottenSiteReturnsOnlyIfAdmitted) {
   const Id id = Register("north", {.name = "north"});
   EXPECT_TRUE(absl::IsFailedPrecondition(sites_.Forget("north")));

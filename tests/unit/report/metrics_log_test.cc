@@ -46,6 +46,8 @@ RoundReport Full() {
   report.epsilon = 2.5;
   report.evaluators = {"client-a", "client-b"};
   report.evaluated_examples = 30;
+  report.training = report.evaluations;
+  report.warnings = {"a warning"};
   report.edges = {{0, 3, 12}};
   report.flows = {{4, 0.5, 0.25, true, 2, 0.75}};
   return report;
@@ -94,9 +96,9 @@ TEST(MetricsLogTest, EveryMemberReadsBack) {
   const RoundReport report = Full();
   // One that is added needs a value in Full.
   const auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v,
-               w] = report;
+               w, x, y] = report;
   EXPECT_TRUE(AllFilled(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s,
-                        t, u, v, w));
+                        t, u, v, w, x, y));
   const std::string line = ToJsonLine(report);
   ASSERT_OK_AND_ASSIGN(const RoundReport back, FromJsonLine(line));
   EXPECT_TRUE(back == report) << line << "\nis read as\n" << ToJsonLine(back);

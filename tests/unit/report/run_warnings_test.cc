@@ -112,6 +112,19 @@ std::string WarningsOfPeers(const std::vector<std::string>& peers,
   return absl::StrJoin(warnings.Get(), "\n");
 }
 
+TEST(RunWarningsTest, CountsTheRoundsThatNoPeerHasReported) {
+  v1::RunConfig config;
+  config.mutable_gossip();
+  RunWarnings warnings(config);
+  for (const int64_t round : {1, 2, 8}) {
+    RoundReport report;
+    report.round = round;
+    warnings.Add(report);
+  }
+  EXPECT_THAT(warnings.Get(),
+              testing::Contains(testing::HasSubstr("lack 5 rounds")));
+}
+
 TEST(RunWarningsTest, SaysWhatAGossipRunHasLeftOut) {
   EXPECT_THAT(WarningsOfPeers({"a", "b"}, kPeerRows, {9, 9, 7, 7}),
               testing::HasSubstr("rows changed from 9 to 7 in round 3"));

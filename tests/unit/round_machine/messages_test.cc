@@ -80,6 +80,28 @@ TEST_F(MessagesTest, EachClientGetsItsMessagesInOrderAndAcrossRounds) {
   EXPECT_THAT(world_.checkpoints, testing::IsEmpty());
 }
 
+TEST_F(MessagesTest, AnAppThatSendsNothingForLongDoesNotBlockTheQueue) {
+  Send("a");
+  world_.Advance(absl::Minutes(2), {"a", "b"});
+  Reply("a");
+  world_.Advance(absl::Seconds(30), {"a", "b"});
+  EXPECT_FALSE(world_.status->blocked());
+  world_.Advance(absl::Minutes(1), {"a", "b"});
+  EXPECT_TRUE(world_.status->blocked());
+}
+
+TEST_F(MessagesTest, ARestartOfASiteIsAWarningInTheResult) {
+  world_.Break("a");
+  v1::Register hello = world_.Hello("a");
+  hello.add_features("messages");
+  hello.set_incarnation(hello.incarnation() + 1);
+  world_.Join("a", hello);
+  world_.Step(event::AppStep{.end_round = v1::RoundCommitted()});
+  EXPECT_THAT(
+      world_.reports.at(0).warnings,
+      testing::ElementsAre("site a: restarted, and lost its context.state"));
+}
+
 TEST_F(MessagesTest, ARepeatedReplyDoesNotAnswerTheNextMessage) {
   Send("a");
   Send("a");

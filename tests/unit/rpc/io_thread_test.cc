@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <future>
 #include <thread>
 #include <utility>
@@ -40,6 +41,19 @@ TEST(IoThread, KeepsServingWhileItsHandoffsBlock) {
     run([&] { release.set_value(); });
   }
   EXPECT_GE(handoffs, 10);
+}
+
+TEST(IoThread, ALongBatchDoesNotWaitForItsPoster) {
+  IoThread& io = *IoThread::Next(IoThread::kMessages);
+  Handoff::Run([&io] {
+    const Handoff::Scope scope;
+    std::packaged_task<void()> first([] {});
+    const std::future<void> done = first.get_future();
+    io.Post(std::move(first));
+    for (int i = 0; i < 100; ++i) io.Post([] {});
+    EXPECT_EQ(done.wait_for(std::chrono::minutes(1)),
+              std::future_status::ready);
+  });
 }
 
 }  // namespace

@@ -176,6 +176,25 @@ TEST_F(PeerTest, NoProxyOnLoopback) {
   unsetenv("http_proxy");
 }
 
+TEST_F(PeerTest, NamesAnUnpinnedKeyEvenIfThePeerHangsUpFirst) {
+  TestCertificates certificates;
+  GrpcServer::Options options;
+  options.security.tls = certificates.Make("peer-0", true);
+  options.security.tls.ca = certificates.authority();
+  StartServer(options);
+  DialOptions dial_options;
+  dial_options.security.tls = certificates.Make("peer-1", false);
+  dial_options.security.tls.ca = certificates.authority();
+  dial_options.pinned_keys = {{"sha256:00", "peer-0"}};
+  GrpcPeerTransport transport(dial_options);
+  Peer a;
+  a.link = transport.Dial(address_, a.hears.get());
+  a.link->Send(Hello("peer-1"));
+  acceptor_.Take().link.reset();
+  EXPECT_THAT(a.hears->AwaitClosed(),
+              StatusIs(StatusCode::kPermissionDenied, "not pinned"));
+}
+
 TEST_F(PeerTest, MutualTls) {
   TestCertificates certificates;
   GrpcServer::Options options;

@@ -1,6 +1,8 @@
 #include "common/rpc/process.h"
 
 #include <gmock/gmock.h>
+#include <grpc/support/log.h>
+#include <grpcpp/version_info.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -41,6 +43,24 @@ TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
   EXPECT_EXIT(MakeProtobufComplain(), testing::ExitedWithCode(0),
               "^[^\n]* W protobuf: [^\n]*parley.v1.RunStatus.detail[^\n]*\n"
               "([^\n]* W protobuf: number [0-3]\n){4}$");
+}
+
+void MakeGrpcComplain() {
+  TuneProcess();
+  for (const char* reason : {"Handshake timed out", "another reason"}) {
+#if GRPC_CPP_VERSION_MINOR >= 65
+    ABSL_LOG(ERROR) << "cancel_check_peer error: " << reason;
+#else
+    gpr_log(GPR_ERROR, "cancel_check_peer error: %s", reason);
+#endif
+  }
+  _exit(0);
+}
+
+TEST(ProcessTest, AHandshakeThatTimesOutIsNotLogged) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  EXPECT_EXIT(MakeGrpcComplain(), testing::ExitedWithCode(0),
+              "^[^\n]* gRPC: [^\n]*another reason\n$");
 }
 
 TEST(ProcessTest, FindsFailedHandshakesInTheLogsOfOldAndNewGrpc) {

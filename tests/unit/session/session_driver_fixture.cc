@@ -18,7 +18,7 @@ void SessionDriverTest::Start() {
   };
   if (adapt_) adapt_(options);
   auto session = SessionDriver::Create(
-      options, {&transport_, &clock_, &control_, &work_, peer_host_},
+      options, {&transport_, &clock_, &control_, work_seam_, peer_host_},
       [this](const v1::RunConfig& config, std::optional<int32_t> part)
           -> absl::StatusOr<std::unique_ptr<Trainer>> {
         ++trainers_made_;

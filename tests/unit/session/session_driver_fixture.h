@@ -168,6 +168,7 @@ class SessionDriverTest : public ::testing::Test {
 
   VirtualClock clock_;
   ManualExecutor control_, work_;
+  Executor* work_seam_ = &work_;  // A replacement must post to work_.
   FakeTransport transport_;
   PeerHost* peer_host_ = nullptr;
   std::unique_ptr<SessionDriver> session_;

@@ -1,8 +1,11 @@
 #include "client/session/session_driver.h"
 
 #include <cmath>
+#include <memory>
 
+#include "client/session/task_job.h"
 #include "client/state/local_tensors.h"
+#include "common/base/handoff.h"
 #include "tests/unit/session/session_driver_fixture.h"
 #include "tests/unit/store/folder.h"
 
@@ -303,6 +306,70 @@ TEST_F(SessionDriverTest, TaskOverCancelsAndTheNextModelWaitsForRoom) {
   ASSERT_TRUE(transport_.bulk.has_value());
   EXPECT_EQ(transport_.bulk->download.task().round(), 2);
   EXPECT_FALSE(last_sent().has_task_failed());
+}
+
+// Counts the posts that a ThreadPool would let another thread run.
+class HandoffCounter final : public Executor, private Handoff::Target {
+ public:
+  explicit HandoffCounter(Executor* to) : to_(to) {}
+  void Post(Closure f) override {
+    Handoff::Run([this] { Handoff::Defer(this); });
+    to_->Post(std::move(f));
+  }
+  int threads() const override { return 1; }
+  int TakeCount() { return std::exchange(count_, 0); }
+
+ private:
+  void Wake() override {}
+  void RunHere() override { ++count_; }
+
+  Executor* const to_;
+  int count_ = 0;
+};
+
+class TrainerThreadTest : public SessionDriverTest {
+ protected:
+  TrainerThreadTest() { work_seam_ = &counter_; }
+
+  int HandoffsIn(int tasks, absl::Duration each = absl::ZeroDuration()) {
+    for (int i = 0; i < tasks; ++i) {
+      Task(++round_, v1::TRAIN, v1::ENCODING_FLOAT32, {1, 2});
+      Advance(each);
+      Work();
+      TaskOver(round_);
+    }
+    return counter_.TakeCount();
+  }
+
+ private:
+  HandoffCounter counter_{&work_};
+  int64_t round_ = 0;
+};
+
+TEST_F(TrainerThreadTest, AUsersTrainerStaysOnItsThread) {
+  Join();
+  EXPECT_EQ(HandoffsIn(20), 0);
+}
+
+TEST_F(TrainerThreadTest, OtherTrainersLeaveItOnlyForShortTasks) {
+  adapt_ = [](SessionDriverOptions& options) {
+    options.trains_on_any_thread = true;
+  };
+  Join();
+  EXPECT_EQ(HandoffsIn(20, absl::Milliseconds(100)), 0);
+  EXPECT_GT(HandoffsIn(20), 0);
+}
+
+TEST(TaskJobTest, AQueuedTallyDoesNotKeepItsJobAlive) {
+  auto job = std::make_shared<TaskJob>(1, v1::Task(), SpareVectors::Shared());
+  v1::UpdateReady result;
+  result.mutable_tally()->add_entries()->set_name("sums");
+  job->DetachTally(result);
+  const Attachments attached =
+      job->TakeAttachments(result, /*with_chunks=*/true);
+  EXPECT_EQ(job.use_count(), 1);
+  job.reset();
+  EXPECT_EQ(attached.tally->entries(0).name(), "sums");
 }
 
 }  // namespace

@@ -87,6 +87,22 @@ TEST(TransferTest, MovesPayloadsOfAllKindsAndResumes) {
   }
 }
 
+TEST(PayloadSourceTest, RemembersChecksumsOnlyAtChunkBoundaries) {
+  ParameterVector v = RandomVector<float>(1000);
+  const auto checksums = std::make_shared<SharedChecksums>();
+  const auto checksum_at = [&](uint64_t offset) {
+    const auto source =
+        PayloadSource::Create({ViewOf(v, v1::ENCODING_FLOAT32)}, offset, 256)
+            .value();
+    source->ShareChecksums(checksums);
+    return source->Next()->header.checksum;
+  };
+  const uint64_t aligned = checksum_at(0), resumed = checksum_at(12);
+  v.As<float>()[10] += 1;  // Only a remembered checksum misses this.
+  EXPECT_EQ(checksum_at(0), aligned);
+  EXPECT_NE(checksum_at(12), resumed);
+}
+
 TEST(PayloadSourceTest, SharesChecksumsOnlyAmongEqualChunks) {
   const ParameterVector v = RandomVector<float>(1000);
   const auto checksums = std::make_shared<SharedChecksums>();

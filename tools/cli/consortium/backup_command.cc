@@ -37,7 +37,9 @@ namespace {
 
 // Returns whether an entry belongs to running processes, and not to the data.
 bool IsTransient(const std::string& folder, const std::string& name) {
-  if (folder.starts_with("data/")) return false;
+  if (folder.starts_with("data/") || folder.starts_with("apps/") ||
+      (folder.starts_with("runs/") && folder.find("/app/", 5) != folder.npos))
+    return false;
   for (const char* const transient :
        {"lock", "process-lock", "address", "http-address", "admin.socket",
         ".terms", ".writers", ".coordinators", "lost+found"}) {

@@ -24,6 +24,7 @@ inline constexpr char kServeQueue[] = "/runs";
 inline constexpr char kServeAudit[] = "/audit.jsonl";
 // It marks a backup, or a restore that is incomplete.
 inline constexpr char kBackupTime[] = "/backup-time";
+inline constexpr char kRestoreFailed[] = "/restore-failed";
 // A coordinator or a site locks this file while it runs.
 inline constexpr char kProcessLock[] = "/process-lock";
 // These are appended to a member's folder.

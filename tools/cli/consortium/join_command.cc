@@ -177,11 +177,11 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
     return absl::InvalidArgumentError(
         "give --site-file before --, not after it");
   }
-  if (root.empty() && limits.dataset().empty() && !flags.Has("--data") &&
-      !flags.Has("--app") && !request.no_start) {
+  if (root.empty() && limits.dataset().empty() && limits.app().empty() &&
+      !flags.Has("--data") && !flags.Has("--app") && !request.no_start) {
     return absl::InvalidArgumentError(
         "a site needs data: add --data csv:FILE, or a --site-file that has a "
-        "dataset");
+        "dataset or an app");
   }
   flags.AddDefault("--kit", folder + kMemberKit);
   flags.AddDefault("--tls-crl", ListsBesideKit(folder + kMemberKit));

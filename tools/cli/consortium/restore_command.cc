@@ -20,10 +20,14 @@
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/certs/online_authority.h"
+#include "common/config/workload.h"
 #include "common/files/file_io.h"
+#include "common/setup/load.h"
+#include "common/setup/probe_data.h"
 #include "server/access/audit_log.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
+#include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
@@ -96,6 +100,29 @@ absl::Status StopRestoredRun(const QueueFolder& queue, const std::string& run) {
   return journal->Append(record);
 }
 
+// Returns why the coordinator will not be able to resume the run, if so.
+absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config,
+                          LoadRunFile(folder + "/" + kRunFile));
+  if (WorkloadOf(config).has_app && HasBegun(folder))
+    return absl::AbortedError("a Flower app cannot be resumed");
+  PARLEY_ASSIGN_OR_RETURN(const auto settings, ReadServeSettings(hub));
+  const bool has_own_root =
+      ProgramFlags(settings.server_flags()).Has("--data-root");
+  absl::Status status;
+  ChangePaths(&config, [&](const std::string& path) {
+    if (!path.empty() && !has_own_root && !path.starts_with(hub + "/")) {
+      status.Update(absl::NotFoundError(
+          absl::StrCat(folder, "/", kRunFile, " names ", path,
+                       ", which is outside the restored folder")));
+    }
+    return path;
+  });
+  if (config.data().has_test() && !config.has_gossip())
+    status.Update(ProbeData(config).status());
+  return status;
+}
+
 // This function and the next return what the operator needs to know.
 absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
                                          absl::Duration age) {
@@ -116,6 +143,15 @@ absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
                      absl::SkipEmpty());
   std::erase_if(runs,
                 [&](const std::string& run) { return queue->IsOver(run); });
+  std::erase_if(runs, [&](const std::string& run) {
+    const absl::Status status =
+        request.resume ? CheckResumes(request.hub, queue->FolderOf(run))
+                       : absl::OkStatus();
+    if (!status.ok())
+      absl::StrAppend(&notes, "- Run ", run,
+                      " will not resume as it is: ", status.message(), "\n");
+    return !status.ok();
+  });
   if (runs.empty()) return notes;
   for (const std::string& run : runs) {
     if (!request.resume) PARLEY_RETURN_IF_ERROR(StopRestoredRun(*queue, run));
@@ -172,6 +208,7 @@ absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request,
 }
 
 absl::Status RestoreHub(const RestoreRequest& request) {
+  RemoveFile(request.hub + kRestoreFailed).IgnoreError();
   PARLEY_ASSIGN_OR_RETURN(const auto copy, FolderCopy::Create(request.hub));
   PARLEY_ASSIGN_OR_RETURN(const absl::Time time,
                           CopyVerified(request.backup, *copy));
@@ -229,6 +266,10 @@ int RestoreCommand(int argc, const char* const* argv) {
   request.backup = FullPath(flags.arguments()[0]);
   request.hub = FullPath(flags.arguments()[1]);
   const absl::Status done = RestoreHub(request);
+  // A service would otherwise start a new consortium in the empty folder.
+  if (!done.ok() && !absl::IsAlreadyExists(done) &&
+      MakePrivateFolder(request.hub).ok())
+    ReplaceFile(request.hub + kRestoreFailed, "").IgnoreError();
   return done.ok() ? kExitOk : Complain(done);
 }
 

@@ -97,6 +97,7 @@ ProgramFlags ServerFlagsFor(const std::string& folder,
   flags.AddDefault("--policy", folder + "/policy.textproto");
   flags.AddDefault("--audit", folder + kServeAudit);
   flags.AddDefault("--data-root", folder + "/data");
+  flags.AddDefault("--apps", folder + "/apps");
   return flags;
 }
 
@@ -213,6 +214,13 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
     return absl::FailedPreconditionError(
         folder + " is a backup or an incomplete restore; use `parley restore`");
   }
+  if (is_new && IsPresent(folder + kRestoreFailed)) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "a restore into ", folder,
+        " has failed; repeat `parley restore`, or delete ", folder,
+        kRestoreFailed,
+        " to start a new consortium, which all members must join again"));
+  }
   if (!is_new && !IsPresent(authority + "/ca.key")) {
     return absl::NotFoundError(absl::StrCat(
         authority, "/ca.key is missing; restore that folder from a backup"));
@@ -233,6 +241,7 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
     PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(tokens, MakeSecret() + "\n"));
   }
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
+  PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/apps"));
   PARLEY_RETURN_IF_ERROR(
       WriteFolderSettings(folder + kServeSettings, settings));
 

@@ -14,24 +14,11 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
+#include "common/bridge/app_process.h"
 #include "tools/cli/local/fellow.h"
 
 namespace parley {
 namespace {
-
-// Files in the current folder must not shadow installed packages.
-constexpr char kStartFlowerApp[] = R"(
-import sys
-sys.path[:] = [path for path in sys.path if path]
-try:
-    from parley._flower.internals import check
-    check()
-    from parley._flower.command import main
-except ImportError as error:
-    sys.exit(f"parley: a Flower app needs the Python packages parley-fl and flwr in "
-             f"{sys.executable}, or in the Python that PARLEY_APP_PYTHON names: {error}")
-sys.exit(main(sys.argv[1:]))
-)";
 
 bool FileContains(const std::filesystem::path& path, absl::string_view text) {
   std::ifstream file(path);
@@ -81,10 +68,11 @@ absl::Status MaybeRunFlowerApp(int argc, const char* const* argv) {
   setenv("PARLEY_BIN", std::filesystem::path(server).parent_path().c_str(),
          /*replace=*/0);
   setenv("PARLEY_CORES", absl::StrCat(UsableCores()).c_str(), /*replace=*/1);
-  const char* const chosen = std::getenv("PARLEY_APP_PYTHON");
-  std::vector<const char*> words = {chosen != nullptr ? chosen : "python3",
-                                    "-c", kStartFlowerApp};
-  words.insert(words.end(), argv + 1, argv + argc);
+  const std::vector<std::string> command =
+      AppCommand("command", std::vector<std::string>(argv + 1, argv + argc));
+  std::vector<const char*> words;
+  words.reserve(command.size() + 1);
+  for (const std::string& word : command) words.push_back(word.c_str());
   words.push_back(nullptr);
   execvp(words[0], const_cast<char* const*>(words.data()));
   return absl::ErrnoToStatus(

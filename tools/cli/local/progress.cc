@@ -18,6 +18,7 @@
 #include "common/base/visible_text.h"
 #include "common/config/goals.h"
 #include "common/measures/personal_measures.h"
+#include "common/report/loop_figures.h"
 #include "common/wire/failure.h"
 
 namespace parley {
@@ -330,6 +331,7 @@ void ProgressPrinter::EndLine() {
 void ProgressPrinter::Update(const v1::RunStatus& status) {
   MutexLock lock(mu_);
   if (!HasEnded(status.state())) TellFailures(status);
+  PrintFindings(status);
   if (terminal_) {
     int width = fixed_width_;
     if (winsize size; width == 0) {
@@ -390,6 +392,24 @@ void ProgressPrinter::TellFailures(const v1::RunStatus& status) {
   if (untold > 0) {
     SayLocked(absl::StrCat("and ", untold, " more clients had problems"));
   }
+}
+
+void ProgressPrinter::PrintFindings(const v1::RunStatus& status) {
+  const bool ended = HasEnded(status.state());
+  // The summary of a short run has them soon enough.
+  for (const std::string& warning : status.warnings()) {
+    if (!ended && status.seconds() > 10 &&
+        told_failures_.insert(warning).second)
+      SayLocked("warning: " + warning);
+  }
+  if (status.site_figures().empty() ||
+      CommittedRounds(status) <= figures_round_ ||
+      (!ended && absl::Now() < printed_figures_ + absl::Seconds(30)))
+    return;
+  figures_round_ = CommittedRounds(status);
+  printed_figures_ = absl::Now();
+  SayLocked(
+      absl::StripSuffix(FormatTable(SiteFiguresTable(status), "  "), "\n"));
 }
 
 void ProgressPrinter::TellWaiting(const v1::RunStatus& status) {

@@ -92,6 +92,8 @@ class ProgressPrinter {
   void TellFailures(const v1::RunStatus& status) REQUIRES(mu_);
   // Whom it waits for, every so often.
   void TellWaiting(const v1::RunStatus& status) REQUIRES(mu_);
+  // Prints each warning once, and the sites' figures every half minute.
+  void PrintFindings(const v1::RunStatus& status) REQUIRES(mu_);
   void Clear() REQUIRES(mu_);
 
   std::FILE* const out_;
@@ -101,6 +103,8 @@ class ProgressPrinter {
   std::string live_ GUARDED_BY(mu_);  // the line that stands there
   int64_t told_rounds_ GUARDED_BY(mu_) = 0;
   absl::Time told_waiting_ GUARDED_BY(mu_) = absl::InfinitePast();
+  absl::Time printed_figures_ GUARDED_BY(mu_) = absl::InfinitePast();
+  int64_t figures_round_ GUARDED_BY(mu_) = 1;  // Round 1 has no idle share.
   std::set<std::string> told_failures_ GUARDED_BY(mu_);
 };
 

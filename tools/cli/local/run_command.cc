@@ -85,6 +85,7 @@ void PrintResult(const RunSummary& run) {
       absl::PrintF("  %-8s %s\n", what, path);
     }
   }
+  if (!run.advice.empty()) absl::PrintF("  advice   %s\n", run.advice);
   for (const std::string& warning : run.warnings) {
     absl::PrintF("  warning  %s\n", warning);
   }

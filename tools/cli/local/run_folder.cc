@@ -23,6 +23,7 @@
 #include "common/report/run_warnings.h"
 #include "common/setup/load.h"
 #include "server/host/run_removal.h"
+#include "server/host/run_times.h"
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
@@ -158,6 +159,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
       run.bytes_down += report.bytes_down;
     }
     run.warnings = warnings.Get();
+    run.advice = warnings.loop().Advice();
     if (const BestRound* best = warnings.chosen()) run.chosen = ToText(*best);
     if (run.epsilon && !NotCovered(config).empty()) {
       run.warnings.push_back("the epsilon does not cover " +
@@ -187,6 +189,12 @@ absl::StatusOr<std::vector<RunSummary>> ListRuns(const std::string& parent) {
       continue;
     }
     absl::StatusOr<RunSummary> run = ReadRunSummary(folder);
+    // A run that waits in a queue has only its run file.
+    if (absl::IsNotFound(run.status()) &&
+        fs::exists(it->path() / kSubmitTimeFile, ignored)) {
+      const auto config = LoadRunFile(it->path() / kRunFile);
+      if (!config.ok()) run = config.status();
+    }
     if (run.ok()) {
       runs.push_back(*std::move(run));
     } else if (std::optional<RunSummary> unstarted = UnstartedRun(folder)) {
@@ -230,6 +238,7 @@ Json ToJson(const RunSummary& run) {
   for (const auto& [name, value] : run.measures) {
     if (name.ends_with(kNoiseSuffix)) json.Set(name, value);
   }
+  if (!run.advice.empty()) json.Set("advice", run.advice);
   if (!run.warnings.empty()) {
     json.Set("warnings", Json::Array(run.warnings));
   }

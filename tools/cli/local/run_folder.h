@@ -39,6 +39,7 @@ struct RunSummary {
   EvaluationReport held_out;               // The latest.
   std::string chosen;  // As ToText, if the run's result is its best round.
   std::optional<double> epsilon;      // With privacy.dp.
+  std::string advice;                 // LoopFigures::Advice
   std::vector<std::string> warnings;  // of RunWarnings
   double seconds = 0;                 // until the last round was committed
   uint64_t bytes_up = 0;

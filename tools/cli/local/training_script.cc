@@ -66,6 +66,14 @@ absl::Status PrepareTrainingScript(std::optional<int64_t>& clients,
     options.sets.push_back(absl::StrCat(
         run.has_gossip() ? "data.partition.parts=" : "cohort.min=", *clients));
   }
+  if (const int32_t parts = run.loop().parts(); parts > 0) {
+    if (parts != *clients) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("loop.parts is ", parts, ", so use --clients ", parts));
+    }
+    options.sets.emplace_back(
+        "loop.parts=0");  // The scripts get PARLEY_PART instead.
+  }
   options.scripts = true;
   options.clients = static_cast<int>(*clients);
   // A script may go on to evaluate or save the model.

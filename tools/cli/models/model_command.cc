@@ -29,6 +29,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/models/model_source.h"
+#include "tools/cli/queue/run_files.h"
 
 namespace parley {
 namespace {
@@ -169,6 +170,14 @@ int Save(const std::string& path, const ParameterSpec& spec,
           ? WriteSafetensors(path, spec, values, notes)
           : SaveParameters(path, spec, values);
   if (!status.ok()) return Complain(status);
+  if (const auto model = ModelOfNotes(notes);
+      path.ends_with(".npz") && model.ok() &&
+      (model->data().has_prepare() || !model->data().columns().empty())) {
+    LogWarning(
+        "the weights need the model's order and preparation of the columns, "
+        "which an .npz file lacks; to predict with the model, write a "
+        ".safetensors file");
+  }
   absl::PrintF("wrote %s: %d parameters, %s\n", path, spec.elements(),
                Name(spec.dtype()));
   return kExitOk;
@@ -227,6 +236,19 @@ absl::Status SaveJsonModel(const std::string& path, const SourcedModel& model) {
   return ReplaceFile(path, json);
 }
 
+absl::Status SaveAppFiles(const AdminTarget& source, const ModelChoice& choice,
+                          const std::string& path) {
+  if (choice.best || choice.latest)
+    return absl::InvalidArgumentError(
+        "--best and --latest do not apply to the files of an app");
+  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(source, choice.run));
+  PARLEY_ASSIGN_OR_RETURN(const auto out, FileReplacer::Create(path));
+  PARLEY_RETURN_IF_ERROR(files.Read(
+      v1::RUN_FILE_APP, 0,
+      [&out](absl::string_view bytes) { return out->Write(bytes); }));
+  return out->Commit();
+}
+
 int Export(int argc, const char* const* argv) {
   ModelChoice choice;
   choice.prefers_chosen = true;
@@ -236,7 +258,9 @@ int Export(int argc, const char* const* argv) {
            "Writes a model to OUT, a .safetensors or .npz file. For a model\n"
            "that was exported from PyTorch, OUT may also be an .onnx file\n"
            "for inference with ONNX Runtime. For boosted trees, it may be a\n"
-           ".json file, which xgboost and shap load.\n",
+           ".json file, which xgboost and shap load. For a submitted Flower\n"
+           "app, OUT is a .tar file, which gets all files that the app has "
+           "saved.\n",
            kSources, kElsewhere,
            "If the run file has stop.patience or asks for a best model, the\n"
            "model of the best round is written instead of the latest.\n"),
@@ -251,6 +275,13 @@ int Export(int argc, const char* const* argv) {
   const auto source = TargetArgument(flags, choice.security, "SOURCE OUT", 1);
   if (!source.ok()) return flags.UsageError(source.status());
   const std::string& path = flags.arguments().back();
+  if (path.ends_with(".tar")) {
+    if (const absl::Status saved = SaveAppFiles(*source, choice, path);
+        !saved.ok())
+      return Complain(saved);
+    absl::PrintF("wrote %s\n", path);
+    return kExitOk;
+  }
   const bool onnx = absl::EndsWith(path, ".onnx");
   const bool other = onnx || absl::EndsWith(path, ".json");
   if (const absl::Status out = other ? CheckOutputFile(path) : CheckOut(path);

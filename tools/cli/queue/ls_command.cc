@@ -16,6 +16,7 @@
 #include "common/report/run_status.h"
 #include "server/host/queue_folder.h"
 #include "tools/cli/command.h"
+#include "tools/cli/consortium/consortium_folder.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
@@ -230,7 +231,9 @@ int LsCommand(int argc, const char* const* argv) {
       absl::StrContains(target, ':')) {
     return ListCoordinator(*named, tags, json);
   }
-  return ListFolder(target, given, tags, json);
+  return ListFolder(
+      IsPresent(target + kServeSettings) ? target + kServeQueue : target, given,
+      tags, json);
 }
 
 }  // namespace parley

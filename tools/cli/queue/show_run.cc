@@ -39,6 +39,8 @@ int ShowRun(CoordinatorConnection& coordinator, const std::string& run,
   if (!json) {
     for (const std::string& warning : last->warnings())
       EventPrinter().Warning(Printable(warning, 2000));
+    if (!last->advice().empty())
+      absl::PrintF("advice: %s\n", Printable(last->advice(), 2000));
     absl::PrintF("%s\n", FormatEnd(*last));
   }
   if (last->state() == v1::FINISHED) return kExitOk;

@@ -98,6 +98,19 @@ void PrintDatasets(const v1::ListSitesReply& reply) {
   if (!differences.empty()) absl::PrintF("\n%s", differences);
 }
 
+void PrintApps(const v1::ListSitesReply& reply) {
+  std::map<std::string, std::vector<std::string>> sites;
+  for (const v1::SiteStatus& site : reply.site()) {
+    for (const std::string& app : site.apps())
+      sites[app].push_back(site.name());
+  }
+  std::vector<std::vector<std::string>> rows = {{"APP", "SITES"}};
+  for (const auto& [app, names] : sites)
+    rows.push_back(
+        {VisibleText(app), Printable(absl::StrJoin(names, ", "), 100)});
+  if (!sites.empty()) absl::PrintF("\n%s", FormatTable(rows));
+}
+
 int ForgetSites(CoordinatorConnection& coordinator,
                 const std::vector<std::string>& names) {
   int code = kExitOk;
@@ -127,7 +140,8 @@ int SitesCommand(int argc, const char* const* argv) {
        "come first. FOLDER is the coordinator's --dir, on its own machine.\n",
        "A site is active (in a run), idle, waiting for approval, outside\n"
        "hours, disconnected, lost (disconnected for 15 s, or silent for a\n"
-       "run's lease), left (it announced its exit) or refused.\n"
+       "run's lease), stalled (its training loop makes no steps), left (it\n"
+       "announced its exit) or refused.\n"
        "\n"
        "Examples:\n"
        "  $ parley sites localhost:7070\n"
@@ -176,6 +190,7 @@ int SitesCommand(int argc, const char* const* argv) {
   } else {
     PrintSites(*reply);
     PrintDatasets(*reply);
+    PrintApps(*reply);
   }
   return kExitOk;
 }

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <optional>
@@ -14,6 +15,7 @@
 #include "common/base/status_macros.h"
 #include "common/data/encoding.h"
 #include "common/files/file_io.h"
+#include "common/privacy/sum_graph.h"
 #include "common/setup/load.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/statistics/cli/saved_model.h"
@@ -22,6 +24,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/cli/queue/app_run.h"
 #include "tools/cli/queue/closing_run.h"
 #include "tools/cli/queue/show_run.h"
 
@@ -31,12 +34,25 @@ namespace {
 absl::StatusOr<v1::SubmitRequest> MakeRequest(
     const AdminTarget& queue, const std::string& path,
     std::vector<std::string> sets, const std::string& name,
-    const std::vector<std::string>& tags) {
-  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
+    const std::vector<std::string>& tags,
+    const std::vector<std::string>& run_config) {
+  if (path.ends_with("pyproject.toml"))
+    return absl::InvalidArgumentError(
+        "name the Flower app's folder instead of its pyproject.toml");
+  const bool is_app = NamesApp(path);
+  if (!is_app && !run_config.empty())
+    return absl::InvalidArgumentError(
+        "--run-config is for a Flower app; change a run file with --set");
+  const bool sums = std::ranges::any_of(
+      sets, [](const std::string& set) { return set.starts_with("privacy"); });
   v1::SubmitRequest request;
-  PARLEY_ASSIGN_OR_RETURN(const std::string bytes, file->Read(0, file->size()));
+  PARLEY_ASSIGN_OR_RETURN(
+      const std::string bytes,
+      is_app ? RunFileForApp(path, run_config, sums ? kMinSumClients : 1)
+             : ReadWhole(path));
   request.set_text(DecodeMarkedText(bytes));
-  if (absl::StrContains(request.text() + absl::StrJoin(sets, " "), "predict")) {
+  if (!is_app &&
+      absl::StrContains(request.text() + absl::StrJoin(sets, " "), "predict")) {
     PARLEY_ASSIGN_OR_RETURN(WrittenRun run, ReadWrittenRun(path, sets));
     PARLEY_RETURN_IF_ERROR(AttachModels(queue, run.written));
     request.set_text(PrintWritten(run));
@@ -87,9 +103,9 @@ void Print(const v1::SubmitReply& reply, bool json) {
 
 int SubmitCommand(int argc, const char* const* argv) {
   std::string to, name;
-  std::vector<std::string> sets, tags;
+  std::vector<std::string> sets, tags, run_config;
   Security security;
-  bool watch = false, json = false, resume = false;
+  bool watch = false, json = false, resume = false, secure_sum = false;
   Flags flags(
       {"parley submit", "FILE [HOST:PORT]",
        "Submits a run file to a coordinator's queue (parley-server --queue)\n"
@@ -97,11 +113,15 @@ int SubmitCommand(int argc, const char* const* argv) {
        "reads the data, so paths must be valid on its machine. Relative\n"
        "paths are resolved against the run file's folder.\n"
        "HOST:PORT may also be the coordinator's folder. It is not needed\n"
-       "after `parley join` or with --kit.\n",
+       "after `parley join` or with --kit.\n"
+       "\n"
+       "FILE may also be a Flower app that the coordinator and the sites have\n"
+       "installed: the folder of a copy, or @PUBLISHER/NAME[==VERSION].\n",
        "Examples:\n"
        "  $ parley submit mine.textproto localhost:7070 --watch\n"
        "  $ parley submit mine.textproto localhost:7070 --tag sweep \\\n"
        "  >   --set local.step_size.initial=0.1\n"
+       "  $ parley submit ./app --run-config 'lr=0.1' --secure-sum\n"
        "\n"
        "Exit codes:\n"
        "  0  the run was queued; with --watch, it finished\n"
@@ -114,6 +134,11 @@ int SubmitCommand(int argc, const char* const* argv) {
   study.AddTo(flags);
   flags.Add("set", &sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
+  flags.Add("run-config", &run_config, "KEY=VALUE",
+            "Override a Flower app's run config, as for `flwr run`.");
+  flags.Add("secure-sum", &secure_sum, "",
+            "Show the coordinator only sums over the sites. Same as\n"
+            "--set privacy.secure_sum={}.");
   flags.Add("name", &name, "NAME",
             "Name of the run; a sequence number is appended, as in\n"
             "NAME-1. Same as --set name=NAME.");
@@ -129,6 +154,7 @@ int SubmitCommand(int argc, const char* const* argv) {
             "With --watch, also print one line per status change.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (secure_sum) sets.emplace(sets.begin(), "privacy.secure_sum={}");
   if (const absl::Status s = study.Apply(flags, sets); !s.ok()) {
     return Complain(s, kExitUsage);
   }
@@ -145,16 +171,18 @@ int SubmitCommand(int argc, const char* const* argv) {
     return flags.UsageError(
         absl::InvalidArgumentError("missing argument: HOST:PORT"));
   }
-  if (resume && !(sets.empty() && name.empty() && tags.empty())) {
+  if (resume &&
+      !(sets.empty() && name.empty() && tags.empty() && run_config.empty())) {
     return flags.UsageError(absl::InvalidArgumentError(
         "--resume continues a run as it was submitted, without --set, --name, "
-        "--tag or --study"));
+        "--tag, --study, --run-config or --secure-sum"));
   }
   absl::StatusOr<v1::SubmitRequest> request = v1::SubmitRequest();
   if (resume) {
     request->set_resume(flags.arguments()[0]);
   } else {
-    request = MakeRequest(*target, flags.arguments()[0], sets, name, tags);
+    request = MakeRequest(*target, flags.arguments()[0], sets, name, tags,
+                          run_config);
   }
   if (!request.ok()) return Complain(request.status(), kExitUsage);
   CoordinatorConnection coordinator(*target);

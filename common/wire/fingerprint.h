@@ -1,0 +1,30 @@
+// Lets a coordinator notice that sites send identical updates.
+#ifndef PARLEY_COMMON_WIRE_FINGERPRINT_H_
+#define PARLEY_COMMON_WIRE_FINGERPRINT_H_
+
+#include <algorithm>
+#include <cstdint>
+
+#include "common/model/parameters.h"
+
+namespace parley {
+
+inline constexpr char kIdenticalUpdates[] =
+    "updates were identical to another site's, so they probably come from the "
+    "same data and add nothing; give each site its own data, or its own part "
+    "and seed";
+
+// Returns the update's hash in the rounds 1, 2, 4, 8 and every 16th, which
+// costs little. Returns 0 in other rounds, and for an update that changes
+// nothing.
+inline uint64_t FingerprintOf(int64_t round, const ParameterVector& update) {
+  return (round % 16 == 0 || 16 % round == 0) &&
+                 std::any_of(update.data(), update.data() + update.bytes(),
+                             [](char byte) { return byte != 0; })
+             ? update.Hash()
+             : 0;
+}
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_WIRE_FINGERPRINT_H_
