@@ -61,9 +61,10 @@ def main() -> None:
     site = parley.torch.Site(model, optimizer)
     own = text.chunk(site.parts)[site.part]
     while not site.finished:
-        loss = model(batch_of(own, site.step))
+        batch = batch_of(own, site.step)
+        loss = model(batch)
         loss.backward()
-        site.record(loss=loss)
+        site.record(loss=loss, tokens=batch[:, 1:].numel())
         optimizer.step()
         optimizer.zero_grad()
     with torch.no_grad():

@@ -12,6 +12,7 @@ import numpy as np
 import torch
 import xxhash
 
+from ._memory import cold_copy
 from ._torch_entries import constant_keys, extra_keys, load_state
 from ._wire import Array, Parameters
 
@@ -96,8 +97,8 @@ class SharedState:
             clash = next(key for key in tensors.dense if tensors.keys[run_name(key)] != key)
             raise ValueError(f"the tensors {clash!r} and {tensors.keys[run_name(clash)]!r} would "
                              f"both be named {run_name(clash)} in a run; rename one of them")
-        self.initial = {run_name(key): to_array(_real(tensors.dense[key])).copy()
-                        for key in tensors.travelling()}
+        self.initial = cold_copy({run_name(key): to_array(_real(tensors.dense[key]))
+                                  for key in tensors.travelling()})
         travelling = tensors.covered_by(self.initial)
         self._staying = [key for key in tensors.state if key not in travelling]
         frozen = tensors.frozen()

@@ -14,7 +14,7 @@ from torch.utils.data import DataLoader
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
 from ._job import Evaluation, Task, Update, protects_rows
-from ._loop.site import Site as Site, save as save  # noqa: F401
+from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import Batches, batch_size_of, divide
 from ._torch_cursor import Cursor

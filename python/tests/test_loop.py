@@ -138,7 +138,8 @@ def test_diloco_equals_a_plain_loop(serve, fork, loop, more):
     assert server.wait() == 0
     share = 3 * 4 * len(vector(new_model())) / loop.get("fragments", 1)
     for direction in ("bytes_down", "bytes_up"):
-        assert server.rounds()[-1][direction] == pytest.approx(share, rel=0.1)
+        # A secure sum also carries the metrics, which is noticeable in so small a model.
+        assert server.rounds()[-1][direction] == pytest.approx(share, rel=0.15)
 
 
 def test_bfloat16_keeps_the_digits_of_the_sum(serve):
@@ -424,6 +425,9 @@ def test_a_site_with_a_kit_takes_one_run_of_a_queue(queue, fork, monkeypatch):
     command("submit", "run.textproto", "--to", "runs")
     assert_equal([site], diloco(plain(1), 4, **STREAMING))
     assert "head.weight" in parley.load_parameters("final.safetensors")
+    # A site may follow the run, but does not see what the sites have reported.
+    status = parley.connect(kit="certs/s0.kit").status()
+    assert status.advice and not status.site_figures
 
 
 def test_parley_run_starts_the_example():

@@ -23,7 +23,7 @@ from language_model import Transformer, batch_of, read  # noqa: E402
 class Job:
     text: str
     model: str = "small"  # or "distilgpt2", or "large", which is not trained
-    system: str = "parley"  # or "torchft", or "alone"
+    system: str = "parley"  # or "client" for parley.torch.client, "torchft", or "alone"
     sites: int = 2
     rounds: int = 4
     steps: int = 10
@@ -34,6 +34,7 @@ class Job:
     step_seconds: float = 0  # Faster steps are padded to this.
     aligned: bool = False  # The sites wait for each other before they synchronize.
     skips_last_round: bool = False
+    state: bool = False  # The sites have state folders.
     index: int = 0
     server: str = ""
     folder: str = ""
@@ -116,12 +117,17 @@ def main(job: Job) -> None:
     worker.optimizer.register_step_post_hook(stepped)
     if job.system == "parley":
         parley.torch.Site(worker.model, worker.optimizer, server=job.server, insecure=True,
-                          name=f"site{job.index}")
+                          name=f"site{job.index}",
+                          state=f"{job.folder}/site{job.index}" * job.state or None)
     elif job.system == "torchft":
         _ = join_torchft(job, worker)  # The store must stay alive.
     worker.optimizer.register_step_post_hook(lambda *_: after.append(time.monotonic()))
     result: dict[str, Any] = {"before": before, "after": after}
-    for t in range((job.rounds - job.skips_last_round) * job.steps):
+    if job.system == "client":
+        rows = worker.batch(job.index, 0)[:1]
+        parley.torch.client(worker.model, loader=[{"input_ids": rows, "labels": rows}] * job.steps,
+                            optimizer=worker.optimizer).run(job.server, insecure=True)
+    for t in range(len(before), (job.rounds - job.skips_last_round) * job.steps):
         worker.step(t)
         if job.model == "small" and t + 1 == (job.rounds - 1) * job.steps:
             result["own"] = vector(worker.model)

@@ -101,8 +101,9 @@ def run(job: Job, settings: str = DILOCO, megabits: float = 0) -> Outcome:
         parley.torch.save(model, f"{folder}/start.safetensors")
         del model
         pathlib.Path(folder, "run.textproto").write_text(
-            f"loop {{ steps: {job.steps} fragments: {job.fragments} delay: {job.delay} "
-            f'keep: {job.keep} }} start {{ file: "start.safetensors" }} '
+            ('model { custom { name: "client" } } ' if job.system == "client" else
+             f"loop {{ steps: {job.steps} fragments: {job.fragments} delay: {job.delay} "
+             f"keep: {job.keep} }} ") + 'start { file: "start.safetensors" } '
             f"stop {{ rounds: {job.rounds} }} {settings} "
             + (f"data {{ partition {{ parts: {job.sites} }} }}" if "gossip" in settings
                else f"cohort {{ min: {job.sites} }}"))
@@ -223,7 +224,8 @@ def memory(job: Job) -> None:
         "secure sum": ({"sites": 3}, DILOCO + "privacy { secure_sum {} }"),
         "8 fragments, secure sum": ({**eight, "sites": 3}, DILOCO + "privacy { secure_sum {} }"),
         "8 fragments, compressed": (eight, DILOCO + "wire { compress {} }"),
-        "NoLoCo": ({}, NOLOCO)})
+        "NoLoCo": ({"state": True}, NOLOCO), "NoLoCo without a state folder": ({}, NOLOCO),
+        "parley.torch.client": ({"system": "client"}, DILOCO)})
 
 
 def large(job: Job) -> None:

@@ -24,9 +24,14 @@ def whole(tensor: torch.Tensor) -> torch.Tensor:
     return values.full_tensor() if is_sharded(values) else values
 
 
+def local(tensor: Any) -> torch.Tensor:
+    """Returns this rank's part of the tensor."""
+    return tensor.detach().to_local() if is_sharded(tensor) else tensor.detach()
+
+
 def is_finite(tensor: Any) -> bool:
     """Checks this rank's part of the tensor, without allocating memory."""
-    own = tensor.detach().to_local() if is_sharded(tensor) else tensor.detach()
+    own = local(tensor)
     return not own.numel() or all(bound.isfinite() for bound in own.aminmax())
 
 

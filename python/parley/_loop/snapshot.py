@@ -44,7 +44,7 @@ class Snapshot:
         self._path = pathlib.Path(folder, f"loop-{ranks.rank}-of-{ranks.size}.pt")
         self._versions = Versions(self._path)
         self._round = 0  # of the file, if this process has loaded or written it
-        self._due = 0.0
+        self._due = self._took = 0.0
 
     def restore(self, ended: int, checkpoints: Collection[int]) -> None:
         """Loads the state, unless the optimizer already has one from the user's checkpoint.
@@ -67,9 +67,14 @@ class Snapshot:
             _log.warning("the optimizer starts anew, because the ranks saved different rounds")
         elif saved["round"]:
             # The step size is left to the user's scheduler.
+            own = self._optimizer.state_dict()
+            # Layers that are unfrozen later may not be in the optimizer yet.
+            known = {index for group in own["param_groups"] for index in group["params"]}
             self._optimizer.load_state_dict(
-                {**self._optimizer.state_dict(), "state": saved["state"]})
-            _log.info("the optimizer continues from round %d", saved["round"])
+                {**own, "state": {i: state for i, state in saved["state"].items() if i in known}})
+            _log.log(logging.WARNING if saved["round"] < ended else logging.INFO,
+                     "the optimizer continues from round %d, and the run from round %d",
+                     saved["round"], ended)
 
     def maybe_save(self, round_number: int, checkpoints: Collection[int], required: bool) -> None:
         begin = time.monotonic()
@@ -93,5 +98,7 @@ class Snapshot:
             self._round = round_number
         except (OSError, RuntimeError) as error:  # The run does not depend on it.
             _log.warning("cannot save the optimizer's state to %s: %s", self._path, error)
-        took = time.monotonic() - begin
+        # One slow snapshot, as on a busy disk, says little about the next.
+        earlier, self._took = self._took, time.monotonic() - begin
+        took = min(earlier, self._took)
         self._due = 0 if took < _FAST_SAVE_SECONDS else begin + took / _MAX_TIME_FRACTION

@@ -11,8 +11,9 @@ import torch
 
 from .._dial import Path
 from .._tensors import map_safetensors, write_safetensors
-from .._torch_state import FINGERPRINT, Tensors, digest_of, fingerprint, listed, run_name, to_array
+from .._torch_state import FINGERPRINT, Tensors, digest_of, listed, run_name, to_array
 from .._wire import Array, Spec
+from .frozen import check_frozen, notes_on
 from .ranks import Ranks, is_finite, is_sharded, whole
 
 _PIECE = 1 << 20  # elements
@@ -40,14 +41,14 @@ class Weights:
     """The tensors of a model, on any device and possibly sharded. Every rank calls each method,
     except check(). Arrays are None at all ranks but the first."""
 
-    def __init__(self, model: torch.nn.Module, ranks: Ranks) -> None:
+    def __init__(self, model: torch.nn.Module, ranks: Ranks, with_frozen: bool) -> None:
         """Raises ValueError if the model cannot be synchronized."""
-        self._model, self._ranks = _unwrapped(model), ranks
-        for key, parameter in self._model.named_parameters():
+        self.model, self._ranks = _unwrapped(model), ranks
+        for key, parameter in self.model.named_parameters():
             if parameter.is_meta or torch.nn.parameter.is_lazy(parameter) or parameter.is_complex():
                 raise ValueError(f"the parameter {key} is complex or has no values yet, so it "
                                  "cannot be synchronized")
-        tensors = Tensors(self._model)
+        tensors = Tensors(self.model)
         first = dict(tensors.first)
         sharded: dict[int, str] = {}
         first |= {key: sharded.setdefault(id(value), key)
@@ -58,12 +59,15 @@ class Weights:
             key for key in sharded.values() if tensors.state[key].requires_grad}
         if not self._trainable:
             raise ValueError("the model has no trainable parameter: none has requires_grad=True")
+        if with_frozen:
+            self._trainable |= {first[key] for key in tensors.parameters
+                                if key in first and tensors.state[key].numel()}
         travelling = self._trainable.union(tensors.travelling())
         self._travelling = [key for key in tensors.state if key in travelling]
         self._frozen = sorted(key for key in tensors.frozen()
                               if first.get(key, key) == key and tensors.state[key].numel())
-        self._notes = fingerprint({_name(key): digest_of(whole(tensors.state[key]))
-                                   for key in self._frozen})
+        self._digests = {_name(key): digest_of(whole(tensors.state[key])) for key in self._frozen}
+        self._staying = {key: tensors.state[key] for key in self._frozen}
         self.elements = sum(tensors.state[key].numel() for key in first)
 
     def check(self, config: Any, spec: Spec) -> None:
@@ -71,20 +75,21 @@ class Weights:
         names = [tensor.name for tensor in spec.tensors]
         keys = {self._keys.get(name) for name in names}
         staying = [key for key in self._frozen if key not in keys]
-        expected = config.model.custom.params.get(FINGERPRINT)
         if unknown := [name for name in names if name not in self._keys]:
             fault = f"the run has tensors that this model lacks: {listed(unknown)}"
         elif missing := sorted(self._trainable - keys):
             fault = f"the run lacks trainable tensors: {listed(missing)}"
+            if missing[0] in self._frozen:
+                fault += " (they are frozen at first, so save needs with_frozen=True)"
         elif len(keys) < len(names):
             fault = "the run has separate tensors that are tied in this model"
         elif wrong := [tensor.name for tensor in spec.tensors
                        if tensor.shape != self._shapes[self._keys[tensor.name]]]:
             fault = f"the run's tensors have other shapes: {listed(wrong)}"
-        elif staying and expected not in (None, self._notes[FINGERPRINT]):
-            fault = f"the frozen weights, such as {staying[0]}, differ from the run's"
         else:
-            if staying and expected is None:
+            if staying and FINGERPRINT in config.model.custom.params:
+                check_frozen(self._digests, config.model.custom.params)
+            elif staying:
                 logging.getLogger("parley").warning(
                     "frozen weights such as %s do not travel, and the run cannot verify that all "
                     "sites have the same; write start.file with parley.torch.save", staying[0])
@@ -92,14 +97,26 @@ class Weights:
         raise ValueError(f"{fault}. If this model is the right one, write the run's start.file "
                          "again with parley.torch.save, or delete it and repeat `parley run`")
 
+    def adopt(self, spec: Spec) -> None:
+        """Notes which tensors the run synchronizes."""
+        for tensor in spec.tensors:
+            self._staying.pop(self._keys[tensor.name], None)
+
+    def check_still_frozen(self) -> None:
+        if unfrozen := [key for key, tensor in self._staying.items() if tensor.requires_grad]:
+            raise ValueError(f"the run lacks tensors that were unfrozen: {listed(unfrozen)}. Pass "
+                             "with_frozen=True to Site or the callback, and to parley.torch.save, "
+                             "and start a run from a new start.file")
+
     def save(self, path: Path) -> None:
         """Writes the tensors that travel to a .safetensors file."""
-        state = Tensors(self._model).state
+        state = Tensors(self.model).state
         layout = {_name(key): (to_array(torch.empty(0, dtype=state[key].dtype)).dtype,
                                self._shapes[key]) for key in self._travelling}
         arrays = (to_array(whole(state[key])) for key in self._travelling)
         new = f"{os.fspath(path)}.new"
-        write_safetensors(new if self._ranks.rank == 0 else os.devnull, layout, arrays, self._notes)
+        write_safetensors(new if self._ranks.rank == 0 else os.devnull, layout, arrays,
+                          notes_on(self._digests))
         self._ranks.on_rank_zero(lambda: os.replace(new, path))
 
     def load_file(self, spec: Spec, path: Path | None) -> None:
@@ -131,7 +148,7 @@ class Weights:
 
     def are_finite(self) -> bool:
         return all(self._ranks.gather(
-            all(is_finite(p) for p in self._model.parameters() if p.requires_grad)))
+            all(is_finite(p) for p in self.model.parameters() if p.requires_grad)))
 
     def _merge(self, spec: Spec, begin: int, end: int, keep: float,
                source: Callable[[str, int], Any]) -> None:
@@ -149,12 +166,7 @@ class Weights:
                end: int) -> Iterator[tuple[str, torch.Tensor, int, int, int]]:
         """Yields the name, tensor and offset of each tensor among these elements of the run, and
         the range of its own elements that are among them."""
-        state = Tensors(self._model).state  # A module may have replaced its buffers.
-        keys = {self._keys[tensor.name] for tensor in spec.tensors}
-        if unfrozen := [key for key in self._frozen
-                        if key in state and state[key].requires_grad and key not in keys]:
-            raise ValueError(f"the run lacks trainable tensors: {listed(unfrozen)}. Unfreeze "
-                             "layers before the run starts")
+        state = Tensors(self.model).state  # A module may have replaced its buffers.
         offset = 0
         for tensor in spec.tensors:
             first, last = max(begin - offset, 0), min(end - offset, tensor.elements)
