@@ -88,34 +88,92 @@ class Call:
         self._send(**fields)
 
 
-class Bridge:
+class Channel:
+    """This process's end of a bridge.
+
+    read_requests() passes each request to `on_call`, and None once the program has closed the
+    connection.
+
+    Attributes:
+        status: The BridgeExit that the program sent before it exited, or None.
+    """
+
+    def __init__(self, own: socket.socket, on_call: Callable[[Call | None], None],
+                 on_cancel: Callable[[], None] | None = None) -> None:
+        self.status: Any = None
+        self._socket, self._on_call, self._on_cancel = own, on_call, on_cancel
+        self._sending = threading.Lock()
+        self._calls: collections.deque[Call] = collections.deque(maxlen=1)  # the latest
+        own.setblocking(True)  # whatever socket.setdefaulttimeout() says
+        _sockets.add(own)
+
+    def _send(self, **fields: Any) -> None:
+        data = _proto.BridgeReply(**fields).SerializeToString()
+        # If the program has ended, the reading thread reports it.
+        with self._sending, contextlib.suppress(OSError):
+            self._socket.sendall(_LENGTH.pack(len(data)) + data, socket.MSG_NOSIGNAL)
+
+    def _receive(self, size: int, memory: list[int]) -> bytes:
+        pieces = []
+        while size:
+            piece, descriptors, _, _ = socket.recv_fds(self._socket, size, _MAX_DESCRIPTORS)
+            memory += descriptors
+            if not piece:
+                raise EOFError
+            pieces.append(piece)
+            size -= len(piece)
+        return b"".join(pieces)
+
+    def read_requests(self) -> None:
+        try:
+            while True:
+                memory: list[int] = []
+                (size,) = _LENGTH.unpack(self._receive(_LENGTH.size, memory))
+                request = _proto.BridgeRequest.FromString(self._receive(size, memory))
+                if request.HasField("exit"):
+                    self.status = request.exit
+                elif request.HasField("cancel"):
+                    self._cancel()
+                    if self._on_cancel is not None:
+                        self._on_cancel()
+                else:
+                    call = Call(request, memory, self._send)
+                    if call.kind not in _NOTICES:
+                        self._calls.append(call)
+                    self._on_call(call)
+        except (EOFError, OSError):
+            pass
+        finally:
+            self._cancel()
+            self._on_call(None)
+
+    def _cancel(self) -> None:
+        for call in self._calls:
+            call.cancelled.set()
+
+
+class Bridge(Channel):
     """A running program. Use it in a with statement, which ends the program.
 
     The program also ends if this process does.
 
     Attributes:
         process: The program's process.
-        status: The BridgeExit that it sent before it exited, or None.
     """
 
     def __init__(self, words: Sequence[str], on_call: Callable[[Call | None], None],
                  on_cancel: Callable[[], None] | None = None, **options: Any) -> None:
-        """Starts the program.
+        """Starts the program, and reads its requests on another thread.
 
-        Another thread passes each request to `on_call`, and None once the program has closed
-        the connection. `options` are for Popen. Unless they redirect standard error, the
-        program's log goes to the logger "parley".
+        `options` are for Popen. Unless they redirect standard error, the program's log goes to
+        the logger "parley".
         """
-        self.status: Any = None
-        self._on_call, self._on_cancel = on_call, on_cancel
-        self._sending = threading.Lock()
+        own, theirs = socket.socketpair()
+        super().__init__(own, on_call, on_cancel)
         self._stopped = False
-        self._calls: collections.deque[Call] = collections.deque(maxlen=1)  # the latest
         self._output: collections.deque[str] = collections.deque(maxlen=20)
-        self._socket, theirs = socket.socketpair()
-        self._socket.setblocking(True)  # whatever socket.setdefaulttimeout() says
         theirs.setblocking(True)
-        _sockets.update((self._socket, theirs))
+        _sockets.add(theirs)
         self._name = os.path.basename(words[0])
         options.setdefault("stderr", subprocess.PIPE)
         options["env"] = environment(options.get("env"))
@@ -125,7 +183,7 @@ class Bridge:
             self.process: subprocess.Popen[bytes] = subprocess.Popen(
                 [*words, "--bridge-fd", str(theirs.fileno())], stdin=subprocess.DEVNULL,
                 start_new_session=True, **options)
-        self._threads = [threading.Thread(target=self._read_requests, daemon=True)]
+        self._threads = [threading.Thread(target=self.read_requests, daemon=True)]
         if self.process.stderr is not None:
             self._threads.append(threading.Thread(
                 target=self._read_log, args=(self.process.stderr,), daemon=True))
@@ -188,50 +246,6 @@ class Bridge:
     def _refuse(self, call: Call | None) -> None:
         if call is not None:
             call.fail("the script is ending")
-
-    def _send(self, **fields: Any) -> None:
-        data = _proto.BridgeReply(**fields).SerializeToString()
-        # If the program has ended, the reading thread reports it.
-        with self._sending, contextlib.suppress(OSError):
-            self._socket.sendall(_LENGTH.pack(len(data)) + data, socket.MSG_NOSIGNAL)
-
-    def _receive(self, size: int, memory: list[int]) -> bytes:
-        pieces = []
-        while size:
-            piece, descriptors, _, _ = socket.recv_fds(self._socket, size, _MAX_DESCRIPTORS)
-            memory += descriptors
-            if not piece:
-                raise EOFError
-            pieces.append(piece)
-            size -= len(piece)
-        return b"".join(pieces)
-
-    def _read_requests(self) -> None:
-        try:
-            while True:
-                memory: list[int] = []
-                (size,) = _LENGTH.unpack(self._receive(_LENGTH.size, memory))
-                request = _proto.BridgeRequest.FromString(self._receive(size, memory))
-                if request.HasField("exit"):
-                    self.status = request.exit
-                elif request.HasField("cancel"):
-                    self._cancel()
-                    if self._on_cancel is not None:
-                        self._on_cancel()
-                else:
-                    call = Call(request, memory, self._send)
-                    if call.kind not in _NOTICES:
-                        self._calls.append(call)
-                    self._on_call(call)
-        except (EOFError, OSError):
-            pass
-        finally:
-            self._cancel()
-            self._on_call(None)
-
-    def _cancel(self) -> None:
-        for call in self._calls:
-            call.cancelled.set()
 
     def _read_log(self, pipe: IO[bytes]) -> None:
         level = None  # of the entry that an indented line continues

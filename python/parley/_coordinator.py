@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pathlib
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -58,7 +58,9 @@ class RunStatus:
         folder: Run folder on the coordinator's machine.
         clients: Status of each client.
         tags: The run's tags.
-        warnings: The warnings in the report of a run that has ended.
+        warnings: The warnings so far, or those in the report of a run that has ended.
+        site_figures: With `loop`, the latest speed and losses of each site, by its name.
+        advice: With `loop`, the settings that those figures suggest.
         direction_gap, log_loss: Gap to the reference direction, and natural logarithm of the
             loss. Requires diagnostics.direction_gap.
         consensus_distance: Gossip only. Mean squared distance of the peers' models from
@@ -125,6 +127,8 @@ class RunStatus:
     study: Mapping[str, str] | None = None
     cause: str = ""
     warnings: tuple[str, ...] = ()
+    site_figures: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    advice: str = ""
 
 
 def _status(m: Any) -> RunStatus:
@@ -153,7 +157,8 @@ def _status(m: Any) -> RunStatus:
         fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
         if m.HasField("fleet") else None,
         study={name: getattr(m.study, name) for name in ("name", "question", "where")}
-        if m.HasField("study") else None, warnings=tuple(m.warnings))
+        if m.HasField("study") else None, warnings=tuple(m.warnings), advice=m.advice,
+        site_figures={site.name: dict(site.figures) for site in m.site_figures})
 
 
 class Coordinator:
@@ -254,14 +259,7 @@ class Coordinator:
         name = status.run
 
         def fetch(kind: int) -> bytes:
-            def download(calls: Calls) -> bytes:  # However large the file is.
-                call = calls.read_file(_proto.ReadFileRequest(run=name, file=kind))
-                try:
-                    return b"".join(piece.data for piece in call)
-                finally:
-                    call.cancel()
-
-            return bytes(self._connection.query(download))
+            return bytes(self._read_file(name, kind, b"".join))
 
         try:
             metrics = fetch(_proto.RUN_FILE_METRICS).decode(errors="replace")
@@ -269,6 +267,16 @@ class Coordinator:
             metrics = ""
         return make_run(pathlib.Path(status.folder), fetch(_proto.RUN_FILE_CONFIG).decode(),
                         metrics, status.state, status.detail, _files.Remote(fetch))
+
+    def _read_file(self, run: str, kind: int, take: Callable[[Iterator[bytes]], Any]) -> Any:
+        def download(calls: Calls) -> Any:  # However large the file is.
+            call = calls.read_file(_proto.ReadFileRequest(run=run, file=kind))
+            try:
+                return take(piece.data for piece in call)
+            finally:
+                call.cancel()
+
+        return self._connection.query(download)
 
     def stop(self, run: str = "", reason: str = "stopped from Python") -> str:
         """Stop a run after its current work, or cancel a queued run. Return the run's name."""

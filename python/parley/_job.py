@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Optional, SupportsFloat, SupportsInt
 
 import numpy as np
+import xxhash
 
 from . import _proto
 from ._dial import Refused
@@ -367,7 +368,10 @@ class Job:
         size = number_size(encoding)
         result, trained = self._bench.run_train(self._parameters(base), request)
         ready = _ready(result)
-        self._update = encode(self._change(base, trained), encoding)
+        change = self._change(base, trained)
+        if (request.round % 16 == 0 or 16 % request.round == 0) and change.any():  # fingerprint.h
+            ready.fingerprint = xxhash.xxh3_64_intdigest(change.data)
+        self._update = encode(change, encoding)
         payload = ready.payloads.add()
         payload.CopyFrom(self.task.payloads[0])  # its name, spec and hash
         if payload.spec.ByteSize() > MAX_SPEC_BYTES:

@@ -1,11 +1,18 @@
-"""How much memory this process may use: a container's limit and ulimit count."""
+"""How much memory this process may use, with a container's limit and ulimit, and saving some."""
 
 from __future__ import annotations
 
+import logging
+import mmap
 import os
 import pathlib
 import sys
+import tempfile
 from collections.abc import Iterator
+
+import numpy as np
+
+from ._wire import Parameters
 
 _UNKNOWN = 16 << 30
 
@@ -46,3 +53,21 @@ def usable_memory(root: pathlib.Path = pathlib.Path("/")) -> int:
             if (soft := resource.getrlimit(kind)[0]) != resource.RLIM_INFINITY:
                 limits.append(soft)
     return min(limits)
+
+
+def cold_copy(arrays: Parameters) -> Parameters:
+    """Returns a copy that is rarely read. A large one is in a temporary file, not in memory."""
+    if sum(array.nbytes for array in arrays.values()) >= 64 << 20:
+        try:
+            with tempfile.TemporaryFile() as file:
+                offsets = {}
+                for name, array in arrays.items():
+                    offsets[name] = file.seek(-file.tell() % 64, os.SEEK_CUR)
+                    file.write(np.ascontiguousarray(array).data)
+                file.truncate()  # This flushes, and makes room for an empty array at the end.
+                mapped = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY)
+            return {name: np.ndarray(array.shape, array.dtype, mapped, offsets[name])
+                    for name, array in arrays.items()}
+        except OSError as error:
+            logging.getLogger("parley").warning("keeping the initial model in memory: %s", error)
+    return {name: array.copy() for name, array in arrays.items()}

@@ -14,14 +14,12 @@ from google.protobuf import text_format
 
 from . import _proto, config
 from ._dial import Path
-from ._runs import load_run
+from ._runs import load_run, make_absolute
 from ._tensors import read_privacy_notes
 from .config import Message, text_of
 
 RunFile = Union[Path, Message, Mapping[str, Any], Any]
 
-# Fields with paths, which start at the run file's folder; as common/setup/load.cc.
-_PATHS = ("path", "paths", "images", "labels", "file", "run")
 _NO_CLIENTS = re.compile(r"\bclients\s*:\s*\[\s*\]")
 
 
@@ -56,7 +54,7 @@ class Asked:
         self.name = self.config.name = re.sub(r"[^\w.-]|^\.+", "-", name, flags=re.A)[:64]
         # Rewriting the text would drop an empty list of clients, which the programs refuse.
         if self._path is None and not _NO_CLIENTS.search(re.sub("#.*", "", self._text)):
-            _make_absolute(self.config, pathlib.Path.cwd())
+            make_absolute(self.config, pathlib.Path.cwd().joinpath)
             self._text = text_of(self.config)
 
     def save(self, folder: pathlib.Path) -> pathlib.Path:
@@ -140,19 +138,3 @@ class Asked:
         if evaluates and not (judged.HasField("held_out") or judged.HasField("federated")):
             sets["evaluation.held_out"] = True
         return sets
-
-
-def _make_absolute(message: Any, folder: pathlib.Path) -> None:
-    for field, value in message.ListFields():
-        is_list = hasattr(value, "extend")
-        many = value if is_list else [value]
-        if field.message_type is not None:
-            if not field.message_type.GetOptions().map_entry:
-                for part in many:
-                    _make_absolute(part, folder)
-        elif field.name in _PATHS and isinstance(many[0], str):
-            absolute = [str(folder / path) for path in many]
-            if is_list:
-                value[:] = absolute
-            else:
-                setattr(message, field.name, absolute[0])

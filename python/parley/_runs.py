@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import html
+import os
 import pathlib
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -19,6 +20,9 @@ from ._summary import Summary, summarize
 from ._tensors import read_notes, read_safetensors
 from ._types import types_of
 from ._wire import Parameters
+
+# Fields with paths, which start at the run file's folder; as common/setup/load.cc.
+_PATHS = ("path", "paths", "images", "labels", "file", "run")
 
 
 @dataclass(frozen=True, repr=False)
@@ -196,5 +200,23 @@ def make_run(folder: pathlib.Path, text: str, metrics: str, state: RunState, rea
         text_format.Parse(text, config, allow_unknown_field=True)
     except text_format.ParseError as error:
         raise ValueError(f"{folder / 'run.textproto'}: {error}") from None
+    make_absolute(config, lambda path: path if os.path.isabs(path)
+                  else os.path.normpath(folder.resolve() / path))
     rounds = Metrics(read_metrics(metrics, str(folder / _files.METRICS)))
     return Run(folder, config.name, rounds, config, state, reason, files)
+
+
+def make_absolute(message: Any, resolve: Callable[[str], object]) -> None:
+    for field, value in message.ListFields():
+        is_list = hasattr(value, "extend")
+        many = value if is_list else [value]
+        if field.message_type is not None:
+            if not field.message_type.GetOptions().map_entry:
+                for part in many:
+                    make_absolute(part, resolve)
+        elif field.name in _PATHS and isinstance(many[0], str):
+            absolute = [str(resolve(path)) for path in many]
+            if is_list:
+                value[:] = absolute
+            else:
+                setattr(message, field.name, absolute[0])

@@ -1,6 +1,7 @@
 """The package's version, and whether an older package lies in its place."""
 
 import importlib.metadata
+import re
 import warnings
 
 VERSION = importlib.metadata.version("parley-fl")
@@ -17,3 +18,12 @@ def warn_of_namesake() -> None:
         warnings.warn("the packages parley and parley-fl are both installed and overwrite each "
                       "other's files; run `pip uninstall parley parley-fl`, then install parley-fl",
                       stacklevel=3)
+
+
+def require(name: str, installed: str, oldest: str) -> None:
+    """Raises ImportError if the installed version of a package is too old."""
+    def numbers(version: str) -> list[int]:
+        return [int(number) for number in re.findall(r"\d+", version)[:2]]
+
+    if numbers(installed) < numbers(oldest):
+        raise ImportError(f"Parley needs {name} {oldest} or later, but {installed} is installed")

@@ -11,6 +11,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import tempfile
 
 import numpy as np
@@ -30,7 +31,7 @@ from parley._flower import codec, internals  # noqa: E402
 
 PROBE = pathlib.Path(__file__).parent / "flower_probe"
 PARLEY = f"{BIN}/parley"
-ONE_MACHINE, SECURE_SUM, COORDINATOR, SITES = re.findall(
+ONE_MACHINE, SECURE_SUM, REAL_SITES = re.findall(
     r"```sh by=test_flower_apps.py\n(.*?)```", (TOP / "docs" / "flower.md").read_text(), re.S)
 
 
@@ -167,6 +168,13 @@ def test_a_flower_that_cannot_work_is_refused(version, reason, monkeypatch):
     assert reason in run(code=2)
 
 
+def test_a_package_that_is_older_than_the_programs_says_so(monkeypatch):
+    os.mkdir("parley_fl-0.4.0.dist-info")
+    pathlib.Path("parley_fl-0.4.0.dist-info/METADATA").write_text("Name: parley-fl\nVersion: 0.4.0")
+    monkeypatch.setenv("PYTHONPATH", os.getcwd(), prepend=os.pathsep)
+    assert "has version 0.4.0, but Parley's programs" in run(code=1)
+
+
 @pytest.mark.parametrize("call", ["simulation.start_simulation", "server.start_server"])
 def test_a_script_is_told_what_to_do(call):
     os.makedirs("old/package")
@@ -248,6 +256,16 @@ def test_a_run_can_be_stopped_while_threads_wait_for_a_node(start, how):
     process.send_signal(signal.SIGINT) if how == "Ctrl-C" else command("stop", "runs/probe-1")
     assert process.wait(120) == 3, text("log")
     assert parley.load_run("runs/probe-1").state is parley.RunState.STOPPED
+    assert "precedes every round" in text("runs/probe-1/status.json")
+
+
+def test_a_background_job_ends_on_sigterm(start):
+    before = signal.signal(signal.SIGINT, signal.SIG_IGN)  # as after `&` in a script
+    process = start("log", "run", PROBE, "--own-round", "--listen=127.0.0.1:0", "--clients=2")
+    signal.signal(signal.SIGINT, before)
+    wait_until(lambda: "the run's files" in text("log"), logs=pathlib.Path())
+    process.terminate()
+    assert process.wait(120) == 3
 
 
 def test_sites_apply_their_rules(start):
@@ -292,7 +310,7 @@ def test_sites_can_require_a_secure_sum(start):
         Older(lambda *_: None).run(address, native=True)
 
     sites = []
-    for i, limits in enumerate(["max_update_bytes: 10000", "approval {}", "", ""]):
+    for i, limits in enumerate(["max_parameters: 1250", "approval {}", "", ""]):
         pathlib.Path(f"{i}.site").write_text(f"secure_sum {{}} {limits}")
         sites.append(start(f"{i}.log", "run", PROBE, "--server", address, "--name", f"site-{i}",
                            "--state", f"state-{i}", "--site", f"{i}.site", "--node-config",
@@ -302,38 +320,94 @@ def test_sites_can_require_a_secure_sum(start):
     assert "IN THE CLEAR: the names, shapes and types" in shown and "OPAQUE" not in shown
     assert [program.wait(120) for program in (coordinator, *sites)] == [0] * 5, text("log")
     # Site 0 drops out in the middle of each sum of arrays, in which it has no weight.
-    assert "max_update_bytes" in text("0.log") and "lost during the secure sum" in text("log")
+    assert "max_parameters" in text("0.log") and "lost during the secure sum" in text("log")
     assert_close(take_result(), flowers_result("FedAvg"))
 
 
-def test_the_manuals_commands(start):
-    def model():
-        return list(np.load("final_model.npz").values())
+def test_one_coordinator_serves_fits_and_the_manuals_app(start, monkeypatch):
+    def model(file="final_model.npz"):
+        return np.concatenate([array.ravel() for array in np.load(file).values()])
+
+    def enrol(name, *flags):
+        line = re.search(r"parley://\S+", command("invite", name, "--dir", "hub", *flags))[0]
+        command("join", line, "--no-start")
+
+    def await_sites():
+        wait_until(lambda: command("sites").count("idle") == 4, logs=pathlib.Path())
+
+    def fit():
+        await_sites()
+        return re.search(r"(?m)^age .*", command("fit", "died ~ age", "--dataset=cohort"))[0]
+
+    def probe(scenario, *flags, code=0):
+        return command("submit", "@tests/probe", "--run-config", f'scenario="{scenario}"', *flags,
+                       code=code)
 
     command(*lines(ONE_MACHINE)[0])
     expected = model()
     command(*lines(SECURE_SUM)[0])
-    assert all(np.allclose(a, b, atol=1e-5) for a, b in zip(model(), expected, strict=True))
+    assert model() == pytest.approx(expected, abs=1e-5)
 
-    address = f"localhost:{reserve_port()}"
-    hub = start("hub.log", "serve", "hub", "--address", address,
-                "--http", f"127.0.0.1:{reserve_port()}")
+    monkeypatch.setenv("PARLEY_HOME", os.path.abspath("alice"))
+    programs = [start("hub.log", "serve", "hub", "--address", f"localhost:{reserve_port()}",
+                      "--http", f"127.0.0.1:{reserve_port()}")]
     wait_until(lambda: "live at" in text("hub.log"), "the coordinator")
-    for name in ("north", "south"):
-        line = re.search(r"parley://\S+", command("invite", name, "--dir", "hub"))[0]
-        command("join", line, "--no-start")
-        limits = pathlib.Path(name, "site.textproto")
-        limits.write_text(re.sub(r"(?m)^(max_parameters.*|disclosure {[^}]*})", "",
-                                 limits.read_text()))
-    hub.terminate()
-    assert hub.wait(120) == 0
-    commands = COORDINATOR.replace("0.0.0.0:7070", address).replace("hub.example", "localhost")
-    programs = [start("0.log", *lines(commands)[0])]
-    wait_until(lambda: "waiting for" in text("0.log"), "the app's coordinator")
-    programs += [start(f"{words[1]}.log", *words)
-                 for words in lines(SITES.replace("$PWD", os.getcwd()))]
-    assert all(program.wait(120) == 0 for program in reversed(programs)), text("0.log")
-    assert parley.load_run("runs/quickstart-3").accuracy > 0.8
+    enrol("alice", "--role=analyst")
+    install, join, submit, logs, export = lines(REAL_SITES)
+    offer = re.search(r"```textproto\n(# site.*?)```", text(TOP / "docs/flower.md"), re.S)[1]
+    for i, name in enumerate(["north", "south", "west", "east"]):
+        enrol(name)
+        pathlib.Path(name, "rows.csv").write_text("id,age,died\n" + "".join(
+            f"{row},{30 + row + i},{row % 3 // 2}\n" for row in range(60)))
+        with open(f"{name}/site.textproto", "a") as file:
+            file.write('unit_column: "id" dataset { name: "cohort" data: "csv:rows.csv" }\n')
+            if i < 3:
+                file.write(offer.replace("partition-id=0", f"partition-id={i}"))
+            if i == 1:
+                file.write(f'app {{ folder: "{PROBE}" limits {{ approval {{}} }} }}')
+            if i == 2:
+                file.write(f"""app {{ folder: "../{variant('v2', ('1.0', '2.0'))}" }}""")
+            if i == 0:
+                file.write(f'app {{ folder: "{PROBE}" limits {{ max_update_bytes: 1000 }} }}')
+        programs.append(start(f"{name}.log", join[0], name))
+    await_sites()
+    assert re.search("@example/quickstart==1.0.0 +north, south, west", command("sites"))
+    first = fit()
+
+    assert "has no app @example/quickstart" in command(*submit, code=2)
+    subprocess.run(["cp", *install], check=True)
+    assert "sets epochs" in command(*submit, "--run-config=epochs=1", code=2)
+    await_sites()
+    command(*submit)
+    assert "app: INFO :      [ROUND 10/10]" in command(*logs)
+    assert "quickstart" not in text("east.log")
+    command(*export)
+    with tarfile.open(export[2]) as archive:
+        assert model(archive.extractfile("final_model.npz")) == pytest.approx(expected, abs=1e-5)
+
+    os.symlink(PROBE, "hub/apps/probe")
+    await_sites()
+    probe("installed")
+    wait_until(lambda: "to start without these" in command("ls", "--json"), logs=pathlib.Path())
+    command("approve", "--dir=south", "probe-1", "--reject")
+    said = command("watch", "--run=probe-1")
+    assert all(part in said for part in ("south: absent", "west: left out", "2 at north")), said
+    command("model", "export", "files.tar", "--run=probe-1")
+    with tarfile.open("files.tar") as archive:
+        assert {one.name: one.linkname or archive.extractfile(one).read() for one in archive} == {
+            "empty": b"", "link": "..", "logs/" + "é" * 100: b"x" * 700}
+    alone = "--set=cohort.expected=1"
+    assert "has not been trained" in probe("untrained", alone, "--watch", code=1)
+    assert "ended by signal 9" in probe("dies", alone, "--watch", code=1)
+    probe("hangs", alone)
+    wait_until(pathlib.Path("north/waiting").exists, logs=pathlib.Path())
+    command("stop", "--run=probe-4")
+    assert fit() == first and all(program.poll() is None for program in programs)
+
+    pathlib.Path("hub/runs/probe-1/app/lock").write_text("the app's own")
+    assert "not included: apps/probe" in command("backup", "hub", "copy")
+    assert text("copy/runs/probe-1/app/lock") == "the app's own"
+    assert list(pathlib.Path("copy/apps").glob("*/pyproject.toml"))
 
 
 def test_damaged_bodies_raise_value_errors_only():

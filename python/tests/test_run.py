@@ -194,3 +194,10 @@ def test_the_example_of_hospitals():
                           capture_output=True, text=True, timeout=90)
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("<parley.Run run: finished after 20 of 20 rounds")
+
+
+def test_a_loaded_runs_paths_start_at_its_folder(tmp_path):
+    folder = tmp_path / "runs/second"
+    folder.mkdir(parents=True)
+    (folder / "run.textproto").write_text('name: "second" start { run: "../first" }')
+    assert parley.load_run(folder).config.start.run == str(tmp_path.resolve() / "runs/first")

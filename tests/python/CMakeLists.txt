@@ -11,18 +11,20 @@ set(frames ${PROJECT_SOURCE_DIR}/python/tests/test_frames.py)
 add_test(NAME python_test
   COMMAND ${PARLEY_PYTHON} -B ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick}
           --ignore ${frames})
-# That skips what needs PyTorch. The files with such tests run again with it, in three
+# That skips what needs PyTorch. The files with such tests run again with it, in five
 # processes, because importing PyTorch takes longer than most of these files.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
 foreach(file IN LISTS files)
   file(STRINGS ${file} needs_torch REGEX "PyTorch is not installed")
-  if(needs_torch AND file MATCHES "/test_(export|flower)[a-z_]*[.]py$")
+  if(file MATCHES "/test_flower_sum[.]py$")  # It forks often, which is slow after that import.
+    set(flower_sum_files ${file})
+  elseif(needs_torch AND file MATCHES "/test_(export|flower|loop)[a-z_]*[.]py$")
     list(APPEND ${CMAKE_MATCH_1}_files ${file})
   elseif(needs_torch)
     list(APPEND clients_files ${file})
   endif()
 endforeach()
-foreach(group clients export flower)
+foreach(group clients export flower flower_sum loop)
   add_test(NAME pytorch.${group} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${${group}_files})
   list(APPEND torch_tests pytorch.${group})
 endforeach()
@@ -30,7 +32,10 @@ endforeach()
 add_test(NAME pypi.test_pure_kits
   COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${PROJECT_SOURCE_DIR}/python/tests/test_pure_kits.py)
 add_test(NAME pypi.test_frames COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${frames})
-list(APPEND torch_tests pypi.test_pure_kits pypi.test_frames)
+add_test(NAME pytorch.oldest_trainers
+  COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/oldest_trainers.sh ${PARLEY_TEST_VENV})
+set_tests_properties(pytorch.oldest_trainers PROPERTIES LABELS slow)
+list(APPEND torch_tests pypi.test_pure_kits pypi.test_frames pytorch.oldest_trainers)
 add_test(NAME python_types
   COMMAND /usr/bin/mypy --config-file pyproject.toml --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/python)
@@ -54,7 +59,8 @@ parley_needs_pypi(${torch_tests})
 parley_needs_onnxruntime(${torch_tests})
 set_tests_properties(python_test PROPERTIES COST 100)
 # Beside the linters on a slow machine, the longest takes 13 minutes.
-set_tests_properties(pytorch.clients pytorch.export pytorch.flower PROPERTIES COST 300 TIMEOUT 2400)
+set_tests_properties(pytorch.clients pytorch.export pytorch.flower pytorch.flower_sum pytorch.loop
+  PROPERTIES COST 300 TIMEOUT 2400)
 set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)
 
-parley_label_quick_tests()
+parley_label_tiers()

@@ -15,12 +15,11 @@ from typing import Any
 from .._dial import Refused, Unreachable
 from .._run_state import RunState
 from .host import Host, UsageError, say
-from .internals import parse_config_args
 from .local_nodes import LocalNodes
 from .messages import run_with_messages
 from .node import Node
 from .own_round import run_own_round
-from .project import Project
+from .project import Project, parse_config
 from .secure_grid import MIN_NODES
 
 _FAILED, _USAGE, _STOPPED = 1, 2, 3  # the exit codes of `parley run`
@@ -31,14 +30,11 @@ _TRAINING_SETTING = re.compile(
     r"--set[ =](?!name|tags|limits|cohort\.(min=|clients|label)|wire\.inline_bytes)")
 _NOTES = """\
 Other flags go to parley-server, such as --tls-cert, --http and --set.
-A site runs the ClientApp with parley-client --app.
+For real sites, see `parley submit`.
 
 examples:
   parley run ./app --clients 10 --run-config 'num-server-rounds=5 lr=0.1'
   parley run ./app --clients 10 --secure-sum
-  parley run ./app --clients 2 --listen 0.0.0.0:7070 --tls-ca ca.pem \\
-    --tls-cert hub.pem --tls-key hub.key
-  parley join north -- --app "$PWD/app" --node-config 'data-path="/data/north.csv"'
 """
 
 
@@ -76,12 +72,15 @@ def _parser() -> argparse.ArgumentParser:
 def main(words: Sequence[str]) -> int:
     """Returns the exit code."""
     options, flags = _parser().parse_known_args(words)
-    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job would ignore it.
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
+            signal.signal(number, lambda *_: signal.raise_signal(signal.SIGINT))
     try:
         try:
             project = Project(options.app)
-            node_configs = [_parse(text) for text in options.node_config or ()]
-            run_config = project.run_config(_parse(*options.run_config or ()))
+            node_configs = [parse_config(text) for text in options.node_config or ()]
+            run_config = project.run_config(parse_config(*options.run_config or ()))
         except (OSError, ValueError) as error:
             raise UsageError(error) from None
         if options.kit or options.server:
@@ -102,15 +101,6 @@ def main(words: Sequence[str]) -> int:
             return _FAILED
         say(str(error))
         return _USAGE if isinstance(error, ValueError) else _FAILED
-
-
-def _parse(*texts: str) -> dict[str, Any]:
-    if stray := [text for text in texts if "=" not in text and not text.endswith(".toml")]:
-        raise ValueError(f"expected KEY=VALUE pairs or a .toml file, but got {stray[0]!r}")
-    try:
-        return dict(parse_config_args(list(texts)))
-    except Exception as error:  # Flower raises those of its command-line library.
-        raise ValueError(f"cannot read {' '.join(texts)}: {error}") from None
 
 
 def _run_site(project: Project, options: argparse.Namespace, node_configs: Sequence[dict[str, Any]],

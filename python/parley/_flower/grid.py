@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import dataclasses
 import itertools
 import logging
@@ -11,7 +12,7 @@ import os
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import numpy as np
@@ -22,12 +23,17 @@ from .. import _proto
 from .._bridge import Call
 from .._wire import Array
 from . import codec
+from .host import say
 from .internals import ErrorCode, RunNotRunningException, set_metadata
+from .progress import Progress
 from .project import SERVER_NODE_ID, node_id
 from .rounds import Rounds
+from .strategies import StrategyCall, calls_handled_by
 
 _MAX_STEP = 1000  # messages, so that a step fits a frame of the bridge
 _MAX_HEADER = 1000  # bytes
+_MAX_WARNINGS = 30
+_LOAD_SECONDS = 120  # for which a run waits for further sites that load the app
 _ERROR_CODES = {"FAILED": ErrorCode.CLIENT_APP_RAISED_EXCEPTION, "GONE": ErrorCode.NODE_UNAVAILABLE,
                 "EXPIRED": ErrorCode.MESSAGE_UNAVAILABLE}
 
@@ -72,11 +78,15 @@ class ParleyGrid(Grid):  # type: ignore[misc]
     """Thread-safe. After close(), Flower's methods raise RunNotRunningException.
 
     Attributes:
-        sent, failed: The numbers of messages, and of error replies.
+        sent: The number of messages.
+        is_finished: Whether finish() has been called.
+        warnings: Those that have been printed and added to the run's result.
     """
 
     def __init__(self, run: Any, min_nodes: int) -> None:
-        self.sent = self.failed = 0
+        self.sent, self.is_finished = 0, False
+        self.warnings: list[str] = []
+        self._progress = Progress()
         self._run, self._min_nodes = run, min_nodes
         self._ids = itertools.count(1)  # the bridge's
         self._changed = threading.Condition()
@@ -128,6 +138,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
                 elif len(steps[-1].messages) == _MAX_STEP:
                     steps.append(_Step())
                 self.sent += 1
+                self._progress.add_message(message)
                 number = next(self._ids)
                 steps[-1].add(body, number, client, header, metadata.ttl)
                 ids.append(metadata.message_id)
@@ -147,6 +158,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
                     del self._unpulled[message_id]
                     replies.append(sent.reply if time.monotonic() < sent.expires else _error(
                         sent.request, ErrorCode.REPLY_MESSAGE_UNAVAILABLE, "the reply has expired"))
+                    self._progress.add_reply(replies[-1])
         return replies
 
     def send_and_receive(self, messages: Iterable[Any], *,
@@ -164,6 +176,39 @@ class ParleyGrid(Grid):  # type: ignore[misc]
             return self.pull_messages(ids)
 
     # Parley's side
+
+    @contextlib.contextmanager
+    def watching(self) -> Iterator[None]:
+        """Run the ServerApp within it. Raises RunFailed if the app has achieved nothing."""
+        try:
+            with calls_handled_by(self._handle):
+                yield
+        except SystemExit as exit:  # A strategy may stop the run in this way.
+            if exit.code not in (0, None):
+                raise
+        self._check_open()
+        for text in self._progress.verdict(self._names):
+            self.warn(text, always=True)
+
+    def _handle(self, call: StrategyCall) -> Any:
+        result = None
+        try:
+            result = call()
+        finally:  # A strategy may save its model, and then stop the run with an exception.
+            self._progress.add_call(call, result)
+        return result
+
+    def warn(self, text: str, always: bool = False) -> None:
+        text = " ".join(text[:600].encode(errors="replace").decode().split())
+        with self._changed:
+            if text in self.warnings:
+                return
+            self.warnings.append(text)
+            say(f"warning: {text}")
+            if not always and len(self.warnings) > _MAX_WARNINGS:
+                self.warn("Further warnings are only in the log.", always=True)
+            else:
+                self._take(lambda call: call.result(step={"warnings": [text]}))
 
     def receive(self, call: Call) -> None:
         """Handles a request of the coordinator."""
@@ -192,9 +237,9 @@ class ParleyGrid(Grid):  # type: ignore[misc]
             self._changed.notify_all()
 
     def secure_sum(self, nodes: Iterable[int], question: bytes, scalars: int, elements: int,
-                   timeout: float) -> tuple[list[int], Array]:
-        """Returns the nodes that are in the sum, and the sums of their scalars and vectors.
-        Raises ConnectionError if there is no sum. Messages without a reply expire."""
+                   timeout: float) -> tuple[list[int], Array, float]:
+        """Returns the nodes that are in the sum, the sums of their scalars and vectors, and the
+        unit of the vectors. Raises ConnectionError if there is no sum. Other messages expire."""
         with self._changed:
             number = next(self._ids)
             self._sums[number] = None
@@ -207,7 +252,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
             delivery, total = self._sums.pop(number)
         if total is None:
             raise ConnectionError(delivery.reason)
-        return [node_id(client) for client in delivery.clients], total
+        return [node_id(client) for client in delivery.clients], total, delivery.unit
 
     def report(self, category: str, content: Any) -> None:
         """Adds the metrics of a reply that did not travel to the round's report."""
@@ -217,6 +262,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
     def wait_for_nodes(self) -> None:
         with self._changed:
             self._changed.wait_for(lambda: self._closed or len(self._present) >= self._min_nodes)
+            self._changed.wait_for(lambda: self._closed or not self._greetings, _LOAD_SECONDS)
             self._check_open()
 
     def poll(self) -> None:
@@ -228,6 +274,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
     def finish(self, failure: str = "") -> None:
         """Ends the run. All sites see the text of a `failure`."""
         with self._changed:
+            self.is_finished = True
             last = _Step(self._rounds.end(), finish=True)
             self._take(lambda call: call.fail(failure) if failure else last.answer(call))
 
@@ -289,7 +336,6 @@ class ParleyGrid(Grid):  # type: ignore[misc]
                 os.close(memory.pop())
         with self._changed:
             sent.reply = reply
-            self.failed += reply.has_error()
             self._rounds.add(reply)
             self._changed.notify_all()
 

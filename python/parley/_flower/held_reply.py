@@ -9,9 +9,16 @@ import numpy as np
 from flwr import common
 
 from . import codec, internals
+from .digits import needs_places, places_of
+from .means import Terms
 from .outline import MAX_EXACT, Outline, Question, digest, layout_of, split, summed, summed_exactly
 
 COUNT_KEY = re.compile("num[-_]examples")  # Flower's names for a node's weight
+HIDDEN_KEY = "<a name that holds data>"
+NEEDS_06 = "an array with huge or infinite values needs Parley 0.6 at the coordinator and all sites"
+
+# Some apps put JSON or a list of numbers in the name of a metric.
+_DATA_KEY = re.compile(r"""\{\s*["'].*|\[[-\d.[\s]+,.*,.*|.{200,}""", re.S)
 
 
 class HeldReply:
@@ -21,24 +28,31 @@ class HeldReply:
         public: The message that may be sent in its place.
     """
 
-    def __init__(self, request: tuple[str, str, str], message: Any, reply: Any) -> None:
+    def __init__(self, request: tuple[str, str, str, set[str]], message: Any, reply: Any) -> None:
         """`request` is the result of identify(message) from before the app has seen it."""
-        self._type, *digests = request
+        self._type, model, whole, got_nan = request
         self._question = b""
         content = common.RecordDict() if reply.has_error() else reply.content
         fields, self._values = split(content)
-        self._outline = Outline(digests[0], digests[1], fields)
+        fields = list(dict.fromkeys(
+            field._replace(key=HIDDEN_KEY, type="bytes", shape=())
+            if not field.is_array and _DATA_KEY.fullmatch(field.key) else field
+            for field in fields))
+        scaled = {field.name: self._values[field.name]
+                  for field in sorted(set(summed(fields)) - set(summed_exactly(fields)))}
+        self._places = {name: places for name, array in scaled.items()
+                        if (places := places_of(array))}
+        self._outline = Outline(model, whole, fields, self._places)
         statuses = [common.Code(content[field.record]["code"]) for field in fields
                     if field.type == "status"]
-        exact = summed_exactly(fields)
-        invalid = [field.name for field in summed(fields)
-                   if field not in exact and not np.isfinite(self._values[field.name]).all()]
+        invalid = [field.name for field in fields if field.name in self._places
+                   and field.key not in got_nan and np.isnan(scaled[field.name]).any()]
         if reply.has_error():
             public = common.Error(reply.error.code, "the ClientApp's reason is not sent")
         elif statuses not in ([], [common.Code.OK]):
             public = common.Error(internals.ErrorCode.UNKNOWN, f"the status is {statuses[0].name}")
         elif invalid:
-            raise ValueError(f"{invalid[0]} is not finite, so it cannot be in a secure sum")
+            raise ValueError(f"{invalid[0]} has NaN, so the reply is left out of the secure sum")
         else:
             public = self._outline.to_content()
         self.public = common.Message(public, reply_to=message)
@@ -62,20 +76,27 @@ class HeldReply:
         counts = [field for field in scalars if COUNT_KEY.fullmatch(field.key)]
         if weighting.by not in ("", *(field.name for field in counts or scalars)):
             raise ValueError("the secure sum is not weighted by the number of examples")
+        # The sum of a place that only this site needs would be its own term.
+        if any(places != self._places.get(name)
+               for name, places in (question.places or {}).items()):
+            raise ValueError("the secure sum splits an array in a way that this site does not need")
+        if question.places is None and any(map(needs_places, self._places.values())):
+            raise ValueError(NEEDS_06)
         for field in fields:
             weight = weighting.weight_of(field)
             if weights.setdefault((self._type, field.name), weight) != weight:
                 raise ValueError(f"{field.name} was summed with other weights before, and two "
                                  "such sums could reveal this site's part")
         self._question = data
-        numbers, vector = weighting.term(fields, self._values)
-        if len(numbers) > 2 * MAX_EXACT:
+        terms = Terms(fields, weighting, question.places)
+        if terms.scalars > 2 * MAX_EXACT:
             raise ValueError(f"a secure sum has room for {MAX_EXACT} metrics; use a list")
-        return np.concatenate([[len(numbers)], numbers, vector]).tobytes()
+        return np.concatenate([[terms.scalars], terms.of(self._values)]).tobytes()
 
 
-def identify(message: Any) -> tuple[str, str, str]:
-    """Returns a message's category, and the digests that an Outline has of it."""
+def identify(message: Any) -> tuple[str, str, str, set[str]]:
+    """Returns a message's category, the digests that an Outline has of it, and its keys with
+    NaN. In any other array of a reply, that is a sign of a node whose training has diverged."""
     type_ = str(message.metadata.message_type)
     category = type_.partition(".")[0]
     _, *arrays = codec.encode_content(message.content)
@@ -83,5 +104,8 @@ def identify(message: Any) -> tuple[str, str, str]:
     # Protobuf does not promise the same bytes for equal messages.
     rest = [(name, list(record) if isinstance(record, common.ArrayRecord) else dict(record))
             for name, record in message.content.items()]
-    return category, model, digest(type_, model, repr(rest), str(message.metadata.group_id),
-                                   str(message.metadata.run_id))
+    whole = digest(type_, model, repr(rest), str(message.metadata.group_id),
+                   str(message.metadata.run_id))
+    fields, values = split(message.content)
+    return category, model, whole, {field.key for field in summed(fields)
+                                    if np.isnan(values[field.name]).any()}

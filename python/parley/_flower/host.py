@@ -38,6 +38,7 @@ class Host:
         flags: Further arguments for parley-server.
         nodes: None if the nodes are at real sites.
         result: The run, once it has ended.
+        shown: The texts in the coordinator's log that have been printed already.
     """
 
     project: Project
@@ -48,6 +49,7 @@ class Host:
     flags: Sequence[str]
     nodes: LocalNodes | None
     result: Run | None = None
+    shown: Sequence[str] = ()
     _log_read: int = 0
     _show_progress: Callable[[], None] | None = None
 
@@ -108,5 +110,6 @@ class Host:
             lines = log.read().rpartition(b"\n")
         self._log_read += len(lines[0] + lines[1])
         for level, text in _LOG_LINE.findall(b"".join(lines[:2]).decode(errors="replace")):
-            if level != "I" or self.nodes is None or text.startswith("live at "):
+            if text.removeprefix("the run ended: ") not in self.shown and (
+                    level != "I" or self.nodes is None or text.startswith("live at ")):
                 say(text)

@@ -7,38 +7,71 @@ import dataclasses
 import secrets
 import signal
 import threading
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from .._strategy import CoordinatorFunctions
 from .grid import ParleyGrid
 from .host import Host, UsageError, say
 from .internals import Run, RunNotRunningException, set_sender
-from .project import SERVER_NODE_ID, enter_context
+from .progress import RunFailed
+from .project import SERVER_NODE_ID, Project, enter_context
 from .secure_grid import SecureGrid
+
+
+def make_grid(project: Project, run_config: Mapping[str, Any], min_nodes: int, secure_sum: bool,
+              node_configs: Mapping[int, Any]) -> ParleyGrid:
+    """`node_configs` has those of the local nodes."""
+    say("the ServerApp runs its own rounds, " + (
+        "and its strategy gets the means of a secure sum" if secure_sum
+        else "over messages that are opaque to Parley"))
+    run = dataclasses.replace(Run.create_empty(secrets.randbits(63)), fab_id=project.name,
+                              fab_version=project.version, override_config=dict(run_config))
+    set_sender(run.run_id, SERVER_NODE_ID)
+
+    def reply_here(message: Any) -> Any:
+        node = message.metadata.dst_node_id
+        config = node_configs.get(node, {"partition-id": 0,
+                                         "num-partitions": len(grid.get_node_ids())})
+        try:
+            return project.load("clientapp")(message,
+                                             enter_context(run.run_id, node, config, run_config))
+        finally:
+            set_sender(run.run_id, SERVER_NODE_ID)
+
+    grid = (SecureGrid(run, min_nodes, reply_here, project.is_vouched_for) if secure_sum
+            else ParleyGrid(run, min_nodes))
+    return grid
+
+
+def run_server_app(app: Callable[[Any, Any], None], grid: ParleyGrid) -> None:
+    """Runs the app, and ends the coordinator's run. Raises the app's exception."""
+    try:
+        grid.wait_for_nodes()
+        with grid.watching():
+            app(grid, enter_context(grid.run.run_id, SERVER_NODE_ID, {}, grid.run.override_config))
+        grid.finish()
+    except RunNotRunningException:
+        pass  # The coordinator knows the reason.
+    except BaseException as error:
+        # Other texts may quote one site's reply, so the other sites do not get them.
+        if isinstance(error, (UsageError, RunFailed)):
+            reason = str(error) if isinstance(error, RunFailed) else (
+                "the app cannot run with a secure sum; `parley logs` shows why")
+            grid.warnings.append(reason)  # The caller prints the error.
+            grid.finish(failure=reason)
+        elif not isinstance(error, KeyboardInterrupt):
+            grid.finish(failure=f"the ServerApp raised {type(error).__name__}")
+        raise
+    finally:
+        grid.close()
 
 
 def run_with_messages(host: Host, secure_sum: bool) -> None:
     """Raises the ServerApp's exception, or those of Host."""
-    say("the ServerApp runs its own rounds, " + (
-        "and its strategy gets the means of a secure sum" if secure_sum
-        else "over messages that are opaque to Parley"))
-    run = dataclasses.replace(Run.create_empty(secrets.randbits(63)), fab_id=host.project.name,
-                              fab_version=host.project.version,
-                              override_config=dict(host.run_config))
-    context = enter_context(run.run_id, SERVER_NODE_ID, {}, host.run_config)
-
-    def reply_here(message: Any) -> Any:
-        node = message.metadata.dst_node_id
-        config = (host.nodes.configs[node] if host.nodes
-                  else {"partition-id": 0, "num-partitions": host.clients})
-        try:
-            return host.project.load("clientapp")(
-                message, enter_context(run.run_id, node, config, host.run_config))
-        finally:
-            set_sender(run.run_id, SERVER_NODE_ID)
-
-    grid = (SecureGrid(run, host.clients, reply_here) if secure_sum
-            else ParleyGrid(run, host.clients))
+    grid = make_grid(host.project, host.run_config, host.clients, secure_sum,
+                     host.nodes.configs if host.nodes else {})
+    host.shown = grid.warnings
     settings: dict[str, Any] = {"privacy": {"secure_sum": {}}} if secure_sum else {}
     failures: list[Exception] = []
 
@@ -65,23 +98,8 @@ def run_with_messages(host: Host, secure_sum: bool) -> None:
         follower.start()
         signal.signal(signal.SIGINT, interrupt)
         try:
-            grid.wait_for_nodes()
-            with grid.watching() if isinstance(grid, SecureGrid) else contextlib.nullcontext():
-                app(grid, context)
-            grid.finish()
-        except RunNotRunningException:
-            pass  # The run folder or `failures` has the reason.
-        except BaseException as error:
-            if isinstance(error, UsageError):
-                grid.finish(failure="the app cannot run with a secure sum")
-            elif not isinstance(error, KeyboardInterrupt):
-                # The exception's text may quote one site's reply, so the others do not get it.
-                grid.finish(failure=f"the ServerApp raised {type(error).__name__}")
-            raise
+            run_server_app(app, grid)
         finally:
-            grid.close()
             follower.join()
         if failures:
             raise failures[0]
-    if grid.failed:
-        say(f"warning: {grid.failed} of {grid.sent} messages got an error instead of a reply")

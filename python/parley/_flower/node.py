@@ -53,6 +53,10 @@ class Node(Client):
             raise TypeError(f"the ClientApp must return a Message, not {type(reply).__name__}")
         return reply
 
+    def answerer(self) -> Callable[[Call], None]:
+        """Returns a function that answers the calls of a parley-client that runs already."""
+        return _Session(self, self._bench, (), sys.maxsize)._answer
+
     def _all_features(self) -> list[str]:
         return ["messages", "messages.secure_sum"]
 

@@ -7,13 +7,14 @@ import hashlib
 import io
 import json
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 from flwr import common
 
 from .._wire import Array
+from .digits import PLACES
 
 _RECORDS = {"arrays": common.ArrayRecord, "metrics": common.MetricRecord,
             "config": common.ConfigRecord}
@@ -56,11 +57,16 @@ class Field(NamedTuple):
         return self.kind == "arrays" and self.type != "empty"
 
     @property
+    def is_integer(self) -> bool:
+        return self.type.startswith(("int", "uint", "bool"))
+
+    @property
     def is_scalar(self) -> bool:
         return not self.is_array and not self.shape
 
 
 Values = dict[str, Array]  # by Field.name
+Places = Mapping[str, Sequence[int]]  # likewise; see digits.py
 
 
 def split(content: Any) -> tuple[list[Field], Values]:
@@ -133,15 +139,18 @@ class Outline:
     Attributes:
         model: The digest of the message's type and arrays.
         message: The digest of its type and whole content.
+        places: Those that its arrays need, or None if the site has Parley 0.5.
     """
 
     model: str
     message: str
     fields: Sequence[Field]
+    places: Places | None
 
     def to_content(self) -> Any:
         text = json.dumps([self.model, self.message, self.fields])
-        return common.RecordDict({"outline": common.ConfigRecord({"json": text})})
+        return common.RecordDict({"outline": common.ConfigRecord(
+            {"json": text, "places": json.dumps(self.places)})})
 
     @staticmethod
     def from_content(content: Any) -> Outline:
@@ -150,11 +159,12 @@ class Outline:
             model, message, rows = json.loads(content["outline"]["json"])
             fields = [Field(str(record), kind, str(key), type_, tuple(map(int, shape)))
                       for record, kind, key, type_, shape in rows]
+            places = _checked(json.loads(content["outline"].get("places", "null")))
             if len(bytes.fromhex(model)) == 32 and all(
                     field.kind in _RECORDS and min(field.shape, default=0) >= 0
                     and (field.type in _UNSUMMED or np.dtype(field.type).kind in "biuf")
                     for field in fields):
-                return Outline(model, str(message), fields)
+                return Outline(model, str(message), fields, places)
         except (KeyError, TypeError, ValueError):
             pass
         raise ValueError("the node's outline of its reply is invalid")
@@ -180,52 +190,6 @@ class Weighting:
         plain = self.plain_arrays if field.is_array else field.name in (self.by, *self.plain)
         return "" if plain else self.by
 
-    def term(self, fields: Iterable[Field], values: Values) -> tuple[Array, Array]:
-        """Returns one node's scalars and vector. A scalar that is not finite is counted in the
-        second half of the scalars, so that its mean becomes NaN."""
-        fields = summed(fields)
-        exact, scalars, vector = summed_exactly(fields), [np.zeros(0)], [np.zeros(0)]
-        for field in fields:
-            weight = float(values[self.by]) if self.weight_of(field) else 1.0
-            term = np.multiply(values[field.name], weight, dtype=np.float64)
-            (scalars if field in exact else vector).append(term.ravel())
-        numbers = np.concatenate(scalars)
-        invalid = ~(np.abs(numbers) < 1e280)
-        return np.concatenate([np.where(invalid, 0, numbers), invalid]), np.concatenate(vector)
-
-    def means(self, fields: Iterable[Field], scalars: Array, vector: Array,
-              nodes: int) -> list[Values]:
-        """Returns the values of each node's stand-in, given the sum of the nodes' terms.
-
-        All stand-ins hold the means, except that counts are dealt out in whole numbers.
-        """
-        numbers, invalid = np.split(scalars, 2)
-        fields = summed(fields)
-        numbers = np.where(invalid > 0.5, np.nan, numbers)
-        exact, totals = summed_exactly(fields), {}
-        for field in fields:
-            if field in exact:
-                total, numbers = np.split(numbers, [field.size])
-            else:
-                total, vector = np.split(vector, [field.size])
-            totals[field.name] = total.reshape(field.shape)
-        replies: list[Values] = [{} for _ in range(nodes)]
-        for field in fields:
-            total = totals[field.name]
-            weighted, whole = self.weight_of(field), np.dtype(field.type).kind != "f"
-            mean = np.asarray(total / ((totals[self.by] or 1) if weighted else nodes))
-            if not whole:
-                mean = mean.astype(field.type)
-            elif field.is_array and self.rounds:
-                mean = np.asarray(np.rint(mean)).astype(field.type)
-            elif field.type == "bool" and np.allclose(mean, mean > 0.5, 0, 1e-12):
-                mean, whole = np.asarray(mean > 0.5), False
-            deals = whole and not field.is_array and not weighted and np.isfinite(total).all()
-            for i, reply in enumerate(replies):
-                reply[field.name] = (np.asarray((np.rint(total) + i) // nodes).astype(np.int64)
-                                     if deals else mean)
-        return replies
-
 
 @dataclasses.dataclass(frozen=True)
 class Question:
@@ -236,6 +200,7 @@ class Question:
         layout: The result of layout_of for the fields to be summed.
         without: The names of other fields, which not all sites have.
         number: Tells apart the sums of equal messages.
+        places: Those on which all sites agree, or None for the terms of Parley 0.5.
     """
 
     model: str
@@ -244,15 +209,25 @@ class Question:
     without: Sequence[str]
     number: int
     weighting: Weighting
+    places: Places | None = None
 
     def encode(self) -> bytes:
         model, *rest = dataclasses.astuple(self)
-        return bytes.fromhex(model) + json.dumps(rest).encode()
+        text = json.dumps(rest[:-1] if self.places is None else rest)
+        return bytes.fromhex(model) + text.encode()
 
     @staticmethod
     def decode(data: bytes) -> Question:
-        message, layout, without, number, weighting = json.loads(data[32:])
-        return Question(data[:32].hex(), message, layout, without, number, Weighting(*weighting))
+        message, layout, without, number, weighting, *places = json.loads(data[32:])
+        return Question(data[:32].hex(), message, layout, without, number, Weighting(*weighting),
+                        *map(_checked, places))
+
+
+def _checked(places: Any) -> Places | None:
+    if places is None or isinstance(places, dict) and all(
+            own == [place for place in PLACES if place in own] for own in places.values()):
+        return places
+    raise ValueError("the places of the arrays' digits are invalid")
 
 
 def layout_of(fields: Iterable[Field]) -> str:

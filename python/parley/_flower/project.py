@@ -13,7 +13,8 @@ from typing import Any
 
 from flwr import common
 
-from .internals import flatten_dict, get_metadata_from_config, get_project_config, set_sender, toml
+from .internals import (flatten_dict, get_metadata_from_config, get_project_config,
+                        parse_config_args, set_sender, toml)
 
 SERVER_NODE_ID = 1  # as in Flower
 
@@ -26,6 +27,7 @@ class Project:
 
     Attributes:
         name: "PUBLISHER/NAME".
+        is_vouched_for: Whether the app says that the mean is enough for its strategy.
     """
 
     def __init__(self, folder: str) -> None:
@@ -38,6 +40,16 @@ class Project:
         if not {"serverapp", "clientapp"} <= self._components.keys():
             raise ValueError(f"{self.folder}/pyproject.toml must name a serverapp and a clientapp")
         self._federations = flower.get("federations", {})
+        own = config["tool"].get("parley", {})
+        if own not in ({}, {"mean-is-enough": True}, {"mean-is-enough": False}):
+            raise ValueError(f"[tool.parley] in {self.folder}/pyproject.toml may only have "
+                             "`mean-is-enough = true`")
+        self.is_vouched_for = any(own.values())
+
+    @property
+    def offer(self) -> str:
+        """The name by which sites offer the app."""
+        return f"@{self.name}=={self.version}"
 
     def default_nodes(self) -> tuple[int, str]:
         """Returns the number of nodes that `flwr run` would simulate, and what sets it."""
@@ -82,6 +94,15 @@ class Project:
         if not isinstance(changes, dict):
             raise ValueError("the run config from the coordinator is not a JSON object")
         return self.run_config(flatten_dict(changes))
+
+
+def parse_config(*texts: str) -> dict[str, Any]:
+    if stray := [text for text in texts if "=" not in text and not text.endswith(".toml")]:
+        raise ValueError(f"expected KEY=VALUE pairs or a .toml file, but got {stray[0]!r}")
+    try:
+        return dict(parse_config_args(list(texts)))
+    except Exception as error:  # Flower raises those of its command-line library.
+        raise ValueError(f"cannot read {' '.join(texts)}: {error}") from None
 
 
 def node_id(client: str) -> int:

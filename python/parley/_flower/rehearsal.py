@@ -1,18 +1,15 @@
-"""Finds out whether the mean of the replies is enough for a strategy.
+"""Shows where two copies of a strategy differ, if one gets single replies and the other means.
 
-Two copies of the strategy get the same made-up replies: one as they are, and one as a secure sum
-would deliver them. Each then configures the next round and aggregates more extreme replies, which
-shows what it has remembered and whether it has thresholds. Before the first sum, they also play
-further rounds, which shows a rule that acts late.
+Each copy aggregates the same made-up replies, and then plays on, which shows what it remembers.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import functools
-import math
+import re
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -20,34 +17,37 @@ from flwr import common
 from flwr.server import ClientManager
 
 from . import internals
-from .isolation import isolated
-from .outline import Field, Values, Weighting, join, split, summed
+from .isolation import Blocked, isolated
+from .made_up import SAMPLE, Group, Scene, Spread, make_up
+from .means import Terms
+from .outline import Field, Weighting, join, split, summed
 from .strategies import StrategyCall
+from .traces import Traces, count_differences, traces_of
+
+MODEL, METRICS, MESSAGES = "model", "metric", "next messages"  # what copies are compared in
 
 _MODELS = (common.ArrayRecord, common.Parameters)
-_SAMPLE = 10_007  # numbers of a large array that are drawn, and that are compared
-_LATER_ROUNDS, _LATER_SECONDS = 20, 5
-_ZERO = "zero result"  # the stage in which one node's integers are 0, like a flag that is not set
-_RAISES = "with means, it raises"
-_Findings = dict[tuple[str, str], Any]  # by stage and name
+_LATER_SECONDS = 5  # of CPU time
+_LONG_NUMBER = re.compile(r"\d+\.\d+(e-?\d+)?")  # as in a metric that holds JSON
+_Key = tuple[int, str, str]  # the number of a call, a part of its result, and a name
+Text = Callable[[int, Field], str]  # gives the stand-in for a node's text
 
 
-class NeedsSingleReplies(Exception):
-    """The text says why the strategy cannot work with means."""
-
-
-class FailsOnMadeUpReplies(NeedsSingleReplies):
-    """The strategy has raised an exception, so it may only have missed an entry."""
+class Undecided(Exception):
+    """The text says why the check cannot tell whether the mean is enough for a strategy."""
 
 
 class Withheld(str):
     """Stands for a text that has stayed at its site. It can be logged, but not tested."""
 
     def _refuse(self, *_: object) -> Any:
-        raise NeedsSingleReplies(f"it tests the text {self} or uses it as a key, but a text "
-                                 "cannot be summed")
+        raise Undecided(f"it tests the text {self} or uses it as a key, but a text cannot be "
+                        "summed")
 
-    __hash__ = __contains__ = startswith = endswith = lower = upper = _refuse
+    __hash__ = __contains__ = endswith = lower = upper = _refuse
+
+    def startswith(self, prefix: Any, *_: Any) -> Any:
+        return prefix != "\ufeff" and self._refuse()  # json.loads asks this, and then fails.
 
     def __eq__(self, other: object) -> bool:
         if type(other) is str:
@@ -58,308 +58,241 @@ class Withheld(str):
         return not self == other
 
 
-def withheld(field: Field) -> str:
-    return Withheld(f"<{field.key}>")
-
-
-@dataclasses.dataclass
-class Group:
-    """Nodes that got the same message and have the same fields, and thus share one sum.
-
-    Attributes:
-        instructions: What configure_* has returned for each.
-        sent: The numbers in their message.
-        unsent: The bytes, and the entries that only some nodes have, which no stand-in has.
-    """
-
-    instructions: list[Any]
-    fields: list[Field]
-    sent: Values
-    unsent: Sequence[Field] = ()
-
-
 @dataclasses.dataclass
 class Step:
     """A call of aggregate_*, whose first list is to be filled with the replies of the groups."""
 
     call: StrategyCall
     groups: Sequence[Group]
-    flag: bool | None = None  # if set, the made-up value of all Boolean metrics
-    weight: str = ""  # the name of the field that has the nodes' weights
+    weighting: Weighting
 
-    def in_round(self, number: int) -> Step:
-        return dataclasses.replace(self, call=self.call.replace(int, number))
+    @property
+    def fields(self) -> list[Field]:
+        return summed({field for group in self.groups for field in group.fields})
+
+    def after(self, instructions: dict[int, Any]) -> Step:
+        """Returns the step for the nodes that a later configure_* has chosen."""
+        if len(self.groups) > 1 or not instructions:
+            return self
+        return Step(self.call, [dataclasses.replace(self.groups[0], instructions=instructions)],
+                    self.weighting)
 
 
 @dataclasses.dataclass
-class Verdict:
-    """Attributes:
-        weighting: The one with which the strategy gives the same model.
-        has_model: Whether the strategy has returned a model.
-        flags: The Boolean fields on which the nodes must agree.
+class Play:
+    """What one copy has done.
+
+    Attributes:
+        calls: The number of its calls that have returned.
+        rounds: The number of further rounds that it has begun.
+        is_cut_short: Whether it has left out rounds for lack of time.
+        error: The type and the text of the exception that has ended it, if any.
+        averaged: The integer fields whose weighted mean it has returned under their own key.
     """
 
-    weighting: Weighting
-    has_model: bool
-    flags: Sequence[Field] = ()
+    found: dict[_Key, Any] = dataclasses.field(default_factory=dict)
+    traces: Traces = dataclasses.field(default_factory=dict)
+    calls: int = 0
+    rounds: int = 0
+    is_cut_short: bool = False
+    error: str = ""
+    undecided: str = ""
+    averaged: list[Field] = dataclasses.field(default_factory=list)
+
+    @property
+    def has_model(self) -> bool:
+        return any(key[:2] == (0, MODEL) for key in self.found)
 
 
-def rehearse(step: Step, configure: StrategyCall | None, training: Step | None,
-             weighting: Weighting, training_weighting: Weighting | None,
-             is_fixed: bool) -> Verdict:
-    """Returns the verdict on `step`, or raises NeedsSingleReplies.
+class Rehearsal:
+    """The copies of a strategy as it is now. Its methods raise Undecided if they cannot run.
 
-    Args:
-        configure, training: The latest calls for training, if there have been any.
-        weighting: The first one to try, of which only the rounding may change if it `is_fixed`.
-        training_weighting: That of `training`, if it is not the same step.
+    `configure` and `training` are the latest calls for training, if there have been any.
     """
-    def judge(flag: bool | None, first: Weighting, is_fixed: bool) -> Verdict:
-        return _judge(dataclasses.replace(step, flag=flag, weight=first.by), configure,
-                      training and dataclasses.replace(training, flag=flag), first,
-                      training_weighting, is_fixed)
 
+    def __init__(self, step: Step, configure: StrategyCall | None, training: Step | None,
+                 text: Text) -> None:
+        self.step, self._configure, self._text = step, configure, text
+        self._training = step if step.call.trains else training
+        self._plays: dict[Any, Play] = {}
+
+    def play(self, scene: Scene, rounds: int, pooled: Weighting | None = None,
+             again: bool = False) -> Play:
+        """Plays the step and so many further rounds, with single replies unless it is `pooled`."""
+        if (key := (scene, rounds, pooled, again)) not in self._plays:
+            first = self.play(scene, rounds) if rounds > 1 and (pooled or again) else None
+            try:
+                self._plays[key] = isolated(
+                    functools.partial(self._play, scene, rounds, pooled, first))
+            except RuntimeError as error:
+                raise Undecided(error) from None
+        if why := self._plays[key].undecided:
+            raise Undecided(why)
+        return self._plays[key]
+
+    def traces(self, scene: Scene, rounds: int, weighting: Weighting) -> dict[str, int]:
+        """Returns how many numbers differ in each place besides the step's result."""
+        single, pooled = (self.play(scene, rounds, one) for one in (None, weighting))
+        if not (single.calls and pooled.calls
+                and count_differences(single.traces, pooled.traces, single.traces)):
+            return {}
+        return count_differences(single.traces, pooled.traces,
+                                 self.play(scene, rounds, again=True).traces)
+
+    def unweighted(self, scene: Scene, rounds: int, weighting: Weighting) -> list[str]:
+        """Returns the metrics that will be unweighted means, because the strategy needs a total.
+        Flower's strategies average every metric, even a count, so this is no reason to refuse."""
+        return [field.key for field in self.play(scene, rounds).averaged
+                if field.name in weighting.plain]
+
+    def differences(self, scene: Scene, rounds: int, weighting: Weighting) -> list[tuple[str, str]]:
+        """Returns the parts and names that differ, as far as both copies have come."""
+        single = self.play(scene, rounds)
+        tolerance = 2e-5 if rounds <= 1 else 1e-2  # An optimizer's rounding errors add up.
+        keys = _differences(single, self.play(scene, rounds, weighting), tolerance)
+        keys -= {(0, METRICS, name) for name in self.unweighted(scene, rounds, weighting)}
+        if doubtful := {key for key in keys
+                        if key[1] != MODEL and not np.ndim(single.found.get(key, 0))}:
+            # The time of day differs in any two copies.
+            keys -= doubtful & _differences(single, self.play(scene, rounds, again=True), 0)
+        return [key[1:] for key in sorted(keys, key=lambda key: (key[1] == METRICS, key))]
+
+    def _play(self, scene: Scene, rounds: int, pooled: Weighting | None,
+              first: Play | None) -> Play:
+        """A copy that is compared with the `first` plays as many rounds as that."""
+        play = Play()
+        try:
+            self._play_rounds(play, scene, rounds, pooled, first)
+        except (Undecided, Blocked) as why:
+            play.undecided = str(why)
+        except BaseException as error:
+            play.error = f"{type(error).__name__}: {error}".removesuffix(": ")
+        return play
+
+    def _play_rounds(self, play: Play, scene: Scene, rounds: int, pooled: Weighting | None,
+                     first: Play | None) -> None:
+        step, configure, training = self.step, self._configure, self._training
+        number, deadline = step.call.find(int)[0], time.process_time() + _LATER_SECONDS
+        model = self._aggregate(play, step, number, scene, pooled)
+        if configure is None:
+            return
+        for manager in configure.find(ClientManager):
+            internals.detach(manager)
+        name = "configure_evaluate"  # It has the arguments of the call for training.
+        evaluate = dataclasses.replace(configure, name=name,
+                                       method=getattr(configure.strategy, name))
+        later = scene
+        if scene.spread is Spread.WIDE and rounds == 1:
+            later = dataclasses.replace(scene, spread=Spread.EXTREME)
+        if step.call.trains:
+            _configure(play, evaluate, number, model)
+        while True:
+            number += 1
+            chosen = _configure(play, configure, number, model, is_training=True)
+            if training is None or play.rounds == rounds:
+                return
+            play.rounds += 1
+            model = self._aggregate(play, training.after(chosen), number, later,
+                                    pooled and (pooled if training is step else training.weighting))
+            if play.rounds == rounds:
+                return
+            if (time.process_time() > deadline if first is None
+                    else play.rounds >= first.rounds + (not first.is_cut_short)):
+                play.is_cut_short = True
+                return
+            chosen = _configure(play, evaluate, number, model)
+            if training is not step:
+                self._aggregate(play, step.after(chosen), number, scene, pooled)
+
+    def _aggregate(self, play: Play, step: Step, number: int, scene: Scene,
+                   pooled: Weighting | None) -> Any:
+        """Returns the model."""
+        call, replies = step.call.replace(int, number), []
+        counts = [field for field in step.fields if field.is_integer and not field.is_array]
+        needed, made = {step.weighting.by, *(field.name for field in counts)}, []
+        for group in step.groups:
+            nodes = make_up(group, scene, step.weighting, number)
+            made += [{name: values[name] for name in values.keys() & needed} for values in nodes]
+            if pooled is not None:
+                terms = Terms(group.fields, pooled, {})
+                total = functools.reduce(np.add, map(terms.of, nodes))
+                nodes = terms.means(total, len(nodes)).stand_ins
+            for i, (node, instruction) in enumerate(group.instructions.items()):
+                text = functools.partial(self._text, node)
+                content = join(group.fields, nodes[i], text)
+                if pooled is None and i == 0:
+                    _add_unsent(content, group.unsent, text)
+                replies.append(call.reply(instruction, content))
+        errors = [] if call.is_older or play.calls else call.find(list)[0]
+        model, metrics = call.parts(call.replace(list, replies + errors)())
+        if not play.calls:
+            play.traces = traces_of(call)
+            play.found.update({(0, METRICS, name): _plain(one) for name, one in metrics.items()})
+            if pooled is None and all(needed <= values.keys() for values in made):
+                weights = [values[step.weighting.by] for values in made]
+                play.averaged = [field for field in counts if _is_close(
+                    np.average([values[field.name] for values in made], 0, weights),
+                    play.found.get((0, METRICS, field.key)), 1e-9)]
+        _note(play, MODEL, model)
+        play.calls += 1
+        return model
+
+
+def _configure(play: Play, call: StrategyCall, number: int, model: Any,
+               is_training: bool = False) -> dict[int, Any]:
+    """Returns the instruction for each node."""
+    call = call.replace(int, number).replace(_MODELS, *filter(None, [model]))
     try:
-        return judge(None, weighting, is_fixed)
-    except NeedsSingleReplies:
-        # A sum shows whether all nodes have the same flag, such as that none is a straggler.
-        flags = [field for group in step.groups for field in group.fields
-                 if field.is_scalar and field.type == "bool"]
-        if not flags and not (training and any(
-                field.type == "bool" for group in training.groups for field in group.fields)):
+        instructions = list(call() or ())
+    except (LookupError, AttributeError, NotImplementedError):
+        if is_training:
             raise
-    cleared = judge(False, weighting, is_fixed)
-    raised = judge(True, cleared.weighting, True)
-    return Verdict(cleared.weighting, cleared.has_model or raised.has_model, flags)
+        instructions = []  # The config for evaluation is not known.
+    messages = call.messages(instructions)
+    for node, content in messages:
+        play.found[play.calls, MESSAGES, str(node)] = True
+        _note(play, MESSAGES, content, str(node))
+    play.calls += 1
+    return {node: instruction for (node, _), instruction in zip(messages, instructions)}
 
 
-def _judge(step: Step, configure: StrategyCall | None, training: Step | None,
-           weighting: Weighting, training_weighting: Weighting | None, is_fixed: bool) -> Verdict:
-    def play(pooled: Weighting | None, game: Callable[..., _Findings] = _play) -> _Findings:
-        later = pooled and (training_weighting or pooled)
-        try:
-            return isolated(functools.partial(game, step, configure, training, pooled, later))
-        except RuntimeError as error:
-            raise NeedsSingleReplies(f"it cannot be checked: {error}") from None
-
-    single = play(None)
-    if ("result", "refusal") in single:
-        raise NeedsSingleReplies(single["result", "refusal"])
-    if ("result", "error") in single:
-        raise FailsOnMadeUpReplies("it cannot be checked with made-up replies, because it raises "
-                                   + single["result", "error"])
-
-    @functools.cache
-    def unsteady() -> set[tuple[str, str]]:  # such as the time of day
-        return _differences(single, play(None))
-
-    @functools.cache
-    def faults(candidate: Weighting) -> tuple[list[str], list[str]]:
-        pooled = play(candidate)
-        if (_ZERO, "error") in single:  # It may divide by such a number.
-            pooled = {key: value for key, value in pooled.items() if key[0] != _ZERO}
-            pooled[_ZERO, "error"] = True
-        keys = [key for key in sorted(_differences(single, pooled))
-                if key[0].endswith("result") or np.ndim(single.get(key, 0))
-                or key not in unsteady()]
-        if ("result", "error") in pooled:
-            return [f"{_RAISES} {pooled['result', 'error']}"], []
-        return (["its next messages depend on single replies" if stage.endswith("messages") else
-                 "its model depends on single replies, and not only on their mean"
-                 for stage, _ in reversed(keys) if stage != "metrics"],
-                [name for stage, name in keys if stage == "metrics"])
-
-    fields = summed({field for group in step.groups for field in group.fields})
-    metrics = [field for field in fields if not field.is_array]
-    best = weighting
-    changes: list[Any] = [
-        {"rounds": not best.rounds}, {"plain_arrays": True},
-        {"plain_arrays": True, "rounds": not best.rounds},
-        {"plain": tuple(field.name for field in metrics)}, *metrics[:20]]
-    for change in changes[:1] if is_fixed else changes:
-        if not any(faults(best)):
-            break
-        if isinstance(change, Field):
-            change = {"plain": tuple({*best.plain} ^ {change.name})}
-        elif "plain" not in change and not faults(best)[0]:
-            continue
-        best = min(best, dataclasses.replace(best, **change),
-                   key=lambda one: [*map(len, faults(one))])
-    if reasons := faults(best)[0]:
-        raise (FailsOnMadeUpReplies if reasons[0].startswith(_RAISES)
-               else NeedsSingleReplies)(reasons[0])
-    if names := faults(best)[1]:  # The app could act on a wrong value, or save it.
-        raise NeedsSingleReplies(f"its metric {names[0] or 'loss'} depends on single replies, as a "
-                                 "minimum does, or weights them in a second way")
-    if not is_fixed and configure is not None and training is not None:
-        _check_later_rounds(lambda pooled, rounds: play(
-            best if pooled else None, functools.partial(_play_on, rounds=rounds)))
-    return Verdict(best, any(stage == "result" for stage, _ in single))
-
-
-def _check_later_rounds(play: Callable[[bool, int | None], _Findings]) -> None:
-    """`play` takes whether the replies are pooled, and the number of rounds."""
-    single = play(False, None)
-    rounds = len({stage for stage, _ in single})
-    # The rounding errors of a stateful optimizer add up.
-    if keys := _differences(single, play(True, rounds), 1e-2):
-        if keys := keys - _differences(single, play(False, rounds), 1e-2):  # such as the time
-            raise NeedsSingleReplies(f"in round {min(int(stage) for stage, _ in keys)}, its model "
-                                     "or its messages would depend on single replies")
-
-
-def _play_on(step: Step, configure: StrategyCall, training: Step, pooled: Weighting | None,
-             later: Weighting | None, rounds: int | None) -> _Findings:
-    """Plays that many rounds, or as many as there is time for. A stage is a round's number."""
-    found: _Findings = {}
-    first, deadline = step.call.find(int)[0], time.monotonic() + _LATER_SECONDS
-    for manager in configure.find(ClientManager):
-        internals.detach(manager)
-    for number in range(first, first + (rounds or _LATER_ROUNDS)):
-        stage = str(number)
-        found[stage, "error"] = False
-        try:
-            if number > first:
-                configure = configure.replace(int, number)
-                for node, content in configure.messages(configure()):
-                    found.update(_numbers(stage, content, str(node)))
-            if number > first or step.call.trains:
-                model, _ = _aggregate(training.in_round(number), later, seed=number + 1)
-                found.update(_numbers(stage, model))
-                configure = configure.replace(_MODELS, *filter(None, [model]))
-            if not step.call.trains:
-                _aggregate(step.in_round(number), pooled, seed=number + 1)
-        except Exception:  # The app may have settings for only as many rounds as it runs.
-            found[stage, "error"] = True
-        if found[stage, "error"] or rounds is None and time.monotonic() > deadline:
-            break
-    return found
-
-
-def _play(step: Step, configure: StrategyCall | None, training: Step | None,
-          pooled: Weighting | None, later: Weighting | None) -> _Findings:
-    found: _Findings = {}
-    stage = "result"
-    try:
-        model, metrics = _aggregate(step, pooled)
-        found.update({("metrics", name): value for name, value in metrics.items()})
-        found.update(_numbers(stage, model))
-        if configure is not None:
-            stage, number = "messages", step.call.find(int)[0] + 1
-            for manager in configure.find(ClientManager):
-                internals.detach(manager)
-            configure = configure.replace(int, number).replace(_MODELS, *filter(None, [model]))
-            if step.call.trains:
-                found.update(_evaluation_messages(configure.replace(int, number - 1)))
-            for node, content in configure.messages(configure()):
-                found.update(_numbers(stage, content, str(node)))
-        if configure is not None and training is not None:
-            stage = "next result"
-            model, _ = _aggregate(training.in_round(number), later, seed=1, extreme=True)
-            found.update(_numbers(stage, model))
-    except NeedsSingleReplies as why:  # It has tested a text.
-        found["result", "refusal"] = str(why)
-    except Exception as error:
-        found[stage, "error"] = f"{type(error).__name__}: {error}" if stage == "result" else True
-    if step.call.trains and any(_integers(group, step) for group in step.groups):
-        try:
-            found.update(_numbers(_ZERO, _aggregate(step, pooled, zero=True)[0]))
-        except Exception:
-            found[_ZERO, "error"] = True
-    return found
-
-
-def _evaluation_messages(configure: StrategyCall) -> _Findings:
-    """`configure` is the call for training, whose arguments are those of configure_evaluate."""
-    stage, name = "evaluation messages", "configure_evaluate"
-    call = dataclasses.replace(configure, name=name, method=getattr(configure.strategy, name))
-    try:
-        return {key: value for node, content in call.messages(call() or ())
-                for key, value in _numbers(stage, content, str(node)).items()}
-    except Exception:
-        return {(stage, "error"): True}
-
-
-def _integers(group: Group, step: Step) -> list[Field]:
-    return [field for field in summed(group.fields) if field.is_scalar
-            and np.dtype(field.type).kind in "iu" and field.name != step.weight]
-
-
-def _add_unsent(content: Any, fields: Sequence[Field]) -> None:
+def _add_unsent(content: Any, fields: Sequence[Field], text: Callable[[Field], str]) -> None:
     values = {field.name: np.ones(field.shape, field.type) for field in summed(fields)}
-    for name, record in join(fields, values, withheld).items():
+    for name, record in join(fields, values, text).items():
         content.setdefault(name, record).update(record)
     for field in fields:
-        if field.type == "bytes":
+        if field.type == "bytes" and field.kind == "config":
             content[field.record][field.key] = b"?"
 
 
-def _aggregate(step: Step, weighting: Weighting | None, seed: int = 0, extreme: bool = False,
-               zero: bool = False) -> tuple[Any, Mapping[str, Any]]:
-    rng = np.random.default_rng(seed)
-    replies: list[Any] = []
-    for group in step.groups:
-        nodes = _make_up(group, rng, extreme, step.flag)
-        if zero:
-            nodes[0].update({field.name: np.zeros((), field.type)
-                             for field in _integers(group, step)})
-        if weighting is not None:
-            terms = (weighting.term(group.fields, values) for values in nodes)
-            scalars, vector = functools.reduce(lambda a, b: (a[0] + b[0], a[1] + b[1]), terms)
-            nodes = weighting.means(group.fields, scalars, vector, len(nodes))
-        contents = [join(group.fields, values, withheld) for values in nodes]
-        if weighting is None:
-            _add_unsent(contents[0], group.unsent)
-        replies += map(step.call.reply, group.instructions, contents)
-    errors = [] if step.call.is_older else step.call.find(list)[0]
-    return step.call.parts(step.call.replace(list, replies + errors)())
-
-
-def _make_up(group: Group, rng: np.random.Generator, extreme: bool,
-             flag: bool | None) -> list[Values]:
-    count = len(group.instructions)
-    nodes: list[Values] = [{} for _ in range(count)]
-    sent = {name.partition("[")[2]: array for name, array in group.sent.items()}
-    sizes = rng.permutation(np.geomspace(*((1e-3, 1e3) if extreme else (0.1, 1)), count))
-    for field in summed(group.fields):
-        kind, start = np.dtype(field.type).kind, sent.get(f"{field.key}]")
-        if start is None or start.shape != field.shape or not start.size:
-            start = np.zeros(())
-        spread, is_positive = max(float(np.abs(start).max()), 0.1), start.min() > 0
-        ranks = rng.permutation(count) / max(count - 1, 1)
-        for values, size, rank in zip(nodes, sizes, ranks):
-            value: Any = np.resize(rng.random(min(math.prod(field.shape), _SAMPLE), np.float32),
-                                   field.shape)
-            if kind == "b":
-                value = rank + value / 2 > 0.75 if flag is None or field.shape else flag
-            elif kind != "f":
-                value = 1 + 99 * value if field.is_array else (
-                    10 ** (5 * rank) if extreme else 10 + 200 * rank + 9 * value)
-            elif not field.is_array:
-                value = 10 ** (7 * rank - 3) * value if extreme else 0.05 + 0.7 * rank + value / 5
-            else:  # Variances must stay positive.
-                value = start + (value - 0.5) * float(size * spread)
-                value = np.abs(value) if is_positive else value
-            values[field.name] = np.broadcast_to(value, field.shape).astype(field.type)
-    return nodes
-
-
-def _numbers(stage: str, value: Any, prefix: str = "") -> _Findings:
-    """Returns the entries of a model or of a message's content."""
+def _note(play: Play, part: str, value: Any, prefix: str = "") -> None:
+    """Notes the entries of a model or of a message's content."""
     if isinstance(value, common.Parameters):
         value = common.ArrayRecord(common.parameters_to_ndarrays(value))
     if isinstance(value, common.ArrayRecord):
         value = common.RecordDict({"model": value})
     fields, values = split(value or {})
-    for name, array in values.items():
-        if array.size > _SAMPLE:
-            values[name] = array.ravel()[np.random.default_rng(0).integers(0, array.size, _SAMPLE)]
-    return {(stage, prefix + field.name): values[field.name] if field.name in values
-            else repr(value[field.record].get(field.key)) for field in fields}
+    for field in fields:
+        play.found[play.calls, part, prefix + field.name] = _plain(
+            values[field.name] if field.name in values else value[field.record].get(field.key))
 
 
-def _differences(a: _Findings, b: _Findings, tolerance: float = 2e-5) -> set[tuple[str, str]]:
-    return {key for key in a.keys() | b.keys() if not _is_close(a.get(key), b.get(key), tolerance)}
+def _plain(value: Any) -> Any:
+    """Returns numbers as an array of limited size, and anything else as a text."""
+    try:
+        array = np.asarray(value)
+    except (TypeError, ValueError):
+        return repr(value)
+    if array.dtype.kind not in "biuf":
+        return _LONG_NUMBER.sub(lambda number: f"{float(number[0]):.5g}", repr(value))
+    if array.size <= SAMPLE:
+        return array
+    return array.ravel()[np.random.default_rng(0).integers(0, array.size, SAMPLE)]
+
+
+def _differences(a: Play, b: Play, tolerance: float) -> set[_Key]:
+    return {key for key in a.found.keys() | b.found.keys() if key[0] < min(a.calls, b.calls)
+            and not _is_close(a.found.get(key), b.found.get(key), tolerance)}
 
 
 def _is_close(a: Any, b: Any, tolerance: float) -> bool:
@@ -367,7 +300,10 @@ def _is_close(a: Any, b: Any, tolerance: float) -> bool:
     if a.shape != b.shape or {a.dtype.kind, b.dtype.kind} - set("biuf"):
         return a.shape == b.shape and bool(np.all(a == b))
     precision = max(tolerance, 20 * float(np.finfo(a.dtype).eps) if a.dtype.kind == "f" else 0)
-    scale = np.abs(a[np.isfinite(a)], dtype=float).max(initial=0)
+    # The mean of a mask may overflow or not, depending on the rounding.
+    most = min(1e30, float(np.finfo(a.dtype).max) / 2) if a.dtype.kind == "f" else 1e30
+    a, b = (np.asarray(one.astype(float).clip(-most, most)) for one in (a, b))
+    scale = np.abs(a[np.abs(a) < most]).max(initial=0)
     # Adaptive optimizers magnify the rounding of the rare changes that are almost 0.
     allowed = a.size // 10_000 + (a.size >= 100)
     return bool((~np.isclose(a, b, 0, precision * scale, equal_nan=True)).sum() <= allowed)

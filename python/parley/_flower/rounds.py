@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._flower_app import EVALUATION_NAMES, TRAINING_NAMES, add_measures
+from .progress import category_of
 
 _ROUND_KEYS = ("server-round", "server_round")
 _WEIGHT_KEYS = ("num-examples", "num_examples")
@@ -28,14 +29,14 @@ class Rounds:
             (str(record[key]) for record in message.content.config_records.values()
              for key in _ROUND_KEYS if key in record), "")
         if not label:
-            return self._answered and _category(message) != "evaluate"
+            return self._answered and category_of(message) != "evaluate"
         earlier, self._label = self._label, label
         return earlier not in ("", "0", label)  # Round 0 only asks for the initial model.
 
     def add(self, reply: Any) -> None:
         self._answered = True
         if reply.has_content():
-            self.add_metrics(_category(reply), reply.content)
+            self.add_metrics(category_of(reply), reply.content)
 
     def add_metrics(self, category: str, content: Any) -> None:
         if (sums := self._sums.get(category)) is None:
@@ -76,7 +77,3 @@ def measured(metrics: dict[str, float], names: Mapping[str, str]) -> dict[str, f
     if 0 <= accuracy <= 100:
         metrics["accuracy"] = accuracy / 100 if accuracy > 1 else accuracy
     return metrics
-
-
-def _category(message: Any) -> str:
-    return str(message.metadata.message_type.partition(".")[0])

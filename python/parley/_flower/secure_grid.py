@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import itertools
+import functools
 import math
 import os
 import sys
@@ -18,18 +18,23 @@ from flwr import common
 from flwr.server import ClientManager
 
 from . import codec, internals
+from .digits import needs_places
 from .grid import ParleyGrid
-from .held_reply import COUNT_KEY
+from .held_reply import HIDDEN_KEY, NEEDS_06
 from .host import UsageError, say
-from .outline import (Field, Outline, Question, Weighting, join, layout_of, split, summed,
-                      summed_exactly)
-from .rehearsal import (FailsOnMadeUpReplies, Group, NeedsSingleReplies, Step, Verdict, rehearse,
-                        withheld)
-from .strategies import StrategyCall, calls_handled_by, own_code_of
+from .made_up import Group
+from .means import Means, Terms
+from .outline import Field, Outline, Question, Weighting, join, layout_of, split, summed
+from .progress import RunFailed
+from .rehearsal import Undecided
+from .strategies import StrategyCall
+from .strategy_check import StrategyCheck
+from .verdict import NeedsSingleReplies
 
 MIN_NODES = 3  # of a secure sum
 
 _MAX_UNSUMMED_ROUNDS = 3
+_MAX_ERROR = 1e-3  # of an imprecise array; a larger one ends the run
 
 
 class _Sealed(common.RecordDict):  # type: ignore[misc]
@@ -59,20 +64,16 @@ class SecureGrid(ParleyGrid):
     `initial_model` returns the reply to a message that asks a node for its parameters.
     """
 
-    def __init__(self, run: Any, min_nodes: int, initial_model: Callable[[Any], Any]) -> None:
+    def __init__(self, run: Any, min_nodes: int, initial_model: Callable[[Any], Any],
+                 vouched: bool = False) -> None:
         super().__init__(run, min_nodes)
         self._initial_model = initial_model
         self._refusal: UsageError | None = None
-        self._said: set[str] = set()
+        self._check = StrategyCheck(vouched, self.warn)
         self._instructions: dict[int, tuple[Any, Any]] = {}  # the latest, and its content, by node
         self._timeout = math.inf
-        self._configure: StrategyCall | None = None  # the latest calls for training
-        self._training: Step | None = None
-        self._verdicts: dict[bool, tuple[Any, Verdict]] = {}  # by whether the step trains
-        self._summed: set[bool] = set()  # likewise
         self._seen: dict[int, None] = {}  # every node so far
         self._unsummed_rounds = 0  # in a row, in which training replies were not summed
-        self._has_trained = False
         os.register_at_fork(after_in_child=self._become_copy)
 
     def _become_copy(self) -> None:
@@ -82,15 +83,14 @@ class SecureGrid(ParleyGrid):
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
-        with calls_handled_by(self._handle), internals.results_read_by(
+        say("every reply will hold the means over the nodes, and so will anything that the app "
+            "logs or saves for single nodes")
+        with super().watching(), internals.results_read_by(
                 lambda read, content: content if isinstance(content, _Sealed) else read(content)):
             try:
                 yield
             finally:
                 self._check_refusal()  # The app may have caught it.
-            if self._unsummed_rounds and not self._has_trained:
-                raise RuntimeError("the model has not been trained, because no secure sum of "
-                                   "training replies could be opened")
 
     def push_messages(self, messages: Iterable[Any]) -> list[str]:
         self._check_refusal()
@@ -117,7 +117,8 @@ class SecureGrid(ParleyGrid):
             return [self._initial_model(messages[0])]
         except Exception as error:
             self._refuse(f"the strategy has no initial_parameters, and the ClientApp raises "
-                         f"{type(error).__name__} at the coordinator ({error})")
+                         f"{type(error).__name__} at the coordinator ({error}); give the strategy "
+                         "initial_parameters")
 
     def _seal(self, reply: Any) -> Any:
         if reply.has_content():
@@ -131,13 +132,19 @@ class SecureGrid(ParleyGrid):
 
     def _handle(self, call: StrategyCall) -> Any:
         self._check_refusal()
+        title = call.title.replace(".configure", ".aggregate")
         try:
             return (self._aggregate if call.name.startswith("aggregate") else self._plan)(call)
         except NeedsSingleReplies as why:
-            self._refuse(f"the mean is not enough for {call.title}: {why}")
+            self._refuse(f"the mean is not enough for {title}: {why}")
+        except Undecided as why:
+            self._refuse(
+                f"Parley cannot check whether the mean is enough for {title}: {why}. If you know "
+                "that it gives the same result if every reply holds the weighted means, vouch "
+                "with `mean-is-enough = true` under [tool.parley] in the app's pyproject.toml")
 
     def _plan(self, call: StrategyCall) -> list[Any]:
-        instructions = list(call() or ())
+        instructions = list(super()._handle(call) or ())
         self._seen.update(dict.fromkeys(self.get_node_ids()))
         equal = collections.defaultdict(list)
         for instruction, (_, content) in zip(instructions, call.messages(instructions)):
@@ -151,18 +158,15 @@ class SecureGrid(ParleyGrid):
         self._instructions.update({node: (instruction, content) for instruction, (node, content)
                                    in zip(instructions, messages)})
         if call.trains and instructions:
-            is_first, self._configure = self._configure is None, call
-            if is_first:
-                say("every reply will hold the means over the nodes, and so will anything that "
-                    "the app logs or saves for single nodes")
-                self._rehearse_early(call, instructions, messages[0][1])
+            self._check.before_training(call, {node: self._instructions[node][0]
+                                               for node, _ in messages}, messages[0][1])
         return instructions
 
     def _more_evaluators(self, call: StrategyCall, instructions: list[Any]) -> list[Any]:
         if len(instructions) >= MIN_NODES:
             return []
-        self._say_once(f"{MIN_NODES} nodes evaluate instead of {len(instructions)}, because a "
-                       "secure sum needs as many")
+        self.warn(f"{MIN_NODES} nodes evaluate instead of {len(instructions)}, because a secure "
+                  "sum needs as many.")
         first, asked = instructions[0], dict(call.messages(instructions))
         others = [node for node in self.get_node_ids() if node not in asked]
         others = others[:MIN_NODES - len(instructions)]
@@ -172,106 +176,86 @@ class SecureGrid(ParleyGrid):
         return [self.create_message(first.content, first.metadata.message_type, node,
                                     first.metadata.group_id) for node in others]
 
-    def _rehearse_early(self, call: StrategyCall, instructions: list[Any], content: Any) -> None:
-        """Refuses before anything is sent, if the strategy fails with the usual kind of reply."""
-        name = call.name.replace("configure", "aggregate")
-        aggregate = StrategyCall(call.strategy, name, getattr(call.strategy, name),
-                                 [*call.find(int)[:1], *[[]] * (1 + call.is_older)], [])
-        fields, sent = split(content)
-        fields = [field for field in summed(fields) if field.is_array]
-        fields.sort(key=lambda field: list(sent).index(field.name))
-        if call.is_older:
-            fields = [*(field._replace(record="fitres.parameters") for field in fields),
-                      Field("fitres.num_examples", "metrics", "num_examples", "int64", ()),
-                      Field("fitres.metrics", "config", "", "empty", ()),
-                      Field("fitres.status", "config", "", "status", ())]
-        else:
-            fields.append(Field("metrics", "metrics", _weight_key(call.strategy), "int64", ()))
-        try:
-            self._rehearse(Step(aggregate, [Group(instructions, fields, sent)]))
-        except FailsOnMadeUpReplies:
-            pass  # The real replies may have more metrics, and are checked before their sum.
-        except NeedsSingleReplies as why:
-            self._refuse(f"the mean is not enough for {aggregate.title}: {why}")
-        self._verdicts.clear()
-        self._training = None
-
-    def _rehearse(self, step: Step) -> Verdict:
-        call, groups = step.call, step.groups
-        situation = (id(call.strategy), [len(items) for items in call.find(list)],
-                     [(len(group.instructions), group.fields) for group in groups])
-        earlier, verdict = self._verdicts.get(call.trains, (None, None))
-        if call.trains:
-            self._training = step
-        # Flower's own strategies treat all rounds alike.
-        if verdict is None or situation != earlier or own_code_of(call.strategy):
-            is_fixed = call.trains in self._summed  # Sites refuse other weights from then on.
-            training = None if call.trains else self._verdicts.get(True)
-            first = verdict.weighting if verdict and is_fixed else Weighting(
-                _weight_field(step), rounds=bool(getattr(call.strategy, "inplace", False)))
-            verdict = rehearse(step, self._configure, self._training, first,
-                               training[1].weighting if training else None, is_fixed)
-            self._verdicts[call.trains] = situation, verdict
-        return verdict
-
     def _aggregate(self, call: StrategyCall) -> Any:
         replies, *failures = call.find(list) or [[]]
         sealed = [reply[1] if call.is_older else reply.content if reply.has_content() else None
                   for reply in replies]
         outlines = dict(one.sealed[:2] for one in sealed if isinstance(one, _Sealed))
         if not outlines:
-            return call()
+            return super()._handle(call)
         errors = list(failures[0]) if call.is_older else [
             reply for reply in replies if reply.has_error()]
 
         def with_replies(given: list[Any]) -> StrategyCall:
             return call.replace(list, *([given, errors] if call.is_older else [given + errors]))
 
-        groups = self._group(outlines)
+        diverged = self._find_diverged(outlines)
+        groups = self._group({node: one for node, one in outlines.items() if node not in diverged})
+        groups = [group for group in groups if len(group.instructions) >= MIN_NODES]
         means: dict[int, Any] = {}
-        why = dict.fromkeys(outlines, f"fewer than {MIN_NODES} nodes have replied")
-        if groups := {nodes: group for nodes, group in groups.items() if len(nodes) >= MIN_NODES}:
-            verdict = self._rehearse(Step(with_replies([]), list(groups.values())))
-            if (errors and call.trains and not verdict.has_model
-                    and not getattr(call.strategy, "accept_failures", True)):
-                return with_replies([])()  # A sum would bind the unchanged model to these nodes.
-            self._summed.add(call.trains)
-            for nodes, group in groups.items():
+        why = dict.fromkeys(outlines, f"fewer than {MIN_NODES} nodes have replied") | diverged
+        check: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
+        if groups:
+            step = self._check.before_sum(with_replies([]), groups)
+            if (errors and call.trains and not getattr(call.strategy, "accept_failures", True)
+                    and not self._check.gives_model(step)):
+                # A sum would bind the unchanged model to these nodes.
+                return super()._handle(with_replies([]))
+            for group in groups:
+                reason = "the node was lost during the secure sum"
                 try:
-                    means.update(self._sum(nodes, group, outlines, verdict.weighting))
-                    why.update(dict.fromkeys(nodes, "the node was lost during the secure sum"))
+                    means.update(self._sum(group, outlines, step.weighting))
                 except ConnectionError as error:
-                    why.update(dict.fromkeys(nodes, str(error)))
-            for flag, content in itertools.product(verdict.flags, means.values()):
-                if not isinstance(content.get(flag.record, {}).get(flag.key, True), bool):
-                    raise NeedsSingleReplies(f"it tests each node's {flag.key}, and they differ")
+                    reason = str(error)
+                why.update(dict.fromkeys(group.instructions, reason))
+            step.groups = [group for group in groups if group.means]
+            check = self._check.after_sum(step)
         for content in means.values():
             self.report("train" if call.trains else "evaluate", content)
         lost = [node for node in outlines if node not in means]
         for reason in sorted({why[node] for node in lost}):
-            say(f"warning: {call.title} gets failures in place of replies that are in no secure "
-                f"sum: {reason}")
-        self.failed += len(lost)
+            self.warn(f"{call.title} gets failures in place of replies that are in no secure sum: "
+                      f"{reason}.")
+        self._progress.failed.update(lost)
         if call.trains:
-            self._has_trained |= bool(means)
             self._unsummed_rounds = 0 if means else self._unsummed_rounds + 1
             if groups and self._unsummed_rounds >= _MAX_UNSUMMED_ROUNDS:
-                raise RuntimeError(f"the model has not changed for {self._unsummed_rounds} rounds, "
-                                   f"because no secure sum could be opened: {why[lost[0]]}")
+                raise RunFailed(f"the model has not changed for {self._unsummed_rounds} rounds, "
+                                f"because no secure sum could be opened: {why[lost[0]]}")
         errors += [RuntimeError(why[node]) if call.is_older else common.Message(
             common.Error(internals.ErrorCode.UNKNOWN, why[node]),
             reply_to=self._instructions[node][0]) for node in lost]
-        return with_replies([call.reply(self._instructions[node][0], means[node])
-                             for node in outlines if node in means])()
+        with check:
+            return super()._handle(with_replies([
+                call.reply(self._instructions[node][0], means[node])
+                for node in outlines if node in means]))
 
-    def _group(self, outlines: dict[int, Outline]) -> dict[tuple[int, ...], Group]:
+    def _find_diverged(self, outlines: dict[int, Outline]) -> dict[int, str]:
+        """Returns the reason for each node that has infinities which are no common mask."""
+        diverged = {}
+        for node, outline in outlines.items():
+            for name, places in (outline.places or {}).items():
+                others = [one.places for one in outlines.values() if one.message == outline.message]
+                if needs_places(places) and None in others:
+                    self._refuse(NEEDS_06)
+                if min(places, default=0) >= 0:
+                    continue
+                lists = [(one or {}).get(name) or [0] for one in others]
+                if any(min(one) >= 0 for one in lists):
+                    diverged[node] = f"{name} is infinite in a way that other nodes do not share"
+                elif 2 * lists.count(places) <= len(lists):
+                    diverged[node] = (f"the infinite or large values of {name} differ from those "
+                                      "of most nodes")
+        return diverged
+
+    def _group(self, outlines: dict[int, Outline]) -> list[Group]:
         equal = collections.defaultdict(list)
         for node, outline in outlines.items():
             arrays = [field for field in outline.fields if field.is_array]
             if raw := [field.name for field in arrays if not summed([field])]:
                 raise NeedsSingleReplies(f"{raw[0]} is not an array of numbers")
             equal[outline.message, layout_of(arrays)].append(node)
-        groups = {}
+        groups = []
         for (message, _), nodes in equal.items():
             if len(nodes) < MIN_NODES and [key[0] for key in equal].count(message) > 1:
                 raise NeedsSingleReplies(f"fewer than {MIN_NODES} nodes return arrays with the "
@@ -287,40 +271,68 @@ class SecureGrid(ParleyGrid):
                     field = field._replace(type=np.result_type(*set(types[field.place])).name)
                 fields.append(field)
             for (_, _, key, unsummed, _), found in types.items():
-                if key and (unsummed or len(found) < len(nodes)):
-                    self._say_once(f"warning: the replies' entry {key} stays at the sites, because "
-                                   + ("it is not a number" if unsummed else "only some have it"))
+                if key == HIDDEN_KEY:
+                    self.warn("An entry of the replies is left out. Its name seems to hold data, "
+                              "so the sites have sent neither that nor its value.")
+                elif key and len(found) < len(nodes):  # The name may say something about a site.
+                    self.warn("Entries that only some nodes have are left out. Their values were "
+                              "not sent, but their names have reached the coordinator in the clear"
+                              + (f", such as {key}." if key.replace("-", "_").isidentifier()
+                                 else "."))
+                elif key and unsummed:
+                    self.warn(f"The values of the replies' entry {key} were not sent, because they "
+                              "are not numbers.")
             unsent = {field.place: field for node in nodes for field in outlines[node].fields
                       if field.key and (field.type == "bytes"
                                         or len(types[field.place]) < len(nodes))}
-            groups[(*nodes,)] = Group([self._instructions[node][0] for node in nodes], fields,
-                                      split(self._instructions[nodes[0]][1])[1], [*unsent.values()])
+            groups.append(Group({node: self._instructions[node][0] for node in nodes}, fields,
+                                split(self._instructions[nodes[0]][1])[1], [*unsent.values()]))
         return groups
 
-    def _sum(self, nodes: tuple[int, ...], group: Group, outlines: dict[int, Outline],
+    def _sum(self, group: Group, outlines: dict[int, Outline],
              weighting: Weighting) -> dict[int, Any]:
-        """Returns the content for each node that is in the sum."""
-        fields, first = summed(group.fields), outlines[nodes[0]]
-        without = {field.name for node in nodes for field in summed(outlines[node].fields)}
-        question = Question(first.model, first.message, layout_of(fields),
+        """Sets the group's means, and returns the content for each node that is in the sum."""
+        fields, own = summed(group.fields), [outlines[node] for node in group.instructions]
+        without = {field.name for outline in own for field in summed(outline.fields)}
+        needed = [outline.places for outline in own if outline.places is not None]
+        places = None if len(needed) < len(own) else {
+            name: first for name, first in needed[0].items()
+            if all(one.get(name) == first for one in needed)}
+        question = Question(own[0].model, own[0].message, layout_of(fields),
                             sorted(without - {field.name for field in fields}), self.sent,
-                            weighting)
-        scalars = 2 * sum(field.size for field in summed_exactly(fields))
-        elements = sum(field.size for field in fields) - scalars // 2
-        counted, total = self.secure_sum(nodes, question.encode(), scalars, elements, self._timeout)
-        means = weighting.means(fields, total[:scalars], total[scalars:], len(counted))
+                            weighting, places)
+        terms = Terms(fields, weighting, places)
+        counted, total, unit = self.secure_sum(group.instructions, question.encode(), terms.scalars,
+                                               terms.elements, self._timeout)
+        means = terms.means(total, len(counted), unit)
+        self._check_means(group, means)
+        group.means = means.values
         # All contents share the bytes of the arrays.
-        shared = join(group.fields, means[0], withheld).array_records
+        shared = join([one for one in group.fields if one.kind == "arrays"], means.values, str)
         rest = [field for field in group.fields if field.kind != "arrays"]
-        contents = {node: common.RecordDict({
+        return {node: common.RecordDict({
             **{name: common.ArrayRecord(dict(record)) for name, record in shared.items()},
-            **join(rest, values, withheld)}) for node, values in zip(counted, means)}
-        return contents
+            **join(rest, values, functools.partial(self._check.text, node))})
+            for node, values in zip(counted, means.stand_ins)}
 
-    def _say_once(self, text: str) -> None:
-        if text not in self._said:
-            self._said.add(text)
-            say(text)
+    def _check_means(self, group: Group, means: Means) -> None:
+        if means.imprecise:
+            names = sorted(means.imprecise)
+            text = (f"the secure sum has lost digits of {', '.join(names[:5])}"
+                    + f" and {len(names) - 5} more arrays" * (len(names) > 5)
+                    + ", as it also holds far larger numbers")
+            error = max(means.imprecise.values())
+            if error > _MAX_ERROR:
+                self._refuse(text)
+            self.warn(f"T{text[1:]}. The error may be 1e{math.ceil(math.log10(error))}.")
+        for field in summed(group.fields):
+            if np.isfinite(means.values[field.name]).all():
+                continue
+            if not field.is_array:
+                self.warn(f"The metric {field.key} is NaN or infinite at one or more nodes, and "
+                          "therefore in every reply. A mean that would skip those nodes is lost.")
+            elif all(np.isfinite(array).all() for array in group.sent.values()):
+                self.warn(f"{field.name} has become infinite at all nodes.")
 
     def _refuse(self, why: str) -> NoReturn:
         self._refusal = self._refusal or UsageError(
@@ -331,23 +343,3 @@ class SecureGrid(ParleyGrid):
     def _check_refusal(self) -> None:
         if self._refusal is not None:
             raise self._refusal
-
-
-def _weight_field(step: Step) -> str:
-    """Returns the name of the field that has the nodes' weights, or "" if there is none."""
-    key = "num_examples" if step.call.is_older else _weight_key(step.call.strategy)
-    shared = set.intersection(*({(field.name, field.key) for field in summed(group.fields)
-                                 if field.is_scalar and field.kind == "metrics"}
-                                for group in step.groups))
-    named = sorted(name for name, its_key in shared if its_key == key)
-    counts = sorted(name for name, its_key in shared if COUNT_KEY.fullmatch(its_key))
-    if named and counts and named[0] not in counts:
-        raise NeedsSingleReplies(f"it weights by {key}, but sites that count their examples "
-                                 "accept no other weight")
-    return [*named, *counts, ""][0]
-
-
-def _weight_key(strategy: Any) -> str:
-    inner = getattr(strategy, "strategy", None)  # as in Flower's wrappers
-    return str(getattr(strategy, "weighted_by_key", None)
-               or (_weight_key(inner) if inner else "num-examples"))

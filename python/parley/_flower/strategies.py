@@ -92,11 +92,11 @@ def calls_handled_by(handle: Callable[[StrategyCall], Any]) -> Iterator[None]:
         def step(*values: Any, **named: Any) -> Any:
             if inside:
                 return method(*values, **named)
-            inside.append(StrategyCall(strategy, name, method, [
+            inside.append(call := StrategyCall(strategy, name, method, [
                 list(value) if isinstance(value, (Iterator, tuple)) else value
                 for value in (*values, *named.values())], list(named)))
             try:
-                return handle(inside[0])
+                return handle(call)
             finally:
                 inside.clear()
 

@@ -1,5 +1,6 @@
 """A ClientApp whose queries show what a node receives."""
 
+import os
 import pathlib
 import time
 from typing import Any
@@ -41,6 +42,11 @@ def wait(message: Message, context: Context) -> Message:
 @app.query("crash")
 def crash(message: Message, context: Context) -> Message:
     raise ValueError("no patient named 'Secret'")
+
+
+@app.query("die")
+def die(message: Message, context: Context) -> Message:
+    os._exit(7)
 
 
 @app.query("refuse")

@@ -1,6 +1,7 @@
 """A ServerApp that plays the scenario of its run config, and asserts what it gets."""
 
 import json
+import os
 import pathlib
 import time
 from concurrent import futures
@@ -127,6 +128,7 @@ def raises(grid: Grid, context: Context) -> None:
 
 
 def hangs(grid: Grid, context: Context) -> None:
+    grid.warn("This precedes every round.")
     with futures.ThreadPoolExecutor() as pool:
         pool.submit(grid.send_and_receive, [wait_for(grid.get_node_ids()[0], "never")]).result()
 
@@ -143,3 +145,25 @@ def sites(grid: Grid, context: Context) -> None:
     assert "has ended" in current.error.reason
     assert queued.error.code == ErrorCode.NODE_UNAVAILABLE
     assert grid.get_node_ids() == [north]
+
+
+def installed(grid: Grid, context: Context) -> None:
+    """The one site limits its replies, and starts its ClientApp again after a crash."""
+    (node,) = grid.get_node_ids()
+    large, died, echo = grid.send_and_receive(
+        [query(node, arrays=ArrayRecord([np.zeros(2000)])), query(node, "die"), query(node)])
+    assert "max_update_bytes" in large.error.reason and "code 7" in died.error.reason
+    assert echo.content["seen"]["calls"] == 1
+    os.mkdir("logs")
+    os.symlink("..", "link")
+    pathlib.Path("empty").touch()
+    pathlib.Path("logs", "é" * 100).write_text("x" * 700)
+
+
+def untrained(grid: Grid, context: Context) -> None:
+    (node,) = grid.get_node_ids()
+    grid.send_and_receive([query(node), Message(RecordDict(), node, "train")])
+
+
+def dies(grid: Grid, context: Context) -> None:
+    os.kill(os.getpid(), 9)
