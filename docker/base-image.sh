@@ -30,6 +30,7 @@ mirror=$(apt-get indextargets --format '$(SITE) $(CODENAME) $(COMPONENT)' \
   'Created-By: Packages' | awk '$2 == "bookworm" && $3 == "main" {print $1; exit}')
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
+trap 'exit 1' HUP INT TERM
 echo "Building $image with debootstrap from ${mirror:-its default mirror}"
 debootstrap --variant=minbase --include=ca-certificates bookworm "$root" ${mirror:+"$mirror"} >"$root.log" 2>&1 || {
   tail -n 20 "$root.log" >&2; rm -f "$root.log"; exit 1; }

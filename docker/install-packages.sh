@@ -48,6 +48,7 @@ fi
 export DEBIAN_FRONTEND=noninteractive
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
+trap 'exit 1' HUP INT TERM
 apt_get() {
   $as_root apt-get "$@" >"$log" 2>&1 </dev/null || {
     tail -n 20 "$log" >&2

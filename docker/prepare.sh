@@ -167,6 +167,7 @@ mkdir -p certificates
 exec 9<certificates
 flock 9
 trap 'chown -R --reference=. certificates' EXIT
+trap 'exit 1' HUP INT TERM
 
 if [ "${1-}" = --invite ]; then
   shift

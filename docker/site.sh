@@ -17,6 +17,7 @@ if [ "${1-}" = --prepare ]; then
   mkdir -p certificates
   cd certificates
   trap 'chown -R --reference=.. . ../config' EXIT
+  trap 'exit 1' HUP INT TERM
   site=../config/site.textproto
   if [ ! -e $site ]; then
     # A site of version 0.2 has a certificate but no kit, and may be in the middle of a run.

@@ -6,6 +6,7 @@ top=$(cd "$(dirname "$0")/.." && pwd)
 umask 022
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
 tag=$("${PYTHON:-/usr/bin/python3}" -B "$top/packaging/gather.py" "$1" "$work/bundle")
 name=parley-$(sed -n 's/^version = "\(.*\)"/\1/p' "$top/python/pyproject.toml")-$tag
 mv "$work/bundle" "$work/$name"

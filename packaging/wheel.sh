@@ -10,6 +10,7 @@ out=$(cd "$2" && pwd)
 umask 022  # the files' modes are in the wheel
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
 
 if [ "${PARLEY_CLIENT_ONLY-}" = 1 ]; then
   set --

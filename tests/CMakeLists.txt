@@ -49,7 +49,7 @@ add_custom_target(machine_tests)
 
 # parley_test(NAME SOURCES ... LIBS ... [MORE ...] [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
 # GoogleTest program and its tests; TSAN and MACHINES make it one of those above.
-# MORE lists GoogleTest patterns of long cases. These run as NAME.more, which ./check leaves to CI.
+# MORE lists GoogleTest patterns of long cases. These run as NAME.more, which ./check leaves out.
 # A test that takes a minute or more has a COST, its seconds: it begins first, so
 # that nobody waits for it alone. Timeouts are for machines that do more besides.
 function(parley_test name)

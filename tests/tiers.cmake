@@ -56,25 +56,46 @@ set(PARLEY_QUICK_TESTS
   "released clients: integration.conversation.test_released_clients_with_our_coordinator")
 list(TRANSFORM PARLEY_QUICK_TESTS REPLACE "^.*: " "")
 
+# Long variants that CI leaves to ./check --long. Each line starts with the test that covers the
+# same capability in CI.
+set(PARLEY_LONG_VARIANTS
+  "round_machine_test: round_machine_test.more"
+  "gossip_test: gossip_test.more"
+  "local_gd_test: local_gd_test.more"
+  "test_heart: governance.one_approval.test_colon"
+  "test_resumed_peers_repeat_their_rounds_for_free: integration.gossip_private.test_the_evaluation_of_a_stop_counts_after_resuming"
+  "test_commands_outlast_a_paused_leader: integration.standby.test_a_leader_is_paused_in_every_phase"
+  "test_sites_behind_nat_keep_their_bits_through_a_restart: integration.gossip_relay.test_a_link_becomes_direct_and_outlives_the_coordinator"
+  "test_tunes_compares_and_goes_on: papers.decentralization.test_the_abstracts_script_agrees_with_the_diagnostics"
+  "docs.walkthrough: integration.consortium.test_the_other_tutorials_follow_on_the_same_coordinator"
+  "test_a_killed_rendezvous_does_not_stop_its_peers: integration.gossip_outage.test_the_peers_finish_whenever_the_rendezvous_dies"
+  "test_a_dead_peer_costs_its_edges_until_it_is_back: integration.gossip_run.test_without_a_rendezvous_a_dead_peer_costs_its_edges_until_it_is_back"
+  "test_a_local_run_has_its_model_whoever_was_killed: integration.gossip_run.test_the_others_go_on_without_a_peer_that_was_killed")
+list(TRANSFORM PARLEY_LONG_VARIANTS REPLACE "^.*: " "")
+
 # Labels those tests of the current folder that are listed above. CMake 3.25 cannot set the
 # properties of another folder's tests, so each folder calls this at its end.
-function(parley_label_quick_tests)
+function(parley_label_tiers)
   get_directory_property(tests TESTS)
   foreach(test IN LISTS tests)
     if(test IN_LIST PARLEY_QUICK_TESTS)
       set_property(TEST ${test} APPEND PROPERTY LABELS quick)
-      set_property(GLOBAL APPEND PROPERTY PARLEY_LABELLED_TESTS ${test})
+    elseif(test IN_LIST PARLEY_LONG_VARIANTS AND NOT PARLEY_SANITIZE)
+      # In a sanitizer build, ./check --long skips the slow tests.
+      set_property(TEST ${test} APPEND PROPERTY LABELS slow)
     endif()
   endforeach()
+  set_property(GLOBAL APPEND PROPERTY PARLEY_LABELLED_TESTS ${tests})
 endfunction()
 
 # Call this after all folders have been added.
 function(parley_finish_tiers)
   get_property(labelled GLOBAL PROPERTY PARLEY_LABELLED_TESTS)
-  list(REMOVE_ITEM PARLEY_QUICK_TESTS ${labelled})
-  if(PARLEY_QUICK_TESTS)
+  set(missing ${PARLEY_QUICK_TESTS} ${PARLEY_LONG_VARIANTS})
+  list(REMOVE_ITEM missing ${labelled})
+  if(missing)
     message(FATAL_ERROR "tests/tiers.cmake lists tests that do not exist, or whose folder does "
-      "not call parley_label_quick_tests: ${PARLEY_QUICK_TESTS}")
+      "not call parley_label_tiers: ${missing}")
   endif()
   # No quick test needs these, so only the target `test_programs` builds them.
   add_custom_target(test_programs)

@@ -31,4 +31,4 @@ set_tests_properties(site_page_browser_test studies_browser_test PROPERTIES
 set_tests_properties(report_browser_test live_browser_test study_browser_test PROPERTIES
   TIMEOUT 1200 COST 100 SKIP_RETURN_CODE 77)
 
-parley_label_quick_tests()
+parley_label_tiers()

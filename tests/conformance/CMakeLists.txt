@@ -7,4 +7,4 @@ add_test(NAME secure_conformance_test
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${PROJECT_SOURCE_DIR}/proto)
 set_tests_properties(conformance_test secure_conformance_test PROPERTIES TIMEOUT 120)
 
-parley_label_quick_tests()
+parley_label_tiers()

@@ -8,6 +8,7 @@ out=$1
 ls "$out"/libonnxruntime.so* >/dev/null 2>&1 && exit 0
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
+trap 'exit 1' HUP INT TERM
 "${PARLEY_PYTHON:-/usr/bin/python3}" -m pip download --quiet --no-deps --only-binary :all: --dest "$folder" \
   'onnxruntime>=1.19' || { echo "skipped: pip cannot download onnxruntime"; exit 77; }
 mkdir -p "$out"

@@ -138,5 +138,6 @@ kubectl get services --watch --no-headers -o custom-columns=:.spec.clusterIP,:.m
 # Processes end with the namespace, but the containers' control groups would remain.
 no_containers() { [ -z "$(ctr --namespace k8s.io tasks list --quiet)" ]; }
 trap 'kubectl delete statefulsets,pods --all --grace-period 1 >/dev/null; await no_containers' EXIT
+trap 'exit 1' HUP INT TERM
 cd "$folder"
 "$@"

@@ -23,4 +23,4 @@ set_tests_properties(current_libraries PROPERTIES
 set_property(TEST clang_tidy current_libraries APPEND PROPERTY LABELS compilers)
 set_tests_properties(clang_tidy current_libraries PROPERTIES COST 200)
 
-parley_label_quick_tests()
+parley_label_tiers()

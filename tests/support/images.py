@@ -39,6 +39,7 @@ def make_images(binaries: pathlib.Path, folder: pathlib.Path) -> None:
     text, stages = re.subn(r"^FROM \S+ AS build\n(.+\n)+", f"FROM {IMAGE}-programs AS build\n",
                            (TOP / "docker/Dockerfile").read_text(), flags=re.M)
     assert stages == 1
+    text = re.sub(r"^FROM \S+ AS tables\n(.+\n)+", "", text, flags=re.M)  # It downloads much.
     for image, target in ((IMAGE, ()), (f"{IMAGE}-client", ("--target", "client"))):
         with subprocess.Popen(["docker", "build", "-q", "-t", image, *target, "-"],
                               stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as build:
