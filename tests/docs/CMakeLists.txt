@@ -12,4 +12,4 @@ add_test(NAME docs.reference COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR
 add_test(NAME docs.site COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/site_test.py)
 set_tests_properties(docs.site PROPERTIES LABELS servers TIMEOUT 600)
 
-parley_label_quick_tests()
+parley_label_tiers()

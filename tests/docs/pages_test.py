@@ -30,8 +30,10 @@ BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PAGES = pages()
 GENERATED = ("combinations", "commands", "run-file-reference")
 MAX_WORDS = 2000
-MAX_WORDS_IN_ALL = 48000
-HIDDEN_FLAGS = ("--days",)  # A message names them only if they were given.
+MAX_WORDS_IN_MANUAL = 48000
+MAX_WORDS_IN_ALL = 125000
+# A message names the first only if it was given. `parley run APP --help` has the second.
+HIDDEN_FLAGS = ("--days", "--own-round")
 # What messages name that is neither Parley's flag nor a field: other programs' flags, and files.
 FOREIGN_NAMES = ("--format", "--logdir", "--partition", "--tls", "cohort.csv", "limits.ledger",
                  "model.npz", "model.safetensors", "start.safetensors", "study.csv")
@@ -43,7 +45,7 @@ SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**
 STUDIES = TOP / "modules/papers/study"
 # Files that use a checklist's example, and need not know of another one like it.
 USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
-         "train_loss": {"server/round/round_flow.cc",
+         "train_loss": {"server/round/round_flow.cc", "common/report/loop_figures.cc",
                         "server/rendezvous/gossip_figures.cc", "common/report/divergence_watch.cc",
                         "common/report/page/gossip.js",
                         "tools/cli/local/simulate_command.cc", "common/report/run_warnings.cc",
@@ -72,6 +74,19 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
                    "modules/statistics/validation/validator.cc",
                    "modules/statistics/validation/validation_result.cc",
                    "modules/statistics/cli/cross_validation.cc"}}
+
+
+@functools.cache
+def all_markdown() -> list[Page]:
+    """Returns every Markdown file, except in hidden folders, output and virtual environments."""
+    found = []
+    for name, folders, files in os.walk(TOP):
+        folder = pathlib.Path(name)
+        output = ("build", "runs", "studies") if folder == TOP else ("build",)
+        folders[:] = [child for child in folders if child not in output and child[0] != "."
+                      and not (folder / child / "pyvenv.cfg").exists()]
+        found += [Page(folder / file) for file in files if file.endswith(".md")]
+    return found
 
 
 def product_files(pattern: str) -> list[pathlib.Path]:
@@ -118,8 +133,8 @@ def messages() -> Any:
 
 class PagesTest(unittest.TestCase):
     def test_links_and_anchors_exist(self) -> None:
-        known = {page.path: page for page in PAGES}
-        for page in PAGES:
+        known = {page.path: page for page in all_markdown()}
+        for page in known.values():
             for file, anchor in links_of(page):
                 with self.subTest(page.name):
                     self.assertTrue(file.exists(), file)
@@ -141,8 +156,17 @@ class PagesTest(unittest.TestCase):
         words = {page.name: len(page.text.split()) for page in PAGES
                  if page.path.parent == TOP / "docs" and page.path.stem not in GENERATED}
         self.assertEqual({name: count for name, count in words.items() if count > MAX_WORDS}, {})
+        self.assertLessEqual(sum(words.values()), MAX_WORDS_IN_MANUAL, "cut repetition")
+
+    def test_all_markdown_together_is_short(self) -> None:
+        """Moving text out of the manual makes no room here."""
+        generated = {f"docs/{name}.md" for name in GENERATED}
+        words = {page.name: len(page.text.split()) for page in all_markdown()
+                 if page.name not in generated}
+        self.assertLessEqual({"CHANGELOG.md", "docs/gossip.md", "common/wire/FORMAT.md",
+                              "tests/bench/README.md"}, words.keys())
         self.assertLessEqual(sum(words.values()), MAX_WORDS_IN_ALL,
-                             "cut repetition, or move detail to a specification")
+                             "cut what stands twice, or what the code already says")
 
     def test_only_one_page_connects_sites_by_hand(self) -> None:
         by_hand = re.compile(r"parley-server|parley-client|parley certs (init|add|kit)\b")
