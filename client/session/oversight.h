@@ -54,8 +54,7 @@ class Oversight {
   class Session {
    public:
     virtual ~Session() = default;
-    // These give the machine an event later, now, and just before another one.
-    virtual void Post(SessionEvent event) = 0;
+    // These give the machine an event by itself, and just before another one.
     virtual void Handle(SessionEvent event) = 0;
     virtual void Step(SessionEvent event) = 0;
     // Runs `work` on its executor, and then its result on the sequence.

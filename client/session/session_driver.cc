@@ -171,7 +171,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     absl::AnyInvocable<Closure() &&> run;
   };
 
-  void Post(SessionEvent event) override {
+  void Post(SessionEvent event) {
     sequence_.Post([this, event = std::move(event)]() mutable {
       Handle(std::move(event));
     });

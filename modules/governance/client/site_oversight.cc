@@ -58,8 +58,8 @@ class SiteOversight final : public Oversight {
         query_.Cancel();
       }
       recorder_.SetRejection(review_->rejection());
-      return session_.Post(session_event::Reviewed{
-          reviewed_offer_, std::move(awaits), options_.wall_clock()});
+      return PostVerdict(
+          {reviewed_offer_, std::move(awaits), options_.wall_clock()});
     }
     // The check reads the header, which must not delay the heartbeats.
     if (const std::string version = review_->needs_approval()
@@ -84,7 +84,7 @@ class SiteOversight final : public Oversight {
     // A trainer that was held is not made again, and so has yet to be recorded.
     if (is_held_ && event.awaits.ok() && event.awaits->empty())
       return CommitHeld();
-    session_.Post(std::move(event));
+    PostVerdict(std::move(event));
   }
 
   void CancelReview() override {
@@ -230,6 +230,17 @@ class SiteOversight final : public Oversight {
     return {offer, std::move(awaits), options_.wall_clock()};
   }
 
+  // The session always gets the latest verdict. Otherwise, a posted one could
+  // lift a hold that a reading has found in the meantime.
+  void PostVerdict(session_event::Reviewed verdict) {
+    verdict_ = std::move(verdict);
+    sequence_->Post([this] { session_.Handle(verdict_); });
+  }
+  void ApplyVerdict(session_event::Reviewed verdict) {
+    verdict_ = std::move(verdict);
+    session_.Step(verdict_);
+  }
+
   // Runs `read` on the work, and then passes its result to `take` and continues
   // the review, unless the offer is gone.
   template <typename Read, typename Take>
@@ -292,13 +303,12 @@ class SiteOversight final : public Oversight {
     if (review_->awaits_holds()) {
       // The decision on the plan has changed during the reading.
       if (offer == reviewed_offer_)
-        session_.Step(session_event::Reviewed{offer, "waiting for approval",
-                                              options_.wall_clock()});
+        ApplyVerdict({offer, "waiting for approval", options_.wall_clock()});
       return;
     }
     if (offer == reviewed_offer_ && holds.ok()) review_->SetHolds(*holds);
     if (!review_->needs_approval()) return;
-    session_.Step(CheckOffer(reviewed_offer_));
+    ApplyVerdict(CheckOffer(reviewed_offer_));
   }
 
   const SessionDriverOptions& options_;
@@ -312,6 +322,7 @@ class SiteOversight final : public Oversight {
   bool stopped_ = false;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;
+  session_event::Reviewed verdict_;
   v1::Registered offered_;
   RunQuery query_;
   std::string converted_;     // The last result of VersionToConvert.

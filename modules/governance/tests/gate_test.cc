@@ -493,6 +493,19 @@ TEST_F(GuardedSessionTest, WithholdsASurveyIfASimilarRunWasFaster) {
   EXPECT_TRUE(last_sent().surveyed().has_summary());
 }
 
+TEST_F(GuardedSessionTest, AnEarlierReviewDoesNotLiftAHold) {
+  site_.set_similar_rows(v1::Site::HOLD);
+  Start();
+  Offer("id <= 53");
+  Work();
+  RunOther("id <= 50");
+  Receive(Admission("id <= 53"));
+  // The periodic review is due just before the reading finds the hold.
+  clock_.Advance(absl::Seconds(1));
+  Work();
+  EXPECT_EQ(last_sent().leave().reason(), "waiting for approval");
+}
+
 TEST_F(GuardedSessionTest, AHoldCannotBeSkippedWithTheOffer) {
   site_.set_similar_rows(v1::Site::HOLD);
   Start();
