@@ -82,6 +82,20 @@ std::string ReadSubmitter(const std::string& folder) {
   return "";
 }
 
+absl::StatusOr<v1::RunConfig> LoadQueuedRun(const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config,
+                          LoadRunFile(absl::StrCat(folder, "/", kRunFile)));
+  if (config.name() != std::filesystem::path(folder).filename().string()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "its run.textproto belongs to a different run, ", config.name()));
+  }
+  if (!config.has_study() && ParseRunFile(folder).has_study()) {
+    return absl::DataLossError(
+        "its run.textproto lacks the study that written.textproto has");
+  }
+  return config;
+}
+
 absl::StatusOr<std::unique_ptr<QueueFolder>> QueueFolder::Open(
     const std::string& path) {
   absl::StatusOr<std::unique_ptr<FolderLock>> lock = FolderLock::Take(path);
@@ -127,12 +141,7 @@ absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
       if (!HasStatus(folder)) to_complete_.emplace_back(name);
       continue;
     }
-    absl::StatusOr<v1::RunConfig> config =
-        LoadRunFile(absl::StrCat(folder, "/", kRunFile));
-    if (config.ok() && config->name() != name) {
-      config = absl::InvalidArgumentError(absl::StrCat(
-          "its run.textproto belongs to a different run, ", config->name()));
-    }
+    absl::StatusOr<v1::RunConfig> config = LoadQueuedRun(folder);
     if (config.ok()) {
       runs.push_back(*std::move(config));
     } else {
@@ -207,8 +216,7 @@ absl::Status QueueFolder::Add(WrittenRun* run,
 absl::StatusOr<v1::RunConfig> QueueFolder::Reopen(
     const std::string& run) const {
   const std::string folder = FolderOf(run);
-  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config,
-                          LoadRunFile(absl::StrCat(folder, "/", kRunFile)));
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, LoadQueuedRun(folder));
   if (!config.has_gossip()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "a queue resumes only stopped gossip runs; start a new run from this "

@@ -24,6 +24,9 @@ inline constexpr char kSubmitterFile[] = "submitted_by";
 // Returns that file's name, or an empty string if the run's folder has none.
 std::string ReadSubmitter(const std::string& folder);
 
+// Loads the run file of a run's folder, and checks that it is that run's.
+absl::StatusOr<v1::RunConfig> LoadQueuedRun(const std::string& folder);
+
 // Locks the folder while it lives. Blocks on the disk; one call at a time.
 class QueueFolder {
  public:

@@ -19,6 +19,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_text.h"
 #include "common/features/rules/rules.h"
 #include "common/files/fence.h"
 #include "common/files/file_io.h"
@@ -127,6 +128,13 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   if (!parser.ParseFromString(text.value_or(""), &config) ||
       config.name().empty())
     config.mutable_study();
+  // A file that was cut between two fields still parses.
+  if (v1::RunConfig written;
+      !config.has_study() &&
+      parser.ParseFromString(ReadWhole(folder / kWrittenFile).value_or(""),
+                             &written) &&
+      written.has_study())
+    *config.mutable_study() = written.study();
   MakePathsAbsolute(folder, &config);
   return config;
 }

@@ -28,7 +28,7 @@ struct RemovedRun {
 
 // Returns as much of the folder's run file as can be parsed, without opening
 // the files that it names. A damaged file may have lost its study, so it gets
-// one without members.
+// that of the submitted file, or one without members.
 v1::RunConfig ParseRunFile(const std::filesystem::path& folder);
 
 // Returns what RunViewer needs to know about the run in `folder`, or NotFound.

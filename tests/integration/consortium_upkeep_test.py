@@ -211,11 +211,13 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call(f"{submit} --name begun --set stop.rounds=1000000 "
                   "--set 'data.test={csv {path: \"hub/data/rows.csv\" target: \"y\"}}'")
         self.until(lambda: any(self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]")), "a round")
-        for name in ("waiting", "damaged", "cut"):
+        for name in ("waiting", "damaged", "cut", "short"):
             self.call(f"{submit} --name {name}")
         self.stop(hub)
         (self.folder / "hub/runs/damaged-1/run.textproto").write_text('name: "damaged-1" modle {}')
         (self.folder / "hub/runs/cut-1/run.textproto").write_text('name: "cut-1" model {')
+        with open(self.folder / "hub/runs/short-1/written.textproto", "a") as file:
+            file.write('\nstudy { name: "lost" analysts: "bob" }')
         self.call("parley backup hub backup")
         (self.folder / "hub").rename(self.folder / "moved")
         told = self.call("parley restore backup restored --resume")
@@ -225,6 +227,8 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.serve("parley serve moved")
         self.assertRegex(runs()["damaged-1"]["detail"], "cannot be loaded: .*modle")
         self.assertNotIn("cut-1", runs())  # It may belong to a study of other analysts.
+        self.assertNotIn("short-1", runs())
+        self.assertIn("lacks the study", self.call("parley ls moved --json"))
         self.assertIn("modle", self.call("parley ls moved --json"))
         self.assertIn("starts from", self.call("parley rm moved --run run-1", code=1))
         with open(self.folder / "moved/runs/damaged-1/run.textproto", "a") as file:

@@ -102,8 +102,7 @@ absl::Status StopRestoredRun(const QueueFolder& queue, const std::string& run) {
 
 // Returns why the coordinator will not be able to resume the run, if so.
 absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
-  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config,
-                          LoadRunFile(folder + "/" + kRunFile));
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, LoadQueuedRun(folder));
   if (WorkloadOf(config).has_app && HasBegun(folder))
     return absl::AbortedError("a Flower app cannot be resumed");
   PARLEY_ASSIGN_OR_RETURN(const auto settings, ReadServeSettings(hub));
