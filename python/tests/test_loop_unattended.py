@@ -20,6 +20,7 @@ from ports import reserve_port
 torch = pytest.importorskip("torch", reason="PyTorch is not installed (python3-torch)")
 import lightning  # noqa: E402
 import transformers  # noqa: E402
+from parley._loop.meter import Meter  # noqa: E402
 from parley._loop.schedule import Schedule, seek  # noqa: E402
 from parley._task_state import replacing  # noqa: E402
 from safetensors.torch import load_file  # noqa: E402
@@ -246,7 +247,15 @@ def test_lightning_keeps_its_epochs_rate_and_saves_the_result_if_it_stops_early(
     assert_result(torch.load(trainer.checkpoint_callback.best_model_path)["state_dict"])
 
 
-def test_a_resumed_trainer_ends_with_the_result_in_its_last_checkpoint(alone):
+def test_a_resumed_trainer_ends_with_the_result_in_its_last_checkpoint(alone, monkeypatch):
+    def read(meter, ranks, original=Meter.read):
+        count, metrics = original(meter, ranks)
+        tokens.append(count)
+        return count, metrics
+
+    tokens = []
+    monkeypatch.setattr(Meter, "read", read)
+
     def crash(state):
         if state.global_step == 7 and not os.path.exists("crashed"):
             pathlib.Path("crashed").touch()
@@ -265,7 +274,9 @@ def test_a_resumed_trainer_ends_with_the_result_in_its_last_checkpoint(alone):
     (figures,) = alone.rounds()[0]["training"]
     assert figures["loss"] == pytest.approx(sum(losses[:4]) / 4, abs=1e-3)
     assert figures["validation_loss"] > 0
-    assert figures["tokens_per_second"] * figures["step_seconds"] == pytest.approx(24, rel=0.3)
+    # A step has 24 tokens. The rate also counts the time between steps.
+    assert tokens[0] == 4 * 24
+    assert 0 < figures["tokens_per_second"] * figures["step_seconds"] < 24.1
 
 
 def test_a_trainer_that_restarts_in_the_last_round_leaves_no_later_checkpoint(alone):
