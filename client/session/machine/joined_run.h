@@ -41,6 +41,10 @@ class JoinedRun {
   Change Join(v1::ServerMessage message, const std::string& server);
 
   void MakeTrainer();
+  void ForgetTrainer() {
+    trainer_state_ = TrainerState::kNone;
+    ++trainer_;
+  }
   void OnTrainerReady() { trainer_state_ = TrainerState::kReady; }
   uint64_t trainer() const { return trainer_; }
   TrainerState trainer_state() const { return trainer_state_; }

@@ -206,6 +206,10 @@ void SessionMachine::OnOffer(v1::ServerMessage message) {
     return DisconnectFromOtherRun(message.run());
   }
   request_.CancelRetries();  // From now on, the session belongs to this run.
+  // A survey replaces what the site has checked for an earlier trainer.
+  if (!message.registered().has_spec() && !peer_.has_started() &&
+      run_.trainer() > 0)
+    run_.ForgetTrainer();
   offer_.OnOffer(std::move(message));
 }
 

@@ -135,18 +135,25 @@ absl::StatusOr<std::vector<ApprovalFolder::Entry>> ApprovalFolder::List(
     std::optional<uint64_t> run_id) const {
   std::vector<Entry> entries;
   std::error_code error;
-  for (std::filesystem::directory_iterator file(path_, error), end;
-       !error && file != end; file.increment(error)) {
-    std::optional<Entry> entry =
-        ParseRequestName(file->path().filename().string());
-    struct stat facts = {};
-    if (!entry || (run_id && entry->run_id != *run_id) ||
-        stat(file->path().c_str(), &facts) != 0) {
-      continue;
+  // A decision renames a file, which a listing can miss under both names.
+  bool is_complete = false;
+  for (int tries = 0; tries < 3 && !is_complete; ++tries) {
+    is_complete = true;
+    entries.clear();
+    for (std::filesystem::directory_iterator file(path_, error), end;
+         !error && file != end; file.increment(error)) {
+      std::optional<Entry> entry =
+          ParseRequestName(file->path().filename().string());
+      if (!entry || (run_id && entry->run_id != *run_id)) continue;
+      struct stat facts = {};
+      if (stat(file->path().c_str(), &facts) != 0) {
+        is_complete = false;
+        continue;
+      }
+      entry->received = absl::TimeFromTimespec(facts.st_mtim);
+      entry->changed = absl::TimeFromTimespec(facts.st_ctim);
+      entries.push_back(*std::move(entry));
     }
-    entry->received = absl::TimeFromTimespec(facts.st_mtim);
-    entry->changed = absl::TimeFromTimespec(facts.st_ctim);
-    entries.push_back(*std::move(entry));
   }
   if (error) {
     return absl::ErrnoToStatus(error.value(),

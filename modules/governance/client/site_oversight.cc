@@ -79,11 +79,12 @@ class SiteOversight final : public Oversight {
     if (review_->awaits_differences()) return ReadForPlan();
     if (review_->awaits_holds()) return PreviewRows();
     session_event::Reviewed event = CheckOffer(reviewed_offer_);
+    // A refusal must not wait for a reading, which follows the current task.
+    if (!event.awaits.ok()) return PostVerdict(std::move(event));
     if (review_->awaits_holds() || review_->awaits_differences())
       return Review();
     // A trainer that was held is not made again, and so has yet to be recorded.
-    if (is_held_ && event.awaits.ok() && event.awaits->empty())
-      return CommitHeld();
+    if (is_held_ && event.awaits->empty()) return CommitHeld();
     PostVerdict(std::move(event));
   }
 
@@ -225,6 +226,7 @@ class SiteOversight final : public Oversight {
                       kPublicMark);
     }
     recorder_.SetRejection(review_->rejection());
+    if (!awaits.ok()) review_->Cancel();
     if (awaits.ok() && awaits->empty())
       recorder_.SetApproved(review_->approved());
     return {offer, std::move(awaits), options_.wall_clock()};
@@ -300,15 +302,19 @@ class SiteOversight final : public Oversight {
   // a new column, or another run may have used similar rows.
   void ReviewAfterReading(uint64_t offer, const absl::StatusOr<Holds>& holds) {
     if (!review_) return;
+    const session_event::Reviewed hold = {
+        reviewed_offer_, "waiting for approval", options_.wall_clock()};
     if (review_->awaits_holds()) {
-      // The decision on the plan has changed during the reading.
-      if (offer == reviewed_offer_)
-        ApplyVerdict({offer, "waiting for approval", options_.wall_clock()});
+      // The offer or the decision on the plan has changed during the reading.
+      if (offer == reviewed_offer_ || is_held_) ApplyVerdict(hold);
       return;
     }
     if (offer == reviewed_offer_ && holds.ok()) review_->SetHolds(*holds);
-    if (!review_->needs_approval()) return;
-    ApplyVerdict(CheckOffer(reviewed_offer_));
+    if (!review_->needs_approval() && !is_held_) return;
+    const session_event::Reviewed verdict = CheckOffer(reviewed_offer_);
+    // Even if held rows are approved, the next review must record them first.
+    const bool admits = verdict.awaits.ok() && verdict.awaits->empty();
+    ApplyVerdict(admits && is_held_ ? hold : verdict);
   }
 
   const SessionDriverOptions& options_;

@@ -1,6 +1,7 @@
 #include "modules/governance/client/gate/gate.h"
 
 #include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -409,6 +410,7 @@ class GuardedSessionTest : public SessionDriverTest {
   v1::ServerMessage Admission(const std::string& where) {
     v1::ServerMessage message = Registered();
     *message.mutable_registered()->mutable_config() = FilteredRun(where, "run");
+    message.mutable_registered()->MergeFrom(additions_);
     return message;
   }
   void Offer(const std::string& where, bool surveys = false) {
@@ -421,11 +423,27 @@ class GuardedSessionTest : public SessionDriverTest {
     }
     Receive(offer);
   }
-  void Survey(const std::string& where) {
+  void AskSurvey(const std::string& where) {
     v1::ServerMessage message;
     *message.mutable_survey()->mutable_config() = FilteredRun(where, "run");
     Receive(message);
+  }
+  void Survey(const std::string& where) {
+    AskSurvey(where);
     Work();
+  }
+  // A later preview then finds nothing, as for the terms of a large table.
+  void ClearHistory() {
+    ASSERT_OK(history_->Update([](v1::RowHistory& all) { all.clear_sets(); }));
+  }
+  // Accepts the offer, and then gives its reading a reason for a hold.
+  void AcceptBeforeASimilarRun(bool surveys = false) {
+    site_.set_similar_rows(v1::Site::HOLD);
+    Start();
+    Offer("id <= 53", surveys);
+    Work();
+    ASSERT_TRUE(last_sent().has_register_());
+    RunOther("id <= 50");
   }
   void RunOther(const std::string& where) {
     ASSERT_OK(
@@ -443,6 +461,7 @@ class GuardedSessionTest : public SessionDriverTest {
 
   const std::shared_ptr<RowHistory> history_ = std::make_shared<RowHistory>();
   RunData other_;
+  v1::Registered additions_;
 };
 
 TEST_F(GuardedSessionTest, ChecksAgainIfTheRunChangesAfterItsSurvey) {
@@ -477,12 +496,7 @@ TEST_F(GuardedSessionTest, HoldsASimilarRunUntilItIsApproved) {
 }
 
 TEST_F(GuardedSessionTest, WithholdsASurveyIfASimilarRunWasFaster) {
-  site_.set_similar_rows(v1::Site::HOLD);
-  Start();
-  Offer("id <= 53", /*surveys=*/true);
-  Work();
-  ASSERT_TRUE(last_sent().has_register_());
-  RunOther("id <= 50");
+  AcceptBeforeASimilarRun(/*surveys=*/true);
   Survey("id <= 53");
   for (const v1::ClientMessage& message : transport_.sent) {
     EXPECT_FALSE(message.has_surveyed());
@@ -494,16 +508,77 @@ TEST_F(GuardedSessionTest, WithholdsASurveyIfASimilarRunWasFaster) {
 }
 
 TEST_F(GuardedSessionTest, AnEarlierReviewDoesNotLiftAHold) {
-  site_.set_similar_rows(v1::Site::HOLD);
-  Start();
-  Offer("id <= 53");
-  Work();
-  RunOther("id <= 50");
+  AcceptBeforeASimilarRun();
   Receive(Admission("id <= 53"));
   // The periodic review is due just before the reading finds the hold.
+  ASSERT_TRUE(work_.RunOne());
   clock_.Advance(absl::Seconds(1));
-  Work();
+  Settle();
   EXPECT_EQ(last_sent().leave().reason(), "waiting for approval");
+}
+
+TEST_F(GuardedSessionTest, RecordsRowsThatWereApprovedBeforeARestart) {
+  AcceptBeforeASimilarRun(/*surveys=*/true);
+  Survey("id <= 53");
+  Approve();
+  End();
+  done_.reset();
+  ClearHistory();
+  AcceptBeforeASimilarRun(/*surveys=*/true);
+  Survey("id <= 53");
+  ASSERT_FALSE(last_sent().has_surveyed());
+  Advance(absl::Seconds(2));
+  Work();
+  EXPECT_THAT(history_->Read()->sets(), SizeIs(2));
+  Survey("id <= 53");
+  EXPECT_TRUE(last_sent().surveyed().has_summary());
+}
+
+TEST_F(GuardedSessionTest, ARepeatedSurveyDiscardsAHeldTrainer) {
+  AcceptBeforeASimilarRun();
+  Receive(Admission("id <= 53"));
+  Work();
+  ClearHistory();
+  Offer("id <= 53", /*surveys=*/true);
+  Work();
+  Survey("id <= 53");
+  Offer("id <= 53");
+  Work();
+  Receive(Admission("id <= 53"));
+  Work();
+  EXPECT_EQ(trainers_made_, 2);
+}
+
+TEST_F(GuardedSessionTest, ANewOfferDoesNotReleaseAHeldAnswer) {
+  AcceptBeforeASimilarRun(/*surveys=*/true);
+  AskSurvey("id <= 53");
+  Offer("id <= 53", /*surveys=*/true);
+  Work();
+  ClearHistory();
+  while (work_.RunOne()) Settle();
+  AskSurvey("id <= 53");
+  EXPECT_TRUE(last_sent().has_register_());
+}
+
+TEST_F(GuardedSessionTest, RejectingAPlanDoesNotWaitForTheCurrentWork) {
+  site_.set_similar_rows(v1::Site::HOLD);
+  site_.mutable_approval()->set_folder(state_folder_ + "/" + kApprovalsFolder);
+  ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
+      "submitted_by: 'alice' config { study { name: 'a' purpose: 'Why?' "
+      "analysts: 'alice' sites: 'ann' end_date: '2999-01-01' outcomes: 'y' "
+      "covariates: 'age' analyses: FIT } }",
+      &additions_));
+  Start();
+  Offer("");
+  while (work_.RunOne()) Settle();
+  ASSERT_TRUE(Approve().plan());
+  while (work_.RunOne()) Settle();
+  ASSERT_TRUE(last_sent().has_register_()) << log_;
+  Receive(Admission(""));
+  const ApprovalFolder folder(site_.approval().folder());
+  ASSERT_OK(folder.Decide(folder.List()->back(), Decision::kRejected));
+  Advance(absl::Seconds(2));
+  EXPECT_THAT(last_sent().leave().reason(), HasSubstr("rejected"));
 }
 
 TEST_F(GuardedSessionTest, AHoldCannotBeSkippedWithTheOffer) {

@@ -183,6 +183,7 @@ class OneApprovalTest(ConsortiumCase):
         self.call("parley approve --dir big study --differences leave-out")
         self.assertEqual(asking.wait(120), 1)
         self.assertIn("changed which patients", self.log.read_text())
+        self.assertEqual(self.call("parley approve --dir big --json"), "")
         self.call("parley approve --dir big study --differences ask")
         self.ask("fit sbp~retired")
         self.assertIn("1 patient differs between old and retired", self.plans[0])
