@@ -44,7 +44,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     rerun-cse-after-loop schedule-insns2 thread-jumps tree-dominator-opts tree-pre tree-pta
     tree-slp-vectorize tree-vrp)
   list(TRANSFORM PARLEY_CONTROL_OPTIONS PREPEND -fno-)
-  list(APPEND PARLEY_CONTROL_OPTIONS --param=max-inline-insns-single=20)
+  list(APPEND PARLEY_CONTROL_OPTIONS --param=max-inline-insns-single=20 ${implied})
   # Without those passes, GCC warns of paths that cannot be taken.
   list(APPEND PARLEY_CONTROL_OPTIONS -Wno-maybe-uninitialized -Wno-array-bounds)
   # The linker may keep these libraries' std::vector<float>::resize, which must still use memset.
