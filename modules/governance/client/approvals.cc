@@ -4,6 +4,7 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -60,7 +61,9 @@ std::optional<ApprovalFolder::Entry> ParseRequestName(absl::string_view name) {
 absl::Status WriteApprover(const std::string& target, absl::string_view by,
                            DifferenceChoice differences) {
   // The client may be reading the choice that this replaces.
-  const std::string path = absl::StrCat(target, ".", gettid(), ".part");
+  // The portable build's glibc 2.28 lacks gettid().
+  const std::string path =
+      absl::StrCat(target, ".", syscall(SYS_gettid), ".part");
   unlink(path.c_str());
   const int fd =
       open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
