@@ -221,11 +221,6 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
                      " partitions data.train among the peers: start the client "
                      "with --data part:auto"));
   }
-  if (!peers.Takes(request.name())) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "run ", config.name(), " already has ", peers.peers(),
-        " peers, which is its limit, and cannot admit '", request.name(), "'"));
-  }
   if (const v1::PeerSettings settings = PeerSettingsOf(
           config, peers.peers(), peers.notes().all_have_status());
       settings.evaluates_average() &&

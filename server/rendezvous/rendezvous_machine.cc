@@ -10,6 +10,7 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
+#include "common/wire/declined.h"
 #include "common/wire/failure.h"
 #include "server/registry/welcome.h"
 #include "server/rendezvous/peer_report_check.h"
@@ -230,10 +231,25 @@ void RendezvousMachine::Impl::OnNotice(const std::string& name,
 
 // -------------------------------------------------------------- registration
 
+// Until the run begins, a registered client may still decline it and free its
+// place. Surplus clients therefore retry, and are refused only afterwards.
+absl::Status RendezvousMachine::Impl::CheckRoomFor(const std::string& name) {
+  const bool was_surplus = peers_.begun() && surplus_.erase(name) > 0;
+  if (peers_.Takes(name) && !was_surplus) return absl::OkStatus();
+  const std::string reason = absl::StrCat(
+      "run ", options_.config.name(), " already has ", peers_.peers(),
+      " peers, which is its limit, and cannot admit '", name, "'");
+  if (peers_.begun() || std::ssize(surplus_) >= registry_.max_clients())
+    return absl::FailedPreconditionError(reason);
+  surplus_.insert(name);
+  return absl::UnavailableError(reason + " unless one of them declines");
+}
+
 void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
                                          const v1::Register& request) {
   absl::Status fits = CheckIdentity(request, session.peer.certificate_name);
   if (fits.ok()) fits = CheckPeer(request, options_.config, peers_);
+  if (fits.ok()) fits = CheckRoomFor(request.name());
   if (fits.ok() && options_.membership && request.wants_part() &&
       !request.has_part() && peers_.IndexOf(request.name()) < 0 &&
       !peers_.gone().contains(request.name()) &&
@@ -246,6 +262,8 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   }
   const auto admission = reception_.Admit(id, session, request, fits);
   if (!admission) return;
+  surplus_.erase(admission->client->name);
+  declined_.erase(admission->client->name);
   diverged_.erase(admission->client->name);
   stalled_.erase(admission->client->name);
   if (admission->kind != Admission::Kind::kResumed)
@@ -300,6 +318,7 @@ void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
   Lose(name, absl::StrCat("left", leave.reason().empty() ? "" : ": ",
                           Printable(leave.reason())));
   if (CauseOf(leave).code() == v1::Cause::DIVERGED) diverged_.insert(name);
+  if (IsDeclined(leave.reason())) declined_.insert(name);
   if (const int index = peers_.IndexOf(name); index >= 0) {
     PeerEntry::Process& process = peers_.entries()[index].process;
     if (process == PeerEntry::kMayLive) process = PeerEntry::kLeft;

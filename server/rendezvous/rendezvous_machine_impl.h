@@ -47,6 +47,7 @@ class RendezvousMachine::Impl {
   void On(event::RunWritten& e);
   void On(event::StopRequested& e);
 
+  absl::Status CheckRoomFor(const std::string& name);
   void OnRegister(SessionId id, Session& session, const v1::Register& request);
   void OnNotice(const std::string& name, const event::MessageReceived& e);
   void OnReports(SessionId id, Session& session,
@@ -138,6 +139,8 @@ class RendezvousMachine::Impl {
   // The previous coordinator died while the run was being stopped.
   bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;
+  std::set<std::string> surplus_;   // They came when all places were taken.
+  std::set<std::string> declined_;  // No pause waits for their return.
   std::set<std::string> diverged_;  // The peers that have left for that reason.
   StepWatch steps_{options_.config};
   std::set<std::string> stalled_;  // They count as lost, but are connected.

@@ -228,7 +228,9 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
   for (const PeerEntry& entry : peers_.entries()) {
     if (!entry.lost || entry.done || (peers_.Waits(entry.name) && all_present))
       continue;
-    if (!entry.keeps_checkpoints() || diverged_.contains(entry.name)) return "";
+    if (!entry.keeps_checkpoints() || diverged_.contains(entry.name) ||
+        declined_.contains(entry.name))
+      return "";
     until = std::max(until, entry.lost_at + ReturnTime(config));
   }
   if (out_.now >= until) return "";

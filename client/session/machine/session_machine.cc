@@ -9,6 +9,7 @@
 #include "client/session/machine/message_check.h"
 #include "client/tasks/failure_marks.h"
 #include "common/config/run_queries.h"
+#include "common/wire/declined.h"
 #include "common/wire/offer.h"
 
 namespace parley {
@@ -404,8 +405,8 @@ void SessionMachine::PollOffer() {
     if (link_.Is(LinkState::kHeld)) offer_.Accept(Registration());
   } else if (decision == Decision::kAwaitApproval && peer_.has_started()) {
     // A peer's share of the model cannot wait for the approval.
-    LeaveIfError(absl::FailedPreconditionError(
-        "the site has left the gossip run, which is no longer approved there"));
+    LeaveIfError(
+        Marked(absl::FailedPreconditionError(kNoLongerApproved), kPublicMark));
   } else {
     tasks_.Cancel();
     survey_.Reset();

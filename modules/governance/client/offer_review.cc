@@ -25,6 +25,7 @@
 #include "common/config/workload.h"
 #include "common/features/client_features.h"
 #include "common/features/rules/validate.h"
+#include "common/wire/declined.h"
 #include "common/wire/spec.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/plan_review.h"
@@ -380,10 +381,10 @@ absl::StatusOr<std::string> OfferReview::Answer(
         decision.status().message());
   }
   if (*decision == Decision::kRejected) {
-    return Marked(absl::FailedPreconditionError(absl::StrCat(
-                      "the site's administrator has rejected the ",
-                      rejection_->of_plan() ? "study's plan" : "run")),
-                  kPublicMark);
+    return Marked(
+        absl::FailedPreconditionError(absl::StrCat(
+            kRejectedPrefix, rejection_->of_plan() ? "study's plan" : "run")),
+        kPublicMark);
   }
   return *decision == Decision::kPending ? reason : "";
 }

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_cat.h"
+#include "common/wire/declined.h"
 #include "common/wire/protocol.h"
 #include "tests/unit/rendezvous/rendezvous_world.h"
 
@@ -149,6 +150,37 @@ TEST(RendezvousMachineTest, WhoCannotBeAPeerIsToldWhy) {
   EXPECT_THAT(world.peer("late").goodbye->reason(),
               HasSubstr("all 2 partitions are already assigned"));
   EXPECT_FALSE(world.end);
+}
+
+TEST(RendezvousMachineTest, AClientThatDeclinesFreesItsPlace) {
+  RendezvousWorld world(GossipRun(2, 5));
+  world.Join("a", "h:1");
+  for (const char* name : {"b", "c", "d"}) world.Join(name, world.Hello(name));
+  EXPECT_TRUE(world.peer("c").goodbye->retry());
+  world.Leave("b", "it lacks the model");
+  world.Join("c", "h:3");
+  EXPECT_TRUE(world.Said("all 2 peers are ready"));
+  world.Join("d", world.Hello("d"));
+  EXPECT_THAT(world.peer("d").goodbye->reason(), HasSubstr("cannot admit"));
+  EXPECT_FALSE(world.peer("d").goodbye->retry());
+}
+
+TEST(RendezvousMachineTest, DoesNotPauseForASiteThatHasDeclined) {
+  for (const std::string reason :
+       {"stopped", kNoLongerApproved, kRejectedPrefix}) {
+    v1::RunConfig config = GossipRun(3, 50);
+    config.mutable_cohort()->set_min(2);
+    config.mutable_gossip()->set_edge_seconds(30);
+    RendezvousWorld world(config);
+    for (const std::string name : {"a", "b", "c"}) {
+      v1::Register hello = world.Hello(name);
+      hello.set_peer_address(name + ":1");
+      hello.mutable_peer_status()->set_keeps_checkpoints(true);
+      world.Join(name, hello);
+    }
+    world.Leave("c", reason);
+    EXPECT_EQ(world.Said("so that peers can return"), reason == "stopped");
+  }
 }
 
 TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
