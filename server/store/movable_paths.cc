@@ -32,12 +32,12 @@ std::string PathWithin(const std::filesystem::path& root,
                        const std::string& path) {
   if (root.empty()) return "";
   std::error_code ignored;
-  const std::string normal = std::filesystem::path(path).lexically_normal();
-  for (const auto& form :
-       {root, std::filesystem::weakly_canonical(root, ignored)}) {
-    const std::string prefix = form / "";
-    if (!prefix.empty() && normal.starts_with(prefix))
-      return normal.substr(prefix.size());
+  const auto normal = std::filesystem::path(path).lexically_normal();
+  // Either path may lead through a symbolic link.
+  for (auto above = normal; above.is_absolute() && above.has_relative_path();) {
+    above = above.parent_path();
+    if (std::filesystem::equivalent(above, root, ignored))
+      return normal.string().substr((above / "").string().size());
   }
   return "";
 }

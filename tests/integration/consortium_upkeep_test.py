@@ -202,12 +202,14 @@ class ConsortiumUpkeepTest(ConsortiumCase):
                 json.loads, self.call("parley ls --json").splitlines())}
 
         hub = self.serve()
+        self.assertIn("Created a new consortium", self.log.read_text())
         site = self.site(f"parley join {self.invite('north')} --data csv:rows.csv,target=y")
         self.call("parley join " + self.invite("alice --role analyst"))
         shutil.copy(self.folder / "rows.csv", self.folder / "hub/data")
         submit = "parley submit run.textproto hub --set stop.rounds=2"
         self.call(f"{submit} --watch")
-        submit += " --set start.run=hub/runs/run-1"
+        (self.folder / "link").symlink_to("hub")
+        submit += " --set start.run=link/runs/run-1"
         self.call(f"{submit} --name begun --set stop.rounds=1000000 "
                   "--set 'data.test={csv {path: \"hub/data/rows.csv\" target: \"y\"}}'")
         self.until(lambda: any(self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]")), "a round")

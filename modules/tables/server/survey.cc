@@ -94,7 +94,8 @@ class Survey final : public Inquiry {
         "client does not support; ",
         absl::c_linear_search(client.features(), kNoModulesFeature)
             ? "it needs the module tables"
-            : "use parley-client 0.2 or later"));
+            : "use parley-client 0.2 or later with --data, and not a trainer "
+              "of your own"));
   }
 
   absl::Status CheckColumns(const v1::UpdateReady& answer) const override {

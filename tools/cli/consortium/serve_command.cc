@@ -234,7 +234,11 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
         LockUntilExit(folder + kProcessLock, "the coordinator in " + folder));
   }
 
-  if (is_new) PARLEY_RETURN_IF_ERROR(SetUpCoordinator(folder, settings));
+  if (is_new) {
+    PARLEY_RETURN_IF_ERROR(SetUpCoordinator(folder, settings));
+    absl::PrintF(
+        "Created a new consortium. Members of an earlier one cannot use it.\n");
+  }
   PARLEY_RETURN_IF_ERROR(CertifyAddresses(authority, settings, earlier));
   const std::string tokens = folder + kServeTokens;
   if (!IsPresent(tokens)) {
