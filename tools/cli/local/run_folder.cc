@@ -22,6 +22,7 @@
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
 #include "common/setup/load.h"
+#include "server/host/queue_folder.h"
 #include "server/host/run_removal.h"
 #include "server/host/run_times.h"
 #include "server/run/run_files.h"
@@ -192,7 +193,7 @@ absl::StatusOr<std::vector<RunSummary>> ListRuns(const std::string& parent) {
     // A run that waits in a queue has only its run file.
     if (absl::IsNotFound(run.status()) &&
         fs::exists(it->path() / kSubmitTimeFile, ignored)) {
-      const auto config = LoadRunFile(it->path() / kRunFile);
+      const auto config = LoadQueuedRun(folder);
       if (!config.ok()) run = config.status();
     }
     if (run.ok()) {
