@@ -3,6 +3,7 @@
 #   quick            ./check: the unit tests, some fault schedules, and the tests listed here
 #   (none)           ./check --all, and CI; a new process test starts here
 #   servers, pypi    CI; they need a server such as nginx, or packages from PyPI
+#   extended         ./check --all, but not CI: long variants, as listed here
 #   slow             ./check --long
 
 # Each line has a capability, and a quick test that represents it.
@@ -56,21 +57,42 @@ set(PARLEY_QUICK_TESTS
   "released clients: integration.conversation.test_released_clients_with_our_coordinator")
 list(TRANSFORM PARLEY_QUICK_TESTS REPLACE "^.*: " "")
 
-# Long variants that CI leaves to ./check --long. Each line starts with the test that covers the
-# same capability in CI.
+# Long variants that CI leaves out. Each line starts with the test that covers the same capability
+# in CI.
 set(PARLEY_LONG_VARIANTS
   "round_machine_test: round_machine_test.more"
   "gossip_test: gossip_test.more"
   "local_gd_test: local_gd_test.more"
-  "test_heart: governance.one_approval.test_colon"
-  "test_resumed_peers_repeat_their_rounds_for_free: integration.gossip_private.test_the_evaluation_of_a_stop_counts_after_resuming"
+  "programs_run_test: programs_run_test.more"
+  "config_test: combinations_test"
+  "secure_memory_test: memory_test"
+  "report_browser_test.basic: report_browser_test"
+  "docs.pages: docs.site"
+  "test_the_readme_prints_what_it_shows: docs.walkthrough.test_gossip_makes_one_model_with_a_coordinator"
+  "test_the_study_across_hospitals_finds_the_true_hazard_ratios: recipes_test"
+  "test_the_commands_of_all_other_pages_succeed: integration.consortium.test_the_other_tutorials_follow_on_the_same_coordinator"
+  "describe_reference_test: describe_test"
+  "fit_analyses_test: fit_command_test"
+  "test_cross_validation: statistics.validation.test_a_study_on_a_queue"
+  "test_leaving_out: governance.one_approval.test_colon"
+  "test_leaving_out: governance.one_approval.test_heart"
+  "test_one_approval_covers_pooled_counts_and_results_by_site: governance.one_approval.test_pinned_sites_validate_subgroups_and_hold_out_rows"
+  "test_exported: integration.settings.test_exported_gossip"
   "test_commands_outlast_a_paused_leader: integration.standby.test_a_leader_is_paused_in_every_phase"
-  "test_sites_behind_nat_keep_their_bits_through_a_restart: integration.gossip_relay.test_a_link_becomes_direct_and_outlives_the_coordinator"
   "test_tunes_compares_and_goes_on: papers.decentralization.test_the_abstracts_script_agrees_with_the_diagnostics"
-  "docs.walkthrough: integration.consortium.test_the_other_tutorials_follow_on_the_same_coordinator"
-  "test_a_killed_rendezvous_does_not_stop_its_peers: integration.gossip_outage.test_the_peers_finish_whenever_the_rendezvous_dies"
+  "test_tunes_compares_and_goes_on: papers.decentralization.test_processes_make_the_same_models"
+  "test_resumed_peers_repeat_their_rounds_for_free: integration.gossip_private.test_the_evaluation_of_a_stop_counts_after_resuming"
+  "test_the_others_continue_without_a_dead_peer: integration.gossip_relay.test_a_link_becomes_direct_and_outlives_the_coordinator"
+  "test_other_graphs_and_a_firewall_that_never_answers: integration.gossip_relay.test_sites_behind_nat_keep_their_bits_through_a_restart"
+  "test_all_ways_to_run_make_the_same_model: integration.gossip.test_the_models_are_those_of_the_simulator"
+  "test_a_run_tells_how_far_apart_its_peers_are: integration.gossip_run.test_the_example_says_live_how_its_peers_do"
+  "test_a_resumed_rendezvous_hears_all_that_it_has_missed: integration.gossip_outage.test_the_peers_finish_whenever_the_rendezvous_dies"
+  "test_a_resumed_rendezvous_hears_all_that_it_has_missed: integration.gossip_run.test_a_killed_rendezvous_does_not_stop_its_peers"
   "test_a_dead_peer_costs_its_edges_until_it_is_back: integration.gossip_run.test_without_a_rendezvous_a_dead_peer_costs_its_edges_until_it_is_back"
-  "test_a_local_run_has_its_model_whoever_was_killed: integration.gossip_run.test_the_others_go_on_without_a_peer_that_was_killed")
+  "test_a_dead_peer_costs_its_edges_until_it_is_back: integration.gossip.test_the_others_finish_when_one_is_killed"
+  "test_a_local_run_has_its_model_whoever_was_killed: integration.gossip_run.test_the_others_go_on_without_a_peer_that_was_killed"
+  "test_a_peer_that_was_killed_may_be_started_anew_elsewhere: integration.gossip_run.test_a_client_with_data_of_its_own_joins_a_run_that_goes_on"
+  "test_a_peer_that_was_killed_comes_back_under_its_name: integration.pairwise.test_the_others_finish_when_one_is_killed")
 list(TRANSFORM PARLEY_LONG_VARIANTS REPLACE "^.*: " "")
 
 # Labels those tests of the current folder that are listed above. CMake 3.25 cannot set the
@@ -80,9 +102,8 @@ function(parley_label_tiers)
   foreach(test IN LISTS tests)
     if(test IN_LIST PARLEY_QUICK_TESTS)
       set_property(TEST ${test} APPEND PROPERTY LABELS quick)
-    elseif(test IN_LIST PARLEY_LONG_VARIANTS AND NOT PARLEY_SANITIZE)
-      # In a sanitizer build, ./check --long skips the slow tests.
-      set_property(TEST ${test} APPEND PROPERTY LABELS slow)
+    elseif(test IN_LIST PARLEY_LONG_VARIANTS)
+      set_property(TEST ${test} APPEND PROPERTY LABELS extended)
     endif()
   endforeach()
   set_property(GLOBAL APPEND PROPERTY PARLEY_LABELLED_TESTS ${tests})

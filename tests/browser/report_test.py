@@ -2,6 +2,7 @@
 """report.html as a browser shows it.
 
     report_test.py BIN [--pictures FOLDER]     the test; pictures of all it opens
+    report_test.py BIN -k PATTERN ...          only some cases, as with unittest
     report_test.py BIN --measure               how long a large report takes to open
     report_test.py BIN --picture RUN OUT.png   a picture of a run's report, as in docs/
 
@@ -617,9 +618,9 @@ def main():
         PICTURES = str(pathlib.Path(words[1]).resolve())
         pathlib.Path(PICTURES).mkdir(parents=True, exist_ok=True)
         words = []
-    if words:
+    if words and words[0] != "-k":
         sys.exit(__doc__)
-    unittest.main(argv=sys.argv[:1], verbosity=2)
+    unittest.main(argv=sys.argv[:1] + words, verbosity=2)
 
 
 if __name__ == "__main__":

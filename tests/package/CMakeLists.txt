@@ -12,6 +12,7 @@ foreach(kind wheel deb)
   set_tests_properties(${kind}_test PROPERTIES TIMEOUT 600 COST 30 LABELS package)
 endforeach()
 set_property(TEST deb_test APPEND PROPERTY LABELS slow)
+set_property(TEST wheel_test APPEND PROPERTY LABELS extended)  # CI has package_test.
 add_test(NAME source_test COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/source_test.py)
 set_tests_properties(source_test PROPERTIES TIMEOUT 120 LABELS package)
 add_test(NAME kubernetes_test COMMAND sh
