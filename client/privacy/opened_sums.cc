@@ -30,6 +30,9 @@ struct OpenedRecord {
 };
 static_assert(sizeof(OpenedRecord) == 88);
 
+// No sum has this round, which cannot be negated.
+constexpr int64_t kNoRound = std::numeric_limits<int64_t>::min();
+
 // A crash may tear the records of the last sum, whose answer was then never
 // sent. Returns whether the file's `rest` can be that.
 bool IsTornWrite(absl::string_view rest) {
@@ -71,7 +74,7 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
   for (uint64_t& at = opened.file_bytes_; at + sizeof record <= file->size();
        at += sizeof record) {
     std::memcpy(&record, file->data() + at, sizeof record);
-    if (record.checksum != record.Hash()) {
+    if (record.checksum != record.Hash() || record.round == kNoRound) {
       if (IsTornWrite(absl::string_view(*file).substr(at))) break;
       return absl::DataLossError(
           absl::StrCat(opened.path_,
@@ -89,8 +92,7 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
 }
 
 absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
-  const auto first =
-      sums_.lower_bound({sum.subject, std::numeric_limits<int64_t>::min()});
+  const auto first = sums_.lower_bound({sum.subject, kNoRound});
   if (first == sums_.end() || first->second.subject != sum.subject) {
     return absl::OkStatus();
   }

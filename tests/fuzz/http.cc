@@ -5,6 +5,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <string>
 
 #include "absl/strings/match.h"
@@ -33,8 +34,12 @@ int Connect(int port) {
   address.sin_family = AF_INET;
   address.sin_port = htons(static_cast<uint16_t>(port));
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  PARLEY_CHECK(connect(fd, reinterpret_cast<const sockaddr*>(&address),
-                       sizeof(address)) == 0);
+  if (connect(fd, reinterpret_cast<const sockaddr*>(&address),
+              sizeof(address)) != 0) {
+    PARLEY_CHECK(errno == EINTR);  // libFuzzer's timer sends signals.
+    close(fd);
+    return Connect(port);
+  }
   const timeval patience = {.tv_sec = 0, .tv_usec = 100'000};
   setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
   return fd;

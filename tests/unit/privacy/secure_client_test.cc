@@ -2,12 +2,15 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 
 #include "client/privacy/run_privacy.h"
 #include "client/tasks/failure_marks.h"
 #include "common/features/pooled_answer.h"
+#include "common/files/file_io.h"
+#include "common/wire/checksum.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/privacy/scripted_sum.h"
 
@@ -187,6 +190,17 @@ TEST(OpenedSumsTest, DropsOnlyAsManyTornRecordsAsOneSumWrites) {
   ASSERT_OK_AND_ASSIGN(const OpenedSums torn, OpenedSums::Open(path));
   EXPECT_FALSE(torn.Allows({first.subject, Sha256("a b")}).ok());
   std::filesystem::resize_file(path, 4 * record_bytes);
+  EXPECT_TRUE(absl::IsDataLoss(OpenedSums::Open(path).status()));
+  std::filesystem::remove(path);
+}
+
+TEST(OpenedSumsTest, RefusesARecordWhoseRoundCannotBeNegated) {
+  const std::string path = ::testing::TempDir() + "/parley_sums_without_round";
+  std::string record(88, '\0');
+  record[71] = '\x80';
+  const uint64_t checksum = Checksum(absl::string_view(record).substr(0, 80));
+  std::memcpy(&record[80], &checksum, sizeof checksum);
+  ASSERT_OK(ReplaceFile(path, record));
   EXPECT_TRUE(absl::IsDataLoss(OpenedSums::Open(path).status()));
   std::filesystem::remove(path);
 }
