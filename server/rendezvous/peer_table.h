@@ -31,6 +31,7 @@ struct PeerEntry {
   std::optional<v1::PeerDone> done;
 
   bool connected = false;  // It has a session with this coordinator.
+  bool declined = false;   // Nobody waits for its return.
   absl::Time heard_at =
       absl::InfinitePast();  // Its arrival, or its latest message.
   absl::Time lost_at = absl::InfinitePast();

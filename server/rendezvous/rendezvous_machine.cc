@@ -264,6 +264,7 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   if (!admission) return;
   surplus_.erase(admission->client->name);
   declined_.erase(admission->client->name);
+  failed_.erase(admission->client->name);
   diverged_.erase(admission->client->name);
   stalled_.erase(admission->client->name);
   if (admission->kind != Admission::Kind::kResumed)
@@ -315,11 +316,14 @@ RoundLedger RendezvousMachine::Impl::MakeLedger(int64_t told_rounds) const {
 
 void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
                                       const v1::Leave& leave) {
+  const uint64_t incarnation = registry_.Find(name)->incarnation;
   Lose(name, absl::StrCat("left", leave.reason().empty() ? "" : ": ",
                           Printable(leave.reason())));
   if (CauseOf(leave).code() == v1::Cause::DIVERGED) diverged_.insert(name);
   if (IsDeclined(leave.reason())) declined_.insert(name);
   if (const int index = peers_.IndexOf(name); index >= 0) {
+    if (peers_.entries()[index].incarnation == incarnation)
+      failed_.insert(name);
     PeerEntry::Process& process = peers_.entries()[index].process;
     if (process == PeerEntry::kMayLive) process = PeerEntry::kLeft;
   }

@@ -140,7 +140,9 @@ class RendezvousMachine::Impl {
   bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;
   std::set<std::string> surplus_;   // They came when all places were taken.
-  std::set<std::string> declined_;  // No pause waits for their return.
+  std::set<std::string> declined_;  // They have left on purpose.
+  // They were training when they left. After an error, a restart may help.
+  std::set<std::string> failed_;
   std::set<std::string> diverged_;  // The peers that have left for that reason.
   StepWatch steps_{options_.config};
   std::set<std::string> stalled_;  // They count as lost, but are connected.

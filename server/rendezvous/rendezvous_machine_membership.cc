@@ -91,7 +91,20 @@ void RendezvousMachine::Impl::UpdateConnections() {
     peers_.Find(name)->connected = client != nullptr && client->session != 0;
   };
   for (const PeerEntry& entry : peers_.waiting()) update(entry.name);
-  for (const PeerEntry& entry : peers_.entries()) update(entry.name);
+  for (PeerEntry& entry : peers_.entries()) {
+    update(entry.name);
+    const Misfits& misfits = registry_.misfits();
+    const auto refusal = misfits.refusals().find(entry.name);
+    const bool refused =
+        refusal != misfits.refusals().end() && !misfits.Holds(entry.name) &&
+        !failed_.contains(entry.name) && registry_.Find(entry.name) == nullptr;
+    entry.declined = refused || declined_.contains(entry.name);
+    // After a restart, a site can decline without ever registering.
+    if (refused && !entry.lost) {
+      registry_.Yield(entry.name);
+      peers_.Lose(entry.name, "cannot take part: " + refusal->second, out_.now);
+    }
+  }
 }
 
 void RendezvousMachine::Impl::WatchSteps(const Client& client,
@@ -229,7 +242,7 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
     if (!entry.lost || entry.done || (peers_.Waits(entry.name) && all_present))
       continue;
     if (!entry.keeps_checkpoints() || diverged_.contains(entry.name) ||
-        declined_.contains(entry.name))
+        entry.declined)
       return "";
     until = std::max(until, entry.lost_at + ReturnTime(config));
   }

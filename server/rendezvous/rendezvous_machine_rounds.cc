@@ -171,6 +171,7 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
                           "the reason, see the peers' logs"),
              LogLevel::kWarning);
   }
+  reception_.WarnOfAbsentSites();
   report.warnings = reception_.TakeWarnings();
   progress_.Take(report);
   owes_ = true;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <tuple>
 #include <utility>
 
@@ -118,8 +119,12 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
       absl::c_count_if(present, [this](const PeerEntry* entry) {
         return peers_.IndexOf(entry->name) >= 0;
       });
+  const auto declined =
+      absl::c_count_if(peers_.entries(), std::mem_fn(&PeerEntry::declined));
   if (const absl::Time due = enough_since_ + ReturnTime(config_);
-      (count < cut->peers() || members < peers_.peers()) && now < due) {
+      (count + declined < cut->peers() ||
+       members + declined < peers_.peers()) &&
+      now < due) {
     wake_at_ = due;
     return std::nullopt;
   }

@@ -173,11 +173,8 @@ class RoundMachine::Impl {
   bool has_app() const { return WorkloadOf(context_.options.config).has_app; }
   // Fits and descriptions name the sites that they lack in their own results.
   void WarnOfAbsentSites() {
-    if (!has_app() && (desk_ || WorkloadOf(context_.options.config).answers !=
-                                    Workload::Answers::kUpdates))
-      return;
-    for (const auto& [name, reason] : context_.registry.misfits().refusals())
-      reception_.Warn(name, "absent from some or all rounds: " + reason);
+    if (!desk_ && !WorkloadOf(context_.options.config).is_exact_analysis)
+      reception_.WarnOfAbsentSites();
   }
 
   void EndRun();

@@ -118,6 +118,12 @@ class Reception {
   void Warn(const std::string& site, const std::string& text) {
     warnings_.Warn(site, text);
   }
+  // Warns of each site that the run asks for, but that has declined it. The
+  // other sites get the report's warnings, so these must not have the reasons.
+  void WarnOfAbsentSites() {
+    for (const auto& [name, reason] : registry_->misfits().refusals())
+      Warn(name, "absent from some or all rounds; the run's log says why");
+  }
 
  private:
   // `name` is the name that the client requested, if any.

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
+#include "common/config/workload.h"
 #include "common/files/file_io.h"
 #include "common/report/hooks.h"
 #include "common/setup/load.h"
@@ -60,6 +61,16 @@ absl::Status AddProvenance(const std::string& folder,
   }
   run->warnings.insert(run->warnings.end(), provenance.warnings().begin(),
                        provenance.warnings().end());
+  // Fits and descriptions name the sites that they lack in their own results.
+  if (!provenance.sites().empty() && !provenance.omitted_sites().empty() &&
+      !WorkloadOf(config).is_exact_analysis) {
+    std::vector<std::string> names;
+    for (const auto& site : provenance.omitted_sites())
+      names.push_back(site.name());
+    run->warnings.push_back(absl::StrCat("the result leaves out ",
+                                         ListNames(std::move(names)),
+                                         "; the analyst's report says why"));
+  }
   if (provenance.labels_size() == 2) {
     run->classes = {provenance.labels(0), provenance.labels(1)};
   }

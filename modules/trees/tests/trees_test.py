@@ -329,6 +329,9 @@ class TreesTest(SiteCase):
                        f'columns: {json.dumps([*NUMBERS, "ill"])} }} min_rows: 12 ' +
                        "approval {}" * (name == "east"))
             self.client(name, "--site", f"{name}.site", own_data=False)
+        self.write("picky.site", 'models: "mlp" dataset { name: "ward" data: "csv:east.csv" }')
+        self.client("picky", "--site", "picky.site", own_data=False)
+        wait_until(lambda: "picky" in self.parley("sites", self.address), logs=self.folder)
         data = 'dataset: "ward" outcome: "ill" where: "visits > 1"'
         run = self.submit("a.textproto", run_file("cohort { min: 4 }", data, "min_rows: 12",
                                                   columns=NUMBERS))
@@ -339,6 +342,8 @@ class TreesTest(SiteCase):
         self.finish(run)
         self.assertEqual(self.summary(self.folder / "runs" / run)["rows"],
                          sum(row["visits"] not in (0, 1) for row in ROWS))
+        status = (self.folder / "runs" / run / "status.json").read_text()
+        self.assertIn("leaves out picky", status)
         self.assertTrue(self.entries("east", run))
         self.submit("b.textproto", run_file("cohort { min: 4 }", data, columns=NUMBERS))
         wait_until(lambda: "set model.trees.min_rows to at least 12" in

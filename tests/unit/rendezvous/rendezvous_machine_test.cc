@@ -3,6 +3,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/wire/declined.h"
+#include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
 #include "tests/unit/rendezvous/rendezvous_world.h"
 
@@ -178,9 +179,45 @@ TEST(RendezvousMachineTest, DoesNotPauseForASiteThatHasDeclined) {
       hello.mutable_peer_status()->set_keeps_checkpoints(true);
       world.Join(name, hello);
     }
-    world.Leave("c", reason);
+    v1::ClientMessage message;
+    message.mutable_leave()->set_reason(reason);
+    message.mutable_leave()->set_unfit(true);
+    world.Say("c", message);
     EXPECT_EQ(world.Said("so that peers can return"), reason == "stopped");
   }
+}
+
+TEST(RendezvousMachineTest, ResumesAtOnceWithoutASiteThatDeclinesAndWarns) {
+  v1::RunConfig config = GossipRun(3, 50);
+  config.mutable_cohort()->set_min(2);
+  config.mutable_gossip()->set_edge_seconds(30);
+  RendezvousWorld world(config);
+  const std::vector<std::string> names = {"a", "b", "c"};
+  for (const std::string& name : names) world.Join(name, name + ":1");
+  world.Resume(10);
+  for (const int index : {0, 1}) {
+    v1::Register hello = world.Hello(names[index]);
+    hello.set_incarnation(2);
+    hello.set_peer_address(names[index] + ":1");
+    hello.mutable_peer_status()->set_keeps_checkpoints(true);
+    *hello.mutable_peer_status()->add_checkpoint() =
+        CheckpointHead(0, 0, 10, names, index);
+    world.Join(names[index], hello);
+  }
+  EXPECT_FALSE(world.Said("resuming after round"));
+  v1::Register hello = world.Hello("c");
+  hello.set_incarnation(2);
+  world.Join("c", hello);
+  v1::ClientMessage message;
+  message.mutable_leave()->set_reason("the model is not allowed");
+  message.mutable_leave()->set_unfit(true);
+  world.Say("c", message);
+  EXPECT_TRUE(world.Said("resuming after round 10 with 2 peers"));
+  for (const char* name : {"a", "b"}) world.Report(name, 11, 1, /*epoch=*/1);
+  ASSERT_EQ(world.reports.size(), 1);
+  EXPECT_THAT(world.reports[0].warnings,
+              testing::ElementsAre(HasSubstr("site c: absent")));
+  EXPECT_THAT(world.reports[0].warnings[0], testing::Not(HasSubstr("allowed")));
 }
 
 TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
