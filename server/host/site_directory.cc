@@ -6,11 +6,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "common/config/hooks.h"
 #include "common/config/run_queries.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
 #include "common/wire/check_in.h"
+#include "common/wire/protocol.h"
 #include "server/registry/registry.h"
 #include "server/run/dismissal.h"
 
@@ -26,6 +28,14 @@ constexpr size_t kMaxListedColumnBytes = 4 << 20;
 constexpr char kSiteForgotten[] = "forgotten";
 // The sessions of a site that exits end within this time of each other.
 constexpr absl::Duration kExitTime = absl::Seconds(10);
+
+// Such a client has no table that a fit could read. Clients of 0.1 and those
+// without modules may have one, although they answer no survey either.
+bool HasOwnTrainer(const v1::Register& hello) {
+  return std::ranges::count(hello.features(), kSurveyFeature) == 0 &&
+         std::ranges::count(hello.features(), kNoModulesFeature) == 0 &&
+         !hello.software().starts_with("parley-client 0.1.");
+}
 
 // Shortens the last data sets until all fit. Details go before any column does.
 void LimitListedColumns(v1::ListSitesReply& reply) {
@@ -113,7 +123,7 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   site.status.clear_detail();
   site.status.set_software(SiteText(hello.software(), kMaxSoftwareBytes));
   *site.status.mutable_datasets() = hello.datasets();
-  site.status.set_only_datasets(hello.only_datasets());
+  site.status.set_only_datasets(hello.only_datasets() || HasOwnTrainer(hello));
   *site.status.mutable_apps() = hello.apps();
   SetCertificate(session.certificate, site.status);
   ++version_;

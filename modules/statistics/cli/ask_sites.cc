@@ -77,9 +77,11 @@ absl::Status NobodyOffers(const v1::ListSitesReply& known,
     if (!site.only_datasets()) offers.insert("omit --dataset");
   }
   if (offers.empty()) {
-    return absl::FailedPreconditionError(
-        "no site is connected; see parley sites, or wait for N sites with "
-        "--min-sites N");
+    return absl::FailedPreconditionError(absl::StrCat(
+        std::ranges::any_of(known.site(), IsAvailable)
+            ? "no connected site offers a table"
+            : "no site is connected",
+        "; see parley sites, or wait for N sites with --min-sites N"));
   }
   return absl::FailedPreconditionError(
       absl::StrCat("no connected site offers ", DataText(dataset), "; ",

@@ -51,7 +51,8 @@ class SiteDirectoryTest : public testing::Test {
     hello.set_name(name);
     hello.set_incarnation(1);
     if (!offer_.name().empty()) *hello.add_datasets() = offer_;
-    hello.set_software("parley-client 0.1.0");
+    hello.set_software(software_);
+    hello.mutable_features()->Assign(features_.begin(), features_.end());
     sites_.OnReceived(id, message);
     return id;
   }
@@ -92,10 +93,24 @@ class SiteDirectoryTest : public testing::Test {
 
   int64_t now_ = kStart;
   v1::OfferedDataset offer_;
+  std::string software_ = "parley-client 0.1.0";
+  std::vector<std::string> features_;
   std::vector<v1::RunStatus> runs_{1};
   std::vector<std::string> log_;
   SiteDirectory sites_{Options()};
 };
+
+TEST_F(SiteDirectoryTest, ClientWithItsOwnTrainerOffersNoTable) {
+  Register("a");
+  software_ = "parley-client 0.6.0";
+  Register("b");
+  features_ = {kSurveyFeature};
+  Register("c");
+  const v1::ListSitesReply list = sites_.List();
+  EXPECT_FALSE(list.site(0).only_datasets());
+  EXPECT_TRUE(list.site(1).only_datasets());
+  EXPECT_FALSE(list.site(2).only_datasets());
+}
 
 TEST_F(SiteDirectoryTest, LongListDropsDetailsBeforeColumns) {
   offer_.set_name("cohort");
