@@ -13,12 +13,27 @@
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/certs/stored_invitations.h"
 #include "common/files/file_io.h"
 #include "common/files/private_file.h"
 #include "common/http/login.h"
 #include "common/rpc/tls/key_material.h"
 
 namespace parley {
+namespace {
+
+bool IsAdmitted(const AuthorityFolder& folder, const std::string& name) {
+  const auto latest = folder.Find(name);
+  return latest && !latest->revoked;
+}
+
+bool IsInvited(const AuthorityFolder& folder, const std::string& name) {
+  const auto stored = ReadInvitation(folder.path(), name);
+  return stored.ok() && StateOfInvitation(folder, name, *stored) !=
+                            InvitationState::kWithdrawn;
+}
+
+}  // namespace
 
 absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
                                          absl::Time since) {
@@ -30,8 +45,11 @@ absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
   PARLEY_RETURN_IF_ERROR(text.status());
   std::vector<absl::string_view> lines = absl::StrSplit(*text, '\n');
   const size_t removed = std::erase_if(lines, [&](absl::string_view line) {
-    return folder.lists().LatestRevocationOf(
-               UserOfToken(absl::StripAsciiWhitespace(line))) >= since;
+    const std::string name = UserOfToken(absl::StripAsciiWhitespace(line));
+    const absl::Time revoked = folder.lists().LatestRevocationOf(name);
+    return revoked != absl::UnixEpoch() &&
+           (revoked >= since ||
+            (!IsAdmitted(folder, name) && !IsInvited(folder, name)));
   });
   if (removed == 0) return false;
   PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, absl::StrJoin(lines, "\n")));
@@ -54,8 +72,7 @@ bool IsRevokedUser(const std::string& name, const TlsFiles& tls,
     return true;
   const auto folder =
       AuthorityFolder::Open(authority, AuthorityFolder::kRead, absl::Now());
-  const auto latest = folder.ok() ? (*folder)->Find(name) : std::nullopt;
-  return !latest || latest->revoked;
+  return !folder.ok() || !IsAdmitted(**folder, name);
 }
 
 }  // namespace parley

@@ -15,8 +15,12 @@ namespace parley {
 inline constexpr char kServeSettings[] = "/serve.textproto";
 inline constexpr char kServeTokens[] = "/tokens";
 
+inline constexpr char kRemovedPasswords[] =
+    "removed revoked members' passwords for the live page";
+
 // If the authority is that of `parley serve`, removes the personal passwords of
-// those who were revoked `since`. Returns whether there were any.
+// those who were revoked `since`, or earlier and have been neither invited nor
+// admitted again. Returns whether there were any.
 absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
                                          absl::Time since);
 

@@ -27,6 +27,7 @@
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
 #include "server/run/run_files.h"
+#include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -90,9 +91,26 @@ absl::Status DeleteFolder(const fs::path& folder) {
                              absl::StrCat("cannot delete ", folder.string()));
 }
 
-// Returns the queue's ended runs, the latest first. The run files are not read.
+// Returns what is known of a run whose status file cannot be read.
+v1::RunStatus OutcomeWithoutStatus(const fs::path& folder,
+                                   const absl::Status& why) {
+  v1::RunStatus run;
+  run.set_run(ParseRunFile(folder).name());
+  run.set_submitted_by(ReadSubmitter(folder));
+  v1::RunState state = v1::FAILED;
+  const auto outline = ReadRunOutline(folder);
+  if (outline.ok() && outline->ended)
+    v1::RunState_Parse(outline->ended->state(), &state);
+  run.set_state(state);
+  run.set_detail(absl::StrCat("its ", kStatusFile, " cannot be read: ",
+                              Printable(why.message(), 1000)));
+  return run;
+}
+
+// Returns the queue's ended runs, the latest first. The run files are read only
+// `with_damaged`, which includes the runs whose status file cannot be read.
 absl::StatusOr<std::vector<v1::RunStatus>> LatestOutcomes(
-    const fs::path& parent, size_t most) {
+    const fs::path& parent, size_t most, bool with_damaged) {
   PARLEY_ASSIGN_OR_RETURN(const auto names, ListFolderEntries(parent));
   // Copying a folder can change its files' times, so these only order the runs
   // of earlier releases, which recorded no end.
@@ -101,14 +119,18 @@ absl::StatusOr<std::vector<v1::RunStatus>> LatestOutcomes(
   for (const std::string& name : names) {
     if (!IsRunName(name) || !IsRunFolder(parent / name)) continue;
     const fs::path file = parent / name / kStatusFile;
-    const std::string text = ReadWhole(file).value_or("");
-    absl::StatusOr<v1::RunStatus> status = ReadStatusJson(text);
+    const absl::StatusOr<std::string> text = ReadWhole(file);
+    if (absl::IsNotFound(text.status())) continue;
+    absl::StatusOr<v1::RunStatus> status =
+        text.ok() ? ReadStatusJson(*text) : text.status();
+    if (!status.ok() && with_damaged)
+      status = OutcomeWithoutStatus(parent / name, status.status());
     // `parley run` numbers its folders too, but not its runs.
     if (!status.ok() || status->run() != name) continue;
     status->set_folder(absl::StrCat(parent.string(), "/", name));
     std::error_code ignored;
-    latest[{EndTimeInStatusJson(text), fs::last_write_time(file, ignored),
-            name}] = *std::move(status);
+    latest[{EndTimeInStatusJson(text.value_or("")),
+            fs::last_write_time(file, ignored), name}] = *std::move(status);
     if (latest.size() > most) latest.erase(std::prev(latest.end()));
   }
   std::vector<v1::RunStatus> outcomes;
@@ -244,7 +266,8 @@ absl::Status FinishRemovals(const std::string& parent) {
 
 absl::StatusOr<std::vector<v1::RunStatus>> EndedRuns(const std::string& parent,
                                                      size_t most) {
-  PARLEY_ASSIGN_OR_RETURN(auto runs, LatestOutcomes(parent, most));
+  PARLEY_ASSIGN_OR_RETURN(auto runs,
+                          LatestOutcomes(parent, most, /*with_damaged=*/true));
   std::ranges::reverse(runs);
   for (v1::RunStatus& run : runs) {
     const v1::RunConfig config = ParseRunFile(run.folder());
@@ -258,7 +281,8 @@ absl::StatusOr<std::vector<std::string>> ExpiredRuns(const std::string& parent,
                                                      int64_t keep) {
   PARLEY_ASSIGN_OR_RETURN(
       const auto runs,
-      LatestOutcomes(parent, std::numeric_limits<size_t>::max()));
+      LatestOutcomes(parent, std::numeric_limits<size_t>::max(),
+                     /*with_damaged=*/false));
   std::vector<std::string> expired;
   int64_t trained = 0;
   int64_t described = 0;  // These finish without a round.

@@ -153,6 +153,30 @@ absl::Status RenewOwnCertificate(const ServerSettings& settings) {
       SubjectOf(ParseCertificates(keys->cert)[0].get()).name, absl::Now());
 }
 
+// Restores the revocations of `earlier` if `latest` lacks any, as it does after
+// an older file has been copied over the authority's list.
+absl::Status KeepRevocations(const std::string& authority,
+                             const KeyMaterial& earlier,
+                             const KeyMaterial& latest, Access* access) {
+  if (std::ranges::all_of(
+          earlier.trust->lists().all(), [&latest](const CrlPtr& list) {
+            return latest.trust->lists().Missing(list.get()).empty();
+          })) {
+    return absl::OkStatus();
+  }
+  PARLEY_ASSIGN_OR_RETURN(
+      const auto folder,
+      AuthorityFolder::Open(authority, AuthorityFolder::kServe, absl::Now()));
+  PARLEY_ASSIGN_OR_RETURN(const std::string recovered,
+                          RecoverRevocations(*folder, earlier.crl));
+  if (recovered.empty()) return absl::OkStatus();
+  const std::string text =
+      "the revocation list was replaced with an older one; " + recovered;
+  access->Record("recovered", {}, "", text);
+  LogWarning(text);
+  return absl::OkStatus();
+}
+
 // Returns a function that enforces the current revocations, tells `parley certs
 // revoke` so, and tells the sites of changes. It is null without --authority.
 absl::StatusOr<std::function<void()>> AuthorityFollower(
@@ -161,16 +185,30 @@ absl::StatusOr<std::function<void()>> AuthorityFollower(
   PARLEY_ASSIGN_OR_RETURN(
       const std::shared_ptr<RevocationReceipt> receipt,
       RevocationReceipt::Create(settings.authority, settings.folder));
-  return [receipt, access,
+  return [receipt, access, authority = settings.authority,
           addresses = ChangingFile(settings.authority + "/" + kAddressesFile),
           tls = settings.rpc.security.tls,
+          earlier = LatestKeys(settings.rpc.security.tls).value_or(nullptr),
           confirmed = std::shared_ptr<const KeyMaterial>()]() mutable {
     if (addresses.HasChanged()) access->MarkKitsOutdated();
     const auto keys = LatestKeys(tls);
     if (!keys.ok() || *keys == confirmed) return;
     access->MarkKitsOutdated();
     access->ReviewOpenCalls();
-    if (receipt->Confirm((*keys)->crl).ok()) confirmed = *keys;
+    if (!receipt->Confirm((*keys)->crl).ok()) return;
+    confirmed = *keys;
+    const absl::Status kept =
+        earlier == nullptr
+            ? absl::OkStatus()
+            : KeepRevocations(authority, *earlier, *confirmed, access);
+    if (kept.ok()) {
+      earlier = confirmed;
+    } else {
+      LogWarning(
+          "the revocation list has lost entries, whose members are "
+          "admitted until you revoke them again: ",
+          kept.message());
+    }
   };
 }
 

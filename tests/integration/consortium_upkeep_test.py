@@ -194,6 +194,10 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             self.assertIn(why, self.call("parley restore backup-0 other", code=1))
             self.assertEqual(os.listdir(self.folder / "other"), ["restore-failed"])
         self.assertIn("repeat `parley restore`", self.call("parley serve other", code=1))
+        (self.folder / "other/stray").touch()
+        self.assertIn("not empty", self.call("parley restore backup-1 other", code=1))
+        self.assertIn("repeat `parley restore`", self.call("parley serve other", code=1))
+        (self.folder / "other/stray").unlink()
         self.call("parley restore backup-1 other")
 
     def test_runs_continue_in_a_moved_folder_or_are_listed_with_the_reason(self):
@@ -215,7 +219,12 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.until(lambda: any(self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]")), "a round")
         for name in ("waiting", "damaged", "cut", "short"):
             self.call(f"{submit} --name {name}")
+        start = self.folder / "hub/data/start.safetensors"
+        shutil.copy(self.folder / "hub/runs/run-1/model.safetensors", start)
+        self.call(f"parley submit run.textproto hub --name orphan --set start.file={start}")
         self.stop(hub)
+        start.unlink()
+        (self.folder / "hub/runs/run-1/status.json").write_text("{")
         (self.folder / "hub/runs/damaged-1/run.textproto").write_text('name: "damaged-1" modle {}')
         (self.folder / "hub/runs/cut-1/run.textproto").write_text('name: "cut-1" model {')
         with open(self.folder / "hub/runs/short-1/written.textproto", "a") as file:
@@ -224,10 +233,13 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         (self.folder / "hub").rename(self.folder / "moved")
         told = self.call("parley restore backup restored --resume")
         self.assertIn("damaged-1 will not resume", told)
+        self.assertIn("orphan-1 will not resume", told)
         self.assertIn("These runs will resume: begun-1, waiting-1.", told)
 
         self.serve("parley serve moved")
         self.assertRegex(runs()["damaged-1"]["detail"], "cannot be loaded: .*modle")
+        self.assertEqual(runs()["run-1"]["state"], "FINISHED")
+        self.assertIn("status.json cannot be read", runs()["run-1"]["detail"])
         self.assertNotIn("cut-1", runs())  # It may belong to a study of other analysts.
         self.assertNotIn("short-1", runs())
         self.assertIn("lacks the study", self.call("parley ls moved --json"))
@@ -266,6 +278,24 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call(f"parley join {self.invite('bob --role analyst')} --dir bob-again")
         tokens.touch()
         self.assertEqual(get("/").status, 403)
+
+    def test_a_copied_list_revokes_a_password_and_an_older_one_undoes_nothing(self):
+        self.serve()
+        self.call("parley join " + self.invite("bob --role analyst"))
+        tokens, lists = self.folder / "hub/tokens", self.folder / "hub/certs/crl.pem"
+        tokens.write_text(f"{tokens.read_text()}user=bob {'b' * 16}\n")
+        older = lists.read_text()
+        shutil.copytree(self.folder / "hub/certs", self.folder / "copy")
+        self.call("parley certs revoke bob --dir copy")
+        os.replace(self.folder / "copy/crl.pem", lists)
+        self.assertIn("removed", self.call("parley invite bob --role analyst --dir hub"))
+        self.assertNotIn("user=bob", tokens.read_text())
+
+        self.call("parley certs revoke carol --dir hub")  # It waits for the coordinator.
+        (self.folder / "older").write_text(older)
+        os.replace(self.folder / "older", lists)
+        self.until(lambda: self.audit("recovered"), "the recovery")
+        self.assertIn("no longer admitted", self.call("parley ls", code=1))
 
     def test_a_refused_command_changes_nothing(self):
         hub = self.serve()

@@ -18,6 +18,7 @@
 #include "common/base/status_macros.h"
 #include "common/certs/authority_folder.h"
 #include "common/certs/invitation.h"
+#include "common/certs/page_passwords.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
 #include "tools/cli/consortium/consortium_folder.h"
@@ -38,7 +39,16 @@ absl::StatusOr<std::unique_ptr<AuthorityFolder>> EditAuthority(
     return absl::FailedPreconditionError(
         path + " is part of a backup, which must not change; restore it first");
   }
-  return AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
+  PARLEY_ASSIGN_OR_RETURN(
+      auto authority,
+      AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now()));
+  // A list that was copied into the folder has left the passwords in place.
+  // They must be gone before their names are admitted again.
+  PARLEY_ASSIGN_OR_RETURN(
+      const bool had_passwords,
+      RemovePagePasswords(*authority, absl::InfiniteFuture()));
+  if (had_passwords) absl::FPrintF(stderr, "%s\n", kRemovedPasswords);
+  return authority;
 }
 
 std::string MinuteOf(absl::Time time) {

@@ -83,8 +83,7 @@ absl::StatusOr<std::vector<std::string>> RevokeNames(
   PARLEY_ASSIGN_OR_RETURN(
       const bool had_passwords,
       RemovePagePasswords(*folder, folder->now() - absl::Seconds(1)));
-  if (had_passwords)
-    absl::PrintF("removed revoked members' passwords for the live page\n");
+  if (had_passwords) absl::PrintF("%s\n", kRemovedPasswords);
   return done;
 }
 

@@ -117,6 +117,13 @@ absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
     }
     return path;
   });
+  for (const std::string& path : {config.start().run(), config.start().file(),
+                                  config.model().exported().path()}) {
+    if (!path.empty() && !HasBegun(folder) && !IsPresent(path)) {
+      status.Update(absl::NotFoundError(
+          absl::StrCat("it starts from ", path, ", which does not exist")));
+    }
+  }
   if (config.data().has_test() && !config.has_gossip())
     status.Update(ProbeData(config).status());
   return status;
@@ -265,9 +272,10 @@ int RestoreCommand(int argc, const char* const* argv) {
   request.backup = FullPath(flags.arguments()[0]);
   request.hub = FullPath(flags.arguments()[1]);
   const absl::Status done = RestoreHub(request);
-  // A service would otherwise start a new consortium in the empty folder.
-  if (!done.ok() && !absl::IsAlreadyExists(done) &&
-      MakePrivateFolder(request.hub).ok())
+  // A service would otherwise start a new consortium in that folder.
+  if (!done.ok() &&
+      (absl::IsAlreadyExists(done) ? !IsPresent(request.hub + kServeSettings)
+                                   : MakePrivateFolder(request.hub).ok()))
     ReplaceFile(request.hub + kRestoreFailed, "").IgnoreError();
   return done.ok() ? kExitOk : Complain(done);
 }
