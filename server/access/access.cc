@@ -13,6 +13,7 @@
 #include "common/rpc/tls/certificate_name.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
+#include "common/wire/declined.h"
 
 namespace parley {
 namespace {
@@ -55,9 +56,8 @@ absl::Status Access::Rules::Check(const Caller& caller, absl::string_view role,
         (*trust)->Verify(caller.certificate, TlsRole::kClient, absl::Now());
     if (!valid.ok()) {
       return absl::Status(
-          valid.code(),
-          absl::StrCat("'", absl::Utf8SafeCHexEscape(caller.name),
-                       "' is no longer admitted: ", valid.message()));
+          valid.code(), absl::StrCat("'", absl::Utf8SafeCHexEscape(caller.name),
+                                     kNoLongerAdmitted, valid.message()));
     }
   }
   return policy ? policy->Check(caller.name, action, role)

@@ -105,6 +105,10 @@ std::vector<RendezvousEffect> RendezvousMachine::Impl::Step(
     end_ = {v1::FAILED, registry_.misfits().Text()};
   }
   BeginIfReady();
+  if (!end_ && !deferred_.empty()) {
+    AnswerSurplus();
+    BeginIfReady();
+  }
   if (!end_ && peers_.begun()) {
     UpdateConnections();
     ResumeIfDue();
@@ -172,6 +176,7 @@ void RendezvousMachine::Impl::On(event::StopRequested& e) {
 // ------------------------------------------------------------------ sessions
 
 void RendezvousMachine::Impl::On(event::MessageReceived& e) {
+  if (!ended_) AnswerSurplus(e.session);
   const auto [session, client] = reception_.Hear(e);
   if (session == nullptr) return;
   const v1::ClientMessage& message = e.message;
@@ -245,11 +250,33 @@ absl::Status RendezvousMachine::Impl::CheckRoomFor(const std::string& name) {
   return absl::UnavailableError(reason + " unless one of them declines");
 }
 
+void RendezvousMachine::Impl::AnswerSurplus(SessionId hurried) {
+  for (auto it = deferred_.begin(); it != deferred_.end();) {
+    const auto& [request, due] = it->second;
+    Session* const session = reception_.Find(it->first);
+    if (session != nullptr && it->first != hurried && out_.now < due &&
+        !peers_.Takes(request.name())) {
+      ++it;
+      continue;
+    }
+    if (session != nullptr)
+      OnRegister(it->first, *session, request, /*may_defer=*/false);
+    it = deferred_.erase(it);
+  }
+}
+
 void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
-                                         const v1::Register& request) {
+                                         const v1::Register& request,
+                                         bool may_defer) {
   absl::Status fits = CheckIdentity(request, session.peer.certificate_name);
   if (fits.ok()) fits = CheckPeer(request, options_.config, peers_);
   if (fits.ok()) fits = CheckRoomFor(request.name());
+  if (absl::IsUnavailable(fits) && may_defer) {
+    // Most runs begin at once. A client that waited to retry would be
+    // disconnected then, and could miss the next run.
+    deferred_[id] = {request, out_.now + absl::Seconds(3)};
+    return;
+  }
   if (fits.ok() && options_.membership && request.wants_part() &&
       !request.has_part() && peers_.IndexOf(request.name()) < 0 &&
       !peers_.gone().contains(request.name()) &&
@@ -322,7 +349,7 @@ void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
   if (CauseOf(leave).code() == v1::Cause::DIVERGED) diverged_.insert(name);
   if (IsDeclined(leave.reason())) declined_.insert(name);
   if (const int index = peers_.IndexOf(name); index >= 0) {
-    if (peers_.entries()[index].incarnation == incarnation)
+    if (leave.unfit() && peers_.entries()[index].incarnation == incarnation)
       failed_.insert(name);
     PeerEntry::Process& process = peers_.entries()[index].process;
     if (process == PeerEntry::kMayLive) process = PeerEntry::kLeft;

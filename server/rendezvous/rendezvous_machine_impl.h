@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "common/report/gossip_privacy.h"
@@ -47,8 +48,12 @@ class RendezvousMachine::Impl {
   void On(event::RunWritten& e);
   void On(event::StopRequested& e);
 
+  bool IsBlocked() const;
   absl::Status CheckRoomFor(const std::string& name);
-  void OnRegister(SessionId id, Session& session, const v1::Register& request);
+  void OnRegister(SessionId id, Session& session, const v1::Register& request,
+                  bool may_defer = true);
+  // Answers the deferred registrations that are due, and that of `hurried`.
+  void AnswerSurplus(SessionId hurried = 0);
   void OnNotice(const std::string& name, const event::MessageReceived& e);
   void OnReports(SessionId id, Session& session,
                  const v1::PeerReports& reports);
@@ -139,9 +144,11 @@ class RendezvousMachine::Impl {
   // The previous coordinator died while the run was being stopped.
   bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;
-  std::set<std::string> surplus_;   // They came when all places were taken.
+  std::set<std::string> surplus_;  // They came when all places were taken.
+  // Their registrations, each with the time by which it is answered.
+  std::map<SessionId, std::pair<v1::Register, absl::Time>> deferred_;
   std::set<std::string> declined_;  // They have left on purpose.
-  // They were training when they left. After an error, a restart may help.
+  // They have left with an error while training, so a restart may help.
   std::set<std::string> failed_;
   std::set<std::string> diverged_;  // The peers that have left for that reason.
   StepWatch steps_{options_.config};

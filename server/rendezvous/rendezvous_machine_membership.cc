@@ -253,6 +253,17 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
                       ", so that peers can return: ", lost);
 }
 
+// Returns whether a paused run lets the next one of a queue start, because it
+// needs peers that have declined or have been gone for long.
+bool RendezvousMachine::Impl::IsBlocked() const {
+  const auto expected =
+      absl::c_count_if(peers_.entries(), [this](const PeerEntry& entry) {
+        return !entry.lost || (!entry.declined && !peers_.Waits(entry.name) &&
+                               out_.now < entry.lost_at + absl::Minutes(1));
+      });
+  return expected + std::ssize(peers_.waiting()) < Settings().minimum_peers();
+}
+
 void RendezvousMachine::Impl::UpdatePause() {
   awaited_ = 0;
   const std::string before = std::exchange(pause_, WhyPaused(&awaited_));

@@ -374,6 +374,7 @@ void RendezvousMachine::Impl::TellStatus() {
   if (!end_ && !pause_.empty()) {
     status.set_detail(pause_);
     status.set_awaited(awaited_);
+    status.set_blocked(IsBlocked());
     for (v1::ClientStatus& client : *status.mutable_client()) {
       if (client.state() != "lost") client.set_state("paused");
     }
@@ -422,6 +423,8 @@ void RendezvousMachine::Impl::SetTimer() {
         stop_by_, out_of_time}) {
     if (at > out_.now) next = std::min(next, at);
   }
+  for (const auto& [session, registration] : deferred_)
+    next = std::min(next, registration.second);
   if (NobodyFits()) {
     next = std::min(next, registry_.misfits().gives_up_at());
   }

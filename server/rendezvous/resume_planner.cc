@@ -122,9 +122,7 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
   const auto declined =
       absl::c_count_if(peers_.entries(), std::mem_fn(&PeerEntry::declined));
   if (const absl::Time due = enough_since_ + ReturnTime(config_);
-      (count + declined < cut->peers() ||
-       members + declined < peers_.peers()) &&
-      now < due) {
+      members + declined < peers_.peers() && now < due) {
     wake_at_ = due;
     return std::nullopt;
   }

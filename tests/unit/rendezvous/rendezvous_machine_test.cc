@@ -157,6 +157,7 @@ TEST(RendezvousMachineTest, AClientThatDeclinesFreesItsPlace) {
   RendezvousWorld world(GossipRun(2, 5));
   world.Join("a", "h:1");
   for (const char* name : {"b", "c", "d"}) world.Join(name, world.Hello(name));
+  world.AdvanceWith(absl::Seconds(3), {"a", "b"});
   EXPECT_TRUE(world.peer("c").goodbye->retry());
   world.Leave("b", "it lacks the model");
   world.Join("c", "h:3");
@@ -168,7 +169,7 @@ TEST(RendezvousMachineTest, AClientThatDeclinesFreesItsPlace) {
 
 TEST(RendezvousMachineTest, DoesNotPauseForASiteThatHasDeclined) {
   for (const std::string reason :
-       {"stopped", kNoLongerApproved, kRejectedPrefix}) {
+       {"stopped", kNoLongerApproved, kRejectedPrefix, kNoLongerAdmitted}) {
     v1::RunConfig config = GossipRun(3, 50);
     config.mutable_cohort()->set_min(2);
     config.mutable_gossip()->set_edge_seconds(30);
@@ -187,37 +188,71 @@ TEST(RendezvousMachineTest, DoesNotPauseForASiteThatHasDeclined) {
   }
 }
 
-TEST(RendezvousMachineTest, ResumesAtOnceWithoutASiteThatDeclinesAndWarns) {
-  v1::RunConfig config = GossipRun(3, 50);
-  config.mutable_cohort()->set_min(2);
-  config.mutable_gossip()->set_edge_seconds(30);
-  RendezvousWorld world(config);
-  const std::vector<std::string> names = {"a", "b", "c"};
-  for (const std::string& name : names) world.Join(name, name + ":1");
+// Resumes a run of a, b and c. The first two return with a checkpoint of `cut`.
+void ResumeTwoOfThree(RendezvousWorld& world,
+                      const std::vector<std::string>& cut) {
+  for (const std::string name : {"a", "b", "c"}) world.Join(name, name + ":1");
   world.Resume(10);
   for (const int index : {0, 1}) {
-    v1::Register hello = world.Hello(names[index]);
+    v1::Register hello = world.Hello(cut[index]);
     hello.set_incarnation(2);
-    hello.set_peer_address(names[index] + ":1");
+    hello.set_peer_address(cut[index] + ":1");
     hello.mutable_peer_status()->set_keeps_checkpoints(true);
     *hello.mutable_peer_status()->add_checkpoint() =
-        CheckpointHead(0, 0, 10, names, index);
-    world.Join(names[index], hello);
+        CheckpointHead(0, 0, 10, cut, index);
+    world.Join(cut[index], hello);
   }
-  EXPECT_FALSE(world.Said("resuming after round"));
-  v1::Register hello = world.Hello("c");
+}
+
+void Decline(RendezvousWorld& world, const std::string& name, bool is_too_old) {
+  v1::Register hello = world.Hello(name);
   hello.set_incarnation(2);
-  world.Join("c", hello);
+  if (is_too_old) hello.clear_features();
+  world.Join(name, hello);
+  if (is_too_old) return;
   v1::ClientMessage message;
   message.mutable_leave()->set_reason("the model is not allowed");
   message.mutable_leave()->set_unfit(true);
-  world.Say("c", message);
-  EXPECT_TRUE(world.Said("resuming after round 10 with 2 peers"));
-  for (const char* name : {"a", "b"}) world.Report(name, 11, 1, /*epoch=*/1);
-  ASSERT_EQ(world.reports.size(), 1);
-  EXPECT_THAT(world.reports[0].warnings,
-              testing::ElementsAre(HasSubstr("site c: absent")));
-  EXPECT_THAT(world.reports[0].warnings[0], testing::Not(HasSubstr("allowed")));
+  world.Say(name, message);
+}
+
+TEST(RendezvousMachineTest, ResumesAtOnceWithoutASiteThatCannotTakePart) {
+  for (const bool is_too_old : {false, true}) {
+    v1::RunConfig config = GossipRun(3, 50);
+    config.mutable_cohort()->set_min(2);
+    config.mutable_gossip()->set_edge_seconds(30);
+    RendezvousWorld world(config);
+    ResumeTwoOfThree(world, {"a", "b", "c", "former"});
+    EXPECT_FALSE(world.Said("resuming after round"));
+    Decline(world, "c", is_too_old);
+    EXPECT_TRUE(world.Said("resuming after round 10 with 2 peers"));
+    for (const char* name : {"a", "b"}) world.Report(name, 11, 1, /*epoch=*/1);
+    ASSERT_EQ(world.reports.size(), 1);
+    EXPECT_THAT(
+        world.reports[0].warnings,
+        testing::ElementsAre(testing::AllOf(
+            HasSubstr("site c: absent"), testing::Not(HasSubstr("allowed")))));
+  }
+}
+
+TEST(RendezvousMachineTest, LetsTheNextRunStartIfItNeedsASiteThatHasDeclined) {
+  v1::RunConfig config = GossipRun(3, 50);
+  config.mutable_cohort()->set_min_to_continue(3);
+  RendezvousWorld world(config);
+  ResumeTwoOfThree(world, {"a", "b", "c"});
+  world.AdvanceWith(absl::Seconds(1), {"a", "b"});
+  EXPECT_FALSE(world.status->blocked());
+  Decline(world, "c", /*is_too_old=*/false);
+  world.AdvanceWith(absl::Seconds(1), {"a", "b"});
+  EXPECT_TRUE(world.status->blocked());
+}
+
+TEST(RendezvousMachineTest, SurplusClientIsNotToldToRetryIfTheRunBeginsSoon) {
+  RendezvousWorld world(GossipRun(2, 5));
+  for (const char* name : {"a", "b", "c"}) world.Join(name, world.Hello(name));
+  for (const std::string name : {"a", "b"}) world.Join(name, name + ":1");
+  ASSERT_TRUE(world.peer("c").goodbye);
+  EXPECT_FALSE(world.peer("c").goodbye->retry());
 }
 
 TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
