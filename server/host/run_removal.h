@@ -63,7 +63,7 @@ absl::StatusOr<std::vector<v1::RunStatus>> EndedRuns(const std::string& parent,
 
 // Returns the names of the EndedRuns before the last `keep`. Descriptions, and
 // runs that were stopped or failed before their first round, are each counted
-// separately, so that they cannot displace a model.
+// separately, so that they cannot displace a model. Damaged runs never expire.
 absl::StatusOr<std::vector<std::string>> ExpiredRuns(const std::string& parent,
                                                      int64_t keep);
 

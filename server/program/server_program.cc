@@ -169,9 +169,10 @@ absl::Status KeepRevocations(const std::string& authority,
       AuthorityFolder::Open(authority, AuthorityFolder::kServe, absl::Now()));
   PARLEY_ASSIGN_OR_RETURN(const std::string recovered,
                           RecoverRevocations(*folder, earlier.crl));
-  if (recovered.empty()) return absl::OkStatus();
-  const std::string text =
-      "the revocation list was replaced with an older one; " + recovered;
+  const std::string text = absl::StrCat(
+      "the revocation list was replaced with an older one; ",
+      recovered.empty() ? "make sure that --tls-crl has the authority's crl.pem"
+                        : recovered);
   access->Record("recovered", {}, "", text);
   LogWarning(text);
   return absl::OkStatus();
@@ -189,24 +190,26 @@ absl::StatusOr<std::function<void()>> AuthorityFollower(
           addresses = ChangingFile(settings.authority + "/" + kAddressesFile),
           tls = settings.rpc.security.tls,
           earlier = LatestKeys(settings.rpc.security.tls).value_or(nullptr),
+          failure = absl::Status(),
           confirmed = std::shared_ptr<const KeyMaterial>()]() mutable {
     if (addresses.HasChanged()) access->MarkKitsOutdated();
     const auto keys = LatestKeys(tls);
-    if (!keys.ok() || *keys == confirmed) return;
-    access->MarkKitsOutdated();
-    access->ReviewOpenCalls();
-    if (!receipt->Confirm((*keys)->crl).ok()) return;
-    confirmed = *keys;
+    if (!keys.ok()) return;
+    if (*keys != confirmed) {
+      access->MarkKitsOutdated();
+      access->ReviewOpenCalls();
+      if (receipt->Confirm((*keys)->crl).ok()) confirmed = *keys;
+    }
     const absl::Status kept =
-        earlier == nullptr
+        earlier == nullptr || earlier == *keys
             ? absl::OkStatus()
-            : KeepRevocations(authority, *earlier, *confirmed, access);
+            : KeepRevocations(authority, *earlier, **keys, access);
     if (kept.ok()) {
-      earlier = confirmed;
-    } else {
+      earlier = *keys;
+    } else if (std::exchange(failure, kept) != kept) {
       LogWarning(
-          "the revocation list has lost entries, whose members are "
-          "admitted until you revoke them again: ",
+          "revoked members are admitted again, because the revocation list has "
+          "lost entries that cannot be restored: ",
           kept.message());
     }
   };

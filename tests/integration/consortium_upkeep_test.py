@@ -290,6 +290,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         os.replace(self.folder / "copy/crl.pem", lists)
         self.assertIn("removed", self.call("parley invite bob --role analyst --dir hub"))
         self.assertNotIn("user=bob", tokens.read_text())
+        tokens.write_text(f"{tokens.read_text()}user=bob {'n' * 16}\n")
+        self.invite("dave")
+        self.assertIn("user=bob", tokens.read_text())
 
         self.call("parley certs revoke carol --dir hub")  # It waits for the coordinator.
         (self.folder / "older").write_text(older)

@@ -44,10 +44,16 @@ absl::StatusOr<std::unique_ptr<AuthorityFolder>> EditAuthority(
       AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now()));
   // A list that was copied into the folder has left the passwords in place.
   // They must be gone before their names are admitted again.
-  PARLEY_ASSIGN_OR_RETURN(
-      const bool had_passwords,
-      RemovePagePasswords(*authority, absl::InfiniteFuture()));
-  if (had_passwords) absl::FPrintF(stderr, "%s\n", kRemovedPasswords);
+  const absl::StatusOr<bool> had_passwords =
+      RemovePagePasswords(*authority, absl::InfiniteFuture());
+  if (!had_passwords.ok()) {  // This must not prevent a revocation.
+    absl::FPrintF(stderr,
+                  "warning: revoked members may still have passwords for the "
+                  "live page: %s\n",
+                  had_passwords.status().message());
+  } else if (*had_passwords) {
+    absl::FPrintF(stderr, "%s\n", kRemovedPasswords);
+  }
   return authority;
 }
 

@@ -212,7 +212,9 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
   const bool is_new = !IsPresent(folder + kServeSettings);
   if (IsPresent(folder + kBackupTime)) {
     return absl::FailedPreconditionError(
-        folder + " is a backup or an incomplete restore; use `parley restore`");
+        folder +
+        " is a backup or an incomplete restore; use `parley restore` with an "
+        "empty folder");
   }
   if (is_new && IsPresent(folder + kRestoreFailed)) {
     return absl::FailedPreconditionError(absl::StrCat(
