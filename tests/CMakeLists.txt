@@ -43,6 +43,8 @@ endif()
 
 # What runs under the thread sanitizer: gRPC itself is not instrumented.
 add_custom_target(tsan_tests)
+set(PARLEY_TSAN_OPTIONS
+  TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)
 # The state machines' tests and the fault schedules, which have the label
 # `machines`. CI runs them under the address and undefined-behaviour sanitizers.
 add_custom_target(machine_tests)
@@ -56,6 +58,9 @@ function(parley_test name)
   cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;LIBS;MORE" ${ARGN})
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 600)
+  endif()
+  if(PARLEY_SANITIZE)
+    math(EXPR arg_TIMEOUT "4 * ${arg_TIMEOUT}")
   endif()
   add_executable(${name} ${arg_SOURCES})
   if(arg_OPTIMIZED)
@@ -79,8 +84,7 @@ function(parley_test name)
     add_test(NAME ${name} COMMAND ${name})
   endif()
   set_tests_properties(${name} ${more_test} PROPERTIES TIMEOUT ${arg_TIMEOUT}
-    ENVIRONMENT_MODIFICATION
-    TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)
+    ENVIRONMENT_MODIFICATION ${PARLEY_TSAN_OPTIONS})
   # At the folder's end, so that the label survives if the caller sets others.
   cmake_language(EVAL CODE
     "cmake_language(DEFER CALL set_property TEST ${name} APPEND PROPERTY LABELS quick)")

@@ -22,9 +22,17 @@ parley_test(gossip_test OPTIMIZED
   LIBS parley_test_gossip parley_test_matrix
   MORE */TwoDeathsTest.AllThatLive* */FaultsTest.APeerMayDieAtAnyStep/*
        */DeathTest.*/six */DeathTest.*/averages_* */DeathTest.*/push_sum_* */DeathTest.*/ring_*
-  TIMEOUT 1800)  # a sanitizer takes minutes
+  TIMEOUT 1800)
 if(NOT PARLEY_CORE)
-  set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
+  set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100)
+endif()
+if(PARLEY_SANITIZE MATCHES thread)  # The other suites use no threads.
+  string(JOIN ".*:*" threaded EpochsTest LeaveExchangeTest LeaveFlowTest LossTest RestartTest
+    StartTest UntrustedTest ChocoFaultsTest DrawnFaultsTest)
+  add_test(NAME gossip_test.threads COMMAND gossip_test --gtest_filter=*${threaded}.*)
+  set_tests_properties(gossip_test.threads PROPERTIES COST 100 LABELS tsan TIMEOUT 3000
+    ENVIRONMENT_MODIFICATION ${PARLEY_TSAN_OPTIONS})
+  add_dependencies(tsan_tests gossip_test)
 endif()
 
 parley_label_tiers()
