@@ -1,5 +1,6 @@
 add_library(parley_server_program STATIC server_program.cc server_settings.cc service_status.cc
-  leadership.cc watchdog.cc lease_election.cc lock_election.cc remembered_flags.cc)
+  leadership.cc watchdog.cc lease_election.cc lock_election.cc remembered_flags.cc
+  authority_follower.cc)
 target_link_libraries(parley_server_program
   PUBLIC parley_server_host parley_server_strategies
   PRIVATE parley_server_access parley_server_http parley_server_rpc parley_server_store

@@ -37,7 +37,6 @@
 #include "common/bridge/bridge.h"
 #include "common/certs/online_authority.h"
 #include "common/certs/page_passwords.h"
-#include "common/certs/revocation_receipt.h"
 #include "common/config/run_text.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/files/file_io.h"
@@ -56,6 +55,7 @@
 #include "server/host/run_host.h"
 #include "server/host/site_file.h"
 #include "server/http/http_server.h"
+#include "server/program/authority_follower.h"
 #include "server/program/leadership.h"
 #include "server/program/remembered_flags.h"
 #include "server/program/server_settings.h"
@@ -151,68 +151,6 @@ absl::Status RenewOwnCertificate(const ServerSettings& settings) {
   return RenewCoordinator(
       settings.authority,
       SubjectOf(ParseCertificates(keys->cert)[0].get()).name, absl::Now());
-}
-
-// Restores the revocations of `earlier` if `latest` lacks any, as it does after
-// an older file has been copied over the authority's list.
-absl::Status KeepRevocations(const std::string& authority,
-                             const KeyMaterial& earlier,
-                             const KeyMaterial& latest, Access* access) {
-  if (std::ranges::all_of(
-          earlier.trust->lists().all(), [&latest](const CrlPtr& list) {
-            return latest.trust->lists().Missing(list.get()).empty();
-          })) {
-    return absl::OkStatus();
-  }
-  PARLEY_ASSIGN_OR_RETURN(
-      const auto folder,
-      AuthorityFolder::Open(authority, AuthorityFolder::kServe, absl::Now()));
-  PARLEY_ASSIGN_OR_RETURN(const std::string recovered,
-                          RecoverRevocations(*folder, earlier.crl));
-  const std::string text = absl::StrCat(
-      "the revocation list was replaced with an older one; ",
-      recovered.empty() ? "make sure that --tls-crl has the authority's crl.pem"
-                        : recovered);
-  access->Record("recovered", {}, "", text);
-  LogWarning(text);
-  return absl::OkStatus();
-}
-
-// Returns a function that enforces the current revocations, tells `parley certs
-// revoke` so, and tells the sites of changes. It is null without --authority.
-absl::StatusOr<std::function<void()>> AuthorityFollower(
-    const ServerSettings& settings, Access* access) {
-  if (settings.authority.empty()) return std::function<void()>();
-  PARLEY_ASSIGN_OR_RETURN(
-      const std::shared_ptr<RevocationReceipt> receipt,
-      RevocationReceipt::Create(settings.authority, settings.folder));
-  return [receipt, access, authority = settings.authority,
-          addresses = ChangingFile(settings.authority + "/" + kAddressesFile),
-          tls = settings.rpc.security.tls,
-          earlier = LatestKeys(settings.rpc.security.tls).value_or(nullptr),
-          failure = absl::Status(),
-          confirmed = std::shared_ptr<const KeyMaterial>()]() mutable {
-    if (addresses.HasChanged()) access->MarkKitsOutdated();
-    const auto keys = LatestKeys(tls);
-    if (!keys.ok()) return;
-    if (*keys != confirmed) {
-      access->MarkKitsOutdated();
-      access->ReviewOpenCalls();
-      if (receipt->Confirm((*keys)->crl).ok()) confirmed = *keys;
-    }
-    const absl::Status kept =
-        earlier == nullptr || earlier == *keys
-            ? absl::OkStatus()
-            : KeepRevocations(authority, *earlier, **keys, access);
-    if (kept.ok()) {
-      earlier = *keys;
-    } else if (std::exchange(failure, kept) != kept) {
-      LogWarning(
-          "revoked members are admitted again, because the revocation list has "
-          "lost entries that cannot be restored: ",
-          kept.message());
-    }
-  };
 }
 
 // The live view of the host's runs, where one is wanted.
