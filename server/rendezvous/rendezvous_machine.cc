@@ -236,8 +236,11 @@ void RendezvousMachine::Impl::OnNotice(const std::string& name,
 
 // -------------------------------------------------------------- registration
 
+constexpr char kSurplusNotice[] =
+    "the run has all its peers; waiting in case one of them declines";
+
 // Until the run begins, a registered client may still decline it and free its
-// place. Surplus clients therefore retry, and are refused only afterwards.
+// place. Surplus clients therefore wait, and are refused only afterwards.
 absl::Status RendezvousMachine::Impl::CheckRoomFor(const std::string& name) {
   const bool was_surplus = peers_.begun() && surplus_.erase(name) > 0;
   if (peers_.Takes(name) && !was_surplus) return absl::OkStatus();
@@ -252,10 +255,11 @@ absl::Status RendezvousMachine::Impl::CheckRoomFor(const std::string& name) {
 
 void RendezvousMachine::Impl::AnswerSurplus(SessionId hurried) {
   for (auto it = deferred_.begin(); it != deferred_.end();) {
-    const auto& [request, due] = it->second;
+    auto& [request, due] = it->second;
     Session* const session = reception_.Find(it->first);
-    if (session != nullptr && it->first != hurried && out_.now < due &&
+    if (session != nullptr && it->first != hurried && !peers_.begun() &&
         !peers_.Takes(request.name())) {
+      if (out_.now >= due) due = reception_.Defer(it->first, kSurplusNotice);
       ++it;
       continue;
     }
@@ -272,9 +276,9 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   if (fits.ok()) fits = CheckPeer(request, options_.config, peers_);
   if (fits.ok()) fits = CheckRoomFor(request.name());
   if (absl::IsUnavailable(fits) && may_defer) {
-    // Most runs begin at once. A client that waited to retry would be
-    // disconnected then, and could miss the next run.
-    deferred_[id] = {request, out_.now + absl::Seconds(3)};
+    // A client that waited to retry would be disconnected when the run begins,
+    // and could miss the next run.
+    deferred_[id] = {request, reception_.Defer(id, kSurplusNotice)};
     return;
   }
   if (fits.ok() && options_.membership && request.wants_part() &&

@@ -52,7 +52,7 @@ class RendezvousMachine::Impl {
   absl::Status CheckRoomFor(const std::string& name);
   void OnRegister(SessionId id, Session& session, const v1::Register& request,
                   bool may_defer = true);
-  // Answers the deferred registrations that are due, and that of `hurried`.
+  // Answers the deferred registrations once it can, and that of `hurried`.
   void AnswerSurplus(SessionId hurried = 0);
   void OnNotice(const std::string& name, const event::MessageReceived& e);
   void OnReports(SessionId id, Session& session,
@@ -145,7 +145,7 @@ class RendezvousMachine::Impl {
   bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;
   std::set<std::string> surplus_;  // They came when all places were taken.
-  // Their registrations, each with the time by which it is answered.
+  // Their registrations, each with the time of its next notice.
   std::map<SessionId, std::pair<v1::Register, absl::Time>> deferred_;
   std::set<std::string> declined_;  // They have left on purpose.
   // They have left with an error while training, so a restart may help.

@@ -67,6 +67,14 @@ void Reception::Identify(Session& session, const v1::Register& hello) {
       absl::c_linear_search(hello.features(), kFinalModelFeature);
 }
 
+absl::Time Reception::Defer(SessionId id, absl::string_view reason) {
+  v1::ServerMessage message;
+  message.mutable_notice()->set_text(std::string(reason));
+  out_->Send(id, std::move(message));
+  sessions_.Extend(id, out_->now);
+  return out_->now + std::min(lease_ / 2, absl::Seconds(10));
+}
+
 void Reception::Forget(SessionId id) {
   downloading_.erase(id);
   const Session* const session = sessions_.Find(id);

@@ -60,6 +60,10 @@ class Reception {
   // Keeps a session from timing out although its client is not registered.
   void Identify(Session& session, const v1::Register& hello);
 
+  // Leaves a registration unanswered, and tells the client why. Returns when to
+  // call it again, so that neither side times out.
+  absl::Time Defer(SessionId id, absl::string_view reason);
+
   struct Heard {
     Session* session = nullptr;  // Null if the message needs no more handling.
     Client* client = nullptr;    // Null if the message is a Register.

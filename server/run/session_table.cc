@@ -17,9 +17,14 @@ std::optional<SessionId> SessionTable::Open(SessionId id, PeerIdentity peer,
   session.peer = std::move(peer);
   session.budget = kBurst;
   session.budget_at = now;
-  unregistered_.push_back({now + patience_, id});
+  Extend(id, now);
   ++unregistered_count_;
   return crowded_out;
+}
+
+void SessionTable::Extend(SessionId id, absl::Time now) {
+  sessions_.at(id).register_by = now + patience_;
+  unregistered_.push_back({now + patience_, id});
 }
 
 absl::Status SessionTable::CrowdedOut() {
@@ -59,10 +64,12 @@ void SessionTable::Clear() {
 
 std::optional<SessionId> SessionTable::NextSilent(absl::Time now) {
   while (!unregistered_.empty() && unregistered_.front().first <= now) {
-    const SessionId id = unregistered_.front().second;
+    const auto [due, id] = unregistered_.front();
     unregistered_.pop_front();
     const Session* session = Find(id);
-    if (session != nullptr && session->client.empty()) return id;
+    if (session != nullptr && session->client.empty() &&
+        session->register_by == due)
+      return id;
   }
   return std::nullopt;
 }

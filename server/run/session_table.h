@@ -20,6 +20,7 @@ struct Session {
   // The client's incarnation, if it has received an offer; otherwise 0.
   uint64_t offered_to = 0;
   int strikes = 0;
+  absl::Time register_by;
   bool wants_final_model = false;  // Set only for a device that has checked in.
 
   // A token bucket: the messages that it may send, as of `budget_at`.
@@ -54,6 +55,8 @@ class SessionTable {
   // Returns null if there is no such session.
   Session* Find(SessionId id);
   void Register(Session& session, const std::string& client);
+  // Restarts the time in which the session must register.
+  void Extend(SessionId id, absl::Time now);
   void Erase(SessionId id);
   void Clear();
   const std::map<SessionId, Session>& all() const { return sessions_; }

@@ -247,9 +247,12 @@ TEST(RendezvousMachineTest, LetsTheNextRunStartIfItNeedsASiteThatHasDeclined) {
   EXPECT_TRUE(world.status->blocked());
 }
 
-TEST(RendezvousMachineTest, SurplusClientIsNotToldToRetryIfTheRunBeginsSoon) {
+TEST(RendezvousMachineTest, SurplusClientStaysConnectedUntilTheRunBegins) {
   RendezvousWorld world(GossipRun(2, 5));
   for (const char* name : {"a", "b", "c"}) world.Join(name, world.Hello(name));
+  world.AdvanceWith(absl::Minutes(5), {"a", "b"});
+  EXPECT_FALSE(world.peer("c").goodbye);
+  EXPECT_GE(world.peer("c").notices, 30);  // A client gives up after 20 s.
   for (const std::string name : {"a", "b"}) world.Join(name, name + ":1");
   ASSERT_TRUE(world.peer("c").goodbye);
   EXPECT_FALSE(world.peer("c").goodbye->retry());

@@ -46,6 +46,7 @@ void RendezvousWorld::Step(RendezvousEvent event) {
         if (e->message.has_reports_taken()) {
           peer.taken = e->message.reports_taken().round();
         }
+        peer.notices += e->message.has_notice();
         peer.asked_for_result |= e->message.has_result_request();
         if (e->message.has_goodbye()) peer.goodbye = e->message.goodbye();
       }
