@@ -120,7 +120,7 @@ absl::StatusOr<std::string> RecoverRevocations(AuthorityFolder& folder,
                           RemovePagePasswords(folder, since));
 
   // A withdrawn invitation may have been used since the restore.
-  PARLEY_ASSIGN_OR_RETURN(auto invitations, ReadInvitations(folder.path()));
+  PARLEY_ASSIGN_OR_RETURN(auto invitations, ReadInvitations(folder));
   std::map<std::string, absl::Time> withdrawn;
   for (auto& [name, stored] : invitations) {
     const int64_t date =

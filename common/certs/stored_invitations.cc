@@ -19,6 +19,25 @@ constexpr char kCountEnding[] = ".count";
 constexpr char kLatestEnding[] = ".latest";
 constexpr size_t kDeviceDigits = 16;
 
+// Returns whether the device that was counted last has received no certificate.
+absl::StatusOr<bool> HasFailedPlace(const AuthorityFolder& folder,
+                                    const std::string& name,
+                                    const v1::StoredInvitation& stored) {
+  if (stored.devices() == 0) return false;
+  const auto latest = ReadWhole(folder.Path(name + kLatestEnding));
+  if (absl::IsNotFound(latest.status())) return false;
+  PARLEY_RETURN_IF_ERROR(latest.status());
+  absl::string_view device = *latest;
+  // The file is quicker to find than the record, which is written before it.
+  if (!absl::ConsumePrefix(&device, absl::StrCat(stored.devices(), " ")) ||
+      FileReader::Open(folder.Path(absl::StrCat(device, ".pem"))).ok() ||
+      folder.Find(std::string(device))) {
+    return false;
+  }
+  PARLEY_RETURN_IF_ERROR(folder.status());
+  return true;
+}
+
 }  // namespace
 
 int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,
@@ -126,13 +145,15 @@ absl::Status WriteInvitation(const AuthorityFolder& folder,
 }
 
 absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
-    const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(const auto files, ListFolderEntries(path));
+    const AuthorityFolder& folder) {
+  PARLEY_ASSIGN_OR_RETURN(const auto files, ListFolderEntries(folder.path()));
   std::map<std::string, v1::StoredInvitation> all;
   for (const std::string& file : files) {
     if (!file.ends_with(kInvitationEnding)) continue;
     const std::string name(absl::StripSuffix(file, kInvitationEnding));
-    if (auto stored = ReadInvitation(path, name); stored.ok()) {
+    if (auto stored = ReadInvitation(folder.path(), name); stored.ok()) {
+      if (HasFailedPlace(folder, name, *stored).value_or(false))
+        stored->set_devices(stored->devices() - 1);
       all[name] = *std::move(stored);
     } else {
       LogWarning(stored.status().message());
@@ -152,20 +173,9 @@ absl::Status CountDevice(const AuthorityFolder& folder, const std::string& name,
 absl::Status ReleaseFailedPlace(const AuthorityFolder& folder,
                                 const std::string& name,
                                 v1::StoredInvitation* stored) {
-  const auto latest = ReadWhole(folder.Path(name + kLatestEnding));
-  if (absl::IsNotFound(latest.status())) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(latest.status());
-  absl::string_view device = *latest;
-  if (!absl::ConsumePrefix(&device, absl::StrCat(stored->devices(), " ")) ||
-      stored->devices() == 0) {
-    return absl::OkStatus();
-  }
-  // The file is quicker to find than the record, which is written before it.
-  if (FileReader::Open(folder.Path(absl::StrCat(device, ".pem"))).ok() ||
-      folder.Find(std::string(device))) {
-    return absl::OkStatus();
-  }
-  PARLEY_RETURN_IF_ERROR(folder.status());
+  PARLEY_ASSIGN_OR_RETURN(const bool failed,
+                          HasFailedPlace(folder, name, *stored));
+  if (!failed) return absl::OkStatus();
   stored->set_devices(stored->devices() - 1);
   return folder.writer().Replace(name + kCountEnding,
                                  std::string(stored->devices(), '.'));

@@ -57,9 +57,10 @@ absl::Status CountDevice(const AuthorityFolder& folder, const std::string& name,
 absl::Status ReleaseFailedPlace(const AuthorityFolder& folder,
                                 const std::string& name,
                                 v1::StoredInvitation* stored);
-// Returns the invitations by name, and warns of unreadable ones.
+// Returns the invitations by name, and warns of unreadable ones. A failed
+// enrolment is not counted.
 absl::StatusOr<std::map<std::string, v1::StoredInvitation>> ReadInvitations(
-    const std::string& path);
+    const AuthorityFolder& folder);
 
 // Returns the Unix time, or 0. For a fleet, revoking "NAME-*" also counts.
 int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,

@@ -3,7 +3,6 @@
 #include <google/protobuf/text_format.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdio>
 #include <filesystem>
 #include <functional>
@@ -26,6 +25,7 @@
 #include "common/setup/load.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
+#include "server/host/run_times.h"
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
@@ -35,10 +35,16 @@ namespace {
 
 namespace fs = std::filesystem;
 
+// A submitted run still counts if it has lost its run file.
+bool HasRun(const fs::path& folder) {
+  std::error_code error;
+  return fs::exists(folder / kRunFile, error) ||
+         fs::exists(folder / kSubmitTimeFile, error);
+}
+
 bool IsRunFolder(const fs::path& folder) {
   std::error_code error;
-  return fs::is_directory(fs::symlink_status(folder, error)) &&
-         fs::exists(folder / kRunFile, error);
+  return fs::is_directory(fs::symlink_status(folder, error)) && HasRun(folder);
 }
 
 absl::StatusOr<v1::RunStatus> ReadOutcome(const fs::path& folder) {
@@ -145,8 +151,9 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);
   v1::RunConfig config;
-  const absl::StatusOr<std::string> text = ReadWhole(folder / kRunFile);
-  if (absl::IsNotFound(text.status())) return config;
+  if (!HasRun(folder)) return config;
+  absl::StatusOr<std::string> text = ReadWhole(folder / kRunFile);
+  if (absl::IsNotFound(text.status())) text = ReadWhole(folder / kWrittenFile);
   if (!parser.ParseFromString(text.value_or(""), &config) ||
       config.name().empty())
     config.mutable_study();
@@ -162,7 +169,7 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
 }
 
 absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
-  if (std::error_code error; !fs::exists(fs::path(folder) / kRunFile, error)) {
+  if (!HasRun(folder)) {
     return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
   }
   v1::RunStatus run = ReadOutcome(folder).value_or(v1::RunStatus());
@@ -171,13 +178,17 @@ absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
   return run;
 }
 
+std::vector<std::string> StartPaths(const v1::RunConfig& config) {
+  std::vector<std::string> paths = {config.start().run(), config.start().file(),
+                                    config.model().exported().path()};
+  std::erase(paths, "");
+  return paths;
+}
+
 bool StartsFrom(const v1::RunConfig& config, const std::string& folder) {
-  return std::ranges::any_of(
-      std::array{config.start().run(), config.start().file(),
-                 config.model().exported().path()},
-      [&](const std::string& input) {
-        return !input.empty() && IsInside(input, folder);
-      });
+  return std::ranges::any_of(StartPaths(config), [&](const std::string& path) {
+    return IsInside(path, folder);
+  });
 }
 
 // A run needs its start until it ends, because it returns there if it loses its

@@ -40,7 +40,9 @@ absl::Status CheckNotNeeded(const std::filesystem::path& parent,
                             const std::string& name,
                             bool may_be_queued = false);
 
-// Returns whether the run reads its model from `folder`.
+// Returns the files and folders from which the run reads its model.
+std::vector<std::string> StartPaths(const v1::RunConfig& config);
+// Returns whether any of them is in `folder`.
 bool StartsFrom(const v1::RunConfig& config, const std::string& folder);
 
 // Deletes the folder PARENT/NAME, without following symbolic links, and

@@ -211,7 +211,8 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call("parley join " + self.invite("alice --role analyst"))
         shutil.copy(self.folder / "rows.csv", self.folder / "hub/data")
         submit = "parley submit run.textproto hub --set stop.rounds=2"
-        self.call(f"{submit} --watch")
+        for name in ("run", "no_file", "no_journal"):
+            self.call(f"{submit} --watch --name {name}")
         (self.folder / "link").symlink_to("hub")
         submit += " --set start.run=link/runs/run-1"
         self.call(f"{submit} --name begun --set stop.rounds=1000000 "
@@ -224,6 +225,10 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call(f"parley submit run.textproto hub --name orphan --set start.file={start}")
         self.stop(hub)
         start.unlink()
+        (self.folder / "hub/runs/no_file-1/run.textproto").unlink()
+        (self.folder / "hub/runs/no_journal-1/journal").unlink()
+        for checkpoint in self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]"):
+            checkpoint.write_bytes(checkpoint.read_bytes()[:-1])
         (self.folder / "hub/runs/run-1/status.json").write_text("{")
         (self.folder / "hub/runs/damaged-1/run.textproto").write_text('name: "damaged-1" modle {}')
         (self.folder / "hub/runs/cut-1/run.textproto").write_text('name: "cut-1" model {')
@@ -235,11 +240,17 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertIn("damaged-1 will not resume", told)
         self.assertIn("orphan-1 will not resume", told)
         self.assertIn("These runs will resume: begun-1, waiting-1.", told)
+        self.assertIn("run begun-1 is damaged, so it will repeat its rounds from round 1", told)
+        listed = self.call("parley ls moved")
+        for row in ("waiting-1 +queued +0/2", "no_journal-1 +finished +2/2", "no_file-1 +finished",
+                    "damaged-1 +damaged .*modle"):
+            self.assertRegex(listed, row)
 
         self.serve("parley serve moved")
         self.assertRegex(runs()["damaged-1"]["detail"], "cannot be loaded: .*modle")
         self.assertEqual(runs()["run-1"]["state"], "FINISHED")
         self.assertIn("status.json cannot be read", runs()["run-1"]["detail"])
+        self.assertEqual(runs()["no_file-1"]["state"], "FINISHED")
         self.assertNotIn("cut-1", runs())  # It may belong to a study of other analysts.
         self.assertNotIn("short-1", runs())
         self.assertIn("lacks the study", self.call("parley ls moved --json"))

@@ -284,7 +284,9 @@ TEST_F(OnlineAuthorityTest, FailedEnrolmentUsesNoPlace) {
       EXPECT_EQ(ReadInvitation(path_, "meter")->devices(), 1);
     }
   }
+  EXPECT_EQ(ReadInvitations(*FolderOn(0))->at("meter").devices(), 0);
   EXPECT_TRUE(Enrol(request, key_).ok());
+  EXPECT_EQ(ReadInvitations(*FolderOn(0))->at("meter").devices(), 1);
   EXPECT_FALSE(Enrol(request, other_key_).ok());
 }
 

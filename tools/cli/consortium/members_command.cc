@@ -65,8 +65,7 @@ absl::StatusOr<std::map<std::string, MemberRow>> ListMembers(
       const auto folder,
       AuthorityFolder::Open(AuthorityIn(hub), AuthorityFolder::kRead,
                             absl::Now()));
-  PARLEY_ASSIGN_OR_RETURN(const auto invitations,
-                          ReadInvitations(folder->path()));
+  PARLEY_ASSIGN_OR_RETURN(const auto invitations, ReadInvitations(*folder));
   const auto sites = ReadWhole(absl::StrCat(hub, kServeQueue, "/", kSitesFile));
   if (!absl::IsNotFound(sites.status())) PARLEY_RETURN_IF_ERROR(sites.status());
   std::map<std::string, int64_t> contacts, devices;

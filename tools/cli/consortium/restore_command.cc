@@ -17,6 +17,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "common/base/flags.h"
+#include "common/base/printable.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/certs/online_authority.h"
@@ -27,6 +28,8 @@
 #include "server/access/audit_log.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
+#include "server/host/run_removal.h"
+#include "server/store/checkpoint.h"
 #include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
@@ -100,6 +103,26 @@ absl::Status StopRestoredRun(const QueueFolder& queue, const std::string& run) {
   return journal->Append(record);
 }
 
+// Returns the round of the latest intact checkpoint, or 0 if there is none.
+int64_t IntactRound(const std::string& folder) {
+  for (const std::string& path : ListCheckpoints(folder)) {
+    const auto reader = CheckpointReader::Open(path);
+    if (reader.ok() && (*reader)->Verify().ok())
+      return (*reader)->head().round();
+  }
+  return 0;
+}
+
+std::string DamageNote(const std::string& run, const std::string& folder) {
+  const std::vector<std::string> checkpoints = ListCheckpoints(folder);
+  const int64_t round = IntactRound(folder);
+  if (checkpoints.empty() || checkpoints[0].ends_with(CheckpointName(round)))
+    return "";
+  return absl::StrCat("- The latest checkpoint of run ", run,
+                      " is damaged, so it will repeat its rounds from round ",
+                      round + 1, ".\n");
+}
+
 // Returns why the coordinator will not be able to resume the run, if so.
 absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
   PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, LoadQueuedRun(folder));
@@ -117,9 +140,10 @@ absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
     }
     return path;
   });
-  for (const std::string& path : {config.start().run(), config.start().file(),
-                                  config.model().exported().path()}) {
-    if (!path.empty() && !HasBegun(folder) && !IsPresent(path)) {
+  const bool needs_start =
+      config.has_gossip() ? !HasBegun(folder) : IntactRound(folder) == 0;
+  for (const std::string& path : StartPaths(config)) {
+    if (needs_start && !IsPresent(path)) {
       status.Update(absl::NotFoundError(
           absl::StrCat("it starts from ", path, ", which does not exist")));
     }
@@ -154,13 +178,17 @@ absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
         request.resume ? CheckResumes(request.hub, queue->FolderOf(run))
                        : absl::OkStatus();
     if (!status.ok())
-      absl::StrAppend(&notes, "- Run ", run,
-                      " will not resume as it is: ", status.message(), "\n");
+      absl::StrAppend(&notes, "- Run ", run, " will not resume as it is: ",
+                      Printable(status.message(), 1000), "\n");
     return !status.ok();
   });
   if (runs.empty()) return notes;
   for (const std::string& run : runs) {
-    if (!request.resume) PARLEY_RETURN_IF_ERROR(StopRestoredRun(*queue, run));
+    if (request.resume) {
+      notes += DamageNote(run, queue->FolderOf(run));
+    } else {
+      PARLEY_RETURN_IF_ERROR(StopRestoredRun(*queue, run));
+    }
   }
   return absl::StrCat(
       notes,
@@ -198,8 +226,7 @@ absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request,
   notes +=
       "- Members that joined later stay admitted, and are listed again once "
       "they connect. Later invitations no longer work.\n";
-  PARLEY_ASSIGN_OR_RETURN(const auto invitations,
-                          ReadInvitations(folder->path()));
+  PARLEY_ASSIGN_OR_RETURN(const auto invitations, ReadInvitations(*folder));
   std::vector<std::string> open;
   for (const auto& [name, stored] : invitations) {
     if (StateOfInvitation(*folder, name, stored) == InvitationState::kOpen) {

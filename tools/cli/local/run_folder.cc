@@ -13,6 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/goals.h"
@@ -28,6 +29,7 @@
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
+#include "tools/cli/local/progress.h"
 
 namespace parley {
 namespace {
@@ -46,9 +48,9 @@ absl::Time ModifiedAt(const std::string& path) {
   return absl::TimeFromTimespec(info.st_mtim);
 }
 
-// Returns nothing if the folder holds no run, or one that has started or whose
-// journal is damaged.
-std::optional<RunSummary> UnstartedRun(const std::string& folder) {
+// Describes a run of which no journal records anything. Returns nothing if the
+// folder holds no such run, or if its journal is damaged.
+std::optional<RunSummary> UnrecordedRun(const std::string& folder) {
   const absl::StatusOr<RunOutline> outline = ReadRunOutline(folder);
   if (outline.ok()
           ? outline->opened ||
@@ -60,11 +62,17 @@ std::optional<RunSummary> UnstartedRun(const std::string& folder) {
   run.folder = folder;
   run.started = ModifiedAt(absl::StrCat(folder, "/", kRunFile));
   if (const auto status = ReadFinalStatus(folder); status.ok()) {
-    if (status->round() > 0) return std::nullopt;
+    if (status->round() > 0 && outline.ok()) return std::nullopt;
     run.run = status->run();
+    run.rounds = CommittedRounds(*status);
     run.state = absl::AsciiStrToLower(v1::RunState_Name(status->state()));
     run.reason = status->detail();
     run.planned = status->rounds();
+    if (status->has_loss()) run.loss = status->loss();
+    if (status->has_accuracy()) run.accuracy = status->accuracy();
+    if (status->has_epsilon()) run.epsilon = status->epsilon();
+    run.measures = MeasuresOf(*status);
+    run.tags.assign(status->tags().begin(), status->tags().end());
   } else if (!outline.ok()) {
     return std::nullopt;
   } else if (!FolderLock::Holder(folder).empty()) {
@@ -74,6 +82,34 @@ std::optional<RunSummary> UnstartedRun(const std::string& folder) {
     run.reason = "the run never started";
   }
   return run;
+}
+
+// Like ReadRunSummary, but also for runs that have not started.
+absl::StatusOr<RunSummary> SummarizeFolder(const std::string& folder) {
+  absl::StatusOr<RunSummary> run = ReadRunSummary(folder);
+  if (!run.ok()) {
+    if (auto unrecorded = UnrecordedRun(folder)) return *std::move(unrecorded);
+  }
+  const bool waits =
+      run.ok() ? run->state == "interrupted" : absl::IsNotFound(run.status());
+  if (std::error_code ignored;
+      !waits || !fs::exists(fs::path(folder) / kSubmitTimeFile, ignored))
+    return run;
+  // Its queue has yet to start or resume it.
+  const auto config = LoadQueuedRun(folder);
+  if (!config.ok()) return absl::DataLossError(config.status().message());
+  if (run.ok()) return run;
+  if (const absl::Status status = ReadFinalStatus(folder).status();
+      !absl::IsNotFound(status) && !status.ok())
+    return status;
+  RunSummary queued;
+  queued.folder = folder;
+  queued.run = config->name();
+  queued.tags.assign(config->tags().begin(), config->tags().end());
+  queued.state = "queued";
+  queued.planned = config->stop().rounds();
+  queued.started = ModifiedAt(absl::StrCat(folder, "/", kRunFile));
+  return queued;
 }
 
 }  // namespace
@@ -189,22 +225,14 @@ absl::StatusOr<std::vector<RunSummary>> ListRuns(const std::string& parent) {
         it->path().filename().string().starts_with(kRemovedPrefix)) {
       continue;
     }
-    absl::StatusOr<RunSummary> run = ReadRunSummary(folder);
-    // A run that waits in a queue has only its run file.
-    if (absl::IsNotFound(run.status()) &&
-        fs::exists(it->path() / kSubmitTimeFile, ignored)) {
-      const auto config = LoadQueuedRun(folder);
-      if (!config.ok()) run = config.status();
-    }
+    absl::StatusOr<RunSummary> run = SummarizeFolder(folder);
     if (run.ok()) {
       runs.push_back(*std::move(run));
-    } else if (std::optional<RunSummary> unstarted = UnstartedRun(folder)) {
-      runs.push_back(*std::move(unstarted));
     } else if (!absl::IsNotFound(run.status())) {
       RunSummary& damaged = runs.emplace_back();
       damaged.folder = folder;
       damaged.state = "damaged";
-      damaged.reason = std::string(run.status().message());
+      damaged.reason = Printable(run.status().message(), 1000);
     }
   }
   if (error) {

@@ -162,7 +162,9 @@ int ListFolder(const std::string& parent, bool given,
   if (!json && std::ranges::count(*runs, "running", &RunSummary::state) > 0) {
     details = QueueDetails(parent);
   }
-  const bool has_details = !details.empty();
+  const bool has_details =
+      !details.empty() ||
+      std::ranges::count(*runs, "damaged", &RunSummary::state) > 0;
   std::map<std::string, std::string> submitters;  // by folder
   for (const RunSummary& run : *runs) {
     std::string name = ReadSubmitter(run.folder);
@@ -181,7 +183,9 @@ int ListFolder(const std::string& parent, bool given,
     if (!submitters.empty()) {
       rows.back().push_back(by == submitters.end() ? "-" : by->second);
     }
-    if (has_details) rows.back().push_back(details[run.run]);
+    if (has_details)
+      rows.back().push_back(run.state == "damaged" ? run.reason
+                                                   : details[run.run]);
     epsilons.push_back(run.epsilon);
   }
   AddEpsilons(epsilons, rows);
@@ -202,10 +206,9 @@ int LsCommand(int argc, const char* const* argv) {
                     "With HOST:PORT or --kit, lists a coordinator's queued, "
                     "active and\n"
                     "ended runs in order of submission.\n"),
-       "A run is running, finished, stopped, failed, interrupted (its\n"
+       "A run is queued, running, finished, stopped, failed, interrupted (its\n"
        "coordinator exited before it ended) or damaged (its files cannot be\n"
-       "read). On a coordinator, it may also be queued, or waiting for\n"
-       "clients.\n"
+       "read). On a coordinator, it may also be waiting for clients.\n"
        "\n"
        "Examples:\n"
        "  $ parley ls\n"
