@@ -98,8 +98,8 @@ parley_script_test(soak_test ${slow} TIMEOUT 1800)
 parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest ${slow} RUN_SERIAL TRUE)
 parley_script_test(gossip_large_test ${slow} RUN_SERIAL TRUE)
 parley_script_test(docker_test ${slow} TIMEOUT 1200)
-# The images as users make them, from source. This takes as long as a build.
+# The packages of a release. This takes as long as two builds.
 add_test(NAME docker_build_test COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/docker_build_test.sh)
-set_tests_properties(docker_build_test ${slow} TIMEOUT 3000 SKIP_RETURN_CODE 77)
+set_tests_properties(docker_build_test ${slow} TIMEOUT 10800 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 parley_label_tiers()

@@ -1,13 +1,20 @@
 #!/bin/sh
-# Builds docker/Dockerfile's images from source, and runs their programs. Exit
-# code 77, skipped, where no Docker engine answers.
+# Builds what a tag produces, and runs the programs of its images. Exit code 77,
+# skipped, if no Docker engine answers.
 set -eu
 cd "$(dirname "$0")/../.."
 docker info >/dev/null 2>&1 || { echo "skipped: no Docker engine answers"; exit 77; }
 sh docker/base-image.sh
-docker build -q -f docker/Dockerfile -t parley-built .
-docker build -q -f docker/Dockerfile -t parley-built-client --target client .
-for program in parley parley-server parley-client; do
-  docker run --rm parley-built "$program" --version
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' python/pyproject.toml)
+packaging/build release "v$version"
+(cd build/packages && sha256sum --check SHA256SUMS)
+for image in parley parley-client parley-tables; do
+  docker image rm "$image:$version"
+  docker load -i "build/packages/$image-$version-image.tar.gz"
 done
-docker run --rm parley-built-client --version
+for image in parley parley-tables; do
+  docker run --rm -i --network none "$image:$version" sh -s parley /parley/examples \
+    <tests/package/gossip_and_fit.sh
+done
+docker run --rm --network none "parley-tables:$version" /opt/tables/bin/python -c 'import duckdb'
+docker run --rm --network none "parley-client:$version" --version

@@ -118,12 +118,15 @@ class PortableTest(unittest.TestCase):
 
     def check_system(self, suite):
         inside = self.inside(system(suite))
-        shutil.copy(self.wheel, self.folder)
+        for file in (self.wheel, TOP / "tests/package/gossip_and_fit.sh"):
+            shutil.copy(file, self.folder)
+        shutil.copytree(TOP / "examples", self.folder / "examples")
         self.call(*inside, "python3", "-m", "venv", "venv")
         self.call(*inside, "venv/bin/pip", "install", "--quiet", "--prefer-binary", self.wheel.name)
         for parley in ("venv/bin/parley", "x86/bin/parley"):
             said = self.call(*inside, parley, "demo")
             self.assertGreater(float(re.search(r"result .*accuracy ([0-9.]+) %", said)[1]), 85)
+            self.call(*inside, "sh", "gossip_and_fit.sh", parley, "examples")
         self.assertIn("FINISHED 3.0 3.0", self.call(*inside, "venv/bin/python", "-c", TRAIN))
 
         (self.folder / "run.textproto").write_text(RUN)
