@@ -201,6 +201,14 @@ if [ "${1-}" = --certs ]; then
     sign)
       output=$(certs "$@") || code=$?
       echo "$output" | sed '/^for a kit, run:/d' ;;  # The kit is written below.
+    revoke)  # The command waits for the coordinator, which reads a copy of the list.
+      certs "$@" &
+      while kill -0 $! 2>/dev/null; do
+        [ ! -d certificates/coordinator ] || is_foreign coordinator ||
+          publish "$authority/crl.pem" certificates/coordinator/crl.pem
+        sleep 0.2
+      done
+      wait $! || code=$? ;;
     *) certs "$@" || code=$? ;;
   esac
   # A new certificate lacks the old one's hosts until `provide` adds them again.

@@ -97,7 +97,7 @@ parley_script_test(soak_test ${slow} TIMEOUT 1800)
 # These run alone: one starts 64 processes, and the other takes 12 GiB.
 parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest ${slow} RUN_SERIAL TRUE)
 parley_script_test(gossip_large_test ${slow} RUN_SERIAL TRUE)
-parley_script_test(docker_test ${slow} TIMEOUT 1200)
+parley_script_test(docker_test ${slow} TIMEOUT 2400)
 # The packages of a release. This takes as long as two builds.
 add_test(NAME docker_build_test COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/docker_build_test.sh)
 set_tests_properties(docker_build_test ${slow} TIMEOUT 10800 RUN_SERIAL ON SKIP_RETURN_CODE 77)

@@ -13,6 +13,7 @@ import ipaddress
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -65,7 +66,7 @@ class Project:
         os.chown(folder, OWNER, OWNER)
 
     def use(self, file: pathlib.Path) -> None:
-        text = file.read_text().replace("image: parley", f"image: {IMAGE}")
+        text = re.sub(r"(image: (\$\{PARLEY_IMAGE:-)?)parley", rf"\1{IMAGE}", file.read_text())
         (self.folder / "compose.yaml").write_text(text + self._more)
 
     def popen(self, *words: str) -> subprocess.Popen[str]:

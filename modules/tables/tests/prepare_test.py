@@ -16,6 +16,7 @@ import unittest
 TOP = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(TOP / "tests/support"))
 from folders import TestFolder  # noqa: E402
+from waiting import wait_for_text  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = TOP / "tests/released/0.2.0/docker/prepare.sh"
@@ -135,6 +136,19 @@ class PrepareTest(unittest.TestCase):
 
         (self.certificates / "authority/crl.pem").unlink()
         self.assertIn("crl.pem", self.prepare("--certs", "revoke", "site-1", code=1))
+
+    def test_a_running_coordinator_confirms_a_revocation(self):
+        self.prepare("coordinator", "site-1")
+        files = ("ca", "cert", "key", "crl")
+        server = subprocess.Popen(
+            [BIN / "parley-server", "--queue", "--dir", "runs", "--listen", "localhost:0",
+             "--authority", "certificates/authority",
+             *(f"--tls-{name}=certificates/coordinator/{name}.pem" for name in files)],
+            cwd=self.folder)
+        self.addCleanup(lambda: (server.kill(), server.wait()))
+        wait_for_text(self.folder / "runs/address", ":")
+        self.assertIn("the running coordinator has confirmed it",
+                      self.prepare("--certs", "revoke", "site-1"))
 
     def test_coordinator_keeps_its_hosts_with_a_new_key(self):
         self.prepare("coordinator,hub.example")
