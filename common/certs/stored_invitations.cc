@@ -38,6 +38,17 @@ absl::StatusOr<bool> HasFailedPlace(const AuthorityFolder& folder,
   return true;
 }
 
+// Returns whether the key that has used a single member's invitation has
+// received no certificate. An earlier one had ended when the name was invited.
+bool HasFailedUse(const AuthorityFolder& folder, const std::string& name,
+                  const v1::StoredInvitation& stored) {
+  const std::optional<CertificateEntry> latest = folder.Find(name);
+  if (!latest) return folder.status().ok();
+  return latest->fingerprint != stored.used_by() &&
+         (latest->revoked ||
+          absl::ToUnixSeconds(latest->period.end) <= stored.created());
+}
+
 }  // namespace
 
 int64_t LatestWithdrawal(const AuthorityFolder& folder, const std::string& name,
@@ -188,8 +199,9 @@ InvitationState StateOfInvitation(const AuthorityFolder& folder,
   if (LatestWithdrawal(folder, name, is_fleet) > stored.after_revocation()) {
     return InvitationState::kWithdrawn;
   }
-  if (is_fleet ? stored.devices() >= stored.max_devices()
-               : !stored.used_by().empty()) {
+  if (is_fleet
+          ? stored.devices() >= stored.max_devices()
+          : !stored.used_by().empty() && !HasFailedUse(folder, name, stored)) {
     return InvitationState::kUsed;
   }
   return folder.now() < absl::FromUnixSeconds(stored.expires())

@@ -274,6 +274,19 @@ TEST_F(OnlineAuthorityTest, InterruptedEnrolmentCanBeRepeated) {
   EXPECT_TRUE(Admits(granted->credentials.certificate(), 0));
 }
 
+TEST_F(OnlineAuthorityTest, FailedEnrolmentLeavesAnInvitationOpen) {
+  for (const int day : {0, 400}) {  // The first certificate expires meanwhile.
+    const v1::EnrolRequest request = InvitedOn(day, key_.get());
+    {
+      FaultyDisk disk(path_);
+      disk.Fail("/issued/", ENOSPC);
+      EXPECT_FALSE(Enrol(request, other_key_, day).ok());
+    }
+    EXPECT_TRUE(Enrol(request, key_, day).ok());
+    EXPECT_FALSE(Enrol(request, other_key_, day).ok());
+  }
+}
+
 TEST_F(OnlineAuthorityTest, FailedEnrolmentUsesNoPlace) {
   const v1::EnrolRequest request = FleetOf(1);
   {
