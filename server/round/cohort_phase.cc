@@ -317,7 +317,11 @@ void CohortPhase::WarnOfMissing() {
     const Client* client = context().registry.Find(slot.client);
     const bool fails = client != nullptr && client->failures > 0;
     names.push_back(absl::StrCat(slot.client, " (",
-                                 fails ? "failing" : Describe(slot), ")"));
+                                 fails ? "failing"
+                                 : client == nullptr && slot.left
+                                     ? "left"
+                                     : Describe(slot),
+                                 ")"));
   }
   const size_t others = names.size() - std::min(names.size(), kMaxNamed);
   names.resize(names.size() - others);

@@ -156,8 +156,11 @@ std::string Phase::WaitsFor() const {
                     " must join");
   }
   if (!failing.empty()) absl::StrAppend(&text, "; ", Misfits::List(failing));
+  // This promises nothing about later rounds, which may need the clients.
   absl::StrAppend(&text,
-                  ContinuesIn(continues_at() - context_.out.now, proceeds()));
+                  ContinuesIn(continues_at() - context_.out.now,
+                              proceeds() ? "ending this round without them"
+                                         : "giving up on them"));
   return text;
 }
 

@@ -56,12 +56,12 @@ bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
          (changed && every > 0 && round.number % every == 0);
 }
 
-std::string ContinuesIn(absl::Duration left, bool proceeds) {
+std::string ContinuesIn(absl::Duration left, absl::string_view what) {
   if (left <= absl::ZeroDuration() || left == absl::InfiniteDuration())
     return "";
-  return absl::StrCat(
-      proceeds ? "; continuing without them in " : "; giving up on them in ",
-      absl::ToInt64Seconds(absl::Ceil(left, absl::Seconds(1))), " s");
+  return absl::StrCat("; ", what, " in ",
+                      absl::ToInt64Seconds(absl::Ceil(left, absl::Seconds(1))),
+                      " s");
 }
 
 std::string HowToResume(const RoundContext& context, int64_t round) {

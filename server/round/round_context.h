@@ -93,8 +93,9 @@ bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
                      bool changed);
 
 // Returns the end of a waiting message, or nothing if `left` is not finite.
-// Unless the round `proceeds` then, it promises only that the wait ends.
-std::string ContinuesIn(absl::Duration left, bool proceeds = true);
+// `what` happens when the wait ends.
+std::string ContinuesIn(absl::Duration left,
+                        absl::string_view what = "continuing without them");
 
 // These return the end of the reason why a run has ended in this round: where
 // its model is, and the command that resumes it or starts a new run from it.

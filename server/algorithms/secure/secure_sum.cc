@@ -263,7 +263,7 @@ std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
       absl::StrCat(
           request_.phase->title, ": waiting for ", names,
           ", because the secure sum can be repeated only with the same clients",
-          ContinuesIn(until - now, /*proceeds=*/false)),
+          ContinuesIn(until - now, "giving up on them")),
       until);
 }
 

@@ -168,7 +168,7 @@ TEST(Patience, ARoundGoesOnAfterAMinuteWithoutWhoIsGone) {
     world.Answer("c");
     world.Advance(absl::Seconds(59), {"b", "c"});
     EXPECT_THAT(world.folded, IsEmpty());
-    EXPECT_EQ(world.Said("continuing without them in"), !waits);
+    EXPECT_EQ(world.Said("ending this round without them in"), !waits);
     EXPECT_EQ(world.status->awaited(), waits ? 1 : 0);
     world.Advance(absl::Seconds(2), {"b", "c"});
     ASSERT_EQ(world.folded.size(), waits ? 0u : 1u);
@@ -373,7 +373,7 @@ TEST(NoRows, AnEvaluationWhoseClientsAreGoneEndsAfterAMinute) {
   EXPECT_EQ(world.reports.size(), 0u);
   world.Advance(absl::Seconds(2), {"b"});
   EXPECT_TRUE(world.Said(
-      "evaluation continues with 0 of 1 response, without a (lost)"));
+      "evaluation continues with 0 of 1 response, without a (left)"));
   ASSERT_EQ(world.client("b").task->task().round(), 2);
   world.Answer("b");
   ASSERT_TRUE(world.end);
