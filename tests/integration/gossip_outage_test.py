@@ -79,6 +79,11 @@ class Run(PeersTest):
         self.lose_one()
         self.wait_for_rendezvous("version 1 from round")
         self.kill_rendezvous()
+        # A peer that has not heard of it reaches nobody, and waits for the rendezvous.
+        for i in self.living:
+            self.wait_until(lambda: self.says(i, "no connection to unix:"), f"news of {name(i)}")
+        if not all(self.says(i, "new peer list (version 1)") for i in self.living):
+            self.serve_it("--resume")
 
     def as_the_first_begins_an_epoch(self):
         self.lose_one()

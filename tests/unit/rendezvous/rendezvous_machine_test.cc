@@ -158,11 +158,12 @@ TEST(RendezvousMachineTest, AClientThatDeclinesFreesItsPlace) {
   world.Join("a", "h:1");
   for (const char* name : {"b", "c", "d"}) world.Join(name, world.Hello(name));
   world.AdvanceWith(absl::Seconds(3), {"a", "b"});
-  EXPECT_TRUE(world.peer("c").goodbye->retry());
+  EXPECT_FALSE(world.peer("c").welcome);
   world.Leave("b", "it lacks the model");
+  EXPECT_TRUE(world.peer("c").welcome);
   world.Join("c", "h:3");
   EXPECT_TRUE(world.Said("all 2 peers are ready"));
-  world.Join("d", world.Hello("d"));
+  ASSERT_TRUE(world.peer("d").goodbye);
   EXPECT_THAT(world.peer("d").goodbye->reason(), HasSubstr("cannot admit"));
   EXPECT_FALSE(world.peer("d").goodbye->retry());
 }
