@@ -85,11 +85,14 @@ std::string ReadSubmitter(const std::string& folder) {
 absl::StatusOr<v1::RunConfig> LoadQueuedRun(const std::string& folder) {
   PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config,
                           LoadRunFile(absl::StrCat(folder, "/", kRunFile)));
+  const v1::RunConfig parsed = ParseRunFile(folder);
+  if (parsed.name().empty())
+    return absl::DataLossError("its run.textproto is incomplete");
   if (config.name() != std::filesystem::path(folder).filename().string()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "its run.textproto belongs to a different run, ", config.name()));
   }
-  if (!config.has_study() && ParseRunFile(folder).has_study()) {
+  if (!config.has_study() && parsed.has_study()) {
     return absl::DataLossError(
         "its run.textproto lacks the study that written.textproto has");
   }
@@ -206,7 +209,7 @@ absl::Status QueueFolder::Add(WrittenRun* run,
   }
   if (status.ok()) {
     status = ReplaceFile(absl::StrCat(folder, "/", kRunFile),
-                         PrintRun(WithMovablePaths(run->config, folder)));
+                         PrintStoredRun(run->config, folder));
   }
   if (status.ok()) status = RememberRunNames(path_, {name});
   if (!status.ok()) Drop(name);

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "common/base/printable.h"
@@ -126,7 +127,8 @@ absl::StatusOr<std::vector<v1::RunStatus>> LatestOutcomes(
     if (!IsRunName(name) || !IsRunFolder(parent / name)) continue;
     const fs::path file = parent / name / kStatusFile;
     const absl::StatusOr<std::string> text = ReadWhole(file);
-    if (absl::IsNotFound(text.status())) continue;
+    if (absl::IsNotFound(text.status()) && !HasLeftQueue(parent / name))
+      continue;
     absl::StatusOr<v1::RunStatus> status =
         text.ok() ? ReadStatusJson(*text) : text.status();
     if (!status.ok() && with_damaged)
@@ -152,18 +154,16 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   parser.AllowUnknownField(true);
   v1::RunConfig config;
   if (!HasRun(folder)) return config;
-  absl::StatusOr<std::string> text = ReadWhole(folder / kRunFile);
-  if (absl::IsNotFound(text.status())) text = ReadWhole(folder / kWrittenFile);
-  if (!parser.ParseFromString(text.value_or(""), &config) ||
-      config.name().empty())
-    config.mutable_study();
+  const auto parse = [&](const char* file, v1::RunConfig* into) {
+    return parser.ParseFromString(ReadWhole(folder / file).value_or(""), into);
+  };
+  const bool damaged = !parse(kRunFile, &config) || config.name().empty();
   // A file that was cut between two fields still parses.
-  if (v1::RunConfig written;
-      !config.has_study() &&
-      parser.ParseFromString(ReadWhole(folder / kWrittenFile).value_or(""),
-                             &written) &&
-      written.has_study())
+  if (v1::RunConfig written; !config.has_study() &&
+                             parse(kWrittenFile, &written) &&
+                             written.has_study())
     *config.mutable_study() = written.study();
+  if (damaged) config.mutable_study();
   MakePathsAbsolute(folder, &config);
   return config;
 }
@@ -176,6 +176,15 @@ absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
   run.set_submitted_by(ReadSubmitter(folder));
   SetStudy(ParseRunFile(folder), &run);
   return run;
+}
+
+bool HasLeftQueue(const fs::path& folder) {
+  std::error_code error;
+  const auto queue = ReadWhole(folder.parent_path() / kQueueFile);
+  return queue.ok() && fs::exists(folder / kSubmitTimeFile, error) &&
+         fs::exists(folder / kMetricsFile, error) &&
+         !absl::StrContains("\n" + *queue + "\n",
+                            "\n" + folder.filename().string() + "\n");
 }
 
 std::vector<std::string> StartPaths(const v1::RunConfig& config) {

@@ -40,6 +40,9 @@ absl::Status CheckNotNeeded(const std::filesystem::path& parent,
                             const std::string& name,
                             bool may_be_queued = false);
 
+// Returns whether a queue has started the run in `folder`, and is done with it.
+bool HasLeftQueue(const std::filesystem::path& folder);
+
 // Returns the files and folders from which the run reads its model.
 std::vector<std::string> StartPaths(const v1::RunConfig& config);
 // Returns whether any of them is in `folder`.

@@ -70,9 +70,8 @@ absl::Status BasicDriver::OpenFiles() {
   if (config.model().has_exported()) {
     PARLEY_RETURN_IF_ERROR(KeepExported(config.mutable_model()));
   }
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(store_->Path(kRunFile),
-                  PrintRun(WithMovablePaths(config, options_.folder))));
+  PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kRunFile),
+                                     PrintStoredRun(config, options_.folder)));
   if (Describes(config) && config.data().has_train() && rounds_before_ == 0) {
     PARLEY_ASSIGN_OR_RETURN(
         const Json description,

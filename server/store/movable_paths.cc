@@ -2,8 +2,10 @@
 
 #include <filesystem>
 #include <system_error>
+#include <utility>
 #include <vector>
 
+#include "common/config/run_text.h"
 #include "common/setup/load.h"
 
 namespace parley {
@@ -54,6 +56,14 @@ v1::RunConfig WithMovablePaths(v1::RunConfig config,
                : (root / inner).lexically_relative(WholePath(folder)).string();
   });
   return config;
+}
+
+std::string PrintStoredRun(v1::RunConfig config, const std::string& folder) {
+  if (CoordinatorFolder(folder).empty()) return PrintRun(config);
+  v1::RunConfig last;
+  last.set_name(config.name());
+  config.clear_name();
+  return PrintRun(WithMovablePaths(std::move(config), folder)) + PrintRun(last);
 }
 
 v1::RunConfig AfterMove(v1::RunConfig earlier, v1::RunConfig present,

@@ -211,14 +211,14 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call("parley join " + self.invite("alice --role analyst"))
         shutil.copy(self.folder / "rows.csv", self.folder / "hub/data")
         submit = "parley submit run.textproto hub --set stop.rounds=2"
-        for name in ("run", "no_file", "no_journal"):
+        for name in ("run", "no_file", "no_journal", "no_end"):
             self.call(f"{submit} --watch --name {name}")
         (self.folder / "link").symlink_to("hub")
         submit += " --set start.run=link/runs/run-1"
         self.call(f"{submit} --name begun --set stop.rounds=1000000 "
                   "--set 'data.test={csv {path: \"hub/data/rows.csv\" target: \"y\"}}'")
         self.until(lambda: any(self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]")), "a round")
-        for name in ("waiting", "damaged", "cut", "short"):
+        for name in ("waiting", "damaged", "cut", "short", "ended_early"):
             self.call(f"{submit} --name {name}")
         start = self.folder / "hub/data/start.safetensors"
         shutil.copy(self.folder / "hub/runs/run-1/model.safetensors", start)
@@ -227,6 +227,10 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         start.unlink()
         (self.folder / "hub/runs/no_file-1/run.textproto").unlink()
         (self.folder / "hub/runs/no_journal-1/journal").unlink()
+        for file in ("journal", "status.json"):
+            (self.folder / "hub/runs/no_end-1" / file).unlink()
+        early = self.folder / "hub/runs/ended_early-1/run.textproto"
+        early.write_text("".join(early.read_text().splitlines(keepends=True)[:-1]))
         for checkpoint in self.folder.glob("hub/runs/begun-1/checkpoint-*[0-9]"):
             checkpoint.write_bytes(checkpoint.read_bytes()[:-1])
         (self.folder / "hub/runs/run-1/status.json").write_text("{")
@@ -243,14 +247,16 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertIn("run begun-1 is damaged, so it will repeat its rounds from round 1", told)
         listed = self.call("parley ls moved")
         for row in ("waiting-1 +queued +0/2", "no_journal-1 +finished +2/2", "no_file-1 +finished",
-                    "damaged-1 +damaged .*modle"):
+                    "damaged-1 +damaged .*modle", "no_end-1 +damaged .*journal",
+                    "ended_early-1 +damaged .*incomplete"):
             self.assertRegex(listed, row)
 
         self.serve("parley serve moved")
         self.assertRegex(runs()["damaged-1"]["detail"], "cannot be loaded: .*modle")
         self.assertEqual(runs()["run-1"]["state"], "FINISHED")
         self.assertIn("status.json cannot be read", runs()["run-1"]["detail"])
-        self.assertEqual(runs()["no_file-1"]["state"], "FINISHED")
+        self.assertIn("finished", self.call("parley watch moved --run no_file-1"))
+        self.assertIn("status.json cannot be read", runs()["no_end-1"]["detail"])
         self.assertNotIn("cut-1", runs())  # It may belong to a study of other analysts.
         self.assertNotIn("short-1", runs())
         self.assertIn("lacks the study", self.call("parley ls moved --json"))

@@ -177,9 +177,10 @@ absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
     const absl::Status status =
         request.resume ? CheckResumes(request.hub, queue->FolderOf(run))
                        : absl::OkStatus();
+    const absl::string_view why = status.message();
     if (!status.ok())
       absl::StrAppend(&notes, "- Run ", run, " will not resume as it is: ",
-                      Printable(status.message(), 1000), "\n");
+                      Printable(why.substr(0, why.find('\n')), 1000), "\n");
     return !status.ok();
   });
   if (runs.empty()) return notes;

@@ -13,7 +13,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/goals.h"
@@ -44,7 +43,7 @@ std::string StateOf(const std::string& folder, const RecordedRun& run) {
 
 absl::Time ModifiedAt(const std::string& path) {
   struct stat info;
-  if (stat(path.c_str(), &info) != 0) return absl::InfinitePast();
+  if (stat(path.c_str(), &info) != 0) return absl::UnixEpoch();
   return absl::TimeFromTimespec(info.st_mtim);
 }
 
@@ -95,6 +94,8 @@ absl::StatusOr<RunSummary> SummarizeFolder(const std::string& folder) {
   if (std::error_code ignored;
       !waits || !fs::exists(fs::path(folder) / kSubmitTimeFile, ignored))
     return run;
+  if (!run.ok() && HasLeftQueue(folder))
+    return absl::DataLossError("its journal and its status.json are missing");
   // Its queue has yet to start or resume it.
   const auto config = LoadQueuedRun(folder);
   if (!config.ok()) return absl::DataLossError(config.status().message());
@@ -232,7 +233,7 @@ absl::StatusOr<std::vector<RunSummary>> ListRuns(const std::string& parent) {
       RunSummary& damaged = runs.emplace_back();
       damaged.folder = folder;
       damaged.state = "damaged";
-      damaged.reason = Printable(run.status().message(), 1000);
+      damaged.reason = std::string(run.status().message());
     }
   }
   if (error) {

@@ -184,8 +184,9 @@ int ListFolder(const std::string& parent, bool given,
       rows.back().push_back(by == submitters.end() ? "-" : by->second);
     }
     if (has_details)
-      rows.back().push_back(run.state == "damaged" ? run.reason
-                                                   : details[run.run]);
+      rows.back().push_back(run.state == "damaged"
+                                ? run.reason.substr(0, run.reason.find('\n'))
+                                : details[run.run]);
     epsilons.push_back(run.epsilon);
   }
   AddEpsilons(epsilons, rows);
