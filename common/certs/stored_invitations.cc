@@ -43,10 +43,12 @@ absl::StatusOr<bool> HasFailedPlace(const AuthorityFolder& folder,
 bool HasFailedUse(const AuthorityFolder& folder, const std::string& name,
                   const v1::StoredInvitation& stored) {
   const std::optional<CertificateEntry> latest = folder.Find(name);
-  if (!latest) return folder.status().ok();
+  if (!folder.status().ok()) return false;
+  if (!latest) return true;
+  const absl::Time end = latest->revoked.value_or(latest->period.end);
   return latest->fingerprint != stored.used_by() &&
-         (latest->revoked ||
-          absl::ToUnixSeconds(latest->period.end) <= stored.created());
+         absl::ToUnixSeconds(end) <=
+             std::max(stored.created(), stored.after_revocation());
 }
 
 }  // namespace
