@@ -174,7 +174,8 @@ absl::Status QueueFolder::CompleteEnds() {
 
 bool QueueFolder::IsOver(const std::string& run) const {
   const std::string folder = FolderOf(run);
-  return access(folder.c_str(), F_OK) != 0 || SaysOver(folder);
+  return access(folder.c_str(), F_OK) != 0 || SaysOver(folder) ||
+         HasLeftQueue(folder);
 }
 
 absl::Status QueueFolder::Add(WrittenRun* run,

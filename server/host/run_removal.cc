@@ -36,16 +36,18 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A submitted run still counts if it has lost its run file.
-bool HasRun(const fs::path& folder) {
+// A run still counts if it has lost its run file.
+bool HasRunFiles(const fs::path& folder) {
   std::error_code error;
   return fs::exists(folder / kRunFile, error) ||
+         fs::exists(folder / kWrittenFile, error) ||
          fs::exists(folder / kSubmitTimeFile, error);
 }
 
 bool IsRunFolder(const fs::path& folder) {
   std::error_code error;
-  return fs::is_directory(fs::symlink_status(folder, error)) && HasRun(folder);
+  return fs::is_directory(fs::symlink_status(folder, error)) &&
+         HasRunFiles(folder);
 }
 
 absl::StatusOr<v1::RunStatus> ReadOutcome(const fs::path& folder) {
@@ -103,12 +105,13 @@ v1::RunStatus OutcomeWithoutStatus(const fs::path& folder,
                                    const absl::Status& why) {
   v1::RunStatus run;
   run.set_run(ParseRunFile(folder).name());
+  if (run.run().empty()) run.set_run(folder.filename().string());
   run.set_submitted_by(ReadSubmitter(folder));
   v1::RunState state = v1::FAILED;
   const auto outline = ReadRunOutline(folder);
-  if (outline.ok() && outline->ended)
-    v1::RunState_Parse(outline->ended->state(), &state);
-  run.set_state(state);
+  const bool is_known = outline.ok() && outline->ended &&
+                        v1::RunState_Parse(outline->ended->state(), &state);
+  run.set_state(is_known ? state : v1::FAILED);
   run.set_detail(absl::StrCat("its ", kStatusFile, " cannot be read: ",
                               Printable(why.message(), 1000)));
   return run;
@@ -153,7 +156,7 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);
   v1::RunConfig config;
-  if (!HasRun(folder)) return config;
+  if (!HasRunFiles(folder)) return config;
   const auto parse = [&](const char* file, v1::RunConfig* into) {
     return parser.ParseFromString(ReadWhole(folder / file).value_or(""), into);
   };
@@ -169,7 +172,7 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
 }
 
 absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
-  if (!HasRun(folder)) {
+  if (!HasRunFiles(folder)) {
     return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
   }
   v1::RunStatus run = ReadOutcome(folder).value_or(v1::RunStatus());
@@ -178,13 +181,17 @@ absl::StatusOr<v1::RunStatus> ReadRunMembers(const std::string& folder) {
   return run;
 }
 
+bool IsInQueue(const fs::path& folder) {
+  const auto queue = ReadWhole(folder.parent_path() / kQueueFile);
+  return absl::StrContains("\n" + queue.value_or("") + "\n",
+                           "\n" + folder.filename().string() + "\n");
+}
+
 bool HasLeftQueue(const fs::path& folder) {
   std::error_code error;
-  const auto queue = ReadWhole(folder.parent_path() / kQueueFile);
-  return queue.ok() && fs::exists(folder / kSubmitTimeFile, error) &&
-         fs::exists(folder / kMetricsFile, error) &&
-         !absl::StrContains("\n" + *queue + "\n",
-                            "\n" + folder.filename().string() + "\n");
+  return fs::is_regular_file(folder.parent_path() / kQueueFile, error) &&
+         fs::exists(folder / kSubmitTimeFile, error) &&
+         fs::exists(folder / kMetricsFile, error) && !IsInQueue(folder);
 }
 
 std::vector<std::string> StartPaths(const v1::RunConfig& config) {
@@ -241,7 +248,8 @@ absl::StatusOr<RemovedRun> RemoveRun(const std::string& parent,
   }
   PARLEY_RETURN_IF_ERROR(CheckNotNeeded(parent, name));
   if (std::error_code error; !fs::exists(folder / kJournalFile, error) &&
-                             !fs::exists(folder / kStatusFile, error)) {
+                             !fs::exists(folder / kStatusFile, error) &&
+                             !HasLeftQueue(folder)) {
     return absl::FailedPreconditionError(
         absl::StrCat(folder.string(),
                      " has a run file, but no results of a run; delete it "

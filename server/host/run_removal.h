@@ -40,6 +40,8 @@ absl::Status CheckNotNeeded(const std::filesystem::path& parent,
                             const std::string& name,
                             bool may_be_queued = false);
 
+// Returns whether the queue above `folder` lists that run as unfinished.
+bool IsInQueue(const std::filesystem::path& folder);
 // Returns whether a queue has started the run in `folder`, and is done with it.
 bool HasLeftQueue(const std::filesystem::path& folder);
 

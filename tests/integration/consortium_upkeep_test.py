@@ -257,6 +257,8 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertIn("status.json cannot be read", runs()["run-1"]["detail"])
         self.assertIn("finished", self.call("parley watch moved --run no_file-1"))
         self.assertIn("status.json cannot be read", runs()["no_end-1"]["detail"])
+        self.assertNotIn("no_end-1", (self.folder / "moved/runs/queue").read_text())
+        self.call("parley rm moved --run no_end-1")
         self.assertNotIn("cut-1", runs())  # It may belong to a study of other analysts.
         self.assertNotIn("short-1", runs())
         self.assertIn("lacks the study", self.call("parley ls moved --json"))

@@ -45,6 +45,7 @@ class RunResumeTest(GuardTest):
         self.write("run.textproto", text)
         self.interrupt("parley run run.textproto", signal.SIGINT)
         last = self.interrupt("parley run run.textproto --resume", signal.SIGKILL)
+        self.assertRegex(self.call("parley ls").stdout, "run-1 +interrupted")
         self.assertIn("parley run --resume --dir runs/run-1",
                       self.call("parley watch runs/run-1").stdout)
         end = f"--set stop.rounds={last + 3}"

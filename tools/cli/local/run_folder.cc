@@ -24,7 +24,6 @@
 #include "common/setup/load.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_removal.h"
-#include "server/host/run_times.h"
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
@@ -91,11 +90,9 @@ absl::StatusOr<RunSummary> SummarizeFolder(const std::string& folder) {
   }
   const bool waits =
       run.ok() ? run->state == "interrupted" : absl::IsNotFound(run.status());
-  if (std::error_code ignored;
-      !waits || !fs::exists(fs::path(folder) / kSubmitTimeFile, ignored))
-    return run;
-  if (!run.ok() && HasLeftQueue(folder))
+  if (waits && !run.ok() && HasLeftQueue(folder))
     return absl::DataLossError("its journal and its status.json are missing");
+  if (!waits || !IsInQueue(folder)) return run;
   // Its queue has yet to start or resume it.
   const auto config = LoadQueuedRun(folder);
   if (!config.ok()) return absl::DataLossError(config.status().message());
