@@ -189,7 +189,7 @@ bool IsInQueue(const fs::path& folder) {
 
 bool HasLeftQueue(const fs::path& folder) {
   std::error_code error;
-  return fs::is_regular_file(folder.parent_path() / kQueueFile, error) &&
+  return ReadWhole(folder.parent_path() / kQueueFile).ok() &&
          fs::exists(folder / kSubmitTimeFile, error) &&
          fs::exists(folder / kMetricsFile, error) && !IsInQueue(folder);
 }
