@@ -2,18 +2,17 @@
 # Makes the base images where no registry can be reached: debian:bookworm-slim from
 # Debian's packages, and one for building from this machine's micromamba, if it has
 # one. Needs root, debootstrap, and this machine's apt mirror. Existing images are kept.
+# The images trust the certificate authorities that this machine trusts, as a mirror may require.
 set -eu
 image=debian:bookworm-slim
 docker info >/dev/null 2>&1 || { echo "Cannot connect to the Docker engine: start it first." >&2; exit 1; }
 
-# It trusts the certificate authorities that this machine trusts, as a mirror may require.
 make_builder() {
   builder=mambaorg/micromamba:2-debian12-slim
   micromamba=$(command -v micromamba) || return 0
   docker image inspect "$builder" >/dev/null 2>&1 && return 0
   container=$(docker create "$image")
   docker cp -L "$micromamba" "$container:/usr/bin/micromamba"
-  docker cp -L /etc/ssl/certs/ca-certificates.crt "$container:/etc/ssl/certs/"
   docker commit "$container" "$builder"
   docker rm "$container" >/dev/null
 }
@@ -36,5 +35,6 @@ debootstrap --variant=minbase --include=ca-certificates bookworm "$root" ${mirro
   tail -n 20 "$root.log" >&2; rm -f "$root.log"; exit 1; }
 rm -f "$root.log"
 rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/usr/share/doc "$root"/usr/share/man
+cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs"
 tar -C "$root" -c . | docker import --change 'CMD ["bash"]' - "$image"
 make_builder
