@@ -16,6 +16,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from ports import reserve_port  # noqa: E402
+from preload import preloading  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
 from site_case import SiteCase  # noqa: E402
 from waiting import wait_for_text, wait_until  # noqa: E402
@@ -231,10 +232,9 @@ class FleetTest(SiteCase):
         killed = subprocess.Popen(
             [self.bin / "parley-server", "--run", self.write("run.textproto", text), "--dir", "run",
              "--listen", self.address, "--log", "server.log"], cwd=self.folder,
-            env=os.environ | {"LD_PRELOAD": str(self.bin / "stop-at.so"),
+            env=os.environ | {**preloading(self.bin / "stop-at.so"),
                               "STOP_AT": "rename=checkpoint-",
-                              "STOP_SIGNAL": str(int(signal.SIGKILL)),
-                              "ASAN_OPTIONS": "verify_asan_link_order=0"})
+                              "STOP_SIGNAL": str(int(signal.SIGKILL))})
         self.addCleanup(killed.kill)
         wait_for_text(self.folder / "server.log", "is listening")
         devices = [self.device(i, "--once") for i in range(3)]

@@ -15,6 +15,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from lease_server import LeaseServer  # noqa: E402
 from ports import reserve_port  # noqa: E402
+from preload import preloading  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
 from site_case import SiteCase  # noqa: E402
 from waiting import suspend, wait_for_text, wait_until  # noqa: E402
@@ -58,8 +59,8 @@ PHASES = {
 
 
 def stop_at(steps, how):
-    return {"LD_PRELOAD": str(SiteCase.bin / "stop-at.so"), "STOP_AT": ",".join(steps),
-            "STOP_SIGNAL": str(int(how)), "ASAN_OPTIONS": "verify_asan_link_order=0"}
+    return {**preloading(SiteCase.bin / "stop-at.so"), "STOP_AT": ",".join(steps),
+            "STOP_SIGNAL": str(int(how))}
 
 
 class StandbyTest(SiteCase):

@@ -5,7 +5,8 @@ add_test(NAME lint_selection COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR
 set_tests_properties(lint_selection PROPERTIES LABELS "style;quick" SKIP_RETURN_CODE 77)
 add_test(NAME compiler_cache COMMAND ${PARLEY_PYTHON}
   ${CMAKE_CURRENT_SOURCE_DIR}/compiler_cache_test.py)
-set_tests_properties(compiler_cache PROPERTIES LABELS style)
+add_test(NAME long_checks COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/long_checks_test.py)
+set_tests_properties(compiler_cache long_checks PROPERTIES LABELS style)
 add_test(NAME thread_safety COMMAND ${PARLEY_PYTHON}
   ${CMAKE_CURRENT_SOURCE_DIR}/thread_safety_test.py ${PROJECT_BINARY_DIR})
 set_tests_properties(thread_safety PROPERTIES LABELS style TIMEOUT 1200 COST 80)

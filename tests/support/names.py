@@ -8,6 +8,8 @@ import pathlib
 import socket
 import threading
 
+from preload import preloading
+
 
 def environment(folder: pathlib.Path, *names: str, **variables: str) -> dict[str, str]:
     """In which these names stand for this machine. By Debian's libnss-wrapper."""
@@ -15,10 +17,10 @@ def environment(folder: pathlib.Path, *names: str, **variables: str) -> dict[str
     # One line: else 127.0.0.1 itself resolves to as many equal addresses as there are lines, and
     # gRPC 1.51 may then take a second to tell that a connection failed.
     hosts.write_text(f"127.0.0.1 {' '.join(names)}\n")
-    return {**os.environ, **variables, "LD_PRELOAD": "libnss_wrapper.so",
+    return {**os.environ, **variables,
             "NSS_WRAPPER_HOSTS": str(hosts), "NSS_WRAPPER_DISABLE_DEEPBIND": "1",
             # nss_wrapper itself leaks.
-            "ASAN_OPTIONS": "verify_asan_link_order=0:detect_leaks=0"}
+            **preloading("libnss_wrapper.so", "detect_leaks=0")}
 
 
 class RefusingProxy:
