@@ -287,6 +287,28 @@ TEST_F(OnlineAuthorityTest, FailedEnrolmentLeavesAnInvitationOpen) {
   }
 }
 
+TEST_F(OnlineAuthorityTest, UsedInvitationNeverOpensAgain) {
+  const auto state = [&] {
+    const auto folder =
+        AuthorityFolder::Open(path_, AuthorityFolder::kRead, Day(402));
+    return StateOfInvitation(**folder, "north",
+                             *ReadInvitation(path_, "north"));
+  };
+  CertificateFor(key_.get());  // It expires before the next invitation.
+  CertificateFor(other_key_.get(), 400);
+  const std::string serial = FolderOn(400)->Find("north")->serial;
+  ASSERT_TRUE(std::filesystem::remove(path_ + "/north.pem"));
+  {
+    FaultyDisk disk(path_);
+    disk.Fail("/issued/" + serial, EIO);
+    EXPECT_EQ(state(), InvitationState::kUsed);
+  }
+  ASSERT_TRUE(FolderOn(401)->Sign("north", *MakeKey(), {.new_key = true}).ok());
+  EXPECT_EQ(state(), InvitationState::kUsed);
+  ASSERT_TRUE(FolderOn(402)->Revoke({"north"}).ok());
+  EXPECT_EQ(state(), InvitationState::kWithdrawn);
+}
+
 TEST_F(OnlineAuthorityTest, FailedEnrolmentUsesNoPlace) {
   const v1::EnrolRequest request = FleetOf(1);
   {

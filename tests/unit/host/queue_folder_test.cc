@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/run_text.h"
 #include "common/setup/load.h"
+#include "server/host/run_removal.h"
 #include "server/run/run_files.h"
 #include "server/store/run_store.h"
 #include "tests/support/faulty_disk.h"
@@ -86,6 +87,35 @@ TEST_F(QueueFolderTest, KeepsRunsInTheirOrder) {
   // A run that cannot be read now stays in the queue.
   ASSERT_OK(folder->Save(NamesOf(runs)));
   EXPECT_EQ(Queue(), "b-1\nb-2\n");
+}
+
+TEST_F(QueueFolderTest, UnreadableQueueDoesNotEndItsRuns) {
+  ASSERT_OK_AND_ASSIGN(const auto folder, QueueFolder::Open(path_));
+  WrittenRun run = Run("a");
+  ASSERT_OK(folder->Add(&run));
+  ASSERT_OK(ReplaceFile(path_ / "a-1" / "metrics.jsonl", ""));
+  ASSERT_OK(folder->Save({}));
+  EXPECT_TRUE(HasLeftQueue(path_ / "a-1"));
+  ASSERT_OK(folder->Save({"a-1"}));
+  FaultyDisk disk(path_);
+  disk.Fail(path_ / "queue", EIO);
+  EXPECT_FALSE(HasLeftQueue(path_ / "a-1"));
+}
+
+TEST_F(QueueFolderTest, ListsARunThatHasOnlyItsSubmittedFile) {
+  ASSERT_OK_AND_ASSIGN(const auto folder, QueueFolder::Open(path_));
+  WrittenRun run = Run("a");
+  ASSERT_OK(folder->Add(&run));
+  v1::RunStatus status;
+  status.set_run("a-1");
+  status.set_state(v1::FINISHED);
+  ASSERT_OK(folder->WriteEnd(status));
+  for (const char* file : {"run.textproto", "submit_time"}) {
+    ASSERT_TRUE(std::filesystem::remove(path_ / "a-1" / file));
+  }
+  ASSERT_OK_AND_ASSIGN(const auto ended, EndedRuns(path_, 10));
+  ASSERT_EQ(ended.size(), 1);
+  EXPECT_EQ(ended[0].state(), v1::FINISHED);
 }
 
 TEST_F(QueueFolderTest, RemembersWhoSubmittedARun) {
