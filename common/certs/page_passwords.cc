@@ -11,8 +11,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/certs/invitation.h"
 #include "common/certs/stored_invitations.h"
 #include "common/files/file_io.h"
 #include "common/files/private_file.h"
@@ -33,17 +35,28 @@ bool IsInvited(const AuthorityFolder& folder, const std::string& name) {
                             InvitationState::kWithdrawn;
 }
 
+std::string TokensPath(const AuthorityFolder& folder) {
+  return folder.Path("..") + kServeTokens;
+}
+
+// Returns no lines unless the authority is that of `parley serve`.
+absl::StatusOr<std::vector<std::string>> ReadTokenLines(
+    const AuthorityFolder& folder) {
+  std::vector<std::string> lines;
+  if (access((folder.Path("..") + kServeSettings).c_str(), F_OK) != 0)
+    return lines;
+  const absl::StatusOr<std::string> text = ReadWhole(TokensPath(folder));
+  if (absl::IsNotFound(text.status())) return lines;
+  PARLEY_RETURN_IF_ERROR(text.status());
+  lines = absl::StrSplit(absl::StripSuffix(*text, "\n"), '\n');
+  return lines;
+}
+
 }  // namespace
 
 absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
                                          absl::Time since) {
-  const std::string hub = folder.Path("..");
-  if (access((hub + kServeSettings).c_str(), F_OK) != 0) return false;
-  const std::string path = hub + kServeTokens;
-  const absl::StatusOr<std::string> text = ReadWhole(path);
-  if (absl::IsNotFound(text.status())) return false;
-  PARLEY_RETURN_IF_ERROR(text.status());
-  std::vector<absl::string_view> lines = absl::StrSplit(*text, '\n');
+  PARLEY_ASSIGN_OR_RETURN(auto lines, ReadTokenLines(folder));
   const size_t removed = std::erase_if(lines, [&](absl::string_view line) {
     const std::string name = UserOfToken(absl::StripAsciiWhitespace(line));
     const absl::Time revoked = folder.lists().LatestRevocationOf(name);
@@ -52,8 +65,23 @@ absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
             (!IsAdmitted(folder, name) && !IsInvited(folder, name)));
   });
   if (removed == 0) return false;
-  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, absl::StrJoin(lines, "\n")));
+  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(TokensPath(folder),
+                                            absl::StrJoin(lines, "\n") + "\n"));
   return true;
+}
+
+absl::StatusOr<std::vector<size_t>> PasswordsOfNonMembers(
+    const AuthorityFolder& folder) {
+  PARLEY_ASSIGN_OR_RETURN(const auto lines, ReadTokenLines(folder));
+  std::vector<size_t> numbers;
+  for (size_t i = 0; i < lines.size(); ++i) {
+    const std::string name = UserOfToken(absl::StripAsciiWhitespace(lines[i]));
+    if (name.empty() || name == kEveryUser) continue;
+    if (!IsMemberName(name) ||
+        (!IsAdmitted(folder, name) && !IsInvited(folder, name)))
+      numbers.push_back(i + 1);
+  }
+  return numbers;
 }
 
 bool IsRevokedUser(const std::string& name, const TlsFiles& tls,

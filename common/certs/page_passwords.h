@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_CERTS_PAGE_PASSWORDS_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -23,6 +24,11 @@ inline constexpr char kRemovedPasswords[] =
 // admitted again. Returns whether there were any.
 absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
                                          absl::Time since);
+
+// Returns the numbers of that file's lines whose name is no member's. A
+// revocation misses such a password if the name is misspelled.
+absl::StatusOr<std::vector<size_t>> PasswordsOfNonMembers(
+    const AuthorityFolder& folder);
 
 // Returns whether the lists of `tls` revoke `name`. That ends only if there is
 // an `authority` that has admitted the name again, and `tokens` has been saved

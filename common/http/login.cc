@@ -59,6 +59,22 @@ TokenLine ParseTokenLine(absl::string_view line) {
           std::string(line.substr(blank + 1))};
 }
 
+// Returns why the line is invalid, or "". Names may contain spaces, so a second
+// login or a comment would become part of a name that no revocation matches.
+std::string FaultOfLine(absl::string_view line) {
+  if (line.find_first_of(" \t", line.find("user=", 1)) != line.npos) {
+    return "\"user=\" must begin a line; add the missing line break";
+  }
+  const TokenLine parsed = ParseTokenLine(line);
+  if (absl::StrContains(parsed.user, " #") ||
+      absl::StrContains(parsed.user, "\t#")) {
+    return "a comment must be on a line of its own";
+  }
+  if (parsed.token.size() >= kLeastToken) return "";
+  return absl::StrCat("a token must have at least ", kLeastToken,
+                      " characters; generate one with `openssl rand -hex 16`");
+}
+
 // Takes as long wherever they differ, and however long they are.
 bool IsSame(const std::string& a, const std::string& b) {
   const auto digest = [](const std::string& text) {
@@ -99,12 +115,13 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
   }
   text.resize(size);
   std::vector<std::string> tokens;
+  int number = 0;
   for (absl::string_view line : absl::StrSplit(text, '\n')) {
+    ++number;
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line[0] == '#') continue;
-    if (ParseTokenLine(line).token.size() < kLeastToken) {
-      return complain("a token must have at least ", kLeastToken,
-                      " characters; generate one with `openssl rand -hex 16`");
+    if (const std::string fault = FaultOfLine(line); !fault.empty()) {
+      return complain("line ", number, ": ", fault);
     }
     tokens.emplace_back(line);
   }

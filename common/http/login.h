@@ -18,7 +18,7 @@ namespace parley {
 
 // Returns the file's tokens, one per line, skipping blank lines and # comments.
 // Returns InvalidArgument if the file is unreadable, is accessible to other
-// users, has no token, or has one that is too short.
+// users, has no token, or has a line that is malformed or too short.
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path);
 
 // Returns the NAME of the line "user=NAME TOKEN", or "" for other lines.

@@ -313,7 +313,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.invite("dave")
         self.assertIn("user=bob", tokens.read_text())
 
-        self.call("parley certs revoke carol --dir hub")  # It waits for the coordinator.
+        tokens.write_text(f"{tokens.read_text()}user=* {'a' * 16}\nuser=Carol {'c' * 16}\n")
+        self.assertIn(f"no member's (line {len(tokens.read_text().splitlines())})",
+                      self.call("parley certs revoke carol --dir hub"))  # It waits for the hub.
         (self.folder / "older").write_text(older)
         os.replace(self.folder / "older", lists)
         self.until(lambda: self.audit("recovered"), "the recovery")

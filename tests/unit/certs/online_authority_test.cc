@@ -250,8 +250,8 @@ TEST_F(OnlineAuthorityTest, RecoveredRevocationRemovesThePassword) {
   ASSERT_TRUE(
       AuthorityFolder::Create(path_, "test", kAuthorityLifetime, Day(0)).ok());
   ASSERT_TRUE(ReplaceFile(hub + "/serve.textproto", "").ok());
-  ASSERT_TRUE(
-      ReplaceFile(hub + "/tokens", "shared\nuser=north one\nuser=south two\n")
+  ASSERT_TRUE(  // The last line has no line break.
+      ReplaceFile(hub + "/tokens", "shared\nuser=south two\nuser=north one")
           .ok());
   CertificateFor(key_.get());
   BackUp();

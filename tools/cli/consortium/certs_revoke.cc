@@ -84,6 +84,14 @@ absl::StatusOr<std::vector<std::string>> RevokeNames(
       const bool had_passwords,
       RemovePagePasswords(*folder, folder->now() - absl::Seconds(1)));
   if (had_passwords) absl::PrintF("%s\n", kRemovedPasswords);
+  PARLEY_ASSIGN_OR_RETURN(const auto lines, PasswordsOfNonMembers(*folder));
+  if (!lines.empty()) {
+    done.push_back(absl::StrCat(
+        "warning: ", FullPath(path + "/.." + kServeTokens),
+        " still has passwords under names that are no member's (line ",
+        absl::StrJoin(lines, ", "),
+        "); delete any that belongs to a revoked person"));
+  }
   return done;
 }
 
