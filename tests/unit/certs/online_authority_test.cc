@@ -296,13 +296,14 @@ TEST_F(OnlineAuthorityTest, UsedInvitationNeverOpensAgain) {
   };
   CertificateFor(key_.get());  // It expires before the next invitation.
   CertificateFor(other_key_.get(), 400);
-  const std::string serial = FolderOn(400)->Find("north")->serial;
-  ASSERT_TRUE(std::filesystem::remove(path_ + "/north.pem"));
-  {
-    FaultyDisk disk(path_);
-    disk.Fail("/issued/" + serial, EIO);
-    EXPECT_EQ(state(), InvitationState::kUsed);
-  }
+  const std::string record =
+      path_ + "/issued/" + FolderOn(400)->Find("north")->serial + ".pem";
+  std::filesystem::rename(record, path_ + "/aside");
+  std::filesystem::create_directory(record);  // Even root cannot read it.
+  std::filesystem::remove(path_ + "/north.pem");
+  EXPECT_EQ(state(), InvitationState::kUsed);
+  std::filesystem::remove(record);
+  std::filesystem::rename(path_ + "/aside", record);
   ASSERT_TRUE(FolderOn(401)->Sign("north", *MakeKey(), {.new_key = true}).ok());
   EXPECT_EQ(state(), InvitationState::kUsed);
   ASSERT_TRUE(FolderOn(402)->Revoke({"north"}).ok());

@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 
 #include <filesystem>
 #include <fstream>
@@ -97,9 +98,13 @@ TEST_F(QueueFolderTest, UnreadableQueueDoesNotEndItsRuns) {
   ASSERT_OK(folder->Save({}));
   EXPECT_TRUE(HasLeftQueue(path_ / "a-1"));
   ASSERT_OK(folder->Save({"a-1"}));
-  FaultyDisk disk(path_);
-  disk.Fail(path_ / "queue", EIO);
-  EXPECT_FALSE(HasLeftQueue(path_ / "a-1"));
+  rlimit files = {};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &files), 0);
+  const rlimit none = {0, files.rlim_max};
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
+  const bool has_left = HasLeftQueue(path_ / "a-1");
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &files), 0);
+  EXPECT_FALSE(has_left);
 }
 
 TEST_F(QueueFolderTest, ListsARunThatHasOnlyItsSubmittedFile) {
