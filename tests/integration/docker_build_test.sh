@@ -8,6 +8,7 @@ sh docker/base-image.sh
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' python/pyproject.toml)
 packaging/build release "v$version"
 (cd build/packages && sha256sum --check SHA256SUMS)
+[ "$(stat -c %a build/packages/SHA256SUMS build/packages/*-image.tar.gz | uniq | wc -l)" -eq 1 ]
 for image in parley parley-client parley-tables; do
   docker image rm "$image:$version"
   docker load -i "build/packages/$image-$version-image.tar.gz"
