@@ -9,7 +9,9 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
@@ -35,6 +37,22 @@ bool IsInvited(const AuthorityFolder& folder, const std::string& name) {
                             InvitationState::kWithdrawn;
 }
 
+// Returns the name that the line is meant for. If no member has the name as it
+// is written, quotation marks and the case of letters are ignored.
+std::string OwnerOfLine(const AuthorityFolder& folder, absl::string_view line) {
+  std::string name = UserOfToken(absl::StripAsciiWhitespace(line));
+  name = absl::StrReplaceAll(name, {{"\"", ""}, {"'", ""}});
+  if (!IsMemberName(name) || folder.Find(name) || IsInvited(folder, name))
+    return name;
+  for (const CertificateEntry& entry : folder.Certificates()) {
+    if (absl::EqualsIgnoreCase(entry.subject.name, name) &&
+        folder.lists().LatestRevocationOf(entry.subject.name) !=
+            absl::UnixEpoch())
+      return entry.subject.name;
+  }
+  return name;
+}
+
 std::string TokensPath(const AuthorityFolder& folder) {
   return folder.Path("..") + kServeTokens;
 }
@@ -58,7 +76,7 @@ absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
                                          absl::Time since) {
   PARLEY_ASSIGN_OR_RETURN(auto lines, ReadTokenLines(folder));
   const size_t removed = std::erase_if(lines, [&](absl::string_view line) {
-    const std::string name = UserOfToken(absl::StripAsciiWhitespace(line));
+    const std::string name = OwnerOfLine(folder, line);
     const absl::Time revoked = folder.lists().LatestRevocationOf(name);
     return revoked != absl::UnixEpoch() &&
            (revoked >= since ||

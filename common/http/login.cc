@@ -52,7 +52,9 @@ struct TokenLine {
 };
 
 TokenLine ParseTokenLine(absl::string_view line) {
-  if (!absl::ConsumePrefix(&line, "user=")) return {"", std::string(line)};
+  if (!absl::StartsWithIgnoreCase(line, "user="))
+    return {"", std::string(line)};
+  line.remove_prefix(line.find('=') + 1);
   const size_t blank = line.find_last_of(" \t");
   if (blank == line.npos) return {std::string(line), ""};
   return {std::string(absl::StripAsciiWhitespace(line.substr(0, blank))),

@@ -251,7 +251,9 @@ TEST_F(OnlineAuthorityTest, RecoveredRevocationRemovesThePassword) {
       AuthorityFolder::Create(path_, "test", kAuthorityLifetime, Day(0)).ok());
   ASSERT_TRUE(ReplaceFile(hub + "/serve.textproto", "").ok());
   ASSERT_TRUE(  // The last line has no line break.
-      ReplaceFile(hub + "/tokens", "shared\nuser=south two\nuser=north one")
+      ReplaceFile(hub + "/tokens",
+                  "shared\nuser=North a\nuser=\"north\" b\nUser=north c\n"
+                  "user=south two\nuser=north one")
           .ok());
   CertificateFor(key_.get());
   BackUp();
