@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
+#include "common/wire/query_hold.h"
 
 namespace parley {
 
@@ -189,7 +190,8 @@ int32_t CohortPhase::Declined() const {
         const std::string& name = refusal.first;
         const std::optional<size_t> i = tasks().Find(name);
         return i && tasks()[*i].state == State::kFailed && tasks()[*i].left &&
-               !misfits.Holds(name) && !misfits.exhausted().contains(name);
+               refusal.second != kQueryHold &&
+               !misfits.exhausted().contains(name);
       }));
 }
 

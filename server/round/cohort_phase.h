@@ -49,7 +49,8 @@ class CohortPhase final : public Phase {
   // Whether a secure sum lacks only devices that left, or sites that declined.
   // Nobody can replace them within the phase, so waiting is of no use.
   bool AwaitsOnlyDeparted() const;
-  // Counts the members that have left because they cannot take part in the run.
+  // Counts the members that have left because they cannot take part in the run,
+  // or hold it. One that is only running its query returns by itself.
   int32_t Declined() const;
   // Returns the quorum without those members, as far as cohort.min allows.
   int32_t QuorumOfWilling() const;

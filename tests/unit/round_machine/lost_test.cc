@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/wire/offer.h"
+#include "common/wire/query_hold.h"
 #include "server/round/phase.h"
 #include "tests/unit/round_machine/round_world.h"
 
@@ -228,6 +230,30 @@ TEST(Patience, LessThanHalfOrTheQuorumIsNotEnough) {
     }
     world.Advance(absl::Minutes(5), {"c", "d"});
     EXPECT_THAT(world.folded, IsEmpty()) << quorum;
+  }
+}
+
+TEST(Patience, ARoundWaitsForAHoldOnlyIfTheSiteIsRunningItsQuery) {
+  for (const std::string reason : {"waiting for approval", kQueryHold}) {
+    RoundWorld world(Default(2, 2));
+    v1::Register hello = world.Hello("c");
+    hello.add_features(kReviewsFeature);
+    world.Join("c", hello);
+    v1::ClientMessage accept;
+    *accept.mutable_register_() = hello;
+    world.Say("c", accept);
+    world.Join("a");
+    world.Join("b");
+    world.Answer("a");
+    world.Answer("c");  // The first round began without b.
+    ASSERT_EQ(world.client("b").tasks, 1);
+    world.Answer("a");
+    world.Answer("b");
+    v1::ClientMessage hold;
+    hold.mutable_leave()->set_reason(reason);
+    hold.mutable_leave()->set_temporary(true);
+    world.Say("c", hold);
+    EXPECT_EQ(world.folded.size(), reason == kQueryHold ? 1U : 2U) << reason;
   }
 }
 
