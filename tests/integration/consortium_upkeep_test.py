@@ -223,8 +223,12 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         start = self.folder / "hub/data/start.safetensors"
         shutil.copy(self.folder / "hub/runs/run-1/model.safetensors", start)
         self.call(f"parley submit run.textproto hub --name orphan --set start.file={start}")
+        gone = shutil.copy(self.folder / "rows.csv", self.folder / "hub/data/gone.csv")
+        self.call("parley submit run.textproto hub --name untested "
+                  "--set 'data.test={csv {path: \"hub/data/gone.csv\" target: \"y\"}}'")
         self.stop(hub)
         start.unlink()
+        gone.unlink()
         (self.folder / "hub/runs/no_file-1/run.textproto").unlink()
         (self.folder / "hub/runs/no_journal-1/journal").unlink()
         for file in ("journal", "status.json"):
@@ -243,6 +247,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         told = self.call("parley restore backup restored --resume")
         self.assertIn("damaged-1 will not resume", told)
         self.assertIn("orphan-1 will not resume", told)
+        self.assertRegex(told, "untested-1 will not resume.*gone.csv")
         self.assertIn("These runs will resume: begun-1, waiting-1.", told)
         self.assertIn("run begun-1 is damaged, so it will repeat its rounds from round 1", told)
         listed = self.call("parley ls moved")
@@ -313,9 +318,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.invite("dave")
         self.assertIn("user=bob", tokens.read_text())
 
-        tokens.write_text(f"{tokens.read_text()}user=* {'a' * 16}\nuser=Carol {'c' * 16}\n")
-        self.assertIn(f"no member's (line {len(tokens.read_text().splitlines())})",
-                      self.call("parley certs revoke carol --dir hub"))  # It waits for the hub.
+        tokens.write_text(f"{tokens.read_text()}user=* {'a' * 16}\nuser=karol {'c' * 16}\n")
+        told = self.call("parley certs revoke carol --dir hub")  # It waits for the hub.
+        self.assertIn(f"no member's (line {len(tokens.read_text().splitlines())})", told)
         (self.folder / "older").write_text(older)
         os.replace(self.folder / "older", lists)
         self.until(lambda: self.audit("recovered"), "the recovery")

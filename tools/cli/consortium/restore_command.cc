@@ -148,8 +148,16 @@ absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
           absl::StrCat("it starts from ", path, ", which does not exist")));
     }
   }
-  if (config.data().has_test() && !config.has_gossip())
-    status.Update(ProbeData(config).status());
+  if (!config.data().has_test() || config.has_gossip()) return status;
+  ChangePaths(config.mutable_data()->mutable_test(),
+              [&](const std::string& path) {
+                if (!path.empty() && !IsPresent(path)) {
+                  status.Update(absl::NotFoundError(absl::StrCat(
+                      "its data.test names ", path, ", which does not exist")));
+                }
+                return path;
+              });
+  status.Update(ProbeData(config).status());
   return status;
 }
 
