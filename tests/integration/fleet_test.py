@@ -226,6 +226,12 @@ class FleetTest(SiteCase):
         self.parley("run", "run.textproto", "--dir", "run", "--set", "data.held_out=0.2")
         self.assertIn("bit for bit", self.parley("replay", "run"))
 
+    def test_a_replay_says_if_a_secure_sum_hides_a_lost_state(self):
+        self.write("run.textproto", RUN + "privacy { secure_sum {} }")
+        self.parley("simulate", "run.textproto", "--dir", "run", "--set", "local.momentum=0.5",
+                    "--set", "local.keep_optimizer_state=true")
+        self.assertIn("a client had lost its state", self.parley("replay", "run", code=1))
+
     def test_devices_stay_until_their_secure_sum_is_in_a_checkpoint(self):
         self.address = f"127.0.0.1:{reserve_port()}"
         text = RUN + "privacy { secure_sum {} }"

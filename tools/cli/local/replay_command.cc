@@ -4,10 +4,12 @@
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/machine.h"
+#include "common/features/client_state.h"
 #include "server/store/recorded_run.h"
 #include "tools/cli/command.h"
 #include "tools/sim/simulator.h"
@@ -61,6 +63,15 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
   return differs;
 }
 
+// A secure sum records that a client had lost its state, but not which one.
+bool HidesLostState(const RecordedRun& run, int64_t round) {
+  const auto it = run.rounds.find(round);
+  return it != run.rounds.end() && it->second.committed &&
+         KeepsClientState(run.opened.config()) &&
+         absl::c_any_of(it->second.committed->totals(),
+                        [](const auto& total) { return total.state_lost(); });
+}
+
 }  // namespace
 
 int ReplayCommand(int argc, const char* const* argv) {
@@ -87,8 +98,12 @@ int ReplayCommand(int argc, const char* const* argv) {
   if (differs->has_value()) {
     return Complain(absl::DataLossError(absl::StrCat(
         "round ", **differs,
-        " of the replay produced a model that differs from the recorded one; "
-        "an exact match needs the same data, Parley build and type of CPU")));
+        " of the replay produced a model that differs from the recorded one; ",
+        HidesLostState(*run, **differs)
+            ? "a client had lost its state in that round, and the secure sum "
+              "does not reveal which"
+            : "an exact match needs the same data, Parley build and type of "
+              "CPU")));
   }
   absl::PrintF("replayed %d rounds: every model is the same, bit for bit\n",
                rounds);
