@@ -36,7 +36,8 @@ MODELS = {
     "logistic {}": "two",
     "softmax {}": "three",
     "mlp { hidden: 24 }": "three",
-    "cnn { conv { channels: 6 padding: 1 pool: 1 } channels: 1 height: 4 width: 4 }": "three",
+    "cnn { conv { channels: 6 padding: 1 pool: 1 } channels: 1 height: 4 width: 4 } classes: 3":
+        "three",
     "linear_regression {}": "real",
     "mlp { hidden: 24 loss: SQUARED activation: TANH }": "real",
     "poisson {}": "count",
@@ -187,6 +188,10 @@ class Combination(unittest.TestCase):
                 feature, sets=feature.sets.replace("TARGET", MODELS[self.model]))}
             if self.parley("explain", "run.textproto", *flags_of(more), may_refuse=True):
                 self.features = more
+        # Simulated devices keep no state, so the simulator refuses their personal models.
+        self.simulated = not (self.own_data or {"fleet", "personal"} <= self.features.keys())
+        if not self.simulated:
+            self.features.pop("faults", None)
         self.repeatable = all(feature.repeatable for feature in self.features.values())
 
     def parley(self, *words: str, may_refuse: bool = False) -> str | None:
@@ -199,7 +204,7 @@ class Combination(unittest.TestCase):
         return done.stdout
 
     def runTest(self) -> None:
-        if self.own_data:
+        if not self.simulated:
             self.check_quality("base", self.serve("base", victims=[]))
         else:
             said = self.parley("simulate", "run.textproto", "--dir", "base", "--threads", "1",
@@ -227,8 +232,8 @@ class Combination(unittest.TestCase):
 
     def check_each_feature(self, said: str) -> None:
         for group, feature in self.features.items():
-            if group == "preparation" and self.grows_trees:  # They have it by default.
-                continue
+            if group == "preparation" and (self.grows_trees or self.has("formula")):
+                continue  # These have it by default.
             if feature.changes_model is None or not (feature.changes_model or self.repeatable):
                 continue
             others = {key: value for key, value in self.features.items() if key != group}
@@ -247,7 +252,8 @@ class Combination(unittest.TestCase):
             self.assertEqual(result_of(self.folder / run), result_of(self.folder / "base"), run)
 
     def check_replay(self, run: str) -> None:
-        if not (self.own_data or self.has("gossip", "privacy.dp")):
+        hides_lost_state = all(map(self.has, ("check_in", "keep_optimizer_state", "secure_sum")))
+        if not (self.own_data or hides_lost_state or self.has("gossip", "privacy.dp")):
             self.parley("replay", run)
 
     def check_processes(self) -> None:
