@@ -25,8 +25,9 @@
 namespace parley {
 namespace {
 
-constexpr size_t kLeastToken = 16;       // characters
-constexpr size_t kMostBytes = 64 << 10;  // of the file
+constexpr size_t kLeastToken = 16;            // characters
+constexpr size_t kMostBytes = 64 << 10;       // of the file
+constexpr char kUtf8Mark[] = "\xEF\xBB\xBF";  // An editor may begin with it.
 constexpr mode_t kForOthers = S_IWGRP | S_IRWXO;
 
 // The token of "Bearer TOKEN", or of "Basic ..." the password, whoever the user
@@ -52,9 +53,12 @@ struct TokenLine {
 };
 
 TokenLine ParseTokenLine(absl::string_view line) {
-  if (!absl::StartsWithIgnoreCase(line, "user="))
+  const size_t equals = line.find('=');
+  if (equals == line.npos ||
+      !absl::EqualsIgnoreCase(
+          absl::StripAsciiWhitespace(line.substr(0, equals)), "user"))
     return {"", std::string(line)};
-  line.remove_prefix(line.find('=') + 1);
+  line.remove_prefix(equals + 1);
   const size_t blank = line.find_last_of(" \t");
   if (blank == line.npos) return {std::string(line), ""};
   return {std::string(absl::StripAsciiWhitespace(line.substr(0, blank))),
@@ -92,7 +96,7 @@ bool IsSame(const std::string& a, const std::string& b) {
 }  // namespace
 
 std::string UserOfToken(absl::string_view line) {
-  return ParseTokenLine(line).user;
+  return ParseTokenLine(absl::StripPrefix(line, kUtf8Mark)).user;
 }
 
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
@@ -118,7 +122,8 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
   text.resize(size);
   std::vector<std::string> tokens;
   int number = 0;
-  for (absl::string_view line : absl::StrSplit(text, '\n')) {
+  for (absl::string_view line :
+       absl::StrSplit(absl::StripPrefix(text, kUtf8Mark), '\n')) {
     ++number;
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line[0] == '#') continue;

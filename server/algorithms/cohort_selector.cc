@@ -48,10 +48,16 @@ std::string AwaitedText(RoundContext& context) {
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   const v1::Cohort& cohort = context.options.config.cohort();
   const auto have = static_cast<int32_t>(context.registry.size());
+  const Misfits& misfits = context.registry.misfits();
+  const int64_t declined =
+      absl::c_count_if(context.options.declined, [&](const std::string& name) {
+        return context.registry.Find(name) == nullptr &&
+               !misfits.refusals().contains(name);
+      });
   const int64_t missing =
-      cohort.expected() - have - context.registry.misfits().Unwilling();
+      cohort.expected() - have - misfits.Unwilling() - declined;
   // A query has its site's own time limit.
-  const bool querying = context.registry.misfits().Querying() > 0;
+  const bool querying = misfits.Querying() > 0;
   const absl::Time until =
       querying ? absl::InfiniteFuture() : context.begun_at + Phase::kPatience;
   if (missing <= 0 || round != context.options.committed_rounds + 1 ||

@@ -295,6 +295,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
   machine.script = std::move(options.script);
   machine.linger = options.linger;
   machine.started = options.started;
+  machine.declined = std::move(options.declined);
   driver.on_round = std::move(options.on_round);
   static_cast<BasicDriverOptions&>(driver) =
       std::move<BasicDriverOptions&>(options);

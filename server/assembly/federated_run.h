@@ -26,6 +26,7 @@ struct FederatedRunOptions : BasicDriverOptions {
   // These are as in RoundMachineOptions.
   std::vector<v1::RoundOpened> script = {};
   bool started = false;
+  std::vector<std::string> declined = {};
   absl::Duration linger = {};
 };
 

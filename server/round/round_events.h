@@ -95,7 +95,7 @@ struct AppStep {
   // If it is set, the current round ends, and this is merged into its record.
   std::optional<v1::RoundCommitted> end_round = {};
   std::vector<OutgoingMessage> messages = {};
-  bool finish = false;  // The run ends with `end_round`.
+  bool finish = false;             // The run ends with `end_round`.
   std::optional<AppSum> sum = {};  // A step that has it has nothing else.
   std::vector<std::string> warnings = {};  // For the run's result.
 };
@@ -164,7 +164,9 @@ struct Observe {
 // The survey is complete.
 struct HandOver {
   v1::RunConfig config;
-  bool started = false;  // As in RoundMachineOptions.
+  // These are as in RoundMachineOptions.
+  bool started = false;
+  std::vector<std::string> declined = {};
 };
 // Tells the app the outcome of a message, once. The error is Unavailable if the
 // client is gone, DeadlineExceeded if the message has expired, and otherwise

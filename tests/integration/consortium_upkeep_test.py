@@ -21,6 +21,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from consortium import ConsortiumCase  # noqa: E402
 from manual import TOP, Page  # noqa: E402
 from ports import reserve_port  # noqa: E402
+from processes import rounds_of  # noqa: E402
 from waiting import wait_for_text, wait_until  # noqa: E402
 
 RELEASED = TOP / "tests/released/0.4.0"
@@ -200,6 +201,36 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         (self.folder / "other/stray").unlink()
         self.call("parley restore backup-1 other")
 
+    def test_running_peers_return_to_a_run_that_is_resumed_after_a_restore(self):
+        hub = self.serve()
+        for name in ("north", "south"):
+            self.site(f"parley join {self.invite(name)} --data csv:rows.csv,target=y")
+        self.call("parley submit run.textproto --to hub --set gossip.d_sgd={} --set cohort.min=2 "
+                  "--set data.partition.parts=2 --set stop.rounds=1000000")
+        run = self.folder / "hub/runs/run-1"
+        self.until(lambda: rounds_of(run), "a round")
+        self.stop(hub)
+        self.call("parley backup hub backup")
+        shutil.rmtree(self.folder / "hub")
+        self.call("parley restore backup hub")
+        self.serve()
+        for log in ("2.log", "3.log"):
+            wait_for_text(self.folder / log, "run run-1 has ended")
+        self.call("parley submit --resume run-1 --to hub")
+        for log in ("2.log", "3.log"):
+            wait_for_text(self.folder / log, "resuming gossip")
+
+    def test_a_run_does_not_expect_a_site_that_has_declined_its_survey(self):
+        self.serve()
+        (self.folder / "limits").write_text('models: "mlp"')
+        for name, more in (("north", ""), ("south", "--site-file limits")):
+            self.site(f"parley join {self.invite(name)} --data csv:rows.csv,target=y {more}")
+        self.call("parley submit run.textproto --to hub --watch --set data.prepare.auto={} "
+                  "--set cohort.expected=2 --set stop.rounds=1")
+        log = (self.folder / "hub/runs/run-1/log").read_text()
+        self.assertIn("south left", log)
+        self.assertNotIn("continuing without them", log.partition("starting the run")[2])
+
     def test_runs_continue_in_a_moved_folder_or_are_listed_with_the_reason(self):
         def runs():
             return {run["run"]: run for run in map(
@@ -289,7 +320,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
 
         tokens = self.folder / "passwords"
         tokens.touch(0o600)
-        tokens.write_text("user=bob " + "b" * 16)
+        tokens.write_text("user=bob " + "b" * 16, encoding="utf-8-sig")
         self.serve(more=f"-- --http-token {tokens}")
         self.call("parley join " + self.invite("bob --role analyst"))
         page = get("/events")

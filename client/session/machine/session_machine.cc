@@ -331,7 +331,9 @@ void SessionMachine::OnGoodbye(const std::string& run,
     return Disconnect(text);
   }
   absl::Status status = absl::FailedPreconditionError(text);
-  if (link_.Is(LinkState::kJoined) && run_.config().has_gossip()) {
+  // The run may also have ended while the peer was reconnecting.
+  if (run_.config().has_gossip() &&
+      (link_.Is(LinkState::kJoined) || goodbye.more_runs())) {
     status.SetPayload(kMayResume, {});
   }
   Exit(link_.exit_status().ok() ? status : link_.exit_status());

@@ -83,11 +83,16 @@ class InquiryProgram final : public RoundProgram {
     roll_call_.emplace(&context_, terms_.min_clients);
   }
 
-  static ProgramStep Leave(v1::RunConfig config, bool started) {
+  ProgramStep Leave(v1::RunConfig config, bool started) const {
     if (!HasModel(config)) {
       return step::End{v1::FINISHED, "the data is described"};
     }
-    return step::HandOver{std::move(config), started};
+    step::HandOver next = {std::move(config), started};
+    const Misfits& misfits = context_.registry.misfits();
+    for (const auto& [name, reason] : misfits.refusals()) {
+      if (!misfits.Holds(name)) next.declined.push_back(name);
+    }
+    return next;
   }
 
   step::RunPhase PhaseFor(std::vector<std::string> members) const {

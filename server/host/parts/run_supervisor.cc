@@ -208,7 +208,10 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunSupervisor::MakeDriver(
   if (options.config.has_gossip()) {
     return RendezvousDriver::Create(std::move(basic));
   }
-  options.started = surveyed != nullptr && surveyed->started;
+  if (surveyed != nullptr) {
+    options.started = surveyed->started;
+    options.declined = surveyed->declined;
+  }
   options.strategies = options_->strategies;
   options.bridge = options_->bridge;
   options.apps = options_->apps;
