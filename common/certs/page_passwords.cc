@@ -19,6 +19,7 @@
 #include "common/certs/invitation.h"
 #include "common/certs/stored_invitations.h"
 #include "common/files/file_io.h"
+#include "common/files/link_target.h"
 #include "common/files/private_file.h"
 #include "common/http/login.h"
 #include "common/rpc/tls/key_material.h"
@@ -83,8 +84,10 @@ absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
             (!IsAdmitted(folder, name) && !IsInvited(folder, name)));
   });
   if (removed == 0) return false;
-  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(TokensPath(folder),
-                                            absl::StrJoin(lines, "\n") + "\n"));
+  PARLEY_ASSIGN_OR_RETURN(const std::string path,
+                          LinkTargetToReplace(TokensPath(folder)));
+  PARLEY_RETURN_IF_ERROR(
+      ReplacePrivateFile(path, absl::StrJoin(lines, "\n") + "\n"));
   return true;
 }
 

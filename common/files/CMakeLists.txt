@@ -2,6 +2,7 @@ add_library(parley_files STATIC
   fence.cc
   file_hash.cc
   file_io.cc
+  link_target.cc
   npz.cc
   number_type.cc
   output.cc

@@ -87,6 +87,8 @@ class ConsortiumTest(ConsortiumCase):
         # Pinning keeps the administrator's text, and can be repeated.
         site_file = self.folder / "north/site.textproto"
         own = site_file.read_text() + "secure_sum { min_other_sites: 3 }  # ours\n"
+        site_file = site_file.rename(self.folder / "linked.textproto")
+        (self.folder / "north/site.textproto").symlink_to(site_file)
         site_file.write_text(own)
         listed = self.call(*pin)
         self.assertEqual(self.call("parley pin west"), listed)

@@ -20,6 +20,7 @@
 #include "common/certs/request.h"
 #include "common/config/config_text.h"
 #include "common/files/file_io.h"
+#include "common/files/link_target.h"
 #include "common/rpc/member_client.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/consortium_folder.h"
@@ -145,7 +146,8 @@ absl::Status PinSites(const std::string& folder, const std::string& expected) {
   }
   const std::string site =
       settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
-  PARLEY_RETURN_IF_ERROR(WritePins(site, keys));
+  PARLEY_ASSIGN_OR_RETURN(const std::string target, LinkTargetToReplace(site));
+  PARLEY_RETURN_IF_ERROR(WritePins(target, keys));
   absl::PrintF(
       "Pinned %d sites in %s. After a restart, this site takes part only in "
       "secure sums with them, unless it approves a plan that asks for an "
