@@ -184,8 +184,10 @@ class Combination(unittest.TestCase):
                                     self.draw.choice(LEADING_GROUPS),
                                     *self.draw.sample(others, self.draw.randint(4, 12))]):
             feature = self.draw.choice(GROUPS[group])
-            more = {**self.features, group: dataclasses.replace(
-                feature, sets=feature.sets.replace("TARGET", MODELS[self.model]))}
+            sets = feature.sets.replace("TARGET", MODELS[self.model])
+            if group == "gossip" and self.own_data:
+                sets += f";data.partition.parts={CLIENTS}"
+            more = {**self.features, group: dataclasses.replace(feature, sets=sets)}
             if self.parley("explain", "run.textproto", *flags_of(more), may_refuse=True):
                 self.features = more
         # Simulated devices keep no state, so the simulator refuses their personal models.
@@ -282,7 +284,7 @@ class Combination(unittest.TestCase):
         folder, log = self.folder / run, self.folder / f"{run}.log"
         address = f"unix:{self.folder}/{run}.socket"
         everybody = ["--set", f"cohort.expected={CLIENTS}"] * (
-            self.has("cohort.min") and not self.has("gossip"))
+            self.has("cohort.min") and not self.has("gossip", "check_in"))
         processes = {}
 
         def start(who: str | int) -> None:
