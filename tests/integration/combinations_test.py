@@ -326,6 +326,7 @@ class Combination(unittest.TestCase):
                 for who in victims:
                     start(who)
             runs_until(math.inf)
+            processes["server"].wait()  # It logs its warnings after it has written the status.
         status = json.loads((folder / "status.json").read_text())
         self.assertEqual(status["state"], "finished", f"{victims}: {status}")
         return log.read_text()
