@@ -316,6 +316,11 @@ class GossipDriver::Impl {
   }
   void Perform(gossip_effect::ChangeEpoch& e) {
     addresses_ = e.addresses;
+    // The last round's evaluation counts in this one, but had the old indices.
+    for (const auto& [peer, bytes] : std::exchange(round_.sent, {})) {
+      if (peer < std::ssize(e.index) && e.index[peer] >= 0)
+        round_.sent[e.index[peer]] = bytes;
+    }
     ChangeState([this, e = std::move(e)] { state_->ChangeEpoch(e); });
   }
   void Perform(gossip_effect::CloseAverage& e) {
