@@ -27,7 +27,7 @@ namespace {
 
 constexpr size_t kLeastToken = 16;            // characters
 constexpr size_t kMostBytes = 64 << 10;       // of the file
-constexpr char kUtf8Mark[] = "\xEF\xBB\xBF";  // An editor may begin with it.
+constexpr char kUtf8Mark[] = "\xEF\xBB\xBF";  // The byte order mark.
 constexpr mode_t kForOthers = S_IWGRP | S_IRWXO;
 
 // The token of "Bearer TOKEN", or of "Basic ..." the password, whoever the user

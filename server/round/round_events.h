@@ -95,7 +95,7 @@ struct AppStep {
   // If it is set, the current round ends, and this is merged into its record.
   std::optional<v1::RoundCommitted> end_round = {};
   std::vector<OutgoingMessage> messages = {};
-  bool finish = false;             // The run ends with `end_round`.
+  bool finish = false;  // The run ends with `end_round`.
   std::optional<AppSum> sum = {};  // A step that has it has nothing else.
   std::vector<std::string> warnings = {};  // For the run's result.
 };
