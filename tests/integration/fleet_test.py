@@ -230,7 +230,7 @@ class FleetTest(SiteCase):
         self.write("run.textproto", RUN + "privacy { secure_sum {} }")
         self.parley("simulate", "run.textproto", "--dir", "run", "--set", "local.momentum=0.5",
                     "--set", "local.keep_optimizer_state=true")
-        self.assertIn("a client had lost its state", self.parley("replay", "run", code=1))
+        self.assertIn("may have lost its state", self.parley("replay", "run", code=1))
 
     def test_devices_stay_until_their_secure_sum_is_in_a_checkpoint(self):
         self.address = f"127.0.0.1:{reserve_port()}"

@@ -63,7 +63,8 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
   return differs;
 }
 
-// A secure sum records that a client had lost its state, but not which one.
+// A secure sum records that a client had lost its state, but not which one. It
+// records the same if an update was scaled down.
 bool HidesLostState(const RecordedRun& run, int64_t round) {
   const auto it = run.rounds.find(round);
   return it != run.rounds.end() && it->second.committed &&
@@ -100,10 +101,10 @@ int ReplayCommand(int argc, const char* const* argv) {
         "round ", **differs,
         " of the replay produced a model that differs from the recorded one; ",
         HidesLostState(*run, **differs)
-            ? "a client had lost its state in that round, and the secure sum "
-              "does not reveal which"
-            : "an exact match needs the same data, Parley build and type of "
-              "CPU")));
+            ? "a client may have lost its state in that round, and the secure "
+              "sum does not reveal which; otherwise, "
+            : "",
+        "an exact match needs the same data, Parley build and type of CPU")));
   }
   absl::PrintF("replayed %d rounds: every model is the same, bit for bit\n",
                rounds);
