@@ -142,19 +142,19 @@ absl::Status CheckResumes(const std::string& hub, const std::string& folder) {
   });
   const bool needs_start =
       config.has_gossip() ? !HasBegun(folder) : IntactRound(folder) == 0;
-  for (const std::string& path : StartPaths(config)) {
-    if (needs_start && !IsPresent(path)) {
+  const auto require = [&](const char* use, const std::string& path) {
+    if (!IsPresent(path)) {
       status.Update(absl::NotFoundError(
-          absl::StrCat("it starts from ", path, ", which does not exist")));
+          absl::StrCat(use, path, ", which does not exist")));
     }
+  };
+  for (const std::string& path : StartPaths(config)) {
+    if (needs_start) require("it starts from ", path);
   }
   if (!config.data().has_test() || config.has_gossip()) return status;
   ChangePaths(config.mutable_data()->mutable_test(),
               [&](const std::string& path) {
-                if (!path.empty() && !IsPresent(path)) {
-                  status.Update(absl::NotFoundError(absl::StrCat(
-                      "its data.test names ", path, ", which does not exist")));
-                }
+                if (!path.empty()) require("its data.test names ", path);
                 return path;
               });
   status.Update(ProbeData(config).status());
