@@ -11,6 +11,7 @@
 namespace parley {
 
 inline constexpr char kReplacementCharacter[] = "\xEF\xBF\xBD";  // U+FFFD
+inline constexpr char kByteOrderMark[] = "\xEF\xBB\xBF";         // U+FEFF
 
 // Returns the length of the UTF-8 character (RFC 3629) at the start of `text`,
 // or 0 if there is no valid one.

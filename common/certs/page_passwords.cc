@@ -8,7 +8,6 @@
 #include <system_error>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
@@ -19,8 +18,7 @@
 #include "common/certs/invitation.h"
 #include "common/certs/stored_invitations.h"
 #include "common/files/file_io.h"
-#include "common/files/link_target.h"
-#include "common/files/private_file.h"
+#include "common/files/rewrite_file.h"
 #include "common/http/login.h"
 #include "common/rpc/tls/key_material.h"
 
@@ -38,10 +36,14 @@ bool IsInvited(const AuthorityFolder& folder, const std::string& name) {
                             InvitationState::kWithdrawn;
 }
 
+bool IsMemberOrInvited(const AuthorityFolder& folder, const std::string& name) {
+  return IsAdmitted(folder, name) || IsInvited(folder, name);
+}
+
 // Returns the name that the line is meant for. If no member has the name as it
 // is written, quotation marks and the case of letters are ignored.
 std::string OwnerOfLine(const AuthorityFolder& folder, absl::string_view line) {
-  std::string name = UserOfToken(absl::StripAsciiWhitespace(line));
+  std::string name = UserOfToken(line);
   name = absl::StrReplaceAll(name, {{"\"", ""}, {"'", ""}});
   if (!IsMemberName(name) || folder.Find(name) || IsInvited(folder, name))
     return name;
@@ -80,14 +82,11 @@ absl::StatusOr<bool> RemovePagePasswords(const AuthorityFolder& folder,
     const std::string name = OwnerOfLine(folder, line);
     const absl::Time revoked = folder.lists().LatestRevocationOf(name);
     return revoked != absl::UnixEpoch() &&
-           (revoked >= since ||
-            (!IsAdmitted(folder, name) && !IsInvited(folder, name)));
+           (revoked >= since || !IsMemberOrInvited(folder, name));
   });
   if (removed == 0) return false;
-  PARLEY_ASSIGN_OR_RETURN(const std::string path,
-                          LinkTargetToReplace(TokensPath(folder)));
   PARLEY_RETURN_IF_ERROR(
-      ReplacePrivateFile(path, absl::StrJoin(lines, "\n") + "\n"));
+      RewriteFile(TokensPath(folder), absl::StrJoin(lines, "\n") + "\n"));
   return true;
 }
 
@@ -96,10 +95,9 @@ absl::StatusOr<std::vector<size_t>> PasswordsOfNonMembers(
   PARLEY_ASSIGN_OR_RETURN(const auto lines, ReadTokenLines(folder));
   std::vector<size_t> numbers;
   for (size_t i = 0; i < lines.size(); ++i) {
-    const std::string name = UserOfToken(absl::StripAsciiWhitespace(lines[i]));
+    const std::string name = UserOfToken(lines[i]);
     if (name.empty() || name == kEveryUser) continue;
-    if (!IsMemberName(name) ||
-        (!IsAdmitted(folder, name) && !IsInvited(folder, name)))
+    if (!IsMemberName(name) || !IsMemberOrInvited(folder, name))
       numbers.push_back(i + 1);
   }
   return numbers;

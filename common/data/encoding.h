@@ -9,8 +9,6 @@
 
 namespace parley {
 
-inline constexpr char kByteOrderMark[] = "\xEF\xBB\xBF";
-
 // Appends `bytes` to *text as UTF-8 and returns how many were consumed. An
 // incomplete last character is left over unless `whole` marks the end of the
 // input. Invalid sequences become U+FFFD.

@@ -2,13 +2,13 @@ add_library(parley_files STATIC
   fence.cc
   file_hash.cc
   file_io.cc
-  link_target.cc
   npz.cc
   number_type.cc
   output.cc
   parameter_file.cc
   peer_models.cc
   private_file.cc
+  rewrite_file.cc
   safetensors.cc
   scratch_file.cc
   tensor_file.cc

@@ -17,17 +17,18 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 
 namespace parley {
 namespace {
 
-constexpr size_t kLeastToken = 16;            // characters
-constexpr size_t kMostBytes = 64 << 10;       // of the file
-constexpr char kUtf8Mark[] = "\xEF\xBB\xBF";  // The byte order mark.
+constexpr size_t kLeastToken = 16;       // characters
+constexpr size_t kMostBytes = 64 << 10;  // of the file
 constexpr mode_t kForOthers = S_IWGRP | S_IRWXO;
 
 // The token of "Bearer TOKEN", or of "Basic ..." the password, whoever the user
@@ -68,12 +69,18 @@ TokenLine ParseTokenLine(absl::string_view line) {
 // Returns why the line is invalid, or "". Names may contain spaces, so a second
 // login or a comment would become part of a name that no revocation matches.
 std::string FaultOfLine(absl::string_view line) {
-  if (line.find_first_of(" \t", line.find("user=", 1)) != line.npos) {
+  const std::string plain = absl::StrReplaceAll(
+      absl::AsciiStrToLower(line), {{"\t", " "}, {"user =", "user="}});
+  if (plain.find(' ', plain.find("user=", 1)) != plain.npos) {
     return "\"user=\" must begin a line; add the missing line break";
   }
   const TokenLine parsed = ParseTokenLine(line);
+  const size_t blank = parsed.user.find_last_of(" \t");
+  const bool ends_in_token =
+      blank != line.npos && parsed.user.size() - blank > kLeastToken;
   if (absl::StrContains(parsed.user, " #") ||
-      absl::StrContains(parsed.user, "\t#")) {
+      absl::StrContains(parsed.user, "\t#") ||
+      (ends_in_token && parsed.token.starts_with('#'))) {
     return "a comment must be on a line of its own";
   }
   if (parsed.token.size() >= kLeastToken) return "";
@@ -96,7 +103,8 @@ bool IsSame(const std::string& a, const std::string& b) {
 }  // namespace
 
 std::string UserOfToken(absl::string_view line) {
-  return ParseTokenLine(absl::StripPrefix(line, kUtf8Mark)).user;
+  absl::ConsumePrefix(&line, kByteOrderMark);
+  return ParseTokenLine(absl::StripAsciiWhitespace(line)).user;
 }
 
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
@@ -123,7 +131,7 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
   std::vector<std::string> tokens;
   int number = 0;
   for (absl::string_view line :
-       absl::StrSplit(absl::StripPrefix(text, kUtf8Mark), '\n')) {
+       absl::StrSplit(absl::StripPrefix(text, kByteOrderMark), '\n')) {
     ++number;
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line[0] == '#') continue;

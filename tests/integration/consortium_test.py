@@ -87,6 +87,10 @@ class ConsortiumTest(ConsortiumCase):
         # Pinning keeps the administrator's text, and can be repeated.
         site_file = self.folder / "north/site.textproto"
         own = site_file.read_text() + "secure_sum { min_other_sites: 3 }  # ours\n"
+        # A relative path is resolved beside the link, and not beside its target.
+        own += """dataset { name: "raw" data: "csv:../north.csv" hidden: true }
+                  dataset { name: "query" sql_file: "query.sql" hidden: true }\n"""
+        (self.folder / "north/query.sql").write_text("SELECT * FROM raw")
         site_file = site_file.rename(self.folder / "linked.textproto")
         (self.folder / "north/site.textproto").symlink_to(site_file)
         site_file.write_text(own)

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "common/base/utf8.h"
 #include "common/rpc/address.h"
 
 namespace parley {
@@ -66,7 +67,7 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
   const auto wrong = [&](absl::string_view why) {
     return absl::InvalidArgumentError(absl::StrCat("line ", number, ": ", why));
   };
-  absl::ConsumePrefix(&text, "\xEF\xBB\xBF");  // what an editor may put there
+  absl::ConsumePrefix(&text, kByteOrderMark);  // what an editor may put there
   for (absl::string_view line : absl::StrSplit(text, '\n')) {
     ++number;
     line = absl::StripAsciiWhitespace(line);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "common/data/encoding.h"
 #include "common/files/file_io.h"
 
@@ -63,7 +64,7 @@ absl::StatusOr<std::string> ReadSqlFile(const std::string& path) {
   if (absl::StrContains(sql, '\0'))
     return file->Invalid("expected text; save the SQL as UTF-8");
   sql = absl::StrReplaceAll(
-      AsUtf8(sql), {{"\xEF\xBB\xBF", ""}, {"\r\n", "\n"}, {"\r", "\n"}});
+      AsUtf8(sql), {{kByteOrderMark, ""}, {"\r\n", "\n"}, {"\r", "\n"}});
   absl::StripAsciiWhitespace(&sql);
   if (sql.empty()) return absl::InvalidArgumentError(path + " is empty");
   return sql;

@@ -252,17 +252,19 @@ TEST_F(OnlineAuthorityTest, RecoveredRevocationRemovesThePassword) {
   ASSERT_TRUE(ReplaceFile(hub + "/serve.textproto", "").ok());
   ASSERT_TRUE(  // The last line has no line break.
       ReplaceFile(hub + "/linked",
-                  "\xEF\xBB\xBFuser=north d\nuser = north e\n"
+                  "\xEF\xBB\xBF user=north d\nuser = north e\n"
                   "shared\nuser=North a\nuser=\"north\" b\nUser=north c\n"
-                  "user=south two\nuser=north one")
+                  "user=south two\nuser=NORTH own\nuser=north one")
           .ok());
   std::filesystem::create_symlink("linked", hub + "/tokens");
   CertificateFor(key_.get());
+  ASSERT_TRUE(FolderOn(0)->Sign("NORTH", *MakeKey(), {}).ok());
   BackUp();
   ASSERT_TRUE(FolderOn(1)->Revoke({"north"}).ok());
   const std::string lists = Restore();
   EXPECT_TRUE(RecoverRevocations(*FolderOn(2), lists).ok());
-  EXPECT_EQ(*ReadWhole(hub + "/linked"), "shared\nuser=south two\n");
+  EXPECT_EQ(*ReadWhole(hub + "/linked"),
+            "shared\nuser=south two\nuser=NORTH own\n");
   EXPECT_TRUE(std::filesystem::is_symlink(hub + "/tokens"));
   path_ = hub;
 }

@@ -1,10 +1,13 @@
 #include "common/files/file_io.h"
 
 #include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <filesystem>
 
+#include "common/files/rewrite_file.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
@@ -49,6 +52,32 @@ TEST_F(FileIoTest, WhatWasAppendedAndSyncedOutlivesAPowerFailure) {
   }
   disk.PowerFailure();
   EXPECT_EQ(ReadBytes(Path("log")), "one ");
+}
+
+TEST_F(FileIoTest, RewrittenFileKeepsItsLinkAndItsReaders) {
+  const std::string file = WriteBytes(Path("file"), "old");
+  const std::string link = Path("link");
+  std::filesystem::create_symlink(file, link);
+  const bool is_root = geteuid() == 0;  // Only root can give a file away.
+  const uid_t owner = is_root ? 1001 : geteuid();
+  const gid_t group = is_root ? 1002 : getegid();
+  ASSERT_EQ(chown(file.c_str(), owner, group), 0);
+  ASSERT_EQ(chmod(file.c_str(), 0440), 0);
+  ASSERT_OK(RewriteFile(link, "new"));
+  EXPECT_TRUE(std::filesystem::is_symlink(link));
+  struct stat after = {};
+  ASSERT_EQ(stat(file.c_str(), &after), 0);
+  EXPECT_EQ(after.st_uid, owner);
+  EXPECT_EQ(after.st_gid, group);
+  EXPECT_EQ(after.st_mode & 0777, 0440u);
+  if (is_root) {
+    ASSERT_EQ(lchown(link.c_str(), 1003, group), 0);
+    EXPECT_THAT(RewriteFile(link, "refused"),
+                StatusIs(StatusCode::kPermissionDenied, "another user's"));
+  }
+  EXPECT_EQ(ReadBytes(file), "new");
+  std::filesystem::remove(file);
+  EXPECT_THAT(RewriteFile(link, ""), StatusIs(StatusCode::kNotFound, "link"));
 }
 
 TEST_F(FileIoTest, ALinkIsFollowedUnlessItMustNotBe) {

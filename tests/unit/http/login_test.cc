@@ -33,6 +33,7 @@ TEST_F(LoginTest, TakesTokensThatOthersCannotKnow) {
   EXPECT_THAT(tokens, testing::ElementsAre(kGoodToken, "another-one-of-them"));
   EXPECT_OK(ReadTokens(Write(kGoodToken, 0440)));  // as a secret is mounted
   EXPECT_OK(ReadTokens(Write("user=Two Words 0123456789abcdefuser=")));
+  EXPECT_OK(ReadTokens(Write("user=Two Words #0123456789abcdef")));
   for (const auto& [text, mode, why] :
        std::vector<std::tuple<std::string, mode_t, const char*>>{
            {kGoodToken, 0604, "chmod 600"},
@@ -42,6 +43,8 @@ TEST_F(LoginTest, TakesTokensThatOthersCannotKnow) {
             "line 2: \"user=\" must begin a line"},
            {"0123456789abcdefuser=b fedcba9876543210", 0600, "line break"},
            {"user=a 0123456789abcdef # for-the-second-laptop", 0600, "comment"},
+           {"user=a 0123456789abcdef #for-the-second-laptop", 0600, "comment"},
+           {"user=a 0123456789abcdefUser = b fedcba9876543210", 0600, "break"},
            {"# none\n", 0600, "has no token"}}) {
     EXPECT_THAT(ReadTokens(Write(text, mode)),
                 StatusIs(StatusCode::kInvalidArgument, why));

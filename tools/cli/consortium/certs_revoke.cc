@@ -80,10 +80,15 @@ absl::StatusOr<std::vector<std::string>> RevokeNames(
                             DescribeRevocation(*folder, name));
   }
   PARLEY_RETURN_IF_ERROR(folder->Revoke(names));
-  PARLEY_ASSIGN_OR_RETURN(
-      const bool had_passwords,
-      RemovePagePasswords(*folder, folder->now() - absl::Seconds(1)));
-  if (had_passwords) absl::PrintF("%s\n", kRemovedPasswords);
+  const absl::StatusOr<bool> had_passwords =
+      RemovePagePasswords(*folder, folder->now() - absl::Seconds(1));
+  if (!had_passwords.ok()) {
+    return absl::UnavailableError(
+        absl::StrCat("the revocation is saved, but no password was removed: ",
+                     had_passwords.status().message(),
+                     "\nCorrect that, and repeat this command."));
+  }
+  if (*had_passwords) absl::PrintF("%s\n", kRemovedPasswords);
   PARLEY_ASSIGN_OR_RETURN(const auto lines, PasswordsOfNonMembers(*folder));
   if (!lines.empty()) {
     done.push_back(absl::StrCat(

@@ -1,4 +1,3 @@
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cstdio>
@@ -20,7 +19,8 @@
 #include "common/certs/request.h"
 #include "common/config/config_text.h"
 #include "common/files/file_io.h"
-#include "common/files/link_target.h"
+#include "common/files/private_file.h"
+#include "common/files/rewrite_file.h"
 #include "common/rpc/member_client.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/consortium_folder.h"
@@ -83,25 +83,17 @@ absl::Status WritePins(const std::string& path, const KeysByName& keys) {
   PARLEY_ASSIGN_OR_RETURN(const v1::Site before, LoadSite(path));
   PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
   // The site's file is replaced only by one that the client will accept.
+  const std::string pinned = WithPins(text, before, keys);
   const std::string trial = path + ".pinned";
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(trial, WithPins(text, before, keys)));
+  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(trial, pinned));
   const absl::StatusOr<v1::Site> site = LoadSite(trial);
-  absl::Status status = site.status();
-  if (site.ok() && site->secure_sum().sites_size() != std::ssize(keys)) {
-    status = absl::FailedPreconditionError(absl::StrCat(
+  unlink(trial.c_str());
+  PARLEY_RETURN_IF_ERROR(site.status());
+  if (site->secure_sum().sites_size() != std::ssize(keys)) {
+    return absl::FailedPreconditionError(absl::StrCat(
         path, " has pins that were written by hand; remove them first"));
   }
-  struct stat old = {};
-  if (status.ok() &&
-      (stat(path.c_str(), &old) != 0 ||
-       // Root must not take the file from the site's user.
-       (geteuid() == 0 && chown(trial.c_str(), old.st_uid, old.st_gid) != 0) ||
-       chmod(trial.c_str(), old.st_mode & 0777) != 0 ||
-       std::rename(trial.c_str(), path.c_str()) != 0)) {
-    status = FileError("replace", path);
-  }
-  unlink(trial.c_str());
-  return status;
+  return RewriteFile(path, pinned);
 }
 
 bool AgreesToPin() {
@@ -146,8 +138,7 @@ absl::Status PinSites(const std::string& folder, const std::string& expected) {
   }
   const std::string site =
       settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
-  PARLEY_ASSIGN_OR_RETURN(const std::string target, LinkTargetToReplace(site));
-  PARLEY_RETURN_IF_ERROR(WritePins(target, keys));
+  PARLEY_RETURN_IF_ERROR(WritePins(site, keys));
   absl::PrintF(
       "Pinned %d sites in %s. After a restart, this site takes part only in "
       "secure sums with them, unless it approves a plan that asks for an "

@@ -1,0 +1,51 @@
+#include "common/files/rewrite_file.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <filesystem>
+#include <system_error>
+
+#include "absl/cleanup/cleanup.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+
+namespace parley {
+
+absl::Status RewriteFile(const std::string& path, absl::string_view text) {
+  std::error_code error;
+  const std::filesystem::path target = std::filesystem::canonical(path, error);
+  struct stat link = {}, old = {};
+  if (lstat(path.c_str(), &link) != 0 || stat(target.c_str(), &old) != 0)
+    return FileError("replace", path);
+  if (link.st_uid != old.st_uid && link.st_uid != geteuid()) {
+    return absl::PermissionDeniedError(path +
+                                       " is a link to another user's file");
+  }
+  const std::string part = target.string() + ".part";
+  unlink(part.c_str());  // A program that was killed may have left it.
+  const int fd =
+      open(part.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  if (fd < 0) return FileError("write", part);
+  const absl::Cleanup clean_up = [&] {
+    close(fd);
+    unlink(part.c_str());
+  };
+  mode_t mode = old.st_mode & 0777;
+  if (geteuid() == 0) {
+    if (fchown(fd, old.st_uid, old.st_gid) != 0)
+      return FileError("keep the owner of", path);
+  } else if (fchown(fd, geteuid(), old.st_gid) != 0) {
+    // The user is not in that group, and the user's own must not gain access.
+    mode = (mode & ~S_IRWXG) | (mode & S_IRWXO) << 3;
+  }
+  PARLEY_RETURN_IF_ERROR(WriteFully(fd, part, text));
+  if (fchmod(fd, mode) != 0 || fsync(fd) != 0 ||
+      std::rename(part.c_str(), target.c_str()) != 0)
+    return FileError("replace", path);
+  return SyncFolder(target.parent_path());
+}
+
+}  // namespace parley
