@@ -357,6 +357,20 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.until(lambda: self.audit("recovered"), "the recovery")
         self.assertIn("no longer admitted", self.call("parley ls", code=1))
 
+    def test_the_advice_after_a_failed_check_keeps_the_new_limits(self):
+        self.serve()
+        self.call(f"parley join {self.invite('north')} --data csv:north.csv --no-start")
+        (self.folder / "the limits").write_text('dataset { name: "k" data: "csv:k.csv" }')
+        said = self.call("parley join north --site-file 'the limits' --data none --no-start"
+                         " -- --http=", code=1)
+        self.assertIn("the new flags were not saved", said)
+        (self.folder / "k.csv").write_text((self.folder / "north.csv").read_text())
+        self.call(said.split("to change: ")[1].splitlines()[0])
+        settings = (self.folder / "north/join.textproto").read_text()
+        self.assertIn(str(self.folder / "the limits"), settings)
+        self.assertIn("--http=", settings)
+        self.assertNotIn("north.csv", settings)
+
     def test_a_refused_command_changes_nothing(self):
         hub = self.serve()
         line = self.invite("north")

@@ -211,8 +211,27 @@ absl::Status Repoint(const JoinRequest& request) {
   return absl::OkStatus();
 }
 
+// Returns the request's flags for a shell, with paths that work in any folder.
+std::string FlagsToRepeat(const JoinRequest& request,
+                          const v1::JoinSettings& settings) {
+  std::string text = request.no_start ? " --no-start" : "";
+  if (!request.data.empty()) {
+    absl::StrAppend(
+        &text, " --data ",
+        settings.data().empty() ? "none" : ShellWord(settings.data()));
+  }
+  if (!request.site.empty())
+    absl::StrAppend(&text, " --site-file ", ShellWord(settings.site()));
+  if (request.client_flags) {
+    text += " --";
+    for (const std::string& word : *request.client_flags)
+      absl::StrAppend(&text, " ", ShellWord(word));
+  }
+  return text;
+}
+
 absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
-                       ProgramFlags flags) {
+                       ProgramFlags flags, bool has_enrolled) {
   const std::string& folder = request.folder;
   const std::string again = "parley join " + ShellWord(folder);
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
@@ -227,9 +246,13 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
     check.AddDefault("--check", "true");
     if (!check.Run("parley-client", folder)) {
       return absl::FailedPreconditionError(absl::StrCat(
-          "The checks failed. This site keeps its certificate, so correct the "
+          "The checks failed",
+          !has_enrolled && request.has_site_flags()
+              ? ", so the new flags were not saved"
+              : "",
+          ". This site keeps its certificate, so correct the "
           "problem and run this, with any flags that you want to change: ",
-          again));
+          again, FlagsToRepeat(request, settings)));
     }
     settings.set_checked(true);
     PARLEY_RETURN_IF_ERROR(
@@ -343,7 +366,7 @@ absl::Status JoinConsortium(const JoinRequest& request) {
     }
     PARLEY_RETURN_IF_ERROR(enrolled);
   }
-  if (client) return StartSite(request, settings, *std::move(client));
+  if (client) return StartSite(request, settings, *std::move(client), enrols);
   PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(kit_file));
   return CheckPerson(folder, kit);
 }
