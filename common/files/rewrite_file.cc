@@ -20,7 +20,8 @@ absl::Status RewriteFile(const std::string& path, absl::string_view text) {
   struct stat link = {}, old = {};
   if (lstat(path.c_str(), &link) != 0 || stat(target.c_str(), &old) != 0)
     return FileError("replace", path);
-  if (link.st_uid != old.st_uid && link.st_uid != geteuid()) {
+  if (link.st_uid != 0 && link.st_uid != old.st_uid &&
+      link.st_uid != geteuid()) {
     return absl::PermissionDeniedError(path +
                                        " is a link to another user's file");
   }

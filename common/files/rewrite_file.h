@@ -11,8 +11,8 @@ namespace parley {
 
 // Atomically replaces the contents of an existing file, and keeps its
 // permissions, its group and, if root calls this, its owner. A symbolic link
-// stays a link. Fails if another user's link leads to a file that this other
-// user does not own, because root must not change it on that user's behalf.
+// stays a link. Fails if the link belongs to neither root, the caller nor the
+// file's owner, because the caller must not change the file for a third user.
 absl::Status RewriteFile(const std::string& path, absl::string_view text);
 
 }  // namespace parley

@@ -69,6 +69,7 @@ TokenLine ParseTokenLine(absl::string_view line) {
 // Returns why the line is invalid, or "". Names may contain spaces, so a second
 // login or a comment would become part of a name that no revocation matches.
 std::string FaultOfLine(absl::string_view line) {
+  if (absl::StrContains(line, '\0')) return "the file must be saved as UTF-8";
   const std::string plain = absl::StrReplaceAll(
       absl::AsciiStrToLower(line), {{"\t", " "}, {"user =", "user="}});
   if (plain.find(' ', plain.find("user=", 1)) != plain.npos) {

@@ -71,6 +71,12 @@ TEST_F(FileIoTest, RewrittenFileKeepsItsLinkAndItsReaders) {
   EXPECT_EQ(after.st_gid, group);
   EXPECT_EQ(after.st_mode & 0777, 0440u);
   if (is_root) {
+    // The file's owner may follow root's link.
+    ASSERT_EQ(chmod(temp_.path().c_str(), 0755), 0);
+    ASSERT_EQ(chown(Path("").c_str(), owner, group), 0);
+    ASSERT_EQ(seteuid(owner), 0);
+    EXPECT_OK(RewriteFile(link, "new"));
+    ASSERT_EQ(seteuid(0), 0);
     ASSERT_EQ(lchown(link.c_str(), 1003, group), 0);
     EXPECT_THAT(RewriteFile(link, "refused"),
                 StatusIs(StatusCode::kPermissionDenied, "another user's"));

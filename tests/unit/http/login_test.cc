@@ -45,6 +45,7 @@ TEST_F(LoginTest, TakesTokensThatOthersCannotKnow) {
            {"user=a 0123456789abcdef # for-the-second-laptop", 0600, "comment"},
            {"user=a 0123456789abcdef #for-the-second-laptop", 0600, "comment"},
            {"user=a 0123456789abcdefUser = b fedcba9876543210", 0600, "break"},
+           {std::string("\xFF\xFE#\0", 4), 0600, "saved as UTF-8"},
            {"# none\n", 0600, "has no token"}}) {
     EXPECT_THAT(ReadTokens(Write(text, mode)),
                 StatusIs(StatusCode::kInvalidArgument, why));
