@@ -364,6 +364,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         said = self.call("parley join north --site-file 'the limits' --data none --no-start"
                          " -- --http=", code=1)
         self.assertIn("the new flags were not saved", said)
+        self.assertIn("a bare --", said)
         (self.folder / "k.csv").write_text((self.folder / "north.csv").read_text())
         self.call(said.split("to change: ")[1].splitlines()[0])
         settings = (self.folder / "north/join.textproto").read_text()

@@ -252,7 +252,10 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
               : "",
           ". This site keeps its certificate, so correct the "
           "problem and run this, with any flags that you want to change: ",
-          again, FlagsToRepeat(request, settings)));
+          again, FlagsToRepeat(request, settings),
+          settings.client_flags().empty() ? ""
+                                          : "\nTo remove all flags after --, "
+                                            "end the command with a bare --."));
     }
     settings.set_checked(true);
     PARLEY_RETURN_IF_ERROR(
