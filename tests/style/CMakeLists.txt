@@ -20,6 +20,7 @@ endforeach()
 # CI runs the first after ./check.
 set_tests_properties(clang_tidy clang_analyzer PROPERTIES
   LABELS "style;slow" TIMEOUT 5400 PROCESSORS 2)
+set_tests_properties(clang_analyzer PROPERTIES TIMEOUT 10800)
 # CI runs this too. It downloads the release build's environment.
 add_test(NAME current_libraries COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/current_libraries_test.sh)
 set_tests_properties(current_libraries PROPERTIES

@@ -29,6 +29,7 @@ namespace {
 double MedianRound(const std::vector<int>& links, int self, int64_t segment,
                    int rounds) {
   const int peers = static_cast<int>(links.size());
+  PARLEY_CHECK(peers >= 2);
   const auto zeros = [&] {
     return ParameterVector(DType::kFloat32, peers * segment);
   };

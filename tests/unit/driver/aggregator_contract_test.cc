@@ -39,8 +39,9 @@ void ServeMeans(int socket) {
     message.msg_control = control.data();
     message.msg_controllen = control.size();
     if (recvmsg(socket, &message, MSG_WAITALL) <= 0) return;
-    std::memcpy(memory.data(), CMSG_DATA(CMSG_FIRSTHDR(&message)),
-                sizeof(memory));
+    const cmsghdr* const header = CMSG_FIRSTHDR(&message);
+    if (header == nullptr) FAIL() << "the request has no file descriptors";
+    std::memcpy(memory.data(), CMSG_DATA(header), sizeof(memory));
     std::string bytes(size, '\0');
     ASSERT_EQ(recv(socket, bytes.data(), size, MSG_WAITALL), size);
     v1::BridgeRequest request;
