@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
@@ -229,7 +228,6 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
     if (options.bridge == nullptr) {
       PARLEY_ASSIGN_OR_RETURN(app,
                               StartInstalledApp(options.apps, options.folder));
-      PARLEY_CHECK(app != nullptr);
     }
     driver.relay = std::make_shared<MessageRelay>(
         std::move(app), options.bridge, OpenVectorSum);

@@ -29,12 +29,18 @@ void AddRoundTotal(v1::TaskKind kind,
   }
 }
 
+Bridge& BridgeOf(AppProcess* process, Bridge* bridge) {
+  if (process != nullptr) return process->bridge();
+  PARLEY_CHECK(bridge != nullptr);
+  return *bridge;
+}
+
 }  // namespace
 
 MessageRelay::MessageRelay(std::unique_ptr<AppProcess> process, Bridge* bridge,
                            Unmask unmask)
     : process_(std::move(process)),
-      bridge_(process_ ? process_->bridge() : *bridge),
+      bridge_(BridgeOf(process_.get(), bridge)),
       unmask_(unmask) {}
 
 MessageRelay::~MessageRelay() { Close(); }
