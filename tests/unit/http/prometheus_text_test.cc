@@ -109,16 +109,16 @@ TEST(PrometheusTextTest, TellsAllNumbersOfTheStatus) {
     const auto* const field = status.GetDescriptor()->field(i);
     const int value = 1000 + i;
     switch (field->is_repeated() ? field->CPPTYPE_MESSAGE : field->cpp_type()) {
-      case field->CPPTYPE_DOUBLE:
+      case google::protobuf::FieldDescriptor::CPPTYPE_DOUBLE:
         set.SetDouble(&status, field, value);
         break;
-      case field->CPPTYPE_INT32:
+      case google::protobuf::FieldDescriptor::CPPTYPE_INT32:
         set.SetInt32(&status, field, value);
         break;
-      case field->CPPTYPE_INT64:
+      case google::protobuf::FieldDescriptor::CPPTYPE_INT64:
         set.SetInt64(&status, field, value);
         break;
-      case field->CPPTYPE_UINT64:
+      case google::protobuf::FieldDescriptor::CPPTYPE_UINT64:
         set.SetUInt64(&status, field, value);
         break;
       default:
