@@ -357,6 +357,19 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.until(lambda: self.audit("recovered"), "the recovery")
         self.assertIn("no longer admitted", self.call("parley ls", code=1))
 
+    def test_a_revocation_says_if_it_cannot_remove_a_password(self):
+        self.serve()
+        self.invite("north")
+        tokens, obstacle = self.folder / "hub/tokens", self.folder / "hub/tokens.part"
+        shared = tokens.read_text()
+        tokens.write_text(shared + "user=north 0123456789abcdef\n")
+        obstacle.mkdir()
+        revoke = "parley certs revoke north --dir hub"
+        self.assertIn("is saved, but no password was removed", self.call(revoke, code=1))
+        obstacle.rmdir()
+        self.call(revoke)
+        self.assertEqual(tokens.read_text(), shared)
+
     def test_the_advice_after_a_failed_check_keeps_the_new_limits(self):
         self.serve()
         self.call(f"parley join {self.invite('north')} --data csv:north.csv --no-start")
