@@ -39,7 +39,7 @@ absl::Status RewriteFile(const std::string& path, absl::string_view text) {
     if (fchown(fd, old.st_uid, old.st_gid) != 0)
       return FileError("keep the owner of", path);
   } else if (fchown(fd, geteuid(), old.st_gid) != 0) {
-    // The user is not in that group, and the user's own must not gain access.
+    // The file changes its group, so that group gets only the others' rights.
     mode = (mode & ~S_IRWXG) | (mode & S_IRWXO) << 3;
   }
   PARLEY_RETURN_IF_ERROR(WriteFully(fd, part, text));
