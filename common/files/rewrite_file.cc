@@ -1,9 +1,12 @@
 #include "common/files/rewrite_file.h"
 
 #include <fcntl.h>
+#include <linux/limits.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdio>
 #include <filesystem>
 #include <system_error>
@@ -13,6 +16,23 @@
 #include "common/files/file_io.h"
 
 namespace parley {
+namespace {
+
+// Gives `fd` the access control list of `from`, or none. If a file has a list,
+// the group bits of its mode are the list's mask (acl(5)), so the mode alone
+// would admit other readers.
+bool CopyAcl(const char* from, int fd) {
+  constexpr char kName[] = "system.posix_acl_access";
+  std::string acl(XATTR_SIZE_MAX, '\0');
+  const ssize_t size = getxattr(from, kName, acl.data(), acl.size());
+  if (size >= 0)
+    return fsetxattr(fd, kName, acl.data(), static_cast<size_t>(size), 0) == 0;
+  const auto has_none = [] { return errno == ENODATA || errno == ENOTSUP; };
+  // The new file may have inherited its folder's default list.
+  return has_none() && (fremovexattr(fd, kName) == 0 || has_none());
+}
+
+}  // namespace
 
 absl::Status RewriteFile(const std::string& path, absl::string_view text) {
   std::error_code error;
@@ -42,9 +62,10 @@ absl::Status RewriteFile(const std::string& path, absl::string_view text) {
     // The file changes its group, so that group gets only the others' rights.
     mode = (mode & ~S_IRWXG) | (mode & S_IRWXO) << 3;
   }
+  if (!CopyAcl(target.c_str(), fd) || fchmod(fd, mode) != 0)
+    return FileError("keep the permissions of", path);
   PARLEY_RETURN_IF_ERROR(WriteFully(fd, part, text));
-  if (fchmod(fd, mode) != 0 || fsync(fd) != 0 ||
-      std::rename(part.c_str(), target.c_str()) != 0)
+  if (fsync(fd) != 0 || std::rename(part.c_str(), target.c_str()) != 0)
     return FileError("replace", path);
   return SyncFolder(target.parent_path());
 }

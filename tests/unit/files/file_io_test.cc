@@ -1,7 +1,10 @@
 #include "common/files/file_io.h"
 
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -84,6 +87,40 @@ TEST_F(FileIoTest, RewrittenFileKeepsItsLinkAndItsReaders) {
   EXPECT_EQ(ReadBytes(file), "new");
   std::filesystem::remove(file);
   EXPECT_THAT(RewriteFile(link, ""), StatusIs(StatusCode::kNotFound, "link"));
+}
+
+TEST_F(FileIoTest, RewrittenFileKeepsItsAccessControlListAndInheritsNone) {
+  // What `setfacl -m u:UID:r` gives a file with the mode 0600.
+  const struct {
+    posix_acl_xattr_header header;
+    posix_acl_xattr_entry entries[5];
+  } acl = {{POSIX_ACL_XATTR_VERSION},
+           {{ACL_USER_OBJ, ACL_READ | ACL_WRITE, ~0u},
+            {ACL_USER, ACL_READ, geteuid()},
+            {ACL_GROUP_OBJ, 0, ~0u},
+            {ACL_MASK, ACL_READ, ~0u},
+            {ACL_OTHER, 0, ~0u}}};
+  const auto set = [&](const std::string& path, const char* name) {
+    return setxattr(path.c_str(), name, &acl, sizeof(acl), 0);
+  };
+  const auto list_of = [](const std::string& path) {
+    std::string list(sizeof(acl), '\0');
+    const ssize_t size = getxattr(path.c_str(), "system.posix_acl_access",
+                                  list.data(), list.size());
+    return size < 0 ? "none" : list;
+  };
+  const std::string shared = WriteBytes(Path("shared"), "old");
+  const std::string plain = WriteBytes(Path("plain"), "old");
+  if (set(shared, "system.posix_acl_access") != 0 && errno == ENOTSUP)
+    GTEST_SKIP() << "This file system has no access control lists.";
+  const std::string before = list_of(shared);
+  ASSERT_NE(before, "none");
+  ASSERT_OK(RewriteFile(shared, "new"));
+  EXPECT_EQ(list_of(shared), before);
+
+  ASSERT_EQ(set(Path(""), "system.posix_acl_default"), 0);
+  ASSERT_OK(RewriteFile(plain, "new"));
+  EXPECT_EQ(list_of(plain), "none");
 }
 
 TEST_F(FileIoTest, ALinkIsFollowedUnlessItMustNotBe) {
