@@ -377,13 +377,26 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         said = self.call("parley join north --site-file 'the limits' --data none --no-start"
                          " -- --http=", code=1)
         self.assertIn("the new flags were not saved", said)
-        self.assertIn("a bare --", said)
+        self.assertIn("follows the first --", said)
         (self.folder / "k.csv").write_text((self.folder / "north.csv").read_text())
         self.call(said.split("to change: ")[1].splitlines()[0])
         settings = (self.folder / "north/join.textproto").read_text()
         self.assertIn(str(self.folder / "the limits"), settings)
         self.assertIn("--http=", settings)
         self.assertNotIn("north.csv", settings)
+
+    def test_data_after_the_dashes_is_not_offered_unnoticed(self):
+        self.serve()
+        (self.folder / "limits").write_text('dataset { name: "k" data: "csv:north.csv" }')
+        passed = f"csv:{self.folder / 'south.csv'}"
+        said = self.call(f"parley join {self.invite('north')} --site-file limits --no-start"
+                         f" -- --data {passed}")
+        self.assertIn(f"offers all columns of {passed}", said)
+        for data in ("none", "csv:north.csv"):
+            said = self.call(f"parley join north --data {data} --no-start", code=2)
+            self.assertIn("saved --data after -- would override", said)
+        self.assertNotIn("all columns", self.call("parley join north --data none --no-start --"))
+        self.assertNotIn("south.csv", (self.folder / "north/join.textproto").read_text())
 
     def test_a_refused_command_changes_nothing(self):
         hub = self.serve()

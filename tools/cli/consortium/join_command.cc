@@ -161,18 +161,18 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   if (!settings.site().empty() || IsPresent(site)) {
     PARLEY_ASSIGN_OR_RETURN(limits, LoadSite(site));
   }
-  if (!limits.dataset().empty() && !settings.data().empty()) {
-    LogWarning("besides its data sets, this site offers all columns of ",
-               settings.data(), "; to stop that, start it with --data none");
-  }
   PARLEY_ASSIGN_OR_RETURN(const std::string root,
                           FolderOfSiteData(settings.data(), limits));
   ProgramFlags flags(settings.client_flags());
-  if (flags.Has("--server") && !request.addresses.empty()) {
-    return absl::InvalidArgumentError(
-        "the --server after -- would override --address; end the command with "
-        "-- and the flags that you want to keep");
-  }
+  const auto overrides = [](const char* passed, const char* own) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the ", passed, " after -- would override ", own,
+        "; end the command with -- and the flags that you want to keep"));
+  };
+  if (flags.Has("--server") && !request.addresses.empty())
+    return overrides("--server", "--address");
+  if (flags.Has("--data") && !request.data.empty() && !request.client_flags)
+    return overrides("saved --data", "this --data");
   if (flags.Has("--site-file") || flags.Has("--site")) {
     return absl::InvalidArgumentError(
         "give --site-file before --, not after it");
@@ -190,6 +190,11 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   flags.AddDefault("--data-root", root.empty() ? folder + "/data" : root);
   flags.AddDefault("--max-offline", "inf");
   if (!settings.data().empty()) flags.AddDefault("--data", settings.data());
+  const std::vector<std::string> offered = flags.ValuesOf("--data");
+  if (!limits.dataset().empty() && !offered.empty()) {
+    LogWarning("besides its data sets, this site offers all columns of ",
+               offered.back(), "; to stop that, start it with --data none");
+  }
   return flags;
 }
 
@@ -253,9 +258,10 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
           ". This site keeps its certificate, so correct the "
           "problem and run this, with any flags that you want to change: ",
           again, FlagsToRepeat(request, settings),
-          settings.client_flags().empty() ? ""
-                                          : "\nTo remove all flags after --, "
-                                            "end the command with a bare --."));
+          settings.client_flags().empty()
+              ? ""
+              : "\nOnly the client's flags go after --. If nothing follows "
+                "the first --, they are removed."));
     }
     settings.set_checked(true);
     PARLEY_RETURN_IF_ERROR(
