@@ -391,12 +391,29 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         passed = f"csv:{self.folder / 'south.csv'}"
         said = self.call(f"parley join {self.invite('north')} --site-file limits --no-start"
                          f" -- --data {passed}")
-        self.assertIn(f"offers all columns of {passed}", said)
+        self.assertIn(f"offers all columns of {passed}; to stop that, remove --data from", said)
+        self.call(f"parley join north --data {passed} --no-start")
+        self.assertIn("would override --data none",
+                      self.call(f"parley join north --data none -- --data {passed}", code=2))
         for data in ("none", "csv:north.csv"):
             said = self.call(f"parley join north --data {data} --no-start", code=2)
             self.assertIn("saved --data after -- would override", said)
         self.assertNotIn("all columns", self.call("parley join north --data none --no-start --"))
         self.assertNotIn("south.csv", (self.folder / "north/join.textproto").read_text())
+
+    def test_join_says_which_limits_are_not_in_effect(self):
+        self.serve()
+        site = self.site(f"parley join {self.invite('north')} --data csv:north.csv")
+        with (self.folder / "north/site.textproto").open("a") as file:
+            file.write(f'secure_sum {{ sites {{ name: "a" key: "sha256:{"a" * 64}" }}'
+                       f' sites {{ name: "b" key: "sha256:{"b" * 64}" }} }}')
+        (self.folder / "limits").write_text("max_parameters: 100 max_task_minutes: 1")
+        change = "parley join north --site-file limits --no-start"
+        said = self.call(change)
+        self.assertIn("site.textproto: min_rows, secure_sum, disclosure, the pinned keys", said)
+        self.assertIn("only after a restart", said)
+        self.stop(site)
+        self.assertNotRegex(self.call(change), "omits|after a restart")
 
     def test_a_refused_command_changes_nothing(self):
         hub = self.serve()

@@ -1,5 +1,6 @@
 #include "tools/cli/consortium/consortium_folder.h"
 
+#include <fcntl.h>
 #include <google/protobuf/text_format.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -71,6 +72,20 @@ absl::StatusOr<v1::ServeSettings> ReadServeSettings(const std::string& folder) {
   }
   PARLEY_RETURN_IF_ERROR(read);
   return settings;
+}
+
+std::string SiteFileOf(const std::string& folder,
+                       const v1::JoinSettings& settings) {
+  return settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
+}
+
+bool HasRunningProcess(const std::string& folder) {
+  const int fd = open((folder + kProcessLock).c_str(), O_RDWR | O_NOFOLLOW);
+  if (fd < 0) return false;
+  const bool is_locked =
+      lockf(fd, F_TEST, 0) != 0 && (errno == EAGAIN || errno == EACCES);
+  close(fd);
+  return is_locked;
 }
 
 absl::Status MakePrivateFolder(const std::string& folder) {

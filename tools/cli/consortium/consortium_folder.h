@@ -51,6 +51,14 @@ std::string AuthorityIn(const std::string& folder);
 // Returns NotFound, with advice, unless `folder` is that of `parley serve`.
 absl::StatusOr<v1::ServeSettings> ReadServeSettings(const std::string& folder);
 
+// Returns the path of the site file of the member in `folder`.
+std::string SiteFileOf(const std::string& folder,
+                       const v1::JoinSettings& settings);
+
+// Returns whether another process holds the folder's kProcessLock. Call it
+// before taking that lock, which it would release.
+bool HasRunningProcess(const std::string& folder);
+
 // Creates a folder that only its owner can open, unless it exists.
 absl::Status MakePrivateFolder(const std::string& folder);
 

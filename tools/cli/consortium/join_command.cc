@@ -139,11 +139,36 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
   return root.string();
 }
 
+// Warns about settings in the site file `earlier` that `site` omits.
+void WarnOfOmittedSettings(const std::string& earlier, const v1::Site& site) {
+  absl::StatusOr<v1::Site> before = LoadSite(earlier);
+  if (!before.ok()) return;
+  before->clear_ledger();  // LoadSite fills it in.
+  std::vector<const google::protobuf::FieldDescriptor*> had, has;
+  v1::Site::GetReflection()->ListFields(*before, &had);
+  v1::Site::GetReflection()->ListFields(site, &has);
+  std::vector<std::string> omitted;
+  for (const auto* field : had) {
+    if (std::ranges::count(has, field) == 0)
+      omitted.emplace_back(field->name());
+  }
+  if (!before->secure_sum().sites().empty() &&
+      site.secure_sum().sites().empty()) {
+    omitted.emplace_back(
+        "the pinned keys (run `parley pin` again after this change)");
+  }
+  if (!omitted.empty()) {
+    LogWarning("the new site file omits these settings of ", earlier, ": ",
+               absl::StrJoin(omitted, ", "));
+  }
+}
+
 // Updates `settings` from the request, and returns the client's flags.
 absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
                                            v1::JoinSettings& settings) {
   const std::string& folder = request.folder;
   const std::string before = settings.SerializeAsString();
+  const std::string earlier_site = SiteFileOf(folder, settings);
   if (request.data == "none") {
     settings.clear_data();
   } else if (!request.data.empty()) {
@@ -155,8 +180,7 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
     settings.mutable_client_flags()->Assign(passed->begin(), passed->end());
   }
   if (settings.SerializeAsString() != before) settings.set_checked(false);
-  const std::string site =
-      settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
+  const std::string site = SiteFileOf(folder, settings);
   v1::Site limits;
   if (!settings.site().empty() || IsPresent(site)) {
     PARLEY_ASSIGN_OR_RETURN(limits, LoadSite(site));
@@ -171,8 +195,12 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   };
   if (flags.Has("--server") && !request.addresses.empty())
     return overrides("--server", "--address");
-  if (flags.Has("--data") && !request.data.empty() && !request.client_flags)
-    return overrides("saved --data", "this --data");
+  const std::vector<std::string> passed_data = flags.ValuesOf("--data");
+  if (!request.data.empty() && !passed_data.empty() &&
+      passed_data.back() != settings.data()) {
+    if (!request.client_flags) return overrides("saved --data", "this --data");
+    if (request.data == "none") return overrides("--data", "--data none");
+  }
   if (flags.Has("--site-file") || flags.Has("--site")) {
     return absl::InvalidArgumentError(
         "give --site-file before --, not after it");
@@ -190,10 +218,13 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   flags.AddDefault("--data-root", root.empty() ? folder + "/data" : root);
   flags.AddDefault("--max-offline", "inf");
   if (!settings.data().empty()) flags.AddDefault("--data", settings.data());
+  if (site != earlier_site) WarnOfOmittedSettings(earlier_site, limits);
   const std::vector<std::string> offered = flags.ValuesOf("--data");
   if (!limits.dataset().empty() && !offered.empty()) {
     LogWarning("besides its data sets, this site offers all columns of ",
-               offered.back(), "; to stop that, start it with --data none");
+               offered.back(), "; to stop that, ",
+               passed_data.empty() ? "start it with --data none"
+                                   : "remove --data from the flags after --");
   }
   return flags;
 }
@@ -355,6 +386,7 @@ absl::Status JoinConsortium(const JoinRequest& request) {
   }
   const bool is_new = !IsPresent(folder);
   PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
+  const bool was_running = HasRunningProcess(folder);
   // A running site follows its kit, so only a start and the first enrolment
   // need the lock.
   const absl::Status alone =
@@ -375,7 +407,16 @@ absl::Status JoinConsortium(const JoinRequest& request) {
     }
     PARLEY_RETURN_IF_ERROR(enrolled);
   }
-  if (client) return StartSite(request, settings, *std::move(client), enrols);
+  if (client) {
+    PARLEY_RETURN_IF_ERROR(
+        StartSite(request, settings, *std::move(client), enrols));
+    if (was_running) {
+      LogWarning(
+          "this site is running, so changes to its data or limits take effect "
+          "only after a restart");
+    }
+    return absl::OkStatus();
+  }
   PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(kit_file));
   return CheckPerson(folder, kit);
 }

@@ -136,8 +136,7 @@ absl::Status PinSites(const std::string& folder, const std::string& expected) {
     return absl::FailedPreconditionError(
         "nothing was pinned, because a secure sum needs at least three sites");
   }
-  const std::string site =
-      settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
+  const std::string site = SiteFileOf(folder, settings);
   PARLEY_RETURN_IF_ERROR(WritePins(site, keys));
   absl::PrintF(
       "Pinned %d sites in %s. After a restart, this site takes part only in "
