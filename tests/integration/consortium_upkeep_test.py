@@ -402,18 +402,23 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertNotIn("south.csv", (self.folder / "north/join.textproto").read_text())
 
     def test_join_says_which_limits_are_not_in_effect(self):
-        self.serve()
-        site = self.site(f"parley join {self.invite('north')} --data csv:north.csv")
+        hub = self.serve(more="-- --at-once 2")
+        site = self.site(f"parley join {self.invite('north')} --data csv:north.csv"
+                         " -- --evaluate-only --label a=b")
         with (self.folder / "north/site.textproto").open("a") as file:
             file.write(f'secure_sum {{ sites {{ name: "a" key: "sha256:{"a" * 64}" }}'
                        f' sites {{ name: "b" key: "sha256:{"b" * 64}" }} }}')
         (self.folder / "limits").write_text("max_parameters: 100 max_task_minutes: 1")
-        change = "parley join north --site-file limits --no-start"
+        change = "parley join north --site-file limits --no-start -- --label=c=d"
         said = self.call(change)
+        self.assertIn("saved ones, and omit --evaluate-only\n", said)
         self.assertIn("site.textproto: min_rows, secure_sum, disclosure, the pinned keys", said)
         self.assertIn("only after a restart", said)
         self.stop(site)
-        self.assertNotRegex(self.call(change), "omits|after a restart")
+        self.assertNotRegex(self.call(change), "omit|after a restart")
+        self.stop(hub)
+        self.serve(more="--")
+        self.assertIn("and omit --at-once", self.log.read_text())
 
     def test_a_refused_command_changes_nothing(self):
         hub = self.serve()

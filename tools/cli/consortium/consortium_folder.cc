@@ -124,6 +124,22 @@ std::optional<std::vector<std::string>> TakePassedFlags(
   return std::vector<std::string>(dashes + 1, end);
 }
 
+void ReplaceSavedFlags(const std::vector<std::string>& passed,
+                       google::protobuf::RepeatedPtrField<std::string>& saved) {
+  const ProgramFlags earlier(saved);
+  saved.Assign(passed.begin(), passed.end());
+  const ProgramFlags now(saved);
+  std::string omitted;
+  for (const std::string& word : earlier.words()) {
+    const std::string flag = word.substr(0, word.find('='));
+    if (flag.starts_with("--") && !now.Has(flag))
+      absl::StrAppend(&omitted, " ", flag);
+  }
+  if (!omitted.empty()) {
+    LogWarning("the flags after -- replace all saved ones, and omit", omitted);
+  }
+}
+
 bool ProgramFlags::Has(const std::string& flag) const {
   return std::ranges::any_of(words_, [&flag](const std::string& word) {
     return word == flag || word.starts_with(flag + "=");

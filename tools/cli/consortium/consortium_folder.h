@@ -72,6 +72,10 @@ absl::Status WriteFolderSettings(const std::string& path,
 std::optional<std::vector<std::string>> TakePassedFlags(
     int& argc, const char* const* argv);
 
+// Replaces `saved` with `passed`, and warns about the flags that this removes.
+void ReplaceSavedFlags(const std::vector<std::string>& passed,
+                       google::protobuf::RepeatedPtrField<std::string>& saved);
+
 // The flags for parley-server or parley-client.
 class ProgramFlags {
  public:

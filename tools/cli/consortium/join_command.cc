@@ -176,9 +176,8 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
     settings.set_data(SpecInFolder(request.data, FullPath(".")));
   }
   if (!request.site.empty()) settings.set_site(FullPath(request.site));
-  if (const auto& passed = request.client_flags) {
-    settings.mutable_client_flags()->Assign(passed->begin(), passed->end());
-  }
+  if (request.client_flags)
+    ReplaceSavedFlags(*request.client_flags, *settings.mutable_client_flags());
   if (settings.SerializeAsString() != before) settings.set_checked(false);
   const std::string site = SiteFileOf(folder, settings);
   v1::Site limits;

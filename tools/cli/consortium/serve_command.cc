@@ -322,9 +322,7 @@ int ServeCommand(int argc, const char* const* argv) {
     settings.mutable_listen()->Assign(listen.begin(), listen.end());
   }
   if (!http.empty()) settings.set_http(http);
-  if (passed) {
-    settings.mutable_server_flags()->Assign(passed->begin(), passed->end());
-  }
+  if (passed) ReplaceSavedFlags(*passed, *settings.mutable_server_flags());
   absl::Status usage;
   for (const std::string& address : settings.address()) {
     usage.Update(CheckServedAddress(address));
