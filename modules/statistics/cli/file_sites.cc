@@ -12,6 +12,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -26,6 +27,7 @@
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/sources/table_file.h"
+#include "server/run/farewell.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/fellow.h"
 #include "tools/cli/local/run_folder.h"
@@ -154,6 +156,7 @@ class FileFederation {
   }
 
   absl::Status Supervise(int64_t sites) {
+    bool has_failed = false;
     while (true) {
       const Supervisor::Event event = children_->Wait(absl::Milliseconds(300));
       if (event.kind == Supervisor::Event::kSignal) return FailureOf(event);
@@ -164,7 +167,10 @@ class FileFederation {
       }
       if (exited && event.status == 0) continue;
       // Clients also exit with an error if the run has failed. The coordinator
-      // then has the reason, and exits too.
+      // then has the reason, and exits too. Its status may lag behind.
+      has_failed |= exited && absl::StrContains(ErrorInLog(LogOf(event.child)),
+                                                kFailureForSites);
+      if (has_failed) continue;
       const absl::StatusOr<v1::RunStatus> status = GetStatus();
       if (!status.ok() || HasEnded(status->state())) continue;
       if (exited) return FailureOf(event);
