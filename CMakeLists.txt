@@ -21,6 +21,9 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 # -O2 and no -DNDEBUG: assertions stay.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2")
+# The standard library checks indices and optionals, so that tests find such faults without a
+# sanitizer. All builds have this, because the tests run the same programs that users run.
+add_compile_options(-D_GLIBCXX_ASSERTIONS)
 if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
   set(CMAKE_CXX_FLAGS_RELEASE ${PARLEY_SANITIZE_OPTIMIZATION})
 endif()
