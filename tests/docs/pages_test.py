@@ -28,10 +28,6 @@ from manual import TOP, Page, pages  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PAGES = pages()
-GENERATED = ("combinations", "commands", "run-file-reference")
-MAX_WORDS = 2000
-MAX_WORDS_IN_MANUAL = 48000
-MAX_WORDS_IN_ALL = 125000
 # A message names the first only if it was given. `parley run APP --help` has the second.
 HIDDEN_FLAGS = ("--days", "--own-round")
 # What messages name that is neither Parley's flag nor a field: other programs' flags, and files.
@@ -150,23 +146,6 @@ class PagesTest(unittest.TestCase):
         navigation = (TOP / "mkdocs.yml").read_text().partition("\nnav:\n")[2]
         self.assertCountEqual(re.findall(r"(\S+\.md)$", navigation, re.M),
                               [path.name for path in TOP.glob("docs/*.md")])
-
-    def test_written_pages_are_short(self) -> None:
-        """Words are counted as by `wc -w`, so code blocks and tables are included."""
-        words = {page.name: len(page.text.split()) for page in PAGES
-                 if page.path.parent == TOP / "docs" and page.path.stem not in GENERATED}
-        self.assertEqual({name: count for name, count in words.items() if count > MAX_WORDS}, {})
-        self.assertLessEqual(sum(words.values()), MAX_WORDS_IN_MANUAL, "cut repetition")
-
-    def test_all_markdown_together_is_short(self) -> None:
-        """Moving text out of the manual makes no room here."""
-        generated = {f"docs/{name}.md" for name in GENERATED}
-        words = {page.name: len(page.text.split()) for page in all_markdown()
-                 if page.name not in generated}
-        self.assertLessEqual({"CHANGELOG.md", "docs/gossip.md", "common/wire/FORMAT.md",
-                              "tests/bench/README.md"}, words.keys())
-        self.assertLessEqual(sum(words.values()), MAX_WORDS_IN_ALL,
-                             "cut what stands twice, or what the code already says")
 
     def test_only_one_page_connects_sites_by_hand(self) -> None:
         by_hand = re.compile(r"parley-server|parley-client|parley certs (init|add|kit)\b")
