@@ -40,7 +40,6 @@ provide_dependencies() {
     echo "Using conda-forge instead, which needs no root."
   fi
   case ${1-} in
-    --with-servers) die "The long tests need servers and compilers from apt, not conda-forge." ;;
     --without-tests) use_conda build ;;
     *) use_conda build tests ;;
   esac

@@ -4,7 +4,6 @@ set(PARLEY_PYTHON /usr/bin/python3)
 if(DEFINED ENV{PARLEY_PYTHON})
   set(PARLEY_PYTHON $ENV{PARLEY_PYTHON})
 endif()
-include(tiers.cmake)
 
 # Most tests compute little themselves, and compile in half the time without optimization.
 # Each set of options needs a precompiled header of its own.
@@ -45,17 +44,17 @@ endif()
 add_custom_target(tsan_tests)
 set(PARLEY_TSAN_OPTIONS
   TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)
-# The state machines' tests and the fault schedules, which have the label
-# `machines`. CI runs them under the address and undefined-behaviour sanitizers.
+# The suite `sanitizers` has the parsers' tests, the state machines' tests and the fault schedules.
+add_custom_target(parser_tests)
 add_custom_target(machine_tests)
 
-# parley_test(NAME SOURCES ... LIBS ... [MORE ...] [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
-# GoogleTest program and its tests; TSAN and MACHINES make it one of those above.
-# MORE lists GoogleTest patterns of long cases. These run as NAME.more, which ./check leaves out.
+# parley_test(NAME SOURCES ... LIBS ... [MORE ...] [TIMEOUT SECONDS] [TSAN] [PARSERS] [MACHINES]
+# [OPTIMIZED]): a GoogleTest program and its tests; TSAN, PARSERS and MACHINES add it to those above.
+# MORE lists GoogleTest patterns of long cases. These run as NAME.more, in the suite `faults`.
 # A test that takes a minute or more has a COST, its seconds: it begins first, so
 # that nobody waits for it alone. Timeouts are for machines that do more besides.
 function(parley_test name)
-  cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;LIBS;MORE" ${ARGN})
+  cmake_parse_arguments(arg "TSAN;PARSERS;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;LIBS;MORE" ${ARGN})
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 600)
   endif()
@@ -92,6 +91,13 @@ function(parley_test name)
     set_property(TEST ${name} APPEND PROPERTY LABELS tsan)
     add_dependencies(tsan_tests ${name})
   endif()
+  if(arg_PARSERS)
+    set_property(TEST ${name} APPEND PROPERTY LABELS parsers)
+    add_dependencies(parser_tests ${name})
+    if(PARLEY_SANITIZE)  # The suite begins with these, because CI may end it early.
+      set_property(TEST ${name} PROPERTY COST 1000)
+    endif()
+  endif()
   if(arg_MACHINES)
     set_property(TEST ${name} APPEND PROPERTY LABELS machines)
     add_dependencies(machine_tests ${name})
@@ -102,7 +108,7 @@ endfunction()
 # each test_... of these files of unittest, called FOLDER.FILE.TEST, so that they
 # run side by side: what takes long in them is waiting. WITH: what the files are
 # started with beside the folder of the programs.
-# With SERVERS, they get the label `servers`, which ./check leaves out.
+# With SERVERS, they get the label `servers`, which puts them into that suite.
 function(parley_process_tests)
   cmake_parse_arguments(arg "ONNXRUNTIME;SERVERS" "TIMEOUT" "WITH;BUT" ${ARGN})
   if(NOT arg_TIMEOUT)
@@ -181,14 +187,22 @@ if(PARLEY_CORE)
 endif()
 
 # These use the whole product.
-foreach(folder style conformance python integration docs browser rules fuzz package bench)
+foreach(folder style suites conformance python integration docs browser rules fuzz package bench)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
 endforeach()
 foreach(module IN LISTS PARLEY_MODULES)
-  set(CMAKE_DIRECTORY_LABELS ${module})  # ./check -L MODULE
+  set(CMAKE_DIRECTORY_LABELS ${module})  # tests/suites/table.py selects by it.
   add_subdirectory(${PROJECT_SOURCE_DIR}/modules/${module}/tests ${module})
 endforeach()
 unset(CMAKE_DIRECTORY_LABELS)
-parley_finish_tiers()
+
+# No quick test needs these, so only the target `test_programs` builds them.
+add_custom_target(test_programs)
+foreach(target idle-clients idle-peer packet-relay rows-client stop-at)
+  if(TARGET ${target})
+    set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
+    add_dependencies(test_programs ${target})
+  endif()
+endforeach()

@@ -3,9 +3,6 @@ add_test(NAME report_browser_test
   COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/report_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
           --pictures ${CMAKE_CURRENT_BINARY_DIR}/pictures)
-parley_script_test(report_browser_test.basic FILE report_test.py
-  WITH -k *.test_a_run -k *.test_a_gossip_run -k *.test_names_that_are_long_or_strange
-  PROPERTIES FAIL_REGULAR_EXPRESSION "Ran [0-2] test")
 add_test(NAME live_browser_test
   COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/live_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${PROJECT_SOURCE_DIR}/proto
@@ -33,5 +30,3 @@ set_tests_properties(site_page_browser_test studies_browser_test PROPERTIES
   TIMEOUT 600 SKIP_RETURN_CODE 77)
 set_tests_properties(report_browser_test live_browser_test study_browser_test PROPERTIES
   TIMEOUT 1200 COST 100 SKIP_RETURN_CODE 77)
-
-parley_label_tiers()

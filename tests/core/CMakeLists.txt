@@ -1,3 +1,2 @@
 # The programs without modules, which every build has in core/.
 parley_process_tests(core)
-parley_label_tiers()

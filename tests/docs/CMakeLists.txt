@@ -8,8 +8,6 @@ add_test(NAME docs.pages COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/pa
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 add_test(NAME docs.reference COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-# Only CI installs MkDocs, together with the servers.
+# MkDocs is installed together with the servers.
 add_test(NAME docs.site COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/site_test.py)
 set_tests_properties(docs.site PROPERTIES LABELS servers TIMEOUT 600)
-
-parley_label_tiers()

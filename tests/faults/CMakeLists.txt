@@ -20,7 +20,6 @@ if(NOT PARLEY_SANITIZE)  # It computes for minutes, so sanitizer builds optimize
   parley_compile_as_test(play-schedules OPTIMIZED)
 endif()
 target_link_libraries(play-schedules PRIVATE parley_virtual_time parley_server_host)
-# ./check plays the first seeds, and ./check --long continues from there.
 set(plain 200)
 set(private 150)
 set(fleet 72)
@@ -37,13 +36,7 @@ add_test(NAME faults.private_fleet_schedules
 set_tests_properties(faults.schedules faults.private_schedules
   faults.fleet_schedules faults.private_fleet_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
-add_test(NAME faults.many_schedules COMMAND play-schedules --seed 201 --schedules 800)
-set_tests_properties(faults.many_schedules PROPERTIES TIMEOUT 1200 PROCESSORS 2)
-# In a sanitizer build it is not labelled slow, because ./check --long would then skip it.
-if(NOT PARLEY_SANITIZE)
-  # With 1000 schedules, it also checks that faults have struck every step of a secure sum.
-  add_test(NAME faults.many_private_schedules COMMAND play-schedules --private --seed 151)
-  set_tests_properties(faults.many_schedules faults.many_private_schedules
-    PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS slow)
-endif()
+# Only with its 1,000 schedules does it check that faults have struck every step of a secure sum.
+add_test(NAME faults.every_secure_step COMMAND play-schedules --private --seed 151)
+set_tests_properties(faults.every_secure_step PROPERTIES TIMEOUT 1200 PROCESSORS 2)
 add_dependencies(machine_tests play-schedules)

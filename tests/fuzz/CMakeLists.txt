@@ -1,5 +1,5 @@
 # Fuzzers, a program each where PARLEY_SANITIZE has them (the preset `fuzz`);
-# elsewhere one test of them all, which plays the seeds.
+# elsewhere one program of them all, which plays the seeds in the builds with a sanitizer.
 set(is_fuzzing OFF)
 if(PARLEY_SANITIZE MATCHES fuzzer)
   set(is_fuzzing ON)
@@ -33,19 +33,29 @@ function(parley_fuzz name)
   target_link_libraries(${program} PRIVATE parley_fuzz_support ${arg_LIBS})
 endfunction()
 
-add_library(parley_fuzz_support STATIC memory_file.cc read_tensors.cc tape.cc)
+add_library(parley_fuzz_support STATIC EXCLUDE_FROM_ALL memory_file.cc read_tensors.cc tape.cc)
 target_link_libraries(parley_fuzz_support PUBLIC parley_files parley_proto parley_base)
 target_precompile_headers(parley_fuzz_support REUSE_FROM parley_precompiled_messages)
 
-if(NOT is_fuzzing)
-  add_executable(fuzz_test fuzz_test.cc)
+if(is_fuzzing)
+  # On two cores, all fuzzers together take 18 minutes.
+  add_test(NAME fuzzers COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --minutes 0.75)
+  set_tests_properties(fuzzers PROPERTIES TIMEOUT 3600)
+else()
+  # The release build has this target only so that the linters know how to compile its sources.
+  add_executable(fuzz_test EXCLUDE_FROM_ALL fuzz_test.cc)
   target_link_libraries(fuzz_test PRIVATE GTest::gmock)
   parley_compile_as_test(fuzz_test)
+endif()
+if(PARLEY_SANITIZE AND NOT is_fuzzing)
   set(seeds ${CMAKE_CURRENT_BINARY_DIR}/seeds)
   add_test(NAME fuzz_seeds COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/seeds.py ${seeds})
-  set_tests_properties(fuzz_seeds PROPERTIES FIXTURES_SETUP fuzz_seeds TIMEOUT 60)
+  set_tests_properties(fuzz_seeds PROPERTIES FIXTURES_SETUP fuzz_seeds TIMEOUT 60 LABELS quick
+    COST 1000)
   add_test(NAME fuzz_test COMMAND fuzz_test ${seeds})
-  set_tests_properties(fuzz_test PROPERTIES FIXTURES_REQUIRED fuzz_seeds TIMEOUT 300)
+  set_tests_properties(fuzz_test PROPERTIES FIXTURES_REQUIRED fuzz_seeds TIMEOUT 1200
+    LABELS "parsers;quick" COST 1000)
+  add_dependencies(parser_tests fuzz_test)
 endif()
 
 parley_fuzz(bridge LIBS parley_bridge)

@@ -1,4 +1,4 @@
-# The programs as a user runs them. tests/tiers.cmake says which of these ./check runs.
+# The programs as a user runs them. tests/suites/table.py puts these tests into suites.
 
 # Federated runs and queues.
 parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
@@ -36,10 +36,9 @@ parley_script_test(rogue_test WITH ${PROJECT_SOURCE_DIR}/proto PROPERTIES COST 5
 # It is one test, because its imports take longer than any of its cases.
 parley_script_test(uncertainty_test)
 
-parley_script_test(r_package_test PROPERTIES LABELS servers TIMEOUT 1200)  # Only CI installs broom.
+parley_script_test(r_package_test PROPERTIES LABELS servers TIMEOUT 1200)  # It needs broom.
 
-# Random combinations of features: a few seeds here, which include gossip, trees, a formula and a
-# fleet, and many among the slow tests.
+# Random combinations of features: these seeds include gossip, trees, a formula and a fleet.
 parley_script_test(combinations_test WITH 10 14 PROPERTIES TIMEOUT 900)
 
 # What TensorBoard gets, as read by the test and by TensorBoard itself.
@@ -59,7 +58,6 @@ parley_script_test(memory_test ${memory})
 parley_script_test(secure_memory_test FILE memory_test.py WITH secure ${memory})
 parley_script_test(connection_memory_test ${memory})
 parley_script_test(gossip_memory_test ${memory})
-set_property(TEST gossip_memory_test APPEND PROPERTY LABELS slow)
 
 # These need nginx, HAProxy or Prometheus.
 parley_process_tests(proxy SERVERS)
@@ -76,30 +74,20 @@ set_tests_properties(
   integration.gossip.test_the_others_finish_when_one_is_killed
   integration.gossip_end.test_without_it_each_keeps_its_model_and_does_not_end_well
   integration.gossip_outage.test_the_peers_finish_whenever_the_rendezvous_dies
-  integration.gossip_run.test_a_killed_rendezvous_does_not_stop_its_peers
   integration.gossip_run.test_a_peer_that_was_killed_may_be_started_anew_elsewhere
   integration.gossip_run.test_the_others_go_on_without_a_peer_that_was_killed
   integration.gossip_run.test_without_a_rendezvous_a_dead_peer_costs_its_edges_until_it_is_back
   integration.pairwise.test_a_stopped_reader_costs_its_edges_alone
   PROPERTIES COST 60)
 
-# The slow tests.
-set_tests_properties(
-  integration.machines.test_gossip_goes_on_after_a_minute
-  integration.machines.test_training_goes_on_after_a_minute
-  integration.standby.test_a_leader_is_killed_in_every_phase  # CI has this in rules_test.
-  PROPERTIES LABELS slow)
 set_tests_properties(integration.renewal.test_a_year_that_takes_two_minutes
-  PROPERTIES LABELS slow TIMEOUT 1200)
-set(slow PROPERTIES LABELS slow)
-parley_script_test(many_combinations_test FILE combinations_test.py WITH 15 309 ${slow} TIMEOUT 7200)
-parley_script_test(soak_test ${slow} TIMEOUT 1800)
+  PROPERTIES COST 120 TIMEOUT 1200)
+parley_script_test(soak_test PROPERTIES COST 120 TIMEOUT 1800)
 # These run alone: one starts 64 processes, and the other takes 12 GiB.
-parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest ${slow} RUN_SERIAL TRUE)
-parley_script_test(gossip_large_test ${slow} RUN_SERIAL TRUE)
-parley_script_test(docker_test ${slow} TIMEOUT 2400)
+parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest
+  PROPERTIES RUN_SERIAL TRUE)
+parley_script_test(gossip_large_test PROPERTIES RUN_SERIAL TRUE)
+parley_script_test(docker_test PROPERTIES TIMEOUT 2400)
 # The packages of a release. This takes as long as two builds.
 add_test(NAME docker_build_test COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/docker_build_test.sh)
-set_tests_properties(docker_build_test ${slow} TIMEOUT 10800 RUN_SERIAL ON SKIP_RETURN_CODE 77)
-
-parley_label_tiers()
+set_tests_properties(docker_build_test PROPERTIES TIMEOUT 10800 RUN_SERIAL ON SKIP_RETURN_CODE 77)

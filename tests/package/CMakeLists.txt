@@ -11,8 +11,6 @@ foreach(kind wheel deb)
     ${CMAKE_CURRENT_SOURCE_DIR}/${kind}_test.py ${PROJECT_BINARY_DIR})
   set_tests_properties(${kind}_test PROPERTIES TIMEOUT 600 COST 30 LABELS package)
 endforeach()
-set_property(TEST deb_test APPEND PROPERTY LABELS slow)
-set_property(TEST wheel_test APPEND PROPERTY LABELS extended)  # CI has package_test.
 add_test(NAME source_test COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/source_test.py)
 set_tests_properties(source_test PROPERTIES TIMEOUT 120 LABELS package)
 add_test(NAME kubernetes_test COMMAND sh
@@ -21,4 +19,3 @@ add_test(NAME kubernetes_test COMMAND sh
 set_tests_properties(kubernetes_test PROPERTIES LABELS package)
 parley_needs_pypi(kubernetes_test)
 parley_script_test(portable_test PROPERTIES TIMEOUT 10800 RUN_SERIAL ON)
-set_tests_properties(portable_test PROPERTIES LABELS "package;slow")

@@ -34,7 +34,6 @@ add_test(NAME pypi.test_pure_kits
 add_test(NAME pypi.test_frames COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${frames})
 add_test(NAME pytorch.oldest_trainers
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/oldest_trainers.sh ${PARLEY_TEST_VENV})
-set_tests_properties(pytorch.oldest_trainers PROPERTIES LABELS slow)
 list(APPEND torch_tests pypi.test_pure_kits pypi.test_frames pytorch.oldest_trainers)
 add_test(NAME python_types
   COMMAND /usr/bin/mypy --config-file pyproject.toml --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy
@@ -58,9 +57,6 @@ set_tests_properties(python_types PROPERTIES LABELS "python;style")
 parley_needs_pypi(${torch_tests})
 parley_needs_onnxruntime(${torch_tests})
 set_tests_properties(python_test PROPERTIES COST 100)
-# Beside the linters on a slow machine, the longest takes 13 minutes.
 set_tests_properties(pytorch.clients pytorch.export pytorch.flower pytorch.flower_sum pytorch.loop
   PROPERTIES COST 300 TIMEOUT 2400)
 set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)
-
-parley_label_tiers()

@@ -7,7 +7,3 @@ parley_test(rules_test
        *.ResumesAtEveryStep/* *.LaterCheckpoints GossipCheckpoint.Kill
   TIMEOUT 1500)
 target_compile_definitions(rules_test PRIVATE RELEASED="${PROJECT_SOURCE_DIR}/tests/released")
-# rules_test disturbs each run at a few of its questions or checkpoints, and this at all of them.
-add_test(NAME rules_test.every_question COMMAND rules_test)
-set_tests_properties(rules_test.every_question PROPERTIES
-  LABELS slow TIMEOUT 3600 ENVIRONMENT PARLEY_EVERY_QUESTION=1)

@@ -3,29 +3,15 @@ add_test(NAME includes COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/incl
 set_tests_properties(includes PROPERTIES LABELS style)
 add_test(NAME lint_selection COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/selection_test.py)
 set_tests_properties(lint_selection PROPERTIES LABELS "style;quick" SKIP_RETURN_CODE 77)
-add_test(NAME compiler_cache COMMAND ${PARLEY_PYTHON}
-  ${CMAKE_CURRENT_SOURCE_DIR}/compiler_cache_test.py)
-add_test(NAME long_checks COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/long_checks_test.py)
-set_tests_properties(compiler_cache long_checks PROPERTIES LABELS style)
-add_test(NAME thread_safety COMMAND ${PARLEY_PYTHON}
-  ${CMAKE_CURRENT_SOURCE_DIR}/thread_safety_test.py ${PROJECT_BINARY_DIR})
-set_tests_properties(thread_safety PROPERTIES LABELS style TIMEOUT 1200 COST 80)
 foreach(tool clang-format clang-tidy clang-analyzer flake8)
   string(REPLACE - _ name ${tool})
   add_test(NAME ${name} COMMAND ${PARLEY_PYTHON}
     ${CMAKE_CURRENT_SOURCE_DIR}/new_files_test.py ${tool} ${PROJECT_BINARY_DIR})
   set_tests_properties(${name} PROPERTIES LABELS style TIMEOUT 1200 SKIP_RETURN_CODE 77)
 endforeach()
-# These read all headers again for each folder that has a new source: minutes.
-# CI runs the first after ./check.
-set_tests_properties(clang_tidy clang_analyzer PROPERTIES
-  LABELS "style;slow" TIMEOUT 5400 PROCESSORS 2)
-set_tests_properties(clang_analyzer PROPERTIES TIMEOUT 10800)
-# CI runs this too. It downloads the release build's environment.
+# These read all headers again for each folder that has a changed source, which takes minutes.
+set_tests_properties(clang_tidy clang_analyzer PROPERTIES TIMEOUT 10800 PROCESSORS 2)
+# It downloads the release build's environment.
 add_test(NAME current_libraries COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/current_libraries_test.sh)
 set_tests_properties(current_libraries PROPERTIES
-  LABELS "style;slow" TIMEOUT 3600 SKIP_RETURN_CODE 77 PROCESSORS 2)
-set_property(TEST clang_tidy current_libraries APPEND PROPERTY LABELS compilers)
-set_tests_properties(clang_tidy current_libraries PROPERTIES COST 200)
-
-parley_label_tiers()
+  LABELS style TIMEOUT 3600 SKIP_RETURN_CODE 77 PROCESSORS 2 COST 200)

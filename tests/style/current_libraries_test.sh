@@ -1,7 +1,6 @@
 #!/bin/sh
 # Checks that the sources which use protobuf's reflection, gRPC or cpp-httplib still compile with
 # conda-forge's current versions, whose interfaces differ from Debian's. It generates no code.
-# If PARLEY_LINT_BASE names a commit, it runs only if one of its inputs has changed since then.
 set -eu
 
 # CMake calls the compiler through this, in the build folder. Sources that are not selected
@@ -28,8 +27,6 @@ cd "$(dirname "$0")/../.."
 sources=$(grep -rlE --include='*.cc' --exclude-dir=tests \
   '#include .grpc|httplib::|[dD]escriptor\(\)|FieldDescriptor|GetTypeName' \
   client common server tools $(find . -maxdepth 1 -name modules -printf %P))
-changed=$("${PARLEY_PYTHON-/usr/bin/python3}" tests/style/selection.py $sources)
-[ -n "$changed" ] || { echo "No input has changed, so nothing is compiled."; exit 0; }
 command -v micromamba >/dev/null || { echo "skipped: this needs micromamba"; exit 77; }
 . packaging/dependencies.sh
 use_conda build

@@ -5,8 +5,8 @@ left as they are.
     new_files_test.py clang-format|clang-tidy|clang-analyzer|flake8 BUILD_FOLDER
 
 clang-analyzer runs the slow clang-analyzer-* checks of .clang-tidy, and
-clang-tidy all the others. If PARLEY_LINT_BASE names a commit, each tool checks
-only the files that have changed since then, and these two also their includers.
+clang-tidy all the others. These two take minutes, so they check only what has
+changed within the day before the newest commit, unless .clang-tidy has changed.
 
 Exit code 77, skipped, where the repository's history does not tell which files
 are new: in a source archive, or a shallow clone.
@@ -25,7 +25,7 @@ import tempfile
 
 from clang_sources import ROOT, Source, Unit, at_once, sources_of, units_of
 from combined_units import batches, combine
-from selection import LAYOUT_INPUTS, TIDY_INPUTS, affected, in_history, new_files
+from selection import changed_paths, in_history, new_files
 
 SINCE = "6d9ac993a7b401bdb2dd13b879d16cdb0ae18388"
 # Earlier versions of clang-tidy also search the system's headers, which takes most of their time.
@@ -61,7 +61,9 @@ def clang_tidy(tool: str, build: str, files: list[pathlib.Path],
     names = "|".join(re.escape(str(f)) for f in reported)
     checks = "-bugprone-*,-performance-*" if analyzer else "-clang-analyzer-*"
     known = sources_of(build)
-    sources = [s for s in known if s.path in files]
+    # In a unity build, a source may depend on the includes of another one in its unit.
+    changed_units = {s.unit for s in known if s.path in files}
+    sources = [s for s in known if s.unit in changed_units and s.path in reported]
     if missing := {f for f in files if f.suffix == ".cc"} - {s.path for s in sources}:
         return f"{build} does not compile {sorted(map(str, missing))}"
     sources += header_units(known, sources, [f for f in files if f.suffix == ".h"])
@@ -99,20 +101,14 @@ def main() -> None:
     if not in_history(SINCE):
         print(f"skipped: there is no commit {SINCE[:7]} here to tell which files are new")
         sys.exit(77)
-    names = [name for name in new_files(SINCE)
-             if name.endswith(".py" if tool == "flake8" else (".cc", ".h"))]
-    new = [ROOT / name for name in names]
-    inputs = TIDY_INPUTS if mode in TOOLS else LAYOUT_INPUTS
-    files = [ROOT / name for name in affected(names, inputs, includers=mode in TOOLS)]
-    if not files:
-        said = ""
-    elif mode in TOOLS:
-        analyzer = mode == "clang-analyzer"
-        said = clang_tidy(tool, build, files, new, analyzer)
-        # In a unity build, a source may depend on the includes of one that was not selected.
-        if "clang-diagnostic-error" in said and files != new:
-            print(f"Checking all files, because the selected ones do not compile:\n{said[:1000]}")
-            files, said = new, clang_tidy(tool, build, new, new, analyzer)
+    new = [ROOT / name for name in new_files(SINCE)
+           if name.endswith(".py" if tool == "flake8" else (".cc", ".h"))]
+    files = new
+    if mode in TOOLS:
+        changed = {ROOT / name for name in changed_paths()}
+        if ROOT / ".clang-tidy" not in changed:
+            files = [file for file in new if file in changed]
+        said = clang_tidy(tool, build, files, new, analyzer=mode == "clang-analyzer")
     elif tool == "clang-format":
         said = complaints(tool, "--dry-run", "--Werror", *files)
     else:  # faults, and the layout that the older files have

@@ -1,31 +1,18 @@
-"""Selects files for the linters from git's history and the working tree.
+"""Finds the new and the changed files in git's history and the working tree.
 
-Files are named by their path in the repository. As a program, it prints those of its arguments
-whose inputs for the check with current libraries have changed.
+Files are named by their path in the repository.
 """
 
 from __future__ import annotations
 
 import difflib
-import os
 import pathlib
 import re
 import shutil
 import subprocess
-import sys
 
-from clang_sources import ROOT
-
-# A change to one of these can change a check's result for any source.
-SHARED_INPUTS = (r"CMakeLists\.txt|CMakePresets\.json|cmake/|common/precompiled/"
-                 r"|tests/style/selection\.py")
-TIDY_INPUTS = (SHARED_INPUTS + r"|\.clang-tidy|docker/packages\.txt"
-               r"|tests/style/(clang_sources|combined_units|new_files_test)\.py")
-LAYOUT_INPUTS = (r"(.*/)?\.clang-format|docker/packages\.txt"
-                 r"|tests/style/(selection|new_files_test)\.py")
-LIBRARY_INPUTS = (SHARED_INPUTS + r"|packaging/(conda/|dependencies\.sh)|proto/"
-                  r"|tests/style/current_libraries|(?!(.*/)?tests/).*(CMakeLists\.txt|\.cmake)$")
-INCLUDE = re.compile(r'^\s*(?:#\s*include|import(?: public)?)\s*["<][./]*([^">]+)', re.MULTILINE)
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SECONDS_PER_DAY = 24 * 60 * 60
 
 
 def git(*words: str) -> str:
@@ -78,46 +65,15 @@ def new_files(since: str) -> list[str]:
     return sorted(name for name in names if (ROOT / name).is_file())
 
 
-def with_includers(changed: set[str]) -> set[str]:
-    """Adds all direct and indirect includers. A generated header stands for its .proto or .in."""
-    includers: dict[str, set[str]] = {}
-    for name in git("ls-files", "*.cc", "*.h", "*.inc", "*.in", "*.proto").splitlines():
-        if name not in changed:
-            for included in INCLUDE.findall((ROOT / name).read_text()):
-                included = re.sub(r"(\.grpc)?\.pb\.h$", ".proto", included)
-                includers.setdefault(included, set()).add(name)
-    found, pending = set(changed), list(changed)
-    while pending:
-        parts = pathlib.PurePath(pending.pop().removesuffix(".in")).parts
-        for start in range(len(parts)):  # An include may be relative to any folder.
-            more = includers.get("/".join(parts[start:]), set()) - found
-            found |= more
-            pending += more
-    return found
+def changed_paths(since: str = "") -> list[str]:
+    """Returns the paths that have changed after a commit, with the latest changes first.
 
-
-def affected(files: list[str], inputs: str, includers: bool = True) -> list[str]:
-    """Returns the files to check, given that the commit $PARLEY_LINT_BASE has passed.
-
-    `inputs` matches the paths that affect all files. Prints the reason to standard error."""
-    base, selected = os.environ.get("PARLEY_LINT_BASE", ""), files
-    if not base:
-        reason = "PARLEY_LINT_BASE is not set"
-    elif not in_history(base):
-        reason = f"the base {base} is not in this history"
+    Without a commit, it takes the commits of the day before the newest one. That covers a landing
+    without anybody having to record where it began. A merge counts with all that it has brought."""
+    if since:
+        commits = f"{since}..HEAD"
     else:
-        changed = differences(base, "--no-renames")
-        since = git("log", "-1", "--format=since %h (%cs, %s)", base, "--").strip()
-        if shared := sorted(name for name in changed if re.match(inputs, name)):
-            reason = f"{shared[0]} has changed {since}"
-        else:
-            changed = with_includers(changed) if includers else changed
-            selected = sorted(changed.intersection(files))
-            reason = f"the others{' and their includes' if includers else ''} are unchanged {since}"
-            reason += "".join(f"\n  {name}" for name in selected)
-    print(f"Selected {len(selected)} of {len(files)} files: {reason}", file=sys.stderr)
-    return selected
-
-
-if __name__ == "__main__":
-    print(*affected(sys.argv[1:], LIBRARY_INPUTS), sep="\n")
+        commits = f"--max-age={int(git('log', '-1', '--format=%ct')) - SECONDS_PER_DAY}"
+    log = git("log", "--first-parent", "-m", "--name-only", "--no-renames", "--format=", commits)
+    paths = sorted(differences("HEAD", "--no-renames")) + log.splitlines()
+    return [path for path in dict.fromkeys(paths) if path]

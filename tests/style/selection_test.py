@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests the selection of files for the linters on a temporary git repository."""
+"""Tests the selection of files for the linters and suites on a temporary git repository."""
 
 import os
 import pathlib
@@ -9,9 +9,7 @@ import tempfile
 import unittest
 
 import selection
-from selection import LIBRARY_INPUTS, TIDY_INPUTS, git, new_files
-
-SOURCES = ["common/other.cc", "modules/m/user.cc"]
+from selection import changed_paths, git, new_files
 
 
 def write(name, text="// changed\n"):
@@ -25,9 +23,10 @@ def header(folder, text):
     return f'#ifndef {guard}\n#define {guard}\n#include "{folder}/b.h"\n{text}\n#endif  // {guard}'
 
 
-def commit():
+def commit(date="2029-01-01T00:00"):
+    os.environ["GIT_COMMITTER_DATE"] = f"{date}:00Z"
     git("add", "-A")
-    git("-c", "user.name=Test", "-c", "user.email=test@example.org", "commit", "-qm", "Change")
+    git("commit", "-qm", "Change")
     return git("rev-parse", "HEAD").strip()
 
 
@@ -35,55 +34,33 @@ class SelectionTest(unittest.TestCase):
     def setUp(self):
         selection.ROOT = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         git("init", "-q")
-        write("proto/v1/inner.proto", "message Inner {}\n")
-        write("proto/v1/outer.proto", 'import "v1/inner.proto";\n')
-        write("common/b.h", '#include "v1/outer.grpc.pb.h"\n#include "table.inc"\n')
+        git("config", "user.name", "Test")
+        git("config", "user.email", "test@example.org")
+        write("common/b.h", "int B();\n")
         write("common/a.h", header("common", "int A();"))
         write("common/other.cc", "int other;\n")
         write("modules/m/user.cc", '#include "common/a.h"\n')
         self.base = commit()
 
-    def affected(self, inputs=TIDY_INPUTS, files=SOURCES):
-        os.environ["PARLEY_LINT_BASE"] = self.base
-        return selection.affected(files, inputs)
-
-    def test_change_in_an_earlier_commit(self):
-        for name, inputs, expected in [
-                ("common/other.cc", TIDY_INPUTS, SOURCES[:1]),
-                ("common/b.h", TIDY_INPUTS, SOURCES[1:]),
-                ("common/table.inc.in", TIDY_INPUTS, SOURCES[1:]),
-                ("proto/v1/inner.proto", TIDY_INPUTS, SOURCES[1:]),
-                (".clang-tidy", TIDY_INPUTS, SOURCES),
-                ("packaging/conda/build.lock", TIDY_INPUTS, []),
-                ("packaging/conda/build.lock", LIBRARY_INPUTS, SOURCES),
-                ("modules/m/CMakeLists.txt", LIBRARY_INPUTS, SOURCES),
-                ("modules/m/tests/CMakeLists.txt", LIBRARY_INPUTS, [])]:
-            with self.subTest(name):
-                git("reset", "-q", "--hard", self.base)
-                for changed in name, "README.md":
-                    write(changed)
-                    commit()
-                self.assertEqual(self.affected(inputs), expected)
-
-    def test_layout_ignores_includers_but_not_its_settings(self):
-        os.environ["PARLEY_LINT_BASE"] = self.base
-        for name, expected in (("common/b.h", []), ("common/other.cc", SOURCES[:1]),
-                               (".clang-format", SOURCES)):
+    def test_changes_of_the_last_day_come_latest_first(self):
+        for name, date in ("old", "2030-01-01T11:00"), ("b", "2030-01-01T13:00"):
             write(name)
-            self.assertEqual(
-                selection.affected(SOURCES, selection.LAYOUT_INPUTS, includers=False), expected)
+            commit(date)
+        git("mv", "common/b.h", "moved")
+        commit("2030-01-02T12:00")
+        write("untracked")
+        self.assertEqual(changed_paths(), ["untracked", "common/b.h", "moved", "b"])
+        self.assertEqual(changed_paths("HEAD"), ["untracked"])
+        self.assertEqual(changed_paths(self.base)[-1], "old")
 
-    def test_untracked_and_deleted_files(self):
-        write("new.cc")
-        (selection.ROOT / "common/b.h").unlink()
-        self.assertEqual(self.affected(files=[*SOURCES, "new.cc"]), [SOURCES[1], "new.cc"])
-
-    def test_unknown_base_selects_everything(self):
-        write("README.md")
-        abandoned = commit()
-        git("reset", "-q", "--hard", self.base)
-        for self.base in "", "1" * 40, abandoned:
-            self.assertEqual(self.affected(), SOURCES)
+    def test_a_merge_brings_its_older_commits(self):
+        git("checkout", "-qb", "side")
+        write("from the side")
+        commit("2030-01-01T00:00")
+        git("checkout", "-q", "-")
+        git("merge", "-q", "--no-ff", "--no-commit", "side")
+        commit("2030-02-01T00:00")
+        self.assertEqual(changed_paths(), ["from the side"])
 
     def test_moved_older_files_are_not_new(self):
         write("common/other.cc", "int rewritten;\n")

@@ -15,5 +15,3 @@ set(python_site governance.record.test_a_python_client)
 set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${python_site} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
-
-parley_label_tiers()

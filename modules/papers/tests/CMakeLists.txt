@@ -14,5 +14,3 @@ parley_process_tests(compare decentralization gossip_diagnostics study study_pap
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 parley_process_tests(decentralization_exported ONNXRUNTIME)
 parley_process_tests(slurm SERVERS)
-
-parley_label_tiers()

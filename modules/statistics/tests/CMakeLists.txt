@@ -13,7 +13,3 @@ parley_script_test(fit_analyses_test)
 parley_script_test(fit_command_test)
 parley_script_test(site_results_test)
 parley_script_test(recipes_test WITH 8 PROPERTIES COST 60 TIMEOUT 900)
-parley_script_test(many_recipes_test FILE recipes_test.py WITH 100
-  PROPERTIES LABELS slow TIMEOUT 7200)
-
-parley_label_tiers()

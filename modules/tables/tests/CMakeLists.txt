@@ -1,4 +1,4 @@
-parley_test(csv_test TSAN
+parley_test(csv_test TSAN PARSERS
   SOURCES csv_layout_test.cc csv_question_test.cc csv_test.cc sql_query_test.cc table_file_test.cc
   LIBS parley_tables parley_test_support PkgConfig::SQLITE)
 parley_test(prepare_test
@@ -8,7 +8,7 @@ parley_test(private_survey_test
   SOURCES class_labels_test.cc codes_test.cc declared_order_test.cc dp_survey_test.cc
           provenance_test.cc secure_survey_test.cc
   LIBS parley_survey parley_test_support)
-parley_test(question_test SOURCES formula_test.cc question_test.cc survey_test.cc
+parley_test(question_test PARSERS SOURCES formula_test.cc question_test.cc survey_test.cc
   LIBS parley_costs parley_test_support)
 target_compile_definitions(question_test PRIVATE
   PARLEY_FORMULA_DESIGNS="${CMAKE_CURRENT_SOURCE_DIR}/formula_designs.R")
@@ -31,6 +31,4 @@ foreach(test duckdb_test postgres_test table_files_test)
 endforeach()
 add_test(NAME oldest_table_packages COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/oldest_packages.sh
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_CURRENT_BINARY_DIR}/venv)
-set_tests_properties(oldest_table_packages PROPERTIES TIMEOUT 1800 LABELS "slow;servers")
-
-parley_label_tiers()
+set_tests_properties(oldest_table_packages PROPERTIES TIMEOUT 1800)

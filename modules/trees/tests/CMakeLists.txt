@@ -8,5 +8,3 @@ add_test(NAME xgboost_test
 set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600 FIXTURES_REQUIRED python_package
   ENVIRONMENT "PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site;PARLEY_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 parley_needs_pypi(xgboost_test)
-
-parley_label_tiers()

@@ -1,4 +1,4 @@
-parley_test(config_test
+parley_test(config_test PARSERS
   SOURCES build_test.cc central_evaluator_test.cc client_features_test.cc combinations_test.cc
           defaults_test.cc diagnostics_test.cc earlier_defaults_test.cc exported_run_test.cc
           examples_test.cc explain_test.cc field_notes_test.cc

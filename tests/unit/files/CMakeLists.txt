@@ -1,4 +1,4 @@
-parley_test(files_test
+parley_test(files_test PARSERS
   SOURCES fence_test.cc file_io_test.cc npz_test.cc output_test.cc parameter_file_test.cc
           peer_models_test.cc python_test.cc safetensors_test.cc scratch_file_test.cc zip_test.cc
   LIBS parley_files parley_test_support)

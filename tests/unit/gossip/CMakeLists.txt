@@ -34,5 +34,3 @@ if(PARLEY_SANITIZE MATCHES thread)  # The other suites use no threads.
     ENVIRONMENT_MODIFICATION ${PARLEY_TSAN_OPTIONS})
   add_dependencies(tsan_tests gossip_test)
 endif()
-
-parley_label_tiers()

@@ -1,4 +1,4 @@
-parley_test(report_test
+parley_test(report_test PARSERS
   SOURCES average_direction_words_test.cc
     conservation_test.cc direction_facts_test.cc event_file_test.cc html_report_test.cc metrics_log_test.cc run_history_test.cc
     divergence_watch_test.cc run_warnings_test.cc

@@ -6,5 +6,3 @@ parley_test(round_machine_test MACHINES
           stall_test.cc sum_series_test.cc update_check_test.cc
   MORE Random.ManyRunsReachEveryOutcome HappyPath.ManyClientsAreNoMatter
   LIBS parley_server_algorithms parley_test_support)
-
-parley_label_tiers()

@@ -1,4 +1,4 @@
-parley_test(rpc_test
+parley_test(rpc_test PARSERS
   SOURCES admin_test.cc bandwidth_test.cc bulk_faults_test.cc bulk_test.cc chunk_codec_test.cc
           connection_sorter_test.cc credentials_test.cc direct_messages_test.cc
           direct_payloads_test.cc io_thread_test.cc long_field_test.cc

@@ -12,5 +12,3 @@ parley_test(programs_run_test MACHINES OPTIMIZED
        FleetRunTest.SelectionFavoursDevicesThatAreSeldomAvailable
        FleetRunTest.AFleetThatNeverGathersEndsTheSimulation
   LIBS parley_sim parley_test_support Eigen3::Eigen)
-
-parley_label_tiers()

@@ -1,4 +1,4 @@
-parley_test(store_test
+parley_test(store_test PARSERS
   SOURCES checkpoint_test.cc journal_test.cc recorded_run_test.cc
           resumed_run_test.cc run_store_test.cc
   LIBS parley_server_store parley_server_strategies parley_test_support)
