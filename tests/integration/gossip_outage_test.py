@@ -121,6 +121,7 @@ class OutageTest(PeersTest):
                 self.assertEqual(codes, {i: int(i in alone) for i in run.living})
                 if moment is Run.before_it_knows_of_a_death:  # nobody can leave the dead out
                     self.assertEqual(alone, list(run.living))
+                    self.assertIn("rounds could not be sent", run.log(0))
                 elif moment is not Run.as_it_tells_of_an_epoch:  # not all may have heard
                     self.assertEqual(alone, [])
                 models = run.saved_models(set(run.living) - set(alone))

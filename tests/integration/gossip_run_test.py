@@ -305,21 +305,6 @@ class GossipRunTest(PeersTest):
         self.assertEqual(rounds[-1]["counted"], [name(i) for i in range(3)])
         self.assertEqual(lost[-2], 0)
 
-    def test_a_killed_rendezvous_does_not_stop_its_peers(self):
-        run = self.write(3, rounds=LONG, steps=20)
-        with self.serve(run, self.folder / "run") as server:
-            self.join_all(3, server.address)
-            self.wait_for_rounds(self.folder / "run", 3)
-            server.process.kill()
-            server.wait()
-        self.ends_well(*range(3))
-        for i in range(3):
-            self.assertIn("rounds could not be sent", self.log(i))
-        models = self.saved_models(range(3))
-        self.assertEqual(len(models), 1)
-        self.parley("simulate", run, "--dir", "sim")
-        self.assertEqual(self.tensors_in("sim/model.safetensors"), models.pop())
-
     def test_a_resumed_rendezvous_hears_all_that_it_has_missed(self):
         run = self.write(3, rounds=LONG, steps=20)
         folder = self.folder / "run"

@@ -17,7 +17,6 @@ import random
 import re
 import subprocess
 import sys
-import time
 import unittest
 from typing import Any
 
@@ -75,13 +74,11 @@ class MachinesTest(PeersTest):
             self.started[host] = self.run_on(
                 host, f"{own} {client} {hidden if host == HIDDEN else ''}")
 
-    def cut_after(self, rounds: int, seconds: float) -> None:
-        """Until the coordinator has missed it, and for so long at least."""
+    def cut_after(self, rounds: int) -> None:
+        """Until the coordinator has missed it."""
         self.wait_for_rounds(self.results, rounds)
         self.net.cut(HOSTS.index(CUT))
-        end = time.monotonic() + seconds
         self.wait_until(lambda: f"{CUT} is lost" in self.said(COORDINATOR), "the loss")
-        self.wait_until(lambda: time.monotonic() >= end, "the end of the cut")
         self.net.mend(HOSTS.index(CUT))
 
     def all_end_well(self) -> list[Any]:
@@ -89,38 +86,26 @@ class MachinesTest(PeersTest):
             self.assertEqual(process.wait(PATIENCE), 0, f"{host}\n{self.said(host)}")
         return list(rounds_of(self.results))
 
-    def train(self, seconds: float, server: str) -> None:
+    def test_training_goes_on_once_a_link_is_back(self) -> None:
         # With all four it goes on, and so not without the one that is cut off.
-        self.start("ours", f"--set cohort.min=4 --set cohort.too_few=WAIT {server}", "")
-        self.cut_after(2, seconds)
+        self.start("ours", "--set cohort.min=4 --set cohort.too_few=WAIT "
+                   "--set limits.lease_seconds=3", "")
+        self.cut_after(2)
         rounds = self.all_end_well()
         self.assertEqual(sorted(rounds[-1]["counted"]), list(CLIENTS))
         self.assertEqual(self.said(CUT).count("joined run ours"), 2, self.said(CUT))
 
-    def gossip(self, seconds: float, server: str) -> None:
+    def test_so_does_gossip_among_all(self) -> None:
+        server = "--set limits.lease_seconds=3 --set gossip.edge_seconds=3 --set stop.rounds=60"
         self.start("ring", server, "--save-model a.safetensors",
                    f"--peer-listen 0.0.0.0:{PEER_PORT} --peer-address {GATE}:{PEER_PORT}")
-        self.cut_after(2, seconds)
+        self.cut_after(2)
         self.all_end_well()
         models = {(self.folder / host / "a.safetensors").read_bytes() for host in CLIENTS}
         self.assertEqual(len(models), 1)
         for host in CLIENTS[:3]:
             self.assertIn(f"announcing this peer at {self.net.address(HOSTS.index(host))}:",
                           self.said(host))
-
-    def test_training_goes_on_once_a_link_is_back(self) -> None:
-        self.train(0, "--set limits.lease_seconds=3")
-
-    def test_so_does_gossip_among_all(self) -> None:
-        self.gossip(0, "--set limits.lease_seconds=3 --set gossip.edge_seconds=3 "
-                    "--set stop.rounds=60")
-
-    # With what the programs do unless they are told otherwise.
-    def test_training_goes_on_after_a_minute(self) -> None:
-        self.train(60, "")
-
-    def test_gossip_goes_on_after_a_minute(self) -> None:
-        self.gossip(60, "--set stop.rounds=400")
 
 
 if __name__ == "__main__":

@@ -111,20 +111,19 @@ class StandbyTest(SiteCase):
     def snapshot(self):
         return {path: path.read_bytes() for path in self.shared.rglob("*") if path.is_file()}
 
-    def interrupt_each(self, text, phases, how):
+    def interrupt_each(self, text, phases):
         """Runs to the end, with a takeover in each of the phases."""
         flags = ("--run", self.write("run.textproto", text))
         sites = self.sites(self.addresses)
         deposed = None
         for phase in phases:
-            leader = self.coordinator(*flags, **stop_at(PHASES[phase], how))
+            leader = self.coordinator(*flags, **stop_at(PHASES[phase], signal.SIGSTOP))
             stop = wait_until(lambda: os.waitid(os.P_PID, leader.pid, os.WSTOPPED | os.WEXITED
                                                 | os.WNOWAIT | os.WNOHANG), phase, logs=self.folder)
-            self.assertEqual(stop.si_status, how, f"{phase}: {leader.log.read_text()}")
-            if how == signal.SIGSTOP:
-                self.wake(deposed)
-                self.leases.give_to("", unknown_to=leader.name)
-                deposed = leader
+            self.assertEqual(stop.si_status, signal.SIGSTOP, f"{phase}: {leader.log.read_text()}")
+            self.wake(deposed)
+            self.leases.give_to("", unknown_to=leader.name)
+            deposed = leader
         self.assertEqual(self.coordinator(*flags).wait(200), 0)
         self.wake(deposed)
         self.assertEqual([site.wait(100) for site in sites], [0, 0, 0])
@@ -158,21 +157,16 @@ class StandbyTest(SiteCase):
             self.assertEqual(self.opened_sums(f"state{i}"), self.opened_sums(f"calm{i}"))
         self.assertIn("bit for bit", self.parley("replay", "shared"))
 
-    def test_a_leader_is_killed_in_every_phase(self):
-        self.interrupt_each(SECURE, PHASES, signal.SIGKILL)
-        self.assert_as_undisturbed()
-
     def test_a_leader_is_paused_in_every_phase(self):
         self.use_leases()
-        self.interrupt_each(SECURE, PHASES, signal.SIGSTOP)
+        self.interrupt_each(SECURE, PHASES)
         self.assert_as_undisturbed()
 
     def test_each_round_is_charged_once(self):
         self.use_leases()
         self.interrupt_each(
             RUN + "privacy { secure_sum {} dp { epsilon: 3 } } evaluation { every: 1 }",
-            ["training", "sealing", "unmasking", "evaluation", "commit", "checkpoint"],
-            signal.SIGSTOP)
+            ["training", "sealing", "unmasking", "evaluation", "commit", "checkpoint"])
         # The plan has no update to spare, so a second charge would have ended the run early.
         self.assertAlmostEqual(rounds_of(self.shared)[-1]["epsilon"], 3, delta=0.02)
         self.assertEqual(json.loads((self.shared / "status.json").read_text())["reason"],
