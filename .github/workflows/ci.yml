@@ -8,7 +8,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
     container:
       image: buildpack-deps:bookworm-scm  # Debian 12 with git
       options: --init --privileged  # Some tests create network namespaces and mounts.
@@ -19,5 +19,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0  # The linters compare with earlier commits.
+          fetch-depth: 0  # The linters and the choice of suites read the history.
+      - uses: mamba-org/setup-micromamba@v2  # The suite `libraries` installs from conda-forge.
       - run: .ci/run
