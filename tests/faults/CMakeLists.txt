@@ -36,7 +36,7 @@ add_test(NAME faults.private_fleet_schedules
 set_tests_properties(faults.schedules faults.private_schedules
   faults.fleet_schedules faults.private_fleet_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
-# Only with its 1,000 schedules does it check that faults have struck every step of a secure sum.
+# It checks that faults have struck every step of a secure sum only if it plays 1,000 schedules.
 add_test(NAME faults.every_secure_step COMMAND play-schedules --private --seed 151)
 set_tests_properties(faults.every_secure_step PROPERTIES TIMEOUT 1200 PROCESSORS 2)
 add_dependencies(machine_tests play-schedules)

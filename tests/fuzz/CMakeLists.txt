@@ -48,6 +48,7 @@ else()
   parley_compile_as_test(fuzz_test)
 endif()
 if(PARLEY_SANITIZE AND NOT is_fuzzing)
+  set_target_properties(fuzz_test PROPERTIES EXCLUDE_FROM_ALL OFF)
   set(seeds ${CMAKE_CURRENT_BINARY_DIR}/seeds)
   add_test(NAME fuzz_seeds COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/seeds.py ${seeds})
   set_tests_properties(fuzz_seeds PROPERTIES FIXTURES_SETUP fuzz_seeds TIMEOUT 60 LABELS quick

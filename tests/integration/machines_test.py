@@ -75,7 +75,7 @@ class MachinesTest(PeersTest):
                 host, f"{own} {client} {hidden if host == HIDDEN else ''}")
 
     def cut_after(self, rounds: int) -> None:
-        """Until the coordinator has missed it."""
+        """Cuts a client off until the coordinator has noticed its loss."""
         self.wait_for_rounds(self.results, rounds)
         self.net.cut(HOSTS.index(CUT))
         self.wait_until(lambda: f"{CUT} is lost" in self.said(COORDINATOR), "the loss")

@@ -16,6 +16,5 @@ set_tests_properties(source_test PROPERTIES TIMEOUT 120 LABELS package)
 add_test(NAME kubernetes_test COMMAND sh
   ${CMAKE_CURRENT_SOURCE_DIR}/kubernetes_test.sh ${PROJECT_SOURCE_DIR}/docker/kubernetes.yaml
   ${PROJECT_SOURCE_DIR}/docker/kubernetes-standby.yaml)
-set_tests_properties(kubernetes_test PROPERTIES LABELS package)
 parley_needs_pypi(kubernetes_test)
 parley_script_test(portable_test PROPERTIES TIMEOUT 10800 RUN_SERIAL ON)

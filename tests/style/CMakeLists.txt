@@ -14,4 +14,4 @@ set_tests_properties(clang_tidy clang_analyzer PROPERTIES TIMEOUT 10800 PROCESSO
 # It downloads the release build's environment.
 add_test(NAME current_libraries COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/current_libraries_test.sh)
 set_tests_properties(current_libraries PROPERTIES
-  LABELS style TIMEOUT 3600 SKIP_RETURN_CODE 77 PROCESSORS 2 COST 200)
+  LABELS style TIMEOUT 3600 SKIP_RETURN_CODE 77 PROCESSORS 2)

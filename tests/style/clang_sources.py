@@ -82,8 +82,7 @@ def sources_of(build: str) -> list[Source]:
     return found
 
 
-def units_of(sources: Iterable[Source], folder: str, clang: str = "clang++",
-             bodies: bool = True) -> list[Unit]:
+def units_of(sources: Iterable[Source], folder: str, clang: str, bodies: bool) -> list[Unit]:
     """To read headers is most of the time that a source takes: what the build
     compiles together stays together, and what it has precompiled is precompiled
     for clang, in `folder`. clang-tidy looks for what that includes.

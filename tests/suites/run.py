@@ -12,16 +12,18 @@ import shutil
 import subprocess
 import sys
 import time
+from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "style"))
 import selection  # noqa: E402
 import table  # noqa: E402
 from table import Suite, Test  # noqa: E402
 
-RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\S+) \.* *(Passed|\*\*\*.+?) +[\d.]+ sec$")
+RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\S+) \.*[ *]*(.+?)[ :]*[\d.]+ sec$")
 # How GoogleTest, pytest and unittest report a case that was skipped within a test that passed.
 SKIPPED_CASE = re.compile(r"^(?:\[  SKIPPED \]|SKIPPED \[|OK \(skipped=).*", re.MULTILINE)
-SELECTING_OPTIONS = ("-R", "--tests-regex", "-L", "--label-regex", "--rerun-failed")
+FILTERS = ("-R", "--tests-regex", "-E", "--exclude-regex",
+           "-L", "--label-regex", "-LE", "--label-exclude")
 # ctest takes a time of day, and would move one that has just passed to the next day.
 MIN_SECONDS_TO_START = 10
 
@@ -31,7 +33,8 @@ class Options:
     preset: str = "release"  # Replaces the preset of the suites that test the release build.
     strict: bool = False
     deadline: int | None = None
-    ctest: tuple[str, ...] = ()
+    filters: tuple[str, ...] = ()  # ctest's options that select tests.
+    ctest: tuple[str, ...] = ()  # Its other options.
 
 
 class Failed(Exception):
@@ -59,12 +62,18 @@ def prepare(command: list[str], deadline: int | None, quiet: bool = False) -> No
         raise Failed(" ".join(command))
 
 
-def list_tests(folder: pathlib.Path) -> list[Test]:
-    """Returns a build folder's tests in the order of ctest's numbers."""
-    listing = subprocess.check_output(["ctest", "--test-dir", folder, "--show-only=json-v1"],
-                                      stderr=subprocess.DEVNULL)
+def list_tests(folder: pathlib.Path, filters: tuple[str, ...] = ()) -> list[Test]:
+    """Returns the tests of a build folder that pass ctest's filters."""
+    def entries(*options: str) -> Any:
+        command = ["ctest", "--test-dir", str(folder), "--show-only=json-v1", *options]
+        return json.loads(subprocess.check_output(command, stderr=subprocess.DEVNULL))["tests"]
+
+    # A filter changes ctest's numbers, so they come from the whole list, and a run has no filter.
+    wanted = {entry["name"] for entry in entries(*filters)}
     tests = []
-    for number, entry in enumerate(json.loads(listing)["tests"], 1):
+    for number, entry in enumerate(entries(), 1):
+        if entry["name"] not in wanted:
+            continue
         properties = {each["name"]: each["value"] for each in entry.get("properties", [])}
         files = frozenset(word.removeprefix(f"{selection.ROOT}/")
                           for word in entry.get("command", []))
@@ -103,12 +112,12 @@ def run_ctest(folder: pathlib.Path, tests: list[Test], options: Options) -> None
             result = RESULT.match(line)
             if result is None or result[2] == "Passed":
                 continue
-            if result[2] == "***Skipped" and not options.strict:
+            if result[2] == "Skipped" and not options.strict:
                 continue
             # This is how ctest reports the tests that it ends at its stop time.
-            if result[2] in ("***Timeout", "***Not Run") and is_late():
+            if result[2] in ("Timeout", "Not Run") and is_late():
                 continue
-            problems.append(f"{result[1]} ({result[2].lstrip('*')})")
+            problems.append(f"{result[1]} ({result[2]})")
 
     if options.strict:
         problems += skipped_cases(folder, tests)
@@ -143,7 +152,9 @@ def run_suite(suite: Suite, options: Options) -> str:
         prepare(["sh", "docker/install-packages.sh", "--with-servers"], options.deadline)
     print(f"Building {folder} for the suite {suite.name}")
     prepare(["cmake", "--preset", preset], options.deadline, quiet=True)
-    tests = table.tests_of(suite, list_tests(folder), preset)
+    tests = table.tests_of(suite, list_tests(folder, options.filters), preset)
+    if not tests and options.filters:
+        raise Failed(f"it has no test that matches {' '.join(options.filters)}")
     if not tests:
         return f"no tests in {folder}"
     prepare(["cmake", "--build", str(folder), "--target", *suite.targets.split()],
@@ -175,8 +186,8 @@ def run_suites(suites: list[Suite], options: Options) -> bool:
     return not failed
 
 
-def parse(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
-    """Returns our arguments, and the words from the first unknown option on, which are ctest's."""
+def parse(words: list[str]) -> tuple[argparse.Namespace, Options]:
+    """The words from the first unknown option on are ctest's."""
     parser = argparse.ArgumentParser("./check", usage="see ./check --help", allow_abbrev=False)
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("suites", nargs="*", default=[], metavar="SUITE")
@@ -188,10 +199,21 @@ def parse(words: list[str]) -> tuple[argparse.Namespace, list[str]]:
     parser.add_argument("--until", type=int)
     unknown = [word for word in parser.parse_known_args(words)[1] if word.startswith("-")]
     split = words.index(unknown[0]) if unknown else len(words)
-    return parser.parse_args(words[:split]), words[split:]
+    arguments = parser.parse_args(words[:split])
+    filters, others = [], []
+    rest = iter(words[split:])
+    for word in rest:
+        if word in FILTERS:
+            filters += [word, next(rest, "")]
+        elif word.startswith((*FILTERS, "--rerun-failed")):
+            filters.append(word)
+        else:
+            others.append(word)
+    return arguments, Options(arguments.preset, arguments.strict, arguments.until,
+                              tuple(filters), tuple(others))
 
 
-def choose_suites(arguments: argparse.Namespace, ctest: list[str]) -> list[Suite]:
+def choose_suites(arguments: argparse.Namespace, options: Options) -> list[Suite]:
     if arguments.long:
         return sorted(table.SUITES.values(), key=lambda suite: suite.by_hand)
     if arguments.changed is not None:
@@ -205,19 +227,18 @@ def choose_suites(arguments: argparse.Namespace, ctest: list[str]) -> list[Suite
     for name in arguments.suites:
         if name not in table.SUITES:
             sys.exit(f"There is no suite {name}. The suites are {', '.join(table.SUITES)}.")
-    if not arguments.suites and any(word.startswith(SELECTING_OPTIONS) for word in ctest):
+    if not arguments.suites and options.filters:
         return [table.SELECTION]
     return [table.SUITES[name] for name in arguments.suites or ["quick"]]
 
 
 def main() -> int:
-    arguments, ctest = parse(sys.argv[1:])
+    arguments, options = parse(sys.argv[1:])
     if arguments.list:
         for suite in table.SUITES.values():
             print(f"{suite.name:12}{suite.about}{' (not in CI)' if suite.by_hand else ''}")
         return 0
-    options = Options(arguments.preset, arguments.strict, arguments.until, tuple(ctest))
-    return 0 if run_suites(choose_suites(arguments, ctest), options) else 1
+    return 0 if run_suites(choose_suites(arguments, options), options) else 1
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks that no failure can pass through ./check unseen, and that the table of suites is whole.
+"""Checks that no failure passes through ./check unseen, and that each test is in a suite.
 
 usage: run_test.py BUILD_FOLDER
 """
@@ -26,7 +26,13 @@ class OutcomeTest(unittest.TestCase):
             f"add_test(t{i} sh -c [=[{script}]=])\n"
             f"set_tests_properties(t{i} PROPERTIES SKIP_RETURN_CODE 77)\n"
             for i, script in enumerate(scripts)))
-        run.run_ctest(folder, run.list_tests(folder), run.Options(**options))
+        settings = run.Options(**options)
+        run.run_ctest(folder, run.list_tests(folder, settings.filters), settings)
+
+    def test_a_filter_runs_the_tests_that_it_matches(self):
+        _, options = run.parse(["--timeout", "600", "-E", "t[01]"])
+        with self.assertRaisesRegex(run.Failed, r"^t2 \(Failed\)$"):
+            self.run_scripts("false", "false", "false", "true", **dataclasses.asdict(options))
 
     def test_a_skip_fails_only_a_strict_run(self):
         for script in "exit 77", "echo '[  SKIPPED ] A.B'", "echo 'OK (skipped=1)'":
@@ -43,8 +49,8 @@ class OutcomeTest(unittest.TestCase):
     def test_the_deadline_hides_no_failure(self):
         with self.assertRaises(run.OutOfTime):
             self.run_scripts("true", "exec sleep 600", deadline=int(time.time()) + 6)
-        with self.assertRaisesRegex(run.Failed, r"^t0 \(Failed\)$"):
-            self.run_scripts("false", "exec sleep 600", deadline=int(time.time()) + 6)
+        with self.assertRaisesRegex(run.Failed, r"^t0 \(Subprocess aborted[^,]*$"):
+            self.run_scripts("kill -ABRT $$", "exec sleep 600", deadline=int(time.time()) + 6)
 
 
 class TableTest(unittest.TestCase):
@@ -71,7 +77,8 @@ class TableTest(unittest.TestCase):
         self.assertEqual(self.selected("tests/integration/pairwise_test.py", "r/parley/NAMESPACE"),
                          ["gossip", "servers"])
         self.assertEqual(self.selected("common/base/mutex.h", "modules/trees/rules/trees.cc"),
-                         ["statistics", "federated", "gossip", "hospital", "python", "sanitizers"])
+                         ["statistics", "federated", "gossip", "hospital", "python",
+                          "threads", "analyzer", "sanitizers"])
 
 
 if __name__ == "__main__":

@@ -28,7 +28,7 @@ class Suite:
     preset: str = "release"
     targets: str = "all test_programs"
     needs_servers: bool = False
-    # CI only names such a suite, because it needs a long build, Docker or much memory.
+    # CI lists such a suite but does not run it. It needs a long build, Docker or much memory.
     by_hand: bool = False
 
 
@@ -77,6 +77,8 @@ QUICK_TESTS = """
     trees.trees.test_every_way_to_run_gives_the_same_bits
 """
 
+CPP_SOURCES = "*/*/*.cc */*/*.h"
+
 # Each test of the release build belongs to the first suite that matches it.
 SUITES = {suite.name: suite for suite in [
     Suite("quick", "the unit tests, 500 fault schedules, and one process test for each capability",
@@ -85,17 +87,13 @@ SUITES = {suite.name: suite for suite in [
           "clang_tidy python_types python_typed_use suites_types",
           targets="all", needs_servers=True),
     Suite("sanitizers", "parsers, fuzz seeds and state machines under AddressSanitizer and UBSan",
-          "label:parsers label:machines",
-          """client/gossip/* client/session/* common/bridge/* common/certs/* common/config/*
-          common/data/* common/files/* common/http/* common/wire/* modules/onnx/* modules/tables/*
-          server/host/* server/rendezvous/* server/round/* server/store/* tests/faults/*
-          tests/fuzz/*""",
-          preset="asan-quick",
+          "label:parsers label:machines", f"{CPP_SOURCES} tests/fuzz/*", preset="asan-quick",
           # Clang checks the lock annotations of all that it compiles, so it compiles the programs.
           targets="parser_tests machine_tests parley parley-server parley-client"),
     Suite("libraries", "the newest C++ libraries and the oldest Python packages that we support",
           "current_libraries oldest_table_packages pytorch.oldest_trainers",
-          "cmake/httplib.cmake modules/tables/sources/* packaging/conda/* python/pyproject.toml",
+          """cmake/httplib.cmake common/rpc/* modules/tables/sources/* packaging/conda/* proto/*
+          python/pyproject.toml""",
           needs_servers=True),
     Suite("servers", "proxies, Prometheus, Slurm, databases, the R package and the manual's site",
           "label:servers",
@@ -111,7 +109,9 @@ SUITES = {suite.name: suite for suite in [
           """client/gossip/* client/privacy/* common/privacy/* server/algorithms/* server/round/*
           tests/faults/* tests/rules/* tests/unit/gossip/* tests/unit/round_machine/*"""),
     Suite("large", "two minutes of random crashes, 64 peers, and a model of 1 GiB",
-          "soak_test gossip_large_test gossip_many_test gossip_memory_test", by_hand=True),
+          "soak_test gossip_large_test gossip_many_test gossip_memory_test",
+          # No test runs the benchmarks, but they must keep compiling.
+          targets="all test_programs benches", by_hand=True),
     Suite("containers", "Docker Compose, with the programs of this build",
           "docker_test", "docker/*.yaml docker/config/* docker/entrypoint.sh docker/prepare.sh",
           by_hand=True),
@@ -121,7 +121,7 @@ SUITES = {suite.name: suite for suite in [
           "portable_test", "packaging/conda/* packaging/arm64* packaging/bundle_conda.py",
           by_hand=True),
     Suite("analyzer", "clang's static analyzer on what has changed",
-          "clang_analyzer", targets="all", needs_servers=True, by_hand=True),
+          "clang_analyzer", CPP_SOURCES, targets="all", needs_servers=True, by_hand=True),
     Suite("packages", "the wheel, the Debian package, the source archive and the C++ library",
           "label:package", "cmake/* examples/custom_* packaging/* pyproject.toml tests/package/*",
           needs_servers=True),
@@ -153,9 +153,9 @@ SUITES = {suite.name: suite for suite in [
     Suite("federated", "federated runs and queues, and what earlier releases have stored",
           "integration.* core.* label:memory combinations_test rogue_test",
           """server/aggregators/* server/algorithms/* server/round/* server/strategies/*
-          tests/released/*"""),
+          tests/released/* tools/sim/*"""),
     Suite("threads", "the code without gRPC under ThreadSanitizer",
-          "label:tsan", preset="tsan", targets="tsan_tests", by_hand=True),
+          "label:tsan", "common/base/*", preset="tsan", targets="tsan_tests", by_hand=True),
     Suite("core", "the framework built without any module",
           "label:quick core.*", "tests/core/* tools/modules/*",
           preset="core", targets="all", by_hand=True),
@@ -163,12 +163,14 @@ SUITES = {suite.name: suite for suite in [
           "fuzzers", "tests/fuzz/*", preset="fuzz", targets="fuzzers", by_hand=True),
 ]}
 
-# What ctest's own options, such as -R, select from.
+# What a filter such as -R selects from if no suite is named. These tests install nothing.
 SELECTION = Suite("selection", "", "")
 
-# A path here that no suite names is shared by all kinds of run, and selects the general suites.
+# These suites check a property of the code, and do not replace the suite of its capability.
+CROSS_CUTTING = frozenset({"analyzer", "libraries", "sanitizers", "threads"})
+# A path here that no other suite names is shared by all runs, and selects the general suites.
 SHARED_PATHS = "CMake* client/* common/* modules/* proto/* server/* tests/support/* tools/*"
-GENERAL_SUITES = ["federated", "gossip", "hospital", "python", "sanitizers"]
+GENERAL_SUITES = ["federated", "gossip", "hospital", "python"]
 
 # A sanitizer's own memory would count, and the linters and PyTorch gain nothing from it.
 NOT_SANITIZED = frozenset({"memory", "pypi", "style"})
@@ -197,20 +199,22 @@ def tests_of(suite: Suite, tests: list[Test], preset: str) -> list[Test]:
     if preset != "release":
         tests = [test for test in tests if not test.labels & NOT_SANITIZED]
     if suite is SELECTION:
-        return [test for test in tests if not suite_of(test).by_hand]
+        return [test for test in tests if "pypi" not in test.labels
+                and not suite_of(test).by_hand and not suite_of(test).needs_servers]
     return [test for test in tests if suite_of(test) is suite]
 
 
 def selected_by(paths: list[str], tests: list[Test]) -> list[Suite]:
-    """Returns the suites that the paths select, in the paths' order, and the general ones last."""
+    """Returns the suites that the paths select, in the paths' order, and the broader ones last."""
     names, shared = [], False
     for path in paths:
         named = [suite_of(test).name for test in tests if path in test.files]
         named += [suite.name for suite in reversed(SUITES.values()) if matches([path], suite.paths)]
         names += named
-        if not named and matches([path], SHARED_PATHS):
+        if CROSS_CUTTING.issuperset(named) and matches([path], SHARED_PATHS):
             shared = True
     if shared:
         names += GENERAL_SUITES
+    names.sort(key=lambda name: name in CROSS_CUTTING)
     # Every landing runs these two anyway.
     return [SUITES[name] for name in dict.fromkeys(names) if name not in ("quick", "lint")]
