@@ -34,6 +34,7 @@ PeerTable::PeerTable(int peers, bool stays,
     if (member.has_part()) entry.part = member.part();
     if (member.has_status()) {
       entry.status.emplace().set_keeps_checkpoints(member.keeps_checkpoints());
+      entry.status_is_recorded = true;
     }
     entries_.push_back(std::move(entry));
   }
@@ -100,7 +101,10 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
       entry.reason.clear();
       entry.part = part;
       entry.connected = true;
-      if (listens) entry.status = now.status;
+      if (listens) {
+        entry.status = now.status;
+        entry.status_is_recorded = false;
+      }
       const bool moved = listens && entry.address != now.address;
       if (moved) entry.address = now.address;
       return moved ? Change::kMoved : Change::kNone;

@@ -36,6 +36,8 @@ struct PeerEntry {
       absl::InfinitePast();  // Its arrival, or its latest message.
   absl::Time lost_at = absl::InfinitePast();
   std::optional<v1::PeerStatus> status;  // Peers of 0.5 and earlier have none.
+  // The status is from the journal, which does not list the checkpoints.
+  bool status_is_recorded = false;
   std::optional<v1::PeerCheckpoint> resumes_from;
   std::optional<int64_t> awaits_verdict;  // on that round
 

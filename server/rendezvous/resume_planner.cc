@@ -40,12 +40,14 @@ std::map<CutId, std::vector<const PeerEntry*>> HoldersOfCuts(
   return holders;
 }
 
-// One of the first peers that has no checkpoint yet can still start over.
+// One of the first peers that has no checkpoint yet can still start over. It
+// must have said so itself, because starting over deletes all later
+// checkpoints.
 std::optional<v1::PeerCheckpoint> InitialCut(const PeerTable& peers,
                                              const PeerEntry& entry) {
   const int index = peers.IndexOf(entry.name);
   if (peers.epoch() > 0 || index < 0 || !entry.keeps_checkpoints() ||
-      entry.has_checkpoints()) {
+      entry.has_checkpoints() || entry.status_is_recorded) {
     return std::nullopt;
   }
   return CheckpointHead(0, 0, 0, *peers.NamesIn(0), index);

@@ -205,6 +205,29 @@ void ResumeTwoOfThree(RendezvousWorld& world,
   }
 }
 
+// A site of a stopped run joins again first, and lists its checkpoints later.
+TEST(RendezvousMachineTest,
+     DoesNotStartOverBeforeAPeerHasListedItsCheckpoints) {
+  RendezvousWorld world(GossipRun(2, 50));
+  const std::vector<std::string> names = {"a", "b"};
+  const auto announce = [&](int index, const std::vector<int>& rounds) {
+    v1::Register hello = world.Hello(names[index]);
+    hello.set_peer_address(names[index] + ":1");
+    v1::PeerStatus& status = *hello.mutable_peer_status();
+    status.set_keeps_checkpoints(true);
+    for (const int round : rounds) {
+      *status.add_checkpoint() = CheckpointHead(0, 0, round, names, index);
+    }
+    world.Join(names[index], hello);
+  };
+  for (const int index : {0, 1}) announce(index, {});
+  world.Resume(10);
+  for (const std::string& name : names) world.Join(name, world.Hello(name));
+  for (const int index : {0, 1}) announce(index, {0, 10});
+  EXPECT_FALSE(world.Said("resuming after round 0"));
+  EXPECT_TRUE(world.Said("resuming after round 10 with all 2 peers"));
+}
+
 void Decline(RendezvousWorld& world, const std::string& name, bool is_too_old) {
   v1::Register hello = world.Hello(name);
   hello.set_incarnation(2);
