@@ -85,9 +85,10 @@ class GossipEndTest(PeersTest):
             self.join_all(4, server.address)
             self.wait_for_rounds(folder, 3)
             self.kill(2)
+            with self.slowed(0, 1, 3):  # Otherwise the rounds can end before the lease does.
+                self.wait_for_rendezvous("keeping the current list of 4 peers")
             self.ends_well(0, 1, 3)
             self.assertEqual(server.wait(), 0)
-        self.assertIn("keeping the current list of 4 peers", self.rendezvous_log())
         self.assertEqual(status_of(folder)["state"], "finished")
         self.assertEqual(len(self.saved_models([0, 1, 3])), 1)
 
