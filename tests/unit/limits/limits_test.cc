@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/base/config.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -329,7 +330,7 @@ std::vector<std::pair<std::string, std::string>> Rows() {
 }
 
 TEST(LimitsTest, HoldAndAreSaidAtOnce) {
-#ifdef __SANITIZE_ADDRESS__
+#ifdef ABSL_HAVE_ADDRESS_SANITIZER
   constexpr absl::Duration kAtOnce = absl::Seconds(20);
 #else
   constexpr absl::Duration kAtOnce = absl::Seconds(2);

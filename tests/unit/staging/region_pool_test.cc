@@ -1,3 +1,4 @@
+#include "absl/base/config.h"
 #include "server/transfer/region_pool.h"
 
 #include <gmock/gmock.h>
@@ -43,7 +44,7 @@ TEST(RegionPool, AnonymousMemoryStaysWithinTheBudget) {
   }
   EXPECT_EQ(pool.memory_bytes(), 8 * kMiB);
   EXPECT_EQ(pool.disk_bytes(), 56 * kMiB);
-#if !defined(__SANITIZE_ADDRESS__) && !defined(PARLEY_TSAN)
+#if !defined(ABSL_HAVE_ADDRESS_SANITIZER) && !defined(PARLEY_TSAN)
   EXPECT_LT(AnonymousMemory() - before, 10 * kMiB);
 #endif
   for (int i = 0; i < 16; ++i) {

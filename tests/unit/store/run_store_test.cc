@@ -1,3 +1,4 @@
+#include "absl/base/config.h"
 #include "server/store/run_store.h"
 
 #include <gmock/gmock.h>
@@ -287,7 +288,7 @@ TEST(RunStore, TakesUpALongRunInLittleMemory) {
   std::ofstream("/proc/self/clear_refs") << "5";  // the peak begins anew
   const int64_t before = MemoryOf("VmRSS:");
   ASSERT_OK_AND_ASSIGN(const auto store, Open(folder, true));
-#if !defined(__SANITIZE_ADDRESS__) && !defined(PARLEY_TSAN)
+#if !defined(ABSL_HAVE_ADDRESS_SANITIZER) && !defined(PARLEY_TSAN)
   EXPECT_LT(MemoryOf("VmHWM:") - before, 8 << 10);  // they keep what is freed
 #else
   (void)before;
