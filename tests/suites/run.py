@@ -181,7 +181,8 @@ def run_suites(suites: list[Suite], options: Options) -> bool:
             failed = True
     print("", *outcomes, sep="\n")
     if not_reached:
-        print("These suites were not reached or not finished. Run them with:")
+        print("These suites were not reached or not finished. That is no failure, even if ctest")
+        print("has listed tests that the deadline ended as timeouts. Run them with:")
         print("  ./check", *not_reached)
     return not failed
 

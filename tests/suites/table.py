@@ -100,7 +100,9 @@ SUITES = {suite.name: suite for suite in [
           """common/http/* docs/site* mkdocs.yml modules/tables/sources/* packaging/prometheus/*
           r/* server/http/*""",
           needs_servers=True),
-    Suite("pytorch", "PyTorch, Flower, and all else that needs packages from PyPI",
+    Suite("flower", "Flower apps, with packages from PyPI",
+          "pytorch.flower*", "common/bridge/* examples/python/flower_app/* python/*"),
+    Suite("pytorch", "PyTorch, and all else that needs packages from PyPI",
           "label:pypi",
           """common/bridge/* docker/kubernetes* examples/python/* modules/onnx/* python/*
           tests/python/*"""),
