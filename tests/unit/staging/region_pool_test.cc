@@ -1,4 +1,3 @@
-#include "absl/base/config.h"
 #include "server/transfer/region_pool.h"
 
 #include <gmock/gmock.h>
@@ -9,6 +8,7 @@
 #include <fstream>
 #include <vector>
 
+#include "absl/base/config.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -1,4 +1,3 @@
-#include "absl/base/config.h"
 #include "server/store/run_store.h"
 
 #include <gmock/gmock.h>
@@ -8,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "absl/base/config.h"
 #include "common/config/defaults.h"
 #include "common/report/metrics_log.h"
 #include "common/wire/spec.h"
