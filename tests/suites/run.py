@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -22,8 +23,7 @@ from table import Suite, Test  # noqa: E402
 RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\S+) \.*[ *]*(.+?)[ :]*[\d.]+ sec$")
 # How GoogleTest, pytest and unittest report a case that was skipped within a test that passed.
 SKIPPED_CASE = re.compile(r"^(?:\[  SKIPPED \]|SKIPPED \[|OK \(skipped=).*", re.MULTILINE)
-FILTERS = ("-R", "--tests-regex", "-E", "--exclude-regex",
-           "-L", "--label-regex", "-LE", "--label-exclude")
+FILTERS = ("-R", "-E", "-L", "-LE")
 # ctest takes a time of day, and would move one that has just passed to the next day.
 MIN_SECONDS_TO_START = 10
 
@@ -34,7 +34,7 @@ class Options:
     strict: bool = False
     deadline: int | None = None
     filters: tuple[str, ...] = ()  # ctest's options that select tests.
-    ctest: tuple[str, ...] = ()  # Its other options.
+    repeat: int = 1
 
 
 class Failed(Exception):
@@ -87,6 +87,8 @@ def run_ctest(folder: pathlib.Path, tests: list[Test], options: Options) -> None
     # Most tests wait for processes, so more of them run than there are cores.
     command = ["ctest", "--test-dir", str(folder), "--output-on-failure", "--no-tests=error",
                "--parallel", str(2 * len(os.sched_getaffinity(0))), "-I", f"0,0,0,{numbers}"]
+    if options.repeat > 1:
+        command += ["--repeat", f"until-fail:{options.repeat}"]
     # Tests do not check how each of their processes ends, so the sanitizers report to files.
     reports = folder.resolve() / "reports"
     shutil.rmtree(reports, ignore_errors=True)
@@ -104,7 +106,7 @@ def run_ctest(folder: pathlib.Path, tests: list[Test], options: Options) -> None
         return options.deadline is not None and time.time() > options.deadline - 1
 
     problems = []
-    with subprocess.Popen([*command, *options.ctest], env=environment, stdout=subprocess.PIPE,
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE,
                           text=True, errors="replace") as ctest:
         assert ctest.stdout is not None
         for line in ctest.stdout:
@@ -148,13 +150,18 @@ def run_suite(suite: Suite, options: Options) -> str:
     preset = options.preset if suite.preset == "release" else suite.preset
     folder = pathlib.Path("build", preset)
     begin = time.monotonic()
+    if options.deadline is not None:
+        seconds_left(options.deadline)
     if suite.needs_servers:
         prepare(["sh", "docker/install-packages.sh", "--with-servers"], options.deadline)
     print(f"Building {folder} for the suite {suite.name}")
     prepare(["cmake", "--preset", preset], options.deadline, quiet=True)
-    tests = table.tests_of(suite, list_tests(folder, options.filters), preset)
+    matching = list_tests(folder, options.filters)
+    tests = table.tests_of(suite, matching, preset)
     if not tests and options.filters:
-        raise Failed(f"it has no test that matches {' '.join(options.filters)}")
+        owners = {table.suite_of(test).name for test in matching if preset == "release"}
+        raise Failed(f"it has no test that matches {shlex.join(options.filters)}"
+                     + "".join(f"; try the suite {name}" for name in sorted(owners)))
     if not tests:
         return f"no tests in {folder}"
     prepare(["cmake", "--build", str(folder), "--target", *suite.targets.split()],
@@ -183,39 +190,37 @@ def run_suites(suites: list[Suite], options: Options) -> bool:
     if not_reached:
         print("These suites were not reached or not finished. That is no failure, even if ctest")
         print("has listed tests that the deadline ended as timeouts. Run them with:")
-        print("  ./check", *not_reached)
+        names = [name for name in not_reached if name in table.SUITES]
+        print("  ./check", shlex.join([*names, *options.filters]))
     return not failed
 
 
 def parse(words: list[str]) -> tuple[argparse.Namespace, Options]:
-    """The words from the first unknown option on are ctest's."""
+    """Knows every option, because ctest would silently ignore a misspelt one."""
     parser = argparse.ArgumentParser("./check", usage="see ./check --help", allow_abbrev=False)
-    choice = parser.add_mutually_exclusive_group()
-    choice.add_argument("suites", nargs="*", default=[], metavar="SUITE")
-    choice.add_argument("--list", action="store_true")
-    choice.add_argument("--changed", nargs="?", const="")
-    choice.add_argument("--long", action="store_true")
+    parser.add_argument("suites", nargs="*")
+    parser.add_argument("--changed", nargs="?", const="")
+    parser.add_argument("--long", action="store_true")
+    parser.add_argument("--list", action="store_true")
     parser.add_argument("--preset", default="release", choices=("release", "asan", "asan-quick"))
     parser.add_argument("--strict", action="store_true")
     parser.add_argument("--until", type=int)
-    unknown = [word for word in parser.parse_known_args(words)[1] if word.startswith("-")]
-    split = words.index(unknown[0]) if unknown else len(words)
-    arguments = parser.parse_args(words[:split])
-    filters, others = [], []
-    rest = iter(words[split:])
-    for word in rest:
-        if word in FILTERS:
-            filters += [word, next(rest, "")]
-        elif word.startswith((*FILTERS, "--rerun-failed")):
-            filters.append(word)
-        else:
-            others.append(word)
+    parser.add_argument("--repeat", type=int, default=1)
+    for option in FILTERS:
+        parser.add_argument(option)
+    arguments = parser.parse_intermixed_args(words)
+    if [bool(arguments.suites), arguments.changed is not None, arguments.long].count(True) > 1:
+        parser.error("give only one of a list of suites, --changed and --long")
+    filters: list[str] = []
+    for option in FILTERS:
+        if pattern := getattr(arguments, option.lstrip("-")):
+            filters += [option, pattern]
     return arguments, Options(arguments.preset, arguments.strict, arguments.until,
-                              tuple(filters), tuple(others))
+                              tuple(filters), arguments.repeat)
 
 
 def choose_suites(arguments: argparse.Namespace, options: Options) -> list[Suite]:
-    if arguments.long:
+    if arguments.long or (arguments.list and not arguments.suites and arguments.changed is None):
         return sorted(table.SUITES.values(), key=lambda suite: suite.by_hand)
     if arguments.changed is not None:
         if not selection.in_history(arguments.changed or "HEAD"):
@@ -235,11 +240,15 @@ def choose_suites(arguments: argparse.Namespace, options: Options) -> list[Suite
 
 def main() -> int:
     arguments, options = parse(sys.argv[1:])
+    suites = choose_suites(arguments, options)
     if arguments.list:
-        for suite in table.SUITES.values():
+        for suite in suites:
             print(f"{suite.name:12}{suite.about}{' (not in CI)' if suite.by_hand else ''}")
         return 0
-    return 0 if run_suites(choose_suites(arguments, options), options) else 1
+    try:
+        return 0 if run_suites(suites, options) else 1
+    except KeyboardInterrupt:
+        return 130
 
 
 if __name__ == "__main__":

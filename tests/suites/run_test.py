@@ -6,6 +6,7 @@ usage: run_test.py BUILD_FOLDER
 
 import dataclasses
 import pathlib
+import re
 import sys
 import tempfile
 import time
@@ -14,8 +15,10 @@ from unittest import mock
 
 import run
 import table
+from clang_sources import ROOT, sources_of  # Importing run has put its folder on the path.
 
-TESTS = run.list_tests(pathlib.Path(sys.argv.pop(1)))
+BUILD = sys.argv.pop(1)
+TESTS = run.list_tests(pathlib.Path(BUILD))
 
 
 class OutcomeTest(unittest.TestCase):
@@ -30,9 +33,9 @@ class OutcomeTest(unittest.TestCase):
         run.run_ctest(folder, run.list_tests(folder, settings.filters), settings)
 
     def test_a_filter_runs_the_tests_that_it_matches(self):
-        _, options = run.parse(["--timeout", "600", "-E", "t[01]"])
-        with self.assertRaisesRegex(run.Failed, r"^t2 \(Failed\)$"):
-            self.run_scripts("false", "false", "false", "true", **dataclasses.asdict(options))
+        _, options = run.parse(["-E", "t[01]", "--strict"])
+        with self.assertRaisesRegex(run.Failed, r"^t2 \(Skipped\)$"):
+            self.run_scripts("false", "false", "exit 77", "true", **dataclasses.asdict(options))
 
     def test_a_skip_fails_only_a_strict_run(self):
         for script in "exit 77", "echo '[  SKIPPED ] A.B'", "echo 'OK (skipped=1)'":
@@ -67,10 +70,20 @@ class TableTest(unittest.TestCase):
                 part = dataclasses.replace(suite, tests=pattern)
                 self.assertTrue(any(table.has(part, test) for test in tests), pattern)
 
+    def test_cmake_lists_every_test_file(self):
+        listed = {source.path for source in sources_of(BUILD)}
+        listed |= {ROOT / name for test in TESTS for name in test.files}
+        for path in [*ROOT.glob("tests/**/*_test.*"), *ROOT.glob("modules/*/tests/**/*_test.*")]:
+            lists = path.with_name("CMakeLists.txt")
+            if path.suffix in (".cc", ".py") and path not in listed and lists.exists():
+                # ctest does not show the command of a test whose Python is not installed yet.
+                words = re.findall(r"\w+", lists.read_text())
+                self.assertTrue(path.stem in words, f"Add {path.name} to {lists}.")
+
     def test_every_pattern_matches_a_path(self):
         for suite in table.SUITES.values():
             for pattern in suite.paths.split():
-                self.assertTrue(any(run.selection.ROOT.glob(pattern)), pattern)
+                self.assertTrue(any(ROOT.glob(pattern)), pattern)
 
     def test_paths_select_suites(self):
         self.assertEqual(self.selected("CHANGELOG.md"), [])
