@@ -236,10 +236,14 @@ void SessionReactor::Close(const absl::Status& status) {
   bool lease_ended;
   {
     MutexLock lock(mu_);
-    if (end_) return;
-    end_ = status;
+    reason = std::exchange(goodbye_, "");
+    // A client that has read its goodbye can hang up before this call. Its
+    // refusal must still reach the audit log.
+    const bool hung_up = end_ && absl::IsCancelled(*end_) && !reason.empty();
+    if (end_ && !hung_up) return;
+    if (!hung_up) end_ = status;
     StopSendingDirect();
-    reason = goodbye_.empty() ? std::string(status.message()) : goodbye_;
+    if (reason.empty()) reason = std::string(status.message());
     lease_ended = !run_.empty() && absl::IsDeadlineExceeded(status);
   }
   // Any other error is a refusal, whichever part of the coordinator chose it.

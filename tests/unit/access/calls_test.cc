@@ -171,6 +171,24 @@ TEST_F(CallsTest, EachCallTakesARole) {
   EXPECT_NE(audit.find(refusal), audit.rfind(refusal)) << audit;  // twice
 }
 
+TEST_F(CallsTest, AuditsARefusalIfTheClientHangsUpAfterItsGoodbye) {
+  SetPolicy("rule { name: 'site' role: CLIENT }");
+  CoordinatorClient client(As("site"));
+  RecordingListener listener;
+  auto session = client.OpenSession(address(), &listener);
+  const auto sink =
+      coordinator_.Await(1, [](const Session& s) { return s.sink != nullptr; })
+          .sink;
+  v1::ServerMessage goodbye;
+  goodbye.mutable_goodbye()->set_reason("the name is wrong");
+  sink->Send(goodbye);
+  listener.AwaitMessages(1);
+  session.reset();
+  coordinator_.Await(1, [](const Session& s) { return s.closed.has_value(); });
+  sink->Close(absl::PermissionDeniedError("the name is wrong"));
+  EXPECT_TRUE(absl::StrContains(ReadAll(Audit()), "the name is wrong"));
+}
+
 TEST_F(CallsTest, WhatGoesOnEndsWithTheRightToIt) {
   constexpr char kEye[] = "rule { name: 'eye' role: VIEWER }";
   constexpr char kNobody[] = "rule { name: '-' role: VIEWER }";
