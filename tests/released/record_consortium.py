@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import pathlib
+import shutil
 import subprocess
 import sys
 
@@ -11,21 +12,25 @@ from ports import reserve_port
 from waiting import wait_until
 
 CENTURY = "36500d"
-SITE = """dataset { name: "cohort" data: "csv:%s"
+APP = pathlib.Path(__file__).resolve().parents[2] / "examples/python/flower_app"
+COHORT = """dataset { name: "cohort" data: "csv:%s.csv"
   columns: ["age", "smoker", "ward", "months", "sick"] }
-min_rows: 10 disclosure {} approval {}
 """
+NODE = 'app { folder: "app" node_config: "partition-id=%d num-partitions=2" }\n'
+SITE_FILES = {
+    "north": COHORT % "north" + "min_rows: 10 disclosure {} approval {}\n",
+    "south": COHORT % "south" + "approval {}\n",
+    "west": NODE % 0,
+    "southwest": NODE % 1,
+}
 PLAN = """name: "smoking" purpose: "Are smokers sick more often?"
 analysts: "alice" sites: ["north", "south"] end_date: "2125-12-31" datasets: "cohort"
-outcomes: "sick" covariates: ["age", "smoker", "ward"] population: "age >= 45"
-analyses: [DESCRIPTION, FIT, EVALUATION]
+outcomes: "sick" covariates: ["age", "smoker", "ward"] analyses: [DESCRIPTION, FIT, EVALUATION]
+query { name: "early" sql: "SELECT age, smoker, sick FROM cohort WHERE months <= 24" }
 """
+ALICE = ("--kit", "alice/member.kit")
 FIT = ("fit", "sick ~ age + smoker", "--family", "binomial", "--study", "plan.textproto",
-       "--min-sites", "2", "--kit", "alice/member.kit")
-FLEET = """model { logistic {} features: 1 } data { columns: "months" }
-local { gd {} step_size { initial: 0.001 } }
-cohort { check_in_seconds: 0.2 min: 2 max: 2 } stop { rounds: 1 }
-"""
+       "--min-sites", "2", *ALICE)
 
 
 def record_consortium(bin_dir: pathlib.Path) -> str:
@@ -49,7 +54,8 @@ def record_consortium(bin_dir: pathlib.Path) -> str:
     for words in (["init"], ["add", "127.0.0.1", "--role", "coordinator"]):
         parley("certs", *words, "--dir", "hub/certs", "--valid", CENTURY)
     pathlib.Path("plan.textproto").write_text(PLAN)
-    pathlib.Path("fleet.textproto").write_text(FLEET)
+    for folder in ("app", "hub/apps/quickstart"):
+        shutil.copytree(APP, folder, ignore=shutil.ignore_patterns("client.py"))
     with contextlib.ExitStack() as stack:
         def start(*words: str) -> subprocess.Popen[bytes]:
             process = subprocess.Popen([bin_dir / "parley", *words])
@@ -59,39 +65,34 @@ def record_consortium(bin_dir: pathlib.Path) -> str:
 
         start("serve", "hub", "--address", address, "--http", "127.0.0.1:0")
         wait_until(pathlib.Path("hub/runs/http-address").exists, "the coordinator")
-        for name in ("alice", "gone"):
-            parley("join", invite(name, "--role", "analyst"), "--dir", name)
-
-        # Two of the three devices that the invitation admits take part in a run.
-        line = invite("meter", "--devices", "3")
-        parley("submit", "fleet.textproto", "--kit", "alice/member.kit")
-        for device in [start("join", line, "--dir", f"device-{i}", "--data",
-                             "csv:west.csv,target=sick", "--", "--once") for i in (1, 2)]:
-            device.wait()
-        wait_until(pathlib.Path("hub/runs/fleet-1/status.json").exists, "the fleet's run")
-
+        parley("join", invite("alice", "--role", "analyst"), "--dir", "alice")
         sites = {}
-        for site in ("north", "south"):
-            pathlib.Path(f"{site}.textproto").write_text(SITE % f"{site}.csv")
+        for site, text in SITE_FILES.items():
+            pathlib.Path(f"{site}.textproto").write_text(text)
             parley("join", invite(site), "--site-file", f"{site}.textproto", "--no-start")
             sites[site] = start("join", site)
-        fit = start(*FIT)
-        for site in sites:
+        # This site has set nothing.
+        parley("join", invite("east"), "--data", "csv:west.csv", "--no-start")
+        wait_until(lambda: parley("sites", *ALICE).count(" idle ") == len(sites), "the sites")
+
+        fit = start(*FIT, "--dataset", "cohort")
+        for site in ("north", "south"):
             wait_until(lambda: "smoking" in parley("approve", "--dir", site), "the plan")
             parley("approve", "--dir", site, "smoking", "--yes")
         if fit.wait() != 0:
             sys.exit("the study's fit has failed")
-        for site, process in sites.items():
-            wait_until(pathlib.Path(site, "results/fit-1.safetensors").exists, "a final model")
+        parley(*FIT, "--dataset", "early")
+        parley("submit", "@example/quickstart", "--watch", *ALICE)
+        for site in ("north", "south"):
+            wait_until(pathlib.Path(site, "results/fit-2.safetensors").exists, "a final model")
+        for process in sites.values():
             process.terminate()
             process.wait()
 
-        # Only the backup has a run that waits for the sites, and lacks the revocation.
-        parley("submit", "hub/runs/fit-1/written.textproto", "--set", "name=fit",
-               "--kit", "alice/member.kit")
+        # Only the backup has a run that waits for the sites.
+        parley("submit", "hub/runs/fit-1/written.textproto", "--set", "name=fit", *ALICE)
         for report in pathlib.Path("hub/runs").glob("*/report.html"):  # They are large.
             report.unlink()
         parley("backup", "hub", "backup")
-        parley("stop", "--kit", "alice/member.kit", "--run", "fit-2")
-        parley("certs", "revoke", "gone", "--dir", "hub/certs")
+        parley("stop", "--run", "fit-3", *ALICE)
     return address

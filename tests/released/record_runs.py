@@ -4,9 +4,9 @@
 usage: record_runs.py BIN_DIR PACKAGE_DIR FOLDER
 
 BIN_DIR has the release's parley, parley-server and parley-client, and its Python package is
-installed in PACKAGE_DIR. FOLDER, such as tests/released/0.5.0, gets the runs that README.md lists.
-The results in expected.json are those with which the release itself finishes a copy of each
-interrupted run.
+installed in PACKAGE_DIR. PARLEY_APP_PYTHON names a Python that has Flower.
+FOLDER, such as tests/released/0.6.0, gets the runs that README.md lists. The results in
+expected.json are those with which the release itself finishes each interrupted run.
 """
 
 from __future__ import annotations
@@ -18,9 +18,8 @@ import json
 import os
 import pathlib
 import random
-import re
-import shlex
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -28,20 +27,28 @@ from collections.abc import Callable, Iterator
 
 SUPPORT = pathlib.Path(__file__).resolve().parents[1] / "support"
 sys.path.insert(0, str(SUPPORT))
-from processes import Server, rounds_of  # noqa: E402
+from ports import reserve_port  # noqa: E402
+from processes import Server, rounds_of, throttled  # noqa: E402
 from record_consortium import record_consortium  # noqa: E402
-from record_gossip import GOSSIP, interrupted_gossip, peer_command  # noqa: E402
+from released import DEFAULT_RUNS, listed_peer, read_model, site_client  # noqa: E402
 
 # Some files hold the path of the folder in which they were written.
 STUDY = pathlib.Path("/tmp/parley-study")
 SOCKET = f"unix:{STUDY}/socket"
-SITES = {"north": 300, "south": 200, "west": 140}  # The number of rows.
+SITES = {"north": 400, "south": 150, "west": 70}  # The number of rows.
 PATIENCE = 300  # seconds
 
 MLP = """model { mlp { hidden: 16 } }
 data { train { mixture { rows: 600 features: 20 classes: 4 } } partition { parts: 2 } }
 local { sgd { batch_size: 20 epochs: 1 } step_size { initial: 0.05 } }
 """
+DEFAULTS = """model { logistic {} features: 2 classes: 2 }
+data { columns: ["months", "age"] %s } local { sgd {} step_size { initial: 0.0002 } }
+stop { rounds: 300 }
+"""
+OFTEN = "checkpoints { every: 5 }\n"  # By default, so short a run would have no checkpoint.
+FEDERATED = DEFAULTS % "" + "cohort { min: 3 }\n"
+GOSSIP = DEFAULTS % "partition { parts: 3 }" + OFTEN + "gossip { topology { ring {} } }\n"
 RUNS = {
     "finished": MLP + "aggregation { momentum {} } stop { rounds: 30 }\n",
     "interrupted": MLP + "aggregation { adam {} } stop { rounds: 30 }\n",
@@ -50,30 +57,18 @@ data { train { separable { rows: 24 features: 8 margin: 4 } } partition { parts:
 local { gd { steps: 4 } step_size { initial: 3 loss_normalised {} } }
 aggregation { uniform {} } precision: FLOAT64 stop { rounds: 60 }
 """,
-    "task_state": """model { custom { name: "momentum" spec { tensors { name: "w" shape: 3 } } } }
-start { zeros {} } cohort { min: 2 } checkpoints { every: 1 } stop { rounds: 12 }
-""",
-    "gossip": GOSSIP,
+    # These leave all that they can to the defaults, at sites of different sizes.
+    "default_federated": FEDERATED + OFTEN,
+    "default_secure": FEDERATED + "privacy { secure_sum {} }\n",
+    "default_gossip": GOSSIP,
+    "default_listed": GOSSIP,
 }
-FINISHED = ("finished", "gossip")
-# The runs that these commands make of the sites' files.
-ANALYSES = {
-    "fit": "fit 'sick ~ age + smoker + ward' --family binomial",
-    "validation": "validate fit --threshold 0.3,0.5",
-    "prediction": "fit 'sick ~ score + months' --family binomial --secure-sum "
-                  "--derive \"score=predict('fit', type = 'link')\"",
-}
-INTERRUPTED = (*(run for run in RUNS if run not in FINISHED), "interrupted_prediction")
-STALLED_ROUND = 6  # Of task_state. One client has finished it, and the other has not.
+INTERRUPTED = tuple(run for run in RUNS if run != "finished")
 # The files that keep the output of these commands.
 OUTPUTS = {
-    "validation.table.csv": "describe validation --csv",
-    "prediction.summary.csv": "summary prediction --csv",
-    "prediction.predictions.csv": "predict prediction new.csv --alone",
-    "gossip.record.csv": "record --state state/gossip/0 --csv",
-    "interrupted_gossip.record.csv": "record --state state/interrupted_gossip/0 --csv",
     "plan.summary.csv": "summary hub/runs/fit-1 --csv",
-    "record.csv": "record --state north --csv",
+    "query.summary.csv": "summary hub/runs/fit-2 --csv",
+    **{f"{site}.record.csv": f"record --dir {site} --csv" for site in SITES},
 }
 
 
@@ -99,19 +94,16 @@ def write_inputs() -> None:
     for shift, (site, rows) in enumerate(SITES.items(), -1):
         lines = patients(site, rows - 5, shift / 2)
         pathlib.Path(f"{site}.csv").write_text("".join(lines + lines[1:6]))  # Five are repeated.
-    pathlib.Path("new.csv").write_text("".join(patients("new", 30, 0)))
+    pathlib.Path("peers.textproto").write_text("".join(
+        f'peers {{ name: "{site}" address: "127.0.0.1:{reserve_port()}" }}\n' for site in SITES))
 
 
 def client_commands(run: str) -> list[list[str]]:
-    if run == "task_state":
-        return [[sys.executable, str(SUPPORT / "stateful_client.py"), "--name", site,
-                 "--state", f"state/{run}/{site}"] for site in ("north", "south")]
-    if run == "gossip":
-        return [peer_command(run, i) for i in (0, 1)]
-    if run == "interrupted_prediction":
-        return [["parley-client", "--name", site, "--data", f"csv:{site}.csv,target=sick",
-                 "--state", f"state/{run}/{site}"] for site in SITES]
-    return [["parley-client", "--name", f"client-000{i + 1}", "--data", f"part:{i}"]
+    if run == "default_listed":
+        return [listed_peer(run, site) for site in SITES]
+    if run in DEFAULT_RUNS:
+        return [[*site_client(run, site), "--server", SOCKET] for site in SITES]
+    return [["--name", f"client-000{i + 1}", "--data", f"part:{i}", "--server", SOCKET]
             for i in (0, 1)]
 
 
@@ -127,12 +119,6 @@ def hash_of(run: str) -> str:
     return hashlib.sha256(pathlib.Path(run, "model.safetensors").read_bytes()).hexdigest()[:16]
 
 
-def trained_round(state: str) -> int:
-    """Returns the round in the header of a client's state.pickle, or 0 if it has none yet."""
-    return max((int.from_bytes(path.read_bytes()[16:24], "little")
-                for path in pathlib.Path(state).glob("trainer-*/state.pickle")), default=0)
-
-
 class Release:
     """Runs the release's programs in the current folder."""
 
@@ -143,46 +129,38 @@ class Release:
         return subprocess.check_output([self._bin / "parley", *words], text=True)
 
     @contextlib.contextmanager
-    def running(self, run: str, *flags: str) -> Iterator[Server]:
-        """Starts the coordinator and the clients, and kills them at the end."""
+    def running(self, run: str, *flags: str) -> Iterator[list[subprocess.Popen[bytes]]]:
+        """Starts the coordinator and the clients, and kills them all at the end."""
         with contextlib.ExitStack() as stack:
-            clients = []
-            stack.callback(lambda: [(client.kill(), client.wait()) for client in clients])
-            server = stack.enter_context(Server(
-                self._bin, None if run == "queue" else f"{run}.textproto", run, *flags,
-                listen=SOCKET))
-            clients += [subprocess.Popen([self._bin / program, *words, "--server", SOCKET])
-                        for program, *words in client_commands(run)]
-            yield server
+            processes: list[subprocess.Popen[bytes]] = []
+            stack.callback(lambda: [(each.kill(), each.wait()) for each in processes])
+            if run != "default_listed":
+                stack.enter_context(Server(
+                    self._bin, None if run == "queue" else f"{run}.textproto", run, *flags,
+                    listen=SOCKET))
+            # As in a power cut, no process has time to notice that another one is gone.
+            stack.callback(lambda: [each.send_signal(signal.SIGSTOP) for each in processes])
+            processes += [subprocess.Popen([self._bin / "parley-client", *words])
+                          for words in client_commands(run)]
+            yield processes
 
     def finish(self, run: str, *flags: str) -> None:
-        with self.running(run, *flags) as server:
-            if server.wait() != 0:
+        with self.running(run, *flags) as clients:
+            if any([client.wait() for client in clients]):
                 sys.exit(f"{run} has failed")
+            if run != "default_listed":
+                until(pathlib.Path(run, "status.json").exists)
 
-    def record(self, run: str) -> None:
-        if run in FINISHED:
-            return self.finish(run)
-        stall = pathlib.Path(f"stall-south-{STALLED_ROUND}")
-        if run == "task_state":
-            stall.touch()
-        with self.running(run):
+    def interrupt(self, run: str) -> None:
+        with self.running(run) as clients, throttled(clients):
             if run == "queue":
                 for seed in (1, 2, 3):
-                    self.parley("submit", "interrupted.textproto", "--to", SOCKET, "--set",
+                    self.parley("submit", "interrupted.textproto", SOCKET, "--set",
                                 "name=q", "--set", f"seed={seed}", "--set", "stop.rounds=60")
-                run = "queue/q-1"
-            if run == "task_state":
-                until(lambda: trained_round("state/task_state/north") == STALLED_ROUND
-                      and pathlib.Path(run, f"checkpoint-{STALLED_ROUND - 1:08}").exists())
-            elif run == "interrupted_prediction":
-                until(lambda: any(pathlib.Path(run).glob("checkpoint-0000000[2-9]")))
-            else:
-                until(lambda: len(rounds_of(run)) >= 13)
-        stall.unlink(missing_ok=True)
-        if pathlib.Path(run, "model.safetensors").exists():
+            folder = {"queue": "queue/q-1", "default_listed": f"{run}/north"}.get(run, run)
+            until(lambda: len(rounds_of(folder)) >= 13)
+        if pathlib.Path(folder, "model.safetensors").exists():
             sys.exit(f"{run} has ended before it could be interrupted; try again")
-        return None
 
     def results(self) -> dict[str, object]:
         """Finishes the interrupted runs."""
@@ -193,44 +171,37 @@ class Release:
         runs = sorted(str(path.parent) for path in pathlib.Path().glob("**/model.safetensors"))
         return {"version": self.parley("--version").strip(), "isa": "avx2",
                 "models": {run: hash_of(run) for run in runs},
-                "last_round": {run: {key: rounds_of(run)[-1][key] for key in
-                                     ("round", "model_hash")}
-                               for run in (*INTERRUPTED, "interrupted_gossip")}}
+                "tensors": {run: read_model(pathlib.Path(path))[1].hex()
+                            for run, path in DEFAULT_RUNS.items()}}
 
 
 def keep(target: pathlib.Path) -> list[str]:
     """Copies the study, and returns its empty folders, which Git does not store."""
     # These files name the machine, are made from the others, or are large and not read again.
     shutil.copytree(STUDY, target, dirs_exist_ok=True, ignore=shutil.ignore_patterns(
-        "log", "lock", "*socket", ".coordinators", "*report.html", "secure-sum-survey*"))
+        "log", "lock", "*socket", ".coordinators", "*report.html", "secure-sum-survey*",
+        "__pycache__"))
     shutil.copytree(STUDY / "backup", target / "backup", dirs_exist_ok=True)  # It must be whole.
-    for run in ANALYSES:  # These commands listen in a temporary folder.
-        endpoint = target / run / "endpoint.json"
-        endpoint.write_text(re.sub(r'unix:[^"]+', SOCKET, endpoint.read_text()))
     return sorted(str(path.relative_to(target)) for path in target.rglob("*")
                   if path.is_dir() and not any(path.iterdir()))
 
 
 def main(bin_dir: str, package_dir: str, folder: str) -> None:
     os.environ.update(PARLEY_ISA="avx2", PARLEY_BIN=os.path.abspath(bin_dir),
-                      PYTHONPATH=os.path.abspath(package_dir))
+                      PYTHONPATH=os.path.abspath(package_dir), PYTHONDONTWRITEBYTECODE="1")
     programs, target = pathlib.Path(bin_dir).resolve(), pathlib.Path(folder).resolve()
     release = Release(programs)
     STUDY.mkdir()
     try:
         os.chdir(STUDY)
         write_inputs()
-        for run, command in ANALYSES.items():
-            release.parley(*shlex.split(command), *(f"{site}.csv" for site in SITES), "--dir", run)
-        pathlib.Path("interrupted_prediction.textproto").write_text(
-            pathlib.Path("prediction/written.textproto").read_text() + "checkpoints { every: 1 }")
-        for run in (*FINISHED, *INTERRUPTED, "queue"):
-            release.record(run)
+        release.finish("finished")
+        for run in (*INTERRUPTED, "queue"):
+            release.interrupt(run)
         address = record_consortium(programs)
-        with interrupted_gossip(programs, SOCKET, target):
-            for name, command in OUTPUTS.items():
-                pathlib.Path(name).write_text(release.parley(*command.split()))
-            empty_folders = keep(target)
+        for name, command in OUTPUTS.items():
+            pathlib.Path(name).write_text(release.parley(*command.split()))
+        empty_folders = keep(target)
         expected = {"folder": str(STUDY), "address": address, "empty_folders": empty_folders,
                     **release.results()}
         (target / "expected.json").write_text(json.dumps(expected, indent=1) + "\n")

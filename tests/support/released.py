@@ -21,6 +21,25 @@ from waiting import wait_until
 RELEASES = pathlib.Path(__file__).resolve().parents[1] / "released"
 SITES = ("north", "south", "west")
 PATIENCE = 300  # seconds
+# The runs that leave their settings to the defaults, each with the file that has its result.
+DEFAULT_RUNS = {
+    "default_federated": "default_federated/model.safetensors",
+    "default_secure": "default_secure/model.safetensors",
+    "default_gossip": "state/default_gossip/north/results/default_gossip.safetensors",
+    "default_listed": "default_listed/north/model.safetensors",
+}
+
+
+def site_client(run: str, site: str) -> list[str]:
+    """Returns the flags of a site's parley-client, without its coordinator."""
+    return ["--name", site, "--data", f"csv:{site}.csv,target=sick",
+            "--state", f"state/{run}/{site}"]
+
+
+def listed_peer(run: str, site: str) -> list[str]:
+    """Returns the flags of a site's parley-client in a gossip run without a coordinator."""
+    return ["--name", site, "--data", f"csv:{site}.csv,target=sick", "--dir", f"{run}/{site}",
+            "--gossip", f"{run}.textproto", "--peers-file", "peers.textproto"]
 
 
 def rows_of(text: str) -> list[dict[str, str]]:
@@ -31,7 +50,7 @@ def read_model(path: pathlib.Path) -> tuple[dict[str, str], bytes]:
     """Returns the metadata and the tensors' bytes."""
     data = path.read_bytes()
     end = 8 + int.from_bytes(data[:8], "little")
-    return json.loads(data[8:end])["__metadata__"], data[end:]
+    return json.loads(data[8:end]).get("__metadata__", {}), data[end:]
 
 
 @unittest.skipUnless("avx2" in pathlib.Path("/proc/cpuinfo").read_text(), "needs AVX2")

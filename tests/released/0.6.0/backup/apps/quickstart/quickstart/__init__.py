@@ -1,0 +1,1 @@
+"""Softmax regression with NumPy, as a Flower app."""
