@@ -19,7 +19,7 @@ from typing import IO, cast
 
 TOP = pathlib.Path(__file__).resolve().parents[1]
 # Not of the source, where there is no git to ask.
-MADE = {"build", "runs", "__pycache__", ".git"}
+MANIFEST = "SOURCES.txt"  # In a source archive, it lists the files that git had.
 
 
 def missing_packages() -> list[str]:
@@ -73,14 +73,15 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
 
 
 def source_files() -> list[str]:
-    """What git has or would take; all but what was made here where there is no clone."""
+    """Returns the tracked files. Others may be a user's keys or tables, and enter no package."""
     if (TOP / ".git").exists():
-        listed = subprocess.run(["git", "-C", TOP, "ls-files", "-z", "--cached", "--others",
-                                 "--exclude-standard"], capture_output=True, text=True, check=False)
-        if listed.returncode == 0:
-            return sorted(file for file in listed.stdout.split("\0") if (TOP / file).is_file())
-    files = (file.relative_to(TOP) for file in TOP.rglob("*") if file.is_file())
-    return sorted(str(file) for file in files if MADE.isdisjoint(file.parts))
+        files = subprocess.check_output(["git", "-C", TOP, "ls-files", "-z"], text=True).split("\0")
+    elif (TOP / MANIFEST).exists():
+        files = (TOP / MANIFEST).read_text().splitlines()
+    else:
+        raise RuntimeError(f"{TOP} is neither a clone nor an unpacked source archive, so it is "
+                           "unknown which of its files belong into a package")
+    return sorted(file for file in files if (TOP / file).is_file())
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
@@ -96,14 +97,15 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
         entry.mtime, entry.uid, entry.gid, entry.uname, entry.gname = date, 0, 0, "", ""
         return entry
 
+    files = source_files()
     path = pathlib.Path(sdist_directory, f"{name}.tar.gz")
     with open(path, "wb") as out, gzip.GzipFile("", "wb", fileobj=out, mtime=date) as packed, \
             tarfile.open(fileobj=cast("IO[bytes]", packed), mode="w",
                          format=tarfile.PAX_FORMAT) as archive:
-        entry = tarfile.TarInfo(f"{name}/PKG-INFO")
-        entry.size = len(info)
-        archive.addfile(nobodys(entry), io.BytesIO(info))
-        for file in source_files():
-            if file != "PKG-INFO":
-                archive.add(TOP / file, f"{name}/{file}", filter=nobodys)
+        for file, content in {"PKG-INFO": info, MANIFEST: "\n".join(files).encode()}.items():
+            entry = tarfile.TarInfo(f"{name}/{file}")
+            entry.size = len(content)
+            archive.addfile(nobodys(entry), io.BytesIO(content))
+        for file in files:
+            archive.add(TOP / file, f"{name}/{file}", filter=nobodys)
     return path.name

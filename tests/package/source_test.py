@@ -7,7 +7,9 @@ import os
 import pathlib
 import subprocess
 import sys
+import tarfile
 import unittest
+import unittest.mock
 import zipfile
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
@@ -45,6 +47,22 @@ class SourceTest(unittest.TestCase):
         self.assertIn("apt-get install --no-install-recommends build-essential ", said)
         self.assertNotIn(" cmake ", said)
         self.assertIn("PARLEY_CLIENT_ONLY=1", said)
+
+    def test_it_has_only_tracked_files(self) -> None:
+        clone = self.folder / "clone"
+        (clone / "python").mkdir(parents=True)
+        (clone / "python/pyproject.toml").write_text('version = "1.0"')
+        for words in (["init", "-q"], ["add", "."]):
+            subprocess.run(["git", "-C", clone, *words], check=True)
+        # The second archive is made from the first one, which has no .git.
+        for top in (clone, self.folder / "parley_fl-1.0"):
+            (top / "authority.key").write_text("secret")
+            with unittest.mock.patch.object(backend, "TOP", top):
+                made = self.folder / backend.build_sdist(str(self.folder))
+            with tarfile.open(made) as archive:
+                self.assertEqual([name.partition("/")[2] for name in archive.getnames()],
+                                 ["PKG-INFO", "SOURCES.txt", "python/pyproject.toml"])
+                archive.extractall(self.folder)
 
     def test_the_python_part_alone_needs_none(self) -> None:
         made = self.make_wheel(PARLEY_CLIENT_ONLY="1")
