@@ -27,20 +27,6 @@ hooks:
 plugins:
   - search:
       separator: '[\s\-.,:;=(){}\[\]"`/]+'  # Finds clip_norm in privacy.dp.clip_norm.
-  - redirects:
-      redirect_maps:
-        certificates.md: by-hand.md
-        data-frames.md: r-and-python.md
-        exported-models.md: pytorch.md
-        first-pytorch-run.md: pytorch.md
-        fleet-enrolment.md: fleets.md
-        flower-clients.md: flower.md
-        machines.md: by-hand.md
-        pictures.md: table-files.md
-        private-pytorch.md: differential-privacy.md
-        python-strategies.md: own-code.md
-        pytorch-clients.md: pytorch.md
-        pytorch-in-python.md: pytorch.md
 
 markdown_extensions:
   - pymdownx.highlight

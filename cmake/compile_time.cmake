@@ -14,7 +14,7 @@ endfunction()
 # and may catch what the standard library throws.
 parley_add_options(-fexceptions parley_precompiled_rpc parley_proto_grpc parley_rpc parley_http
   parley_server_rpc parley_server_http parley_server_program parley_client_rpc
-  parley_modules_program parley_client_program parley_cli_run parley_cli)
+  parley_modules_program parley_client_program parley_cli_shared parley_cli_run parley_cli)
 
 # parley_compile_together(HOST LIBRARY...): in a unity build, compiles the libraries' sources
 # in one unit of HOST, with its options. Each unit spends about four seconds on templates that
@@ -88,4 +88,5 @@ parley_add_options("${PARLEY_WARM_OPTIONS}" parley_report parley_survey parley_s
 # one, so code that uses Eigen does not belong here.
 parley_add_options("${PARLEY_COLD_OPTIONS}" parley_proto_grpc parley_onnx_proto parley_http
   parley_certs parley_config parley_features parley_setup parley_costs parley_server_access
-  parley_server_http parley_server_program parley_modules_program parley_no_modules parley_cli_run)
+  parley_server_http parley_server_program parley_modules_program parley_no_modules parley_cli_shared
+  parley_cli_run)

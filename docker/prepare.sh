@@ -113,7 +113,7 @@ distribute() {
   publish "$authority/crl.pem" "$to/crl.pem"
   if [ "$2" != coordinator ]; then
     if [ ! -f "$from.kit" ]; then
-      certs kit "$1" --server "$server" >/dev/null
+      certs kit "$1" --address "$server" >/dev/null
     elif ! cmp -s "$from.pem" "$to/cert.pem" || ! cmp -s "$authority/ca.pem" "$to/ca.pem"; then
       certs kit "$1" >/dev/null
     fi

@@ -20,12 +20,9 @@ if [ "${1-}" = --prepare ]; then
   trap 'exit 1' HUP INT TERM
   site=../config/site.textproto
   if [ ! -e $site ]; then
-    # A site of version 0.2 has a certificate but no kit, and may be in the middle of a run.
-    edit='s/^# approval/approval/'
-    [ -f "$NAME.kit" ] || [ ! -f cert.pem ] || edit=
-    (umask 022; sed "$edit" /usr/share/parley/config/site.textproto >$site.new)
+    (umask 022; sed 's/^# approval/approval/' /usr/share/parley/config/site.textproto >$site.new)
     mv $site.new $site
-    echo "wrote config/site.textproto, this site's limits${edit:+; each run needs your approval}"
+    echo "wrote config/site.textproto, this site's limits; each run needs your approval"
   fi
   if [ -z "$invited" ] && [ ! -f "$NAME.kit" ] && [ ! -f cert.pem ]; then
     echo "certificates/$NAME.kit is missing, so this site needs a certificate. In certificates/:"
@@ -44,8 +41,7 @@ if [ -n "$invited" ]; then
     ${check-} -- --data-root=/data --http= "$@"
 fi
 
-# The site.yaml of version 0.3 passes these flags itself.
-[ -z "${DATA-}" ] || set -- --server="${COORDINATOR:?it is missing in .env}" --data="$DATA" \
+set -- --server="${COORDINATOR:?it is missing in .env}" --data="$DATA" \
   --data-root=/data --site-file=$site --state=/state "$@"
 from=/certificates
 if [ -f "$from/$NAME.kit" ]; then

@@ -5,7 +5,7 @@ find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
 set(messages model run measures summary privacy coordinator peer admin journal event_file study
     decentralization access site bridge ledger survey fit description provenance row_history
-    site_record enrolment trees validation relay)
+    site_record enrolment trees validation relay warning)
 set(services coordinator peer admin enrolment relay)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 

@@ -178,6 +178,14 @@ function(parley_needs_pypi)
     PYTHONDONTWRITEBYTECODE=unset: PYTHONPYCACHEPREFIX=set:${PARLEY_TEST_VENV}/pycache)
 endfunction()
 
+# In these tests, Parley's programs start a Python that has DuckDB and Flower.
+function(parley_starts_pypi_python)
+  parley_needs_pypi(${ARGN})
+  set_property(TEST ${ARGN} APPEND PROPERTY LABELS servers)
+  set_property(TEST ${ARGN} APPEND PROPERTY ENVIRONMENT
+    PARLEY_PYTHON=${PARLEY_TEST_VENV}/bin/python PARLEY_APP_PYTHON=${PARLEY_TEST_VENV}/bin/python)
+endfunction()
+
 set(PARLEY_UNIT ${CMAKE_CURRENT_SOURCE_DIR}/unit)
 foreach(folder support unit core faults)
   add_subdirectory(${folder})

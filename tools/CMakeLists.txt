@@ -1,3 +1,3 @@
-foreach(folder sim cli modules)
+foreach(folder sim shared cli modules)
   add_subdirectory(${folder})
 endforeach()

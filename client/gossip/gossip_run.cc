@@ -25,7 +25,8 @@ namespace {
 std::string CommonSettings(v1::RunConfig config) {
   config.mutable_data()->clear_train();
   config.mutable_data()->clear_test();
-  config.mutable_data()->clear_held_out_by_content();  // Older peers lack it.
+  // The hash in the checkpoints of Parley 0.6 leaves this field out.
+  config.mutable_data()->clear_held_out_by_content();
   config.mutable_data()->mutable_partition()->clear_index_file();
   if (!config.start().random().per_peer()) config.clear_start();
   if (config.diagnostics().has_average_direction()) {

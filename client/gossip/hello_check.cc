@@ -2,19 +2,17 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "common/wire/protocol.h"
+#include "common/wire/protocol_version.h"
 
 namespace parley {
 
 std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                                const v1::PeerHello& theirs,
                                const std::vector<std::string>& names) {
-  if (theirs.protocol_version() != kProtocolVersion) {
-    return absl::StrCat(
-        "the peers run incompatible Parley versions: protocol version "
-        "mismatch: expected ",
-        kProtocolVersion, ", got ", theirs.protocol_version());
-  }
+  const absl::Status version = CheckProtocol(
+      "peer " + Printable(theirs.name()), theirs.protocol_version(),
+      theirs.software(), "peer " + ours.name());
+  if (!version.ok()) return std::string(version.message());
   if (theirs.run_id() != ours.run_id() || theirs.run() != ours.run()) {
     return absl::StrCat("the peers are in different runs (",
                         Printable(theirs.run()), " and ", ours.run(),

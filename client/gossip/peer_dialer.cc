@@ -284,8 +284,6 @@ void PeerDialer<Neighbour>::OnEarly(uint64_t link,
   const v1::PeerGoodbye& goodbye = message.goodbye();
   const std::string reason = Printable(goodbye.reason());
   options_.neighbours->at(peer).answered |= goodbye.retry();
-  // Peers of 0.1 and 0.2 refuse every reverse dial, but dial this peer as
-  // usual.
   Neighbour& n = options_.neighbours->at(peer);
   if (!DialsFirst(peer) || n.optional) return options_.lose(peer, reason);
   Say(goodbye.retry() ? LogLevel::kInfo : LogLevel::kWarning,

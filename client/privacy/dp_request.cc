@@ -48,7 +48,7 @@ absl::Status CheckDpRanges(const v1::RunConfig& config) {
        !dp.has_rounds_per_client() || dp.rounds_per_client() >= 1},
       {"privacy.dp.survey_share", within(dp.survey_share(), 0, 0.9)},
       {"privacy.dp.evaluation_share",
-       !config.evaluation().federated() ||
+       !config.evaluation().held_out() ||
            within(dp.evaluation_share(), 0.001, 0.9)},
       {"privacy.dp.max_loss",
        !dp.has_max_loss() || within(dp.max_loss(), 1e-9, 1e30)},

@@ -46,7 +46,6 @@ bool IsTornWrite(absl::string_view rest) {
   return true;
 }
 
-// Coordinators before 0.5 recognize the cause and the round by this text.
 absl::Status ConflictingSum(v1::Cause::Code cause, int64_t round) {
   const absl::Status error = absl::FailedPreconditionError(absl::StrCat(
       "this client has already taken part in a secure sum of the same model ",

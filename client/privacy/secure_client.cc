@@ -137,7 +137,8 @@ void SecureClient::Configure(const v1::RunConfig& config,
   config_ = config;
   whole_ = SumLayoutOf(config, spec);
   fragments_ = FragmentsOf(config, spec);
-  v1::RunConfig common = config;  // Older clients are not sent this field.
+  // The hash in the sites' records of opened sums leaves this field out.
+  v1::RunConfig common = config;
   if (common.has_data()) common.mutable_data()->clear_held_out_by_content();
   std::string bytes;
   {

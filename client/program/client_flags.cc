@@ -404,7 +404,6 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "File that lists all peers. --name or --index selects\n"
              "this peer. By default, peer N trains on partition N\n"
              "of the data.");
-  flags->Add("peers", &gossip.peers_file, "FILE", /*help=*/"");
   flags->Add("index", &gossip.index, "N",
              "This peer's position in --peers-file, starting at 0.");
   flags->Add("listen", &gossip.listen, "HOST:PORT",

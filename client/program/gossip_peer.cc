@@ -48,6 +48,7 @@
 #include "common/setup/model_notes.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/probe_data.h"
+#include "common/setup/stored_run.h"
 #include "common/wire/checksum.h"
 #include "common/wire/spec.h"
 
@@ -305,16 +306,7 @@ class ListedPeer {
     }
     if (Averaged()) return;
     const auto next = Reconcile(point_, folder_.CheckpointRounds(), hello);
-    if (!next) {
-      if (!hello.has_resume_point() && hello.epoch() != point_.epoch &&
-          !std::exchange(warned_of_older_peer_, true)) {
-        LogWarning("refusing ", Printable(hello.name()),
-                   ", which runs Parley 0.5 or earlier and cannot resume after "
-                   "round ",
-                   point_.round, "; upgrade it, and it copies a peer's model");
-      }
-      return;
-    }
+    if (!next) return;
     point_ = *next;
     restarts_ = true;
     node_->Stop("the peers are going back to a checkpoint", /*restarts=*/true);
@@ -350,7 +342,7 @@ class ListedPeer {
                                   Averaged() ? 1 : node_->state().omega());
         },
         [this] { return signals_->Wait(absl::Seconds(1)) == 0; }));
-    for (const std::string& warning : metrics_->Finish()) LogWarning(warning);
+    for (const Warning& warning : metrics_->Finish()) LogWarning(warning.text);
     if (!loss_.empty()) LogWarning(loss_);
     if (!columns_warning_.empty()) LogWarning(columns_warning_);
     const bool robust = TraitsOf(AlgorithmOptionsOf(part_.config)).robust;
@@ -389,7 +381,6 @@ class ListedPeer {
   ResumePoint point_;
   bool restarts_ = false;
   bool warned_of_tracking_ = false;
-  bool warned_of_older_peer_ = false;
   std::string columns_warning_;
   std::string loss_;  // What the latest start has lost.
 
@@ -448,6 +439,10 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
     LogWarning(warning);
   }
   part.config = run.config;
+  if (PeerFolder::HasRunFile(part.folder, run.written)) {
+    PARLEY_ASSIGN_OR_RETURN(
+        part.config, UpgradeStoredRun(part.folder, run.written, run.config));
+  }
   PARLEY_RETURN_IF_ERROR(
       MatchEarlierModel(ReadEarlierModel(run.config.start()), &part.config));
   part.written = PrintWritten(run);

@@ -63,7 +63,7 @@ void PeerEvaluator::OnAverage(std::shared_ptr<const ParameterVector> average) {
 PeerEvaluator::Findings PeerEvaluator::Evaluate(int64_t round,
                                                 const ParameterVector& model,
                                                 bool on_held_out) {
-  if (config_.evaluation().central() && !std::exchange(tried_, true)) {
+  if (config_.evaluation().test_set() && !std::exchange(tried_, true)) {
     auto evaluator = MakeTestEvaluator(config_, nullptr);
     if (evaluator.ok()) {
       evaluator_ = *std::move(evaluator);
@@ -77,7 +77,7 @@ PeerEvaluator::Findings PeerEvaluator::Evaluate(int64_t round,
     found.test_set = evaluator_->Evaluate(model);
     found.confusion = evaluator_->confusion();
   }
-  if (!config_.evaluation().federated() || !on_held_out || !has_rows_) {
+  if (!config_.evaluation().held_out() || !on_held_out || !has_rows_) {
     return found;
   }
   TrainTask task;

@@ -44,7 +44,7 @@ class PeerEvaluator {
   // on at all.
   bool Evaluates(int64_t round) const;
   bool evaluates() const {
-    return config_.evaluation().central() || config_.evaluation().federated();
+    return config_.evaluation().test_set() || config_.evaluation().held_out();
   }
 
   // On `work`, in the order of the calls: evaluates a copy of the round's

@@ -73,6 +73,13 @@ absl::Status PeerFolder::Check(const std::string& path,
       path, " already contains a run", why, "; choose another --dir"));
 }
 
+bool PeerFolder::HasRunFile(const std::string& path, v1::RunConfig written) {
+  const auto stored = ReadWrittenRun(absl::StrCat(path, "/", kWrittenFile));
+  if (!stored.ok()) return false;
+  *written.mutable_stop() = stored->written.stop();
+  return PrintRun(written) == PrintRun(stored->written);
+}
+
 absl::StatusOr<std::unique_ptr<PeerFolder>> PeerFolder::Open(
     const std::string& path, uint64_t training_hash, const std::string& filled,
     const std::string& written) {
@@ -82,7 +89,8 @@ absl::StatusOr<std::unique_ptr<PeerFolder>> PeerFolder::Open(
   PARLEY_RETURN_IF_ERROR(MakeFolders(path + kCheckpointFolder));
   PARLEY_RETURN_IF_ERROR(
       ReplaceFile(absl::StrCat(path, "/", kWrittenFile), written));
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(path + "/run.textproto", filled));
+  PARLEY_RETURN_IF_ERROR(
+      ReplaceFile(absl::StrCat(path, "/", kRunFile), filled));
   PARLEY_ASSIGN_OR_RETURN(folder->checkpoints_,
                           CheckpointStore::Open(path + kCheckpointFolder));
   Record& record = folder->record_ = ReadRecord(path).value_or(Record());

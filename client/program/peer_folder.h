@@ -22,6 +22,9 @@ namespace parley {
 // Thread-compatible.
 class PeerFolder {
  public:
+  // Returns whether the folder was used with this run file, apart from `stop`.
+  static bool HasRunFile(const std::string& path, v1::RunConfig written);
+
   // Returns FailedPrecondition if the folder has another run, or has this one
   // finished.
   static absl::Status Check(const std::string& path,

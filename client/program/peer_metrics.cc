@@ -193,7 +193,7 @@ void PeerMetrics::WriteRounds() {
   }
 }
 
-std::vector<std::string> PeerMetrics::Finish() {
+Warnings PeerMetrics::Finish() {
   WriteRounds();
   return warnings_.Get();
 }

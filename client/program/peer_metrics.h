@@ -36,7 +36,7 @@ class PeerMetrics {
 
   // Once the evaluator is gone, writes the lines that a full disk has kept
   // back, and returns the warnings about the run.
-  std::vector<std::string> Finish();
+  Warnings Finish();
 
  private:
   PeerMetrics(const v1::RunConfig& config, std::string name,

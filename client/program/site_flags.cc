@@ -53,7 +53,6 @@ void SiteFlags::AddLimitsTo(Flags* flags) {
              "dataset { name: \"labs\" command: [\"psql\", ...] }\n"
              "dataset { name: \"first\" duckdb: \"SELECT ... FROM labs\" }\n"
              "With data sets, --data has no default.");
-  flags->Add("site", &site, "FILE", /*help=*/"");
 }
 
 void SiteFlags::AddTlsTo(Flags* flags, TlsFiles* tls) {

@@ -7,6 +7,7 @@
 #include "client/rpc/watched_call.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/status.h"
+#include "common/wire/protocol_version.h"
 #include "common/wire/valid_text.h"
 
 namespace parley {
@@ -30,7 +31,19 @@ void AdminClient::SetDeadline(grpc::ClientContext* context) const {
   context->set_deadline(absl::ToChronoTime(absl::Now() + timeout_));
 }
 
+absl::Status AdminClient::Greet() {
+  if (greeted_) return absl::OkStatus();
+  grpc::ClientContext context;
+  SetDeadline(&context);
+  v1::GreetReply reply;
+  const absl::Status status =
+      Ended(stub_->Greet(&context, v1::GreetRequest(), &reply));
+  greeted_ = status.ok();
+  return absl::IsUnimplemented(status) ? UnversionedCoordinator() : status;
+}
+
 absl::StatusOr<v1::RunStatus> AdminClient::GetStatus(const std::string& run) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   SetDeadline(&context);
   v1::StatusRequest request;
@@ -44,6 +57,7 @@ absl::StatusOr<v1::RunStatus> AdminClient::GetStatus(const std::string& run) {
 absl::Status AdminClient::Watch(
     const std::string& run,
     absl::FunctionRef<bool(const v1::RunStatus& status)> on_change) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   WatchedCall call(tls_);
   v1::StatusRequest request;
   request.set_run(run);
@@ -61,6 +75,7 @@ absl::Status AdminClient::Watch(
 
 absl::StatusOr<std::string> AdminClient::Stop(const std::string& run,
                                               const std::string& reason) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   SetDeadline(&context);
   v1::StopRequest request;
@@ -73,6 +88,7 @@ absl::StatusOr<std::string> AdminClient::Stop(const std::string& run,
 }
 
 absl::StatusOr<v1::SubmitReply> AdminClient::Submit(v1::SubmitRequest request) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   MakeTextValid(&request);
   v1::SubmitReply reply;
@@ -84,20 +100,18 @@ absl::StatusOr<v1::SubmitReply> AdminClient::Submit(v1::SubmitRequest request) {
 }
 
 absl::StatusOr<uint64_t> AdminClient::Remove(const std::string& run) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   v1::RemoveRequest request;
   request.set_run(run);
   MakeTextValid(&request);
   v1::RemoveReply reply;
-  const absl::Status ended = Ended(stub_->Remove(&context, request, &reply));
-  if (ended.ok()) return reply.bytes();
-  if (!absl::IsUnimplemented(ended)) return ended;
-  return absl::UnimplementedError(
-      absl::StrCat("the coordinator at ", address_,
-                   " is an older release that cannot remove runs; upgrade it"));
+  PARLEY_RETURN_IF_ERROR(Ended(stub_->Remove(&context, request, &reply)));
+  return reply.bytes();
 }
 
 absl::StatusOr<std::vector<v1::RunStatus>> AdminClient::ListRuns() {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   SetDeadline(&context);
   v1::ListRunsReply reply;
@@ -106,36 +120,31 @@ absl::StatusOr<std::vector<v1::RunStatus>> AdminClient::ListRuns() {
   return std::vector<v1::RunStatus>(reply.run().begin(), reply.run().end());
 }
 
-absl::Status AdminClient::EndedAboutSites(const grpc::Status& status) const {
-  const absl::Status ended = Ended(status);
-  if (!absl::IsUnimplemented(ended)) return ended;
-  return absl::UnimplementedError(
-      "the coordinator is an older release that keeps no list of sites; "
-      "upgrade it");
-}
-
 absl::StatusOr<v1::ListSitesReply> AdminClient::ListSites() {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   SetDeadline(&context);
   v1::ListSitesReply reply;
-  PARLEY_RETURN_IF_ERROR(EndedAboutSites(
-      stub_->ListSites(&context, v1::ListSitesRequest(), &reply)));
+  PARLEY_RETURN_IF_ERROR(
+      Ended(stub_->ListSites(&context, v1::ListSitesRequest(), &reply)));
   return reply;
 }
 
 absl::Status AdminClient::ForgetSite(const std::string& name) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   grpc::ClientContext context;
   SetDeadline(&context);
   v1::ForgetSiteRequest request;
   request.set_name(name);
   MakeTextValid(&request);
   v1::ForgetSiteReply reply;
-  return EndedAboutSites(stub_->ForgetSite(&context, request, &reply));
+  return Ended(stub_->ForgetSite(&context, request, &reply));
 }
 
 absl::Status AdminClient::ReadFile(
     const std::string& run, v1::RunFile file, uint64_t offset,
     absl::FunctionRef<absl::Status(absl::string_view bytes)> take) {
+  PARLEY_RETURN_IF_ERROR(Greet());
   WatchedCall call(tls_);
   v1::ReadFileRequest request;
   request.set_run(run);
@@ -151,11 +160,7 @@ absl::Status AdminClient::ReadFile(
     reader->Finish();
     return taken;
   }
-  const absl::Status ended = call.Finish(Ended(reader->Finish()));
-  if (!absl::IsUnimplemented(ended)) return ended;
-  return absl::UnimplementedError(
-      absl::StrCat("the coordinator at ", address_,
-                   " is an older release that cannot send files; upgrade it"));
+  return call.Finish(Ended(reader->Finish()));
 }
 
 }  // namespace parley

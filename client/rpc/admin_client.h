@@ -2,6 +2,7 @@
 #ifndef PARLEY_CLIENT_RPC_ADMIN_CLIENT_H_
 #define PARLEY_CLIENT_RPC_ADMIN_CLIENT_H_
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -19,7 +20,8 @@ namespace parley {
 
 // Blocking calls. Unavailable: nobody answers at the address.
 // DeadlineExceeded: no answer within the timeout. NotFound: the coordinator has
-// no such run; an empty one means what StatusRequest says. Thread-safe.
+// no such run; an empty one means what StatusRequest says. FailedPrecondition:
+// the coordinator speaks another version of the protocol. Thread-safe.
 class AdminClient {
  public:
   // Errors are those of Dial. Nothing is sent yet.
@@ -51,7 +53,6 @@ class AdminClient {
   // As RunAdmin::Runs.
   absl::StatusOr<std::vector<v1::RunStatus>> ListRuns();
 
-  // These two return Unimplemented if the coordinator is an older release.
   absl::StatusOr<v1::ListSitesReply> ListSites();
   absl::Status ForgetSite(const std::string& name);
 
@@ -71,13 +72,15 @@ class AdminClient {
         tls_(std::move(tls)),
         timeout_(timeout) {}
   absl::Status Ended(const grpc::Status& status) const;
-  absl::Status EndedAboutSites(const grpc::Status& status) const;
+  // Precedes every call, and asks the coordinator until it has agreed once.
+  absl::Status Greet();
   void SetDeadline(grpc::ClientContext* context) const;
 
   const std::string address_;  // for people
   const std::unique_ptr<v1::Admin::Stub> stub_;
   const TlsFiles tls_;
   const absl::Duration timeout_;
+  std::atomic<bool> greeted_ = false;
 };
 
 }  // namespace parley

@@ -14,7 +14,7 @@
 #include "common/rpc/status.h"
 #include "common/rpc/tls/trust_watch.h"
 #include "common/wire/protocol.h"
-#include "common/wire/proxy_refusal.h"
+#include "common/wire/protocol_version.h"
 #include "parley/v1/coordinator.grpc.pb.h"
 
 namespace parley {
@@ -111,10 +111,8 @@ CoordinatorProbe::Greeting CoordinatorProbe::Greet() {
         theirs - std::clamp(theirs, before, std::max(before, after));
     greeting.version = TrailerOf(context, kProbeVersionKey);
     greeting.caller = TrailerOf(context, kProbeCallerKey);
-  } else if (absl::IsCancelled(greeting.status) &&
-             !FindProxyRefusal(greeting.status.message())) {
-    // An older coordinator has admitted the session, and has seen it end.
-    greeting.status = absl::OkStatus();
+    if (TrailerOf(context, kProtocolKey).empty())
+      greeting.status = UnversionedCoordinator();
   }
   return greeting;
 }

@@ -158,10 +158,7 @@ std::shared_ptr<RelayPort> RelayRoutes::PortTo(const std::string& peer) {
 absl::Status RelayRoutes::status() {
   MutexLock lock(mu_);
   if (WorkingPort(paths_[""]) != nullptr) return absl::OkStatus();
-  return absl::IsUnimplemented(failure_)
-             ? absl::UnimplementedError(
-                   "the coordinator runs Parley 0.5 or earlier")
-             : failure_;
+  return failure_;
 }
 
 bool RelayRoutes::CanDial(const std::string& peer) {

@@ -5,6 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/rpc/status.h"
+#include "common/wire/protocol_version.h"
 
 namespace parley {
 namespace {
@@ -108,6 +109,13 @@ bool SessionStream::Receive(grpc::ByteBuffer& bytes, LongField field) {
       (missed_messages_ && !message.has_goodbye())) {
     call_.context()->TryCancel();
     return false;
+  }
+  if (message.has_goodbye() &&
+      !call_.context()->GetServerInitialMetadata().contains(kProtocolKey)) {
+    // The site rejoins by itself once its coordinator has been upgraded too.
+    message.mutable_goodbye()->set_reason(
+        std::string(UnversionedCoordinator().message()));
+    message.mutable_goodbye()->set_retry(true);
   }
   // A device that is not selected needs no second connection.
   const bool may_transfer = !message.has_goodbye() && !message.has_pulse() &&

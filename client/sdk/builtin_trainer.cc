@@ -155,8 +155,7 @@ class SummingTrainer final : public Trainer {
     return evaluator_->Evaluate(task, parameters);
   }
   PrivateTrainer* AsPrivate() override { return evaluator_->AsPrivate(); }
-  LikelihoodTrainer* AsLikelihood() override { return sums_.get(); }
-  TreeTrainer* AsTrees() override { return sums_.get(); }
+  SumTrainer* AsSums() override { return sums_.get(); }
 
  private:
   const std::unique_ptr<SumTrainer> sums_;

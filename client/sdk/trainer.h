@@ -81,8 +81,6 @@ class LoopTrainer;
 class MessageResponder;
 class PrivateTrainer;
 class SumTrainer;
-using LikelihoodTrainer = SumTrainer;
-using TreeTrainer = SumTrainer;
 
 // One call at a time. Results must depend on the arguments and the client's
 // data only, where runs are to be repeatable.
@@ -129,13 +127,7 @@ class Trainer {
   // The same for the fragments of a run with `loop`.
   virtual LoopTrainer* AsLoop() { return nullptr; }
   // The same for the sums of exact fits and trees.
-  virtual SumTrainer* AsSums() {
-    SumTrainer* const sums = AsLikelihood();
-    return sums != nullptr ? sums : AsTrees();
-  }
-  // A wrapper may pass these on instead of AsSums, as in Parley 0.3 and 0.4.
-  virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
-  virtual TreeTrainer* AsTrees() { return nullptr; }
+  virtual SumTrainer* AsSums() { return nullptr; }
 };
 
 }  // namespace parley

@@ -126,9 +126,9 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
     return absl::Status(data.status().code(),
                         absl::StrCat(label, data.status().message()));
   }
-  for (const std::string& warning :
+  for (const Warning& warning :
        HooksOf<SessionHooks>().tables.warnings(own_data, config)) {
-    LogWarning(label, warning);
+    LogWarning(label, warning.text);
   }
   return MakeFor<T>(config, *std::move(data), /*own=*/true);
 }

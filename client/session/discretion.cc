@@ -74,8 +74,7 @@ v1::Cause CauseToReport(const v1::RunConfig& config,
   if (ReasonToReport(config, error) != error.message()) {
     return MakeCause(v1::Cause::OTHER);
   }
-  // A cause that is recognized in the text must not depend on quoted values.
-  return CauseOf(StatedCauseOf(error), WithoutValues(error.message()));
+  return CauseOf(error);
 }
 
 bool ReportsProgress(const v1::RunConfig& config) {

@@ -147,11 +147,9 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
   if (offer != v1::Goodbye::OFFERED || !HasModel(config)) {
     // A loop reports this itself.
     if (asked.empty() || config.has_loop()) return {};
-    return {level,
-            missing + (!HasModel(config)
-                           ? "the run only describes the data"
-                           : "this client did not see the run finish, or "
-                             "its coordinator is an older version")};
+    return {level, missing + (!HasModel(config)
+                                  ? "the run only describes the data"
+                                  : "this client did not see the run finish")};
   }
   const absl::Status status = DownloadFinalModel(
       transport, options, config.name(), spec.elements() * SizeOf(spec.dtype()),

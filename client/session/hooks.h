@@ -13,6 +13,7 @@
 #include "client/session/run_data.h"
 #include "client/session/site_workload.h"
 #include "common/base/hooks.h"
+#include "common/base/warning.h"
 #include "common/config/complaints.h"
 
 namespace parley {
@@ -62,7 +63,7 @@ struct SessionHooks {
                                      const v1::SurveyQuestion&)>
         count_units;
     Hook<absl::StatusOr<v1::DataSummary>(Spec, Run)> summarize;
-    Hook<std::vector<std::string>(Spec, Run)> warnings;
+    Hook<Warnings(Spec, Run)> warnings;
     // Fails if the loss would have to allow for offsets, strata or weights.
     Hook<absl::Status(Run)> check_evaluable;
     // Applies the site's limits to the model of a column that calls predict().

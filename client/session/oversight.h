@@ -14,6 +14,7 @@
 #include "client/tasks/failure_marks.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
+#include "common/base/warning.h"
 
 namespace parley {
 
@@ -38,8 +39,8 @@ class RowAdmission {
         kPublicMark);
   }
   // Returns the warnings about the trainer's data that no survey has sent.
-  virtual std::vector<std::string> Warnings(const SessionDriverOptions&,
-                                            const v1::RunConfig&) {
+  virtual Warnings TableWarnings(const SessionDriverOptions&,
+                                 const v1::RunConfig&) {
     return {};
   }
   // Returns what must run on the sequence before the result is used.

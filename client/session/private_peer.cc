@@ -40,7 +40,7 @@ class PrivatePeer final : public Trainer {
     const auto output = Run(v1::TRAIN, task, parameters);
     // Rounds that were repeated from other models have been charged twice. The
     // others still need this peer to mix.
-    if (StatedCauseOf(output.status()).code() == v1::Cause::NO_UPDATES_LEFT) {
+    if (CauseOf(output.status()).code() == v1::Cause::NO_UPDATES_LEFT) {
       result.metrics = {{kDpUpdates, plan_.updates}, {kDpExhausted, 1}};
       return result;
     }
@@ -115,7 +115,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> ProtectPeer(
   // The coordinator may not have validated the run.
   if (!ProtectsRows(config) || config.privacy().has_secure_sum() ||
       config.diagnostics().has_average_direction() ||
-      (config.evaluation().central() && (!has_part || dp->HasLimit()))) {
+      (config.evaluation().test_set() && (!has_part || dp->HasLimit()))) {
     return Marked(
         absl::FailedPreconditionError(
             "with privacy.dp, a gossip peer protects rows, and has no secure "

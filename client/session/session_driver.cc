@@ -33,6 +33,7 @@
 #include "common/features/client_features.h"
 #include "common/report/html_report.h"
 #include "common/wire/spec.h"
+#include "common/wire/warnings.h"
 
 namespace parley {
 namespace {
@@ -215,7 +216,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     const bool announces = e.message.has_update_ready();
     // They are repeated, because a coordinator may crash before it stores them.
     if (announces || e.message.has_peer_reports())
-      e.message.mutable_warnings()->Add(warnings_.begin(), warnings_.end());
+      AddPublicWarnings(warnings_, e.message.mutable_warnings());
     if (e.message.has_heartbeat() && bench_ && position_ != nullptr) {
       if (const auto at = position_->Get())
         e.message.mutable_heartbeat()->set_loop_position(*at);
@@ -362,7 +363,7 @@ class SessionDriver::Impl final : private Oversight::Session {
                                : factory.status();
               if (bench.ok())
                 (*bench)->warnings =
-                    admission->Warnings(options, registered.config());
+                    admission->TableWarnings(options, registered.config());
               LoopPosition* position = nullptr;
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
@@ -765,15 +766,15 @@ class SessionDriver::Impl final : private Oversight::Session {
   std::unique_ptr<Oversight> oversight_;
   bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;
-  bool has_loop_ = false;                 // The joined run has `loop`.
+  bool has_loop_ = false;                   // The joined run has `loop`.
   const LoopPosition* position_ = nullptr;  // It belongs to bench_.
-  std::vector<std::string> warnings_;       // A copy of those of bench_.
-  bool trains_on_copy_ = false;           // As in TaskJob::TakeChunks.
-  std::shared_ptr<const v1::Site> site_;  // The limits of the joined run.
-  std::shared_ptr<SpareVectors> spares_;  // from the first task on
-  std::shared_ptr<Workbench> bench_;      // shared with the work under way
-  std::shared_ptr<TaskJob> job_;          // the same
-  std::shared_ptr<AheadJob> ahead_;       // the same
+  Warnings warnings_;                       // A copy of those of bench_.
+  bool trains_on_copy_ = false;             // As in TaskJob::TakeChunks.
+  std::shared_ptr<const v1::Site> site_;    // The limits of the joined run.
+  std::shared_ptr<SpareVectors> spares_;    // from the first task on
+  std::shared_ptr<Workbench> bench_;        // shared with the work under way
+  std::shared_ptr<TaskJob> job_;            // the same
+  std::shared_ptr<AheadJob> ahead_;         // the same
   std::optional<session_effect::StartDownload> deferred_download_;
   std::optional<ActiveTransfer> transfer_;
   uint64_t transfer_id_ = 0;

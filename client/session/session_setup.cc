@@ -134,13 +134,9 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (result.reviews) hello.add_features(kReviewsFeature);
   result.hours = TrainingHours(options.site);
   if (gossips) hello.add_features(kGossipFeature);
-  if (all) hello.add_features(kNamesFeature);
+  if (all) hello.add_features(kTablesFeature);
   if (options.survey) hello.add_features(kSurveyFeature);
-  if (all) hello.add_features(kMeasuresFeature);
-  if (gossips) hello.add_features(kPeerModelsFeature);
-  if (gossips) hello.add_features(kPeerStatusFeature);
   hello.add_features(kPartChangeFeature);
-  hello.add_features(kVoidSumsFeature);
   // A follow-up sum is repeated after a crash, and only a client that remembers
   // it can refuse to contribute another result.
   if (!options.state_folder.empty() || !options.may_restart) {
@@ -149,7 +145,6 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   hello.add_features(kCheckInFeature);
   hello.add_features(kPulseFeature);
   if (options.refresh_kit) hello.add_features(kKitOutdatedFeature);
-  hello.add_features(kContentSplitFeature);
   hello.set_once(options.once);
   result.pace = options.pace;
   if (options.saves_final_model) hello.add_features(kFinalModelFeature);

@@ -217,8 +217,13 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
     return RefusedBySite(
         absl::StrCat(
             "this site requires secure aggregation",
-            gossip ? ", which gossip runs do not support"
-                   : ", but the run has no privacy.secure_sum",
+            gossip
+                ? ", which gossip runs do not support"
+                : ", but the run has no privacy.secure_sum; add --secure-sum",
+            !gossip && config.has_study()
+                ? ", or for results by site, FIT_BY_SITE or EVALUATION to the "
+                  "plan"
+                : "",
             gossip && !site.secure_sum().sites().empty()
                 ? "; its administrator can set gossip.with_pinned_sites"
                 : ""),

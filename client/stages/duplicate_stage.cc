@@ -28,7 +28,7 @@ class DuplicateStage final : public TaskStage {
     } else if (round == 1) {
       Sample(model, update);
     } else if (round == 2 && HasFollowedUpdate(model)) {
-      input.bench.warnings.emplace_back(kIdenticalUpdates);
+      input.bench.warnings.push_back(IdenticalUpdates());
     }
     return output;
   }

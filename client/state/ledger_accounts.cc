@@ -89,7 +89,6 @@ absl::Status CheckPlanned(const v1::LedgerPlan& plan, AnswerCounts sent,
   } else {
     return absl::OkStatus();
   }
-  // Coordinators before 0.5 recognize the cause by this text.
   return WithCause(
       absl::FailedPreconditionError(absl::StrCat(
           "the run's privacy budget is spent: this client has sent all the ",

@@ -15,6 +15,7 @@
 #include "client/state/versioned_state.h"
 #include "client/tasks/spare_vectors.h"
 #include "client/tasks/task_output.h"
+#include "common/base/warning.h"
 #include "common/model/parameters.h"
 #include "common/privacy/noise.h"
 #include "parley/v1/coordinator.pb.h"
@@ -56,7 +57,7 @@ struct Workbench {
   PersonalSettings personal = {};
   // Takes the place of `held_model` in a federated run with `loop`.
   std::shared_ptr<LoopModel> loop = {};
-  std::vector<std::string> warnings = {};  // As in ClientMessage.
+  Warnings warnings = {};  // As in ClientMessage.
 };
 
 struct TaskHandler {

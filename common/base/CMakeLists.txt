@@ -19,6 +19,7 @@ add_library(parley_base STATIC
   stop_signals.cc
   uninitialized.cc
   utf8.cc
+  warning.cc
   visible_text.cc
   wake_timer.cc
 )

@@ -43,8 +43,7 @@ const char* Read(absl::string_view text, std::vector<std::string>* out) {
 }  // namespace
 
 // A flag whose `help` is empty is hidden: it works, but is never shown or
-// suggested. If it has the target of a visible flag, it is an alias of that
-// one.
+// suggested.
 void Flags::Add(absl::string_view name, Target target, absl::string_view value,
                 absl::string_view help) {
   PARLEY_CHECK(Find(name) == nullptr);
@@ -54,12 +53,7 @@ void Flags::Add(absl::string_view name, Target target, absl::string_view value,
 
 Flags::Flag* Flags::Find(absl::string_view name) {
   const auto named = std::ranges::find(flags_, name, &Flag::name);
-  if (named == flags_.end()) return nullptr;
-  if (!named->help.empty()) return &*named;
-  for (Flag& flag : flags_) {
-    if (!flag.help.empty() && flag.target == named->target) return &flag;
-  }
-  return &*named;
+  return named == flags_.end() ? nullptr : &*named;
 }
 
 absl::Status Flags::Unknown(absl::string_view name) const {

@@ -333,6 +333,15 @@ Json& Json::Set(absl::string_view key, Json value) {
   return *this;
 }
 
+Json& Json::Replace(absl::string_view key, Json value) {
+  for (auto& [name, member] : members_) {
+    if (name != key) continue;
+    member = std::move(value);
+    return *this;
+  }
+  return Set(key, std::move(value));
+}
+
 std::optional<bool> Json::AsBool() const {
   if (kind_ != kTrue && kind_ != kFalse) return std::nullopt;
   return kind_ == kTrue;

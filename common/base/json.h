@@ -59,6 +59,8 @@ class Json {
   // Of an array or an object.
   Json& Add(Json value);
   Json& Set(absl::string_view key, Json value);
+  // Like Set, but the object may already have the key.
+  Json& Replace(absl::string_view key, Json value);
 
   bool is_null() const { return kind_ == kNull; }
   bool is_array() const { return kind_ == kArray; }

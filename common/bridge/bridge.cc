@@ -19,6 +19,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 // Headers before Linux 5.3 lack this number, and such kernels refuse the call.
@@ -139,6 +140,8 @@ void Bridge::NotifyExit(const absl::Status& status) {
   v1::BridgeRequest request;
   request.mutable_exit()->set_code(static_cast<int32_t>(status.code()));
   request.mutable_exit()->set_message(std::string(status.message()));
+  request.mutable_exit()->set_dismissed(CauseOf(status).code() ==
+                                        v1::Cause::DISMISSED);
   Notify(request);
 }
 
@@ -232,7 +235,9 @@ absl::Status Bridge::ReadReply() {
   if (reply.has_result()) {
     answer_ = std::move(*reply.mutable_result());
   } else {
-    answer_ = absl::FailedPreconditionError(reply.failure());
+    answer_ =
+        WithCause(absl::FailedPreconditionError(reply.failure()),
+                  reply.diverged() ? v1::Cause::DIVERGED : v1::Cause::OTHER);
   }
   changed_.SignalAll();
   return absl::OkStatus();

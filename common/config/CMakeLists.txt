@@ -12,7 +12,6 @@ add_library(parley_config STATIC
   privacy_text.cc
   question_text.cc
   ranges.cc
-  renamed.cc
   run_queries.cc
   run_text.cc
   suggest.cc

@@ -9,7 +9,6 @@
 #include "absl/strings/str_join.h"
 #include "common/config/field_path.h"
 #include "common/config/overrides.h"
-#include "common/config/renamed.h"
 #include "common/data/encoding.h"
 
 namespace parley {
@@ -88,7 +87,7 @@ void ConfigErrors::AddProblem(const Problem& problem) {
   if (problem.kind != Problem::Kind::kValue && !text_.errors().empty()) {
     return;
   }
-  const std::string path = AsWritten(problem.path);
+  const std::string& path = problem.path;
   const ConfigText::Place place = text_.Find(path);
   const std::string text = absl::StrCat(path, " ", problem.text);
   for (auto it = overrides_.rbegin(); it != overrides_.rend(); ++it) {
@@ -113,16 +112,6 @@ absl::Status ConfigErrors::ToStatus() {
 
 std::string ConfigErrors::InFile(int line) const {
   return line > 0 ? absl::StrCat(file_, ":", line) : file_;
-}
-
-std::string ConfigErrors::AsWritten(const std::string& path) const {
-  const std::string other = OtherName(path);
-  if (other.empty()) return path;
-  for (auto it = overrides_.rbegin(); it != overrides_.rend(); ++it) {
-    if (it->first == other) return other;
-    if (IsWithin(path, it->first)) return path;
-  }
-  return text_.Find(other).exact && !text_.Find(path).exact ? other : path;
 }
 
 void ConfigErrors::AddOverrideError(const std::string& override,

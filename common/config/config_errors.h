@@ -45,8 +45,6 @@ class ConfigErrors {
 
  private:
   std::string InFile(int line) const;
-  // The path by the name that the field has where it was set.
-  std::string AsWritten(const std::string& path) const;
   void AddOverrideError(const std::string& override, absl::string_view text);
   void Add(int order, const std::string& place, absl::string_view text);
 

@@ -13,7 +13,6 @@
 #include "common/config/hooks.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
-#include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
@@ -54,14 +53,13 @@ void AddImpliedMessages(v1::RunConfig* config) {
 void OverrideForRounds(v1::RunConfig* config) {
   const bool custom = config->model().has_custom();
   v1::Evaluation* evaluation = config->mutable_evaluation();
-  UseOldNames(evaluation);
-  DEFAULT(evaluation, central,
+  DEFAULT(evaluation, test_set,
           config->data().has_test() && !custom && !evaluation->custom() &&
               !HasPersonalLayers(*config));
-  DEFAULT(evaluation, federated,
+  DEFAULT(evaluation, held_out,
           config->data().held_out() > 0 || evaluation->only());
   // Each evaluation by the clients uses privacy budget.
-  if (config->privacy().has_dp() && evaluation->federated()) {
+  if (config->privacy().has_dp() && evaluation->held_out()) {
     DEFAULT(evaluation, every, 0);
     if (config->has_gossip() && evaluation->every() > 0) {
       DEFAULT(config->mutable_gossip(), evaluate_average, true);
@@ -133,8 +131,8 @@ void OverrideTextContext(v1::RunConfig* config) {
 
 // Returns the fields that stay unset although run.proto states a default.
 std::vector<absl::string_view> FieldsLeftUnset(const v1::RunConfig& config) {
-  // The first is told apart from an explicit value. Earlier releases do not
-  // know the others, which get their defaults where they are read.
+  // The first is told apart from an explicit value. The others get their
+  // defaults where they are read, because the hashes in stored runs lack them.
   std::vector<absl::string_view> fields = {
       "Csv.header", "SyntheticRegression.true_models", "Evaluation.measures",
       "Limits.unfit_seconds"};

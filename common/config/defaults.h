@@ -11,8 +11,7 @@
 namespace parley {
 
 // Makes every default explicit that does not depend on the data, so that
-// whoever reads the configuration afterwards reads plain fields; one with two
-// names by its old one, as released programs do (renamed.h). Leaves what is
+// whoever reads the configuration afterwards reads plain fields. Leaves what is
 // required and missing as it is: ValidateRun reports it. Doing it twice changes
 // nothing.
 void FillDefaults(v1::RunConfig* config);

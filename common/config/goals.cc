@@ -98,7 +98,7 @@ bool ChoosesBest(const v1::RunConfig& config) {
 }
 
 bool EvaluatesCentrally(const v1::RunConfig& config) {
-  return config.evaluation().central() || config.evaluation().custom();
+  return config.evaluation().test_set() || config.evaluation().custom();
 }
 
 void HideCoordinatorSettings(v1::RunConfig* config) {

@@ -57,7 +57,7 @@ bool EvaluatesCentrally(const v1::RunConfig& config);
 
 // Removes stop.patience, evaluation.custom, the settings that need them, parts
 // of privacy.dp, and what gossip peers get as PeerSettings. Only the
-// coordinator acts on these, and older clients would refuse the run.
+// coordinator acts on these.
 void HideCoordinatorSettings(v1::RunConfig* config);
 
 // The aggregation.custom.name of the strategy that a script provides.

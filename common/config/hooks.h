@@ -38,8 +38,6 @@ struct RunHooks {
   Rules data_rules, method_rules, question_rules;
   // Returns what the run's `describe` asks, in a few words.
   Hook<std::string(Run)> description_title;
-  // Returns whether evaluating the exported model needs kLossFactsFeature.
-  Hook<absl::StatusOr<bool>(Run)> needs_loss_facts;
 };
 
 }  // namespace parley

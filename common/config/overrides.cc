@@ -14,7 +14,6 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/field_path.h"
-#include "common/config/renamed.h"
 #include "common/config/suggest.h"
 #include "common/config/text_format.h"
 
@@ -185,11 +184,6 @@ class Override {
                    "=[] removes the list, so clients of any name are admitted");
       }
       reflection.ClearField(message, &field);
-      if (const std::string other = OtherName(path_); !other.empty()) {
-        reflection.ClearField(message,
-                              message->GetDescriptor()->FindFieldByName(
-                                  other.substr(other.rfind('.') + 1)));
-      }
       message->MergeFrom(*parsed);
     } else if (reflection.FieldSize(*parsed, &field) != 1) {
       return Invalid(

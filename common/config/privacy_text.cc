@@ -49,7 +49,7 @@ std::vector<std::string> PrivacySentences(const v1::RunConfig& config) {
       sentences.push_back(absl::StrCat("The ε does not cover ", left_out, "."));
     }
     sentences.push_back(
-        config.evaluation().federated()
+        config.evaluation().held_out()
             ? "Training losses are withheld. Results on held-out rows are "
               "noised (± is two standard deviations of that noise), and large "
               "losses are clipped."

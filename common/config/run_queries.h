@@ -39,7 +39,7 @@ bool ChecksIn(const v1::RunConfig& config);
 int32_t CheckInCohort(const v1::Cohort& cohort);
 
 // Returns whether the run measures more than loss and accuracy. FillDefaults
-// leaves this field unset, because Parley 0.1 also reads the run folder's file.
+// leaves this field unset.
 bool Measures(const v1::RunConfig& config);
 
 // Returns whether each client keeps some of the model's tensors for itself.
@@ -77,7 +77,7 @@ struct SqlSource {
   bool operator==(const SqlSource&) const = default;
 
   std::string text = {};
-  bool duckdb = false;  // Otherwise it is for SQLite.
+  bool duckdb = false;  // Otherwise it is for SQLite, and no longer runs.
 };
 
 // Takes a PlannedQuery or a SiteDataset.

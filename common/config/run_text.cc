@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/config/text_format.h"
@@ -166,6 +167,32 @@ std::string PrintRun(const v1::RunConfig& config) {
   std::string text;
   (void)printer.PrintToString(config, &text);
   return text;
+}
+
+std::string WithCurrentNames(absl::string_view text) {
+  const auto is_in_word = [](char c) {
+    return absl::ascii_isalnum(c) || c == '_';
+  };
+  std::string result;
+  while (!text.empty()) {
+    // Comments and strings are taken whole, because they may have these words.
+    size_t size = 1;
+    if (text[0] == '#') {
+      size = text.find('\n');
+    } else if (text[0] == '"' || text[0] == '\'') {
+      while (size < text.size() && text[size] != text[0])
+        size += text[size] == '\\' ? 2 : 1;
+      ++size;
+    } else if (is_in_word(text[0])) {
+      size = std::ranges::find_if_not(text, is_in_word) - text.begin();
+    }
+    absl::string_view token = text.substr(0, size);
+    text.remove_prefix(token.size());
+    if (token == "central") token = "test_set";
+    if (token == "federated") token = "held_out";
+    absl::StrAppend(&result, token);
+  }
+  return result;
 }
 
 std::string ChangeRunText(absl::string_view text, const v1::RunConfig& config) {

@@ -17,16 +17,20 @@ struct WrittenRun {
   v1::RunConfig config;  // as LoadRunText returns it
 };
 
-// The run file that LoadRunText reads back as `config`. Fields that got another
-// name stand there by their old one (renamed.h): programs of Parley 0.1 read
-// it, and a study knows by it what its folder has.
+// The run file that LoadRunText reads back as `config`.
 std::string PrintRun(const v1::RunConfig& config);
+
+// Returns the text of a run folder's file with today's names of its fields.
+// Parley 0.6 and earlier wrote evaluation.test_set as `central`, and
+// evaluation.held_out as `federated`.
+std::string WithCurrentNames(absl::string_view text);
 
 // Returns the run file `text`, minimally edited so that it parses as `config`.
 // Falls back to PrintRun(config) if it cannot be edited in place.
 std::string ChangeRunText(absl::string_view text, const v1::RunConfig& config);
 
-// The file in a run folder that holds the output of PrintWritten.
+// The files in a run folder that hold the output of PrintRun and PrintWritten.
+inline constexpr char kRunFile[] = "run.textproto";
 inline constexpr char kWrittenFile[] = "written.textproto";
 
 // Returns the user's run file with overrides applied and paths made absolute,

@@ -152,7 +152,7 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   if (config.has_gossip()) {
     PARLEY_RETURN_IF_ERROR(CountGossip(config, Times(count.all, size), &costs));
     costs.client_memory = Plus(costs.client_memory, part);
-    if (config.evaluation().central()) {
+    if (config.evaluation().test_set()) {
       PARLEY_ASSIGN_OR_RETURN(const int64_t test, TestBytes(config));
       costs.client_memory = Plus(costs.client_memory, test);
     }
@@ -185,7 +185,7 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   const int64_t rounds = config.stop().rounds();
   costs.bytes_in_all =
       Times(rounds, Plus(costs.bytes_down_per_round, costs.bytes_up_per_round));
-  if (config.evaluation().federated() && summed.evaluation_has_model) {
+  if (config.evaluation().held_out() && summed.evaluation_has_model) {
     costs.evaluation_bytes_down = Times(costs.asked, model_down);
     costs.bytes_in_all =
         Plus(costs.bytes_in_all,
@@ -205,7 +205,7 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
            Times(costs.needed, cost.coordinator_bytes_per_pair * costs.needed)),
       limits.staging_bytes() + costs.clients * 128 * kKiB +
           2 * limits.transfers() * 4 * kMiB + 64 * kMiB);
-  if (config.evaluation().central()) {
+  if (config.evaluation().test_set()) {
     PARLEY_ASSIGN_OR_RETURN(const int64_t test, TestBytes(config));
     costs.coordinator_memory = Plus(costs.coordinator_memory, test);
   }

@@ -132,7 +132,7 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
   // Local steps hold the gradient, and what their options add.
   costs->peer_vectors = PeerVectors(traits, MostNeighbours(*schedule)) + 1 +
                         features::CostOf(config).client_models +
-                        (config.evaluation().central() ? 1 : 0) +
+                        (config.evaluation().test_set() ? 1 : 0) +
                         (settings.evaluates_average() ? 1 : 0) +
                         (settings.keeps_best() ? 1 : 0);
   if (config.has_loop()) --costs->peer_vectors;  // The script has the gradient.

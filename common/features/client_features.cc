@@ -6,20 +6,16 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "common/base/status_macros.h"
 #include "common/config/hooks.h"
 #include "common/features/descriptors/feature.h"
 
 namespace parley {
 namespace {
 
-// The client evaluates an exported model as its LossFacts say.
-constexpr char kLossFactsFeature[] = "model.exported.loss_facts";
-
 ClientFeature ClientFeatureOf(const features::Feature& feature) {
   const features::Capability& capability = *feature.capability;
   return {capability.name == nullptr ? feature.setting.path : capability.name,
-          capability.bundles, capability.only_with_part, capability.advice};
+          capability.only_with_part, capability.advice};
 }
 
 // Describes the first unknown field or enum value in the message at `path`.
@@ -78,8 +74,7 @@ const char* ModuleOfFeature(const std::string& name) {
 
 const std::vector<std::string>& ClientFeatureNames() {
   static const auto* const kNames = [] {
-    auto* names = new std::vector<std::string>{
-        kLossFactsFeature, kDevianceFeature, kSiteEffectsFeature};
+    auto* names = new std::vector<std::string>;
     for (const features::Feature& feature : features::AllFeatures()) {
       if (feature.capability->by == features::By::kAnyClient) continue;
       names->push_back(ClientFeatureOf(feature).name);
@@ -110,19 +105,6 @@ std::vector<ClientFeature> RequiredFeatures(const v1::RunConfig& config) {
   return required;
 }
 
-absl::StatusOr<std::vector<ClientFeature>> ModelFileFeatures(
-    const v1::RunConfig& config) {
-  std::vector<ClientFeature> required;
-  const bool clients_evaluate =
-      config.evaluation().federated() ||
-      (config.has_gossip() && config.evaluation().central());
-  if (!config.model().has_exported() || !clients_evaluate) return required;
-  PARLEY_ASSIGN_OR_RETURN(const bool needed,
-                          HooksOf<RunHooks>().needs_loss_facts(config));
-  if (needed) required.push_back({kLossFactsFeature});
-  return required;
-}
-
 absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
                            const v1::Register& client) {
   const auto listed = [&client](const std::string& name) {
@@ -130,9 +112,7 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
   };
   for (const ClientFeature& feature : required) {
     if (feature.only_with_part && !client.wants_part()) continue;
-    if (listed(feature.name) || absl::c_any_of(feature.bundles, listed)) {
-      continue;
-    }
+    if (listed(feature.name)) continue;
     if (const char* const owner = listed(kNoModulesFeature)
                                       ? ModuleOfFeature(feature.name)
                                       : nullptr) {
@@ -140,11 +120,10 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
           absl::StrCat(feature.name, " needs the module ", owner,
                        ", which this client's build of Parley lacks"));
     }
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the run uses ", feature.name,
-        ", which this client does not support: use parley-client of the same "
-        "Parley version as the coordinator",
-        feature.advice));
+    return absl::FailedPreconditionError(
+        absl::StrCat("the run uses ", feature.name,
+                     ", which this client does not support: use parley-client",
+                     feature.advice));
   }
   return absl::OkStatus();
 }

@@ -8,25 +8,15 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "absl/status/statusor.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-// The client answers FitQuestion.saturated. No run requires it.
-inline constexpr char kDevianceFeature[] = "local.newton.deviance";
-// The client answers the fields and kinds of fit.proto that Parley 0.5 lacks.
-// No run requires it.
-inline constexpr char kSiteEffectsFeature[] = "local.newton.site_effects";
-
-// A run-file option that clients of Parley 0.1 do not implement.
+// A run-file option that not every client implements.
 struct ClientFeature {
   // The entry in Register.features: the path of the option's field.
   std::string name;
-  // Entries with which clients of Parley 0.2 announce the option. These bundles
-  // are closed: an option that was added later is in none of them.
-  std::vector<std::string> bundles = {};
   // True if only clients that read a partition of data.train need it.
   bool only_with_part = false;
   // What else the user of a client that lacks it needs to know.
@@ -42,11 +32,6 @@ std::vector<std::string> TrainerIndependentFeatureNames();
 
 // Returns the features that a run with this configuration uses.
 std::vector<ClientFeature> RequiredFeatures(const v1::RunConfig& config);
-
-// Returns the further features that the file of an exported model requires, or
-// none for any other model. Passes on the errors of ExportedFile::Read.
-absl::StatusOr<std::vector<ClientFeature>> ModelFileFeatures(
-    const v1::RunConfig& config);
 
 // Returns FailedPrecondition, naming the option, if the client lacks one of the
 // required features.

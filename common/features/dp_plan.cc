@@ -157,7 +157,7 @@ absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config) {
   plan.updates = dp.has_rounds_per_client()
                      ? std::min(rounds, dp.rounds_per_client())
                      : rounds;
-  if (config.evaluation().federated()) {
+  if (config.evaluation().held_out()) {
     // A client evaluates in the rounds in which it trains.
     const int64_t every = config.evaluation().every();
     plan.evaluations =

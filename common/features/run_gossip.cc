@@ -95,7 +95,7 @@ void CheckAdaptiveConsensus(const v1::RunConfig& config,
 }
 
 bool Evaluates(const v1::RunConfig& config) {
-  return config.evaluation().central() || config.evaluation().federated();
+  return config.evaluation().test_set() || config.evaluation().held_out();
 }
 
 void CheckEvaluatedAverage(const v1::RunConfig& config,
@@ -182,14 +182,13 @@ void ClearNeutralGossipSettings(v1::RunConfig& config) {
   config.mutable_gossip()->clear_evaluate_average();
 }
 
-v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers,
-                                bool all_support) {
+v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers) {
   v1::PeerSettings settings;
   if (config.checkpoints().has_every()) {
     settings.set_checkpoint_every(config.checkpoints().every());
   }
   settings.set_minimum_peers(MinimumPeers(config, peers));
-  if (!all_support || !Evaluates(config)) return settings;
+  if (!Evaluates(config)) return settings;
   const v1::Gossip& gossip = config.gossip();
   const bool judges = RanksRounds(config) || !GoalsOf(config.stop()).empty();
   settings.set_awaits_verdicts(judges);

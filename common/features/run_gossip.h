@@ -33,10 +33,8 @@ int MinimumPeers(const v1::RunConfig& config, int peers);
 // Returns whether the run has stop.patience or keeps its best round.
 bool RanksRounds(const v1::RunConfig& config);
 
-// Returns what the run asks of `peers` peers. If they do not `all_support` it,
-// that is nothing that they would have to do together.
-v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers,
-                                bool all_support = true);
+// Returns what the run asks of `peers` peers.
+v1::PeerSettings PeerSettingsOf(const v1::RunConfig& config, int peers);
 
 }  // namespace parley
 

@@ -148,6 +148,16 @@ absl::StatusOr<Json> ReadHeader(const FileReader& file, uint64_t& length) {
   return json;
 }
 
+// Returns the bytes that precede the tensors.
+std::string HeadWith(const Json& entries) {
+  std::string header = entries.ToString();
+  header.resize((header.size() + 7) / 8 * 8, ' ');
+  const uint64_t length = header.size();
+  return absl::StrCat(
+      absl::string_view(reinterpret_cast<const char*>(&length), kLengthBytes),
+      header);
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<TensorFile>> OpenSafetensors(
@@ -236,12 +246,28 @@ absl::StatusOr<std::string> SafetensorsHead(const ParameterSpec& spec,
         .Set("data_offsets", std::move(place));
     entries.Set(tensor.name, std::move(entry));
   }
-  std::string header = entries.ToString();
-  header.resize((header.size() + 7) / 8 * 8, ' ');
-  const uint64_t length = header.size();
-  return absl::StrCat(
-      absl::string_view(reinterpret_cast<const char*>(&length), kLengthBytes),
-      header);
+  return HeadWith(entries);
+}
+
+absl::Status AddFileNotes(const std::string& path, const FileNotes& notes) {
+  PARLEY_ASSIGN_OR_RETURN(const auto original, FileReader::Open(path));
+  uint64_t length;
+  PARLEY_ASSIGN_OR_RETURN(Json entries, ReadHeader(*original, length));
+  const Json* const earlier = entries.Find(kMetadata);
+  Json metadata = earlier == nullptr ? Json::Object() : *earlier;
+  for (const auto& [name, value] : notes) metadata.Replace(name, value);
+  entries.Replace(kMetadata, std::move(metadata));
+  PARLEY_ASSIGN_OR_RETURN(const auto copy, FileReplacer::Create(path));
+  PARLEY_RETURN_IF_ERROR(copy->Write(HeadWith(entries)));
+  constexpr uint64_t kBlock = 1 << 20;
+  for (uint64_t at = kLengthBytes + length; at < original->size();
+       at += kBlock) {
+    PARLEY_ASSIGN_OR_RETURN(
+        const std::string block,
+        original->Read(at, std::min(kBlock, original->size() - at)));
+    PARLEY_RETURN_IF_ERROR(copy->Write(block));
+  }
+  return copy->Commit();
 }
 
 absl::Status WriteSafetensors(const std::string& path,

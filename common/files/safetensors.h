@@ -45,6 +45,10 @@ absl::Status WriteSafetensors(const std::string& path,
 // OpenSafetensors.
 absl::StatusOr<FileNotes> ReadFileNotes(const std::string& path);
 
+// Replaces a file that WriteSafetensors wrote with a copy that also has these
+// notes. Returns NotFound if there is no such file.
+absl::Status AddFileNotes(const std::string& path, const FileNotes& notes);
+
 // All of such a file that stands before its numbers. Errors as
 // WriteSafetensors.
 absl::StatusOr<std::string> SafetensorsHead(const ParameterSpec& spec,

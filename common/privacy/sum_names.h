@@ -4,8 +4,6 @@
 
 namespace parley {
 
-// In Register.features, of a client that honours Mask.may_void.
-inline constexpr char kVoidSumsFeature[] = "void_sums";
 // With Mask.may_void, this entry of the tally replaces kClippedEntry.
 inline constexpr char kVoidEntry[] = "void";
 

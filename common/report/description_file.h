@@ -10,6 +10,9 @@
 
 namespace parley {
 
+// The result of an exact fit, in its run folder.
+inline constexpr char kFitFile[] = "fit.json";
+
 // Both return NotFound if the run has none, and InvalidArgument if it is
 // damaged.
 absl::StatusOr<Json> ReadDescription(const std::string& folder);

@@ -101,14 +101,6 @@ v1::Summary Summarize(const RoundReport& report) {
   scalars.AddEvaluation("test_set", test_set);
   scalars.AddEvaluation("held_out", held_out);
   scalars.AddEvaluation("peers", peers);
-  // The same by the names of Parley 0.1: TensorBoard lays runs over each other
-  // by tag, and so one written now over one written then.
-  for (const auto& [name, found] :
-       {std::pair("central", &test_set),
-        std::pair("federated", &report.mean_evaluation())}) {
-    scalars.Add("loss", name, found->loss);
-    scalars.Add("accuracy", name, found->accuracy);
-  }
   std::map<std::string, std::vector<double>> by_client;
   for (const ClientEvaluation& client : evaluations) {
     if (client.loss.has_value()) by_client["loss"].push_back(*client.loss);

@@ -54,41 +54,42 @@ std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
   return unequal_sizes_;
 }
 
-void GossipWatch::AppendWarnings(std::vector<std::string>* warnings) const {
-  if (unequal_sizes_) warnings->push_back(*unequal_sizes_);
+void GossipWatch::AppendWarnings(Warnings* warnings) const {
+  const auto warn = [warnings](const char* code, const auto&... parts) {
+    warnings->push_back(PublicWarning(code, "", parts...));
+  };
+  if (unequal_sizes_) warn("unequal_sizes", *unequal_sizes_);
   // A trainer that reports the rows of its batches changes them all the time.
   if (changes_ > 0 && changes_ <= std::ssize(counted_))
-    warnings->push_back(change_);
-  if (is_too_noisy_) warnings->emplace_back(kTooNoisy);
+    warn("rows_changed", change_);
+  if (is_too_noisy_) warn("too_noisy", kTooNoisy);
   if (is_unscored_)
-    warnings->emplace_back(
-        "the final model has no held-out score, and any that is shown is from "
-        "an earlier round; a stop or a restart may have used up the "
-        "evaluations of privacy.dp");
+    warn("not_evaluated",
+         "the final model has no held-out score, and any that is shown is from "
+         "an earlier round; a stop or a restart may have used up the "
+         "evaluations of privacy.dp");
   if (exhausted_ > 0) {
-    warnings->push_back(
-        absl::StrCat("in ", exhausted_,
-                     " of the rounds, some peers only mixed, because rounds "
-                     "that they repeated "
-                     "after a restart had used up their privacy budget"));
+    warn("budget_spent", "in ", exhausted_,
+         " of the rounds, some peers only mixed, because rounds "
+         "that they repeated "
+         "after a restart had used up their privacy budget");
   }
   // Peers hold the model times that weight, which may underflow.
   if (mean_weight_ < 1e-25)
-    warnings->emplace_back(
-        "so many peers have been replaced that almost no push-sum weight is "
-        "left, and the model has lost precision; use d_sgd on an undirected "
-        "graph");
+    warn("lost_precision",
+         "so many peers have been replaced that almost no push-sum weight is "
+         "left, and the model has lost precision; use d_sgd on an undirected "
+         "graph");
   if (cut_off_ > 0) {
-    warnings->push_back(absl::StrCat(
-        "an exchange with a neighbour failed in ", cut_off_, " of ", rounds_,
-        " rounds, so the model may lack that peer's data from them"));
+    warn("missed_exchanges", "an exchange with a neighbour failed in ",
+         cut_off_, " of ", rounds_,
+         " rounds, so the model may lack that peer's data from them");
   }
   if (10 * late_ > rounds_) {
-    warnings->push_back(absl::StrCat(
-        "the slowest peer took ", late_, " of its ", rounds_,
-        " steps after another had finished; if their data differ, the model "
-        "leans towards the slower peers, which a synchronous algorithm "
-        "avoids"));
+    warn("slow_peers", "the slowest peer took ", late_, " of its ", rounds_,
+         " steps after another had finished; if their data differ, the model "
+         "leans towards the slower peers, which a synchronous algorithm "
+         "avoids");
   }
 }
 

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/warning.h"
 #include "common/report/round_report.h"
 #include "parley/v1/run.pb.h"
 
@@ -25,7 +26,7 @@ class GossipWatch {
 
   // Returns a warning that should not wait for the end of the run, if any.
   std::optional<std::string> Add(const RoundReport& report);
-  void AppendWarnings(std::vector<std::string>* warnings) const;
+  void AppendWarnings(Warnings* warnings) const;
 
  private:
   bool warns_of_sizes_;  // The run does not set gossip.weights.

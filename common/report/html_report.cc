@@ -70,7 +70,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"labels\":", LabelsOf(run).ToString(),
         ",\"direction\":", Json::Array(run.direction).ToString(),
         ",\"privacy\":", Json::Array(run.privacy).ToString(),
-        ",\"warnings\":", Json::Array(run.warnings).ToString(),
+        ",\"warnings\":", WarningsToJson(run.warnings).ToString(),
         ",\"loop\":", run.loop.ToString(),
         ",\"description\":", run.description.ToString(), ResultMembers(run),
         ",\"chosen\":", run.chosen.ToString(), ",\"provenance\":",

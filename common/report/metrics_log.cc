@@ -44,7 +44,7 @@ void Visit(Report& report, Object& line) {
   line.IfAny("test_set", test_set);
   line.IfAny("held_out", held_out);
   line.IfAny("peers", peers);
-  line.FormerNames(report);
+  if constexpr (!std::is_const_v<Report>) line.FormerNames(report);
   line.Member("metrics", metrics);
   line.Member("clients", clients);
   line.Member("asked", asked);
@@ -127,15 +127,6 @@ class ObjectWriter {
   void Hash(const char* key, uint64_t hash) {
     json_.Set(key, absl::StrFormat("%016x", hash));
   }
-  // The names that evaluations had in Parley 0.1, which people's programs read,
-  // with what they had then.
-  void FormerNames(const RoundReport& report) {
-    const auto as_before = [](const EvaluationReport& found) {
-      return EvaluationReport{.loss = found.loss, .accuracy = found.accuracy};
-    };
-    Member("central", as_before(report.test_set));
-    Member("federated", as_before(report.mean_evaluation()));
-  }
   const Json& json() const { return json_; }
 
  private:
@@ -162,6 +153,7 @@ class ObjectWriter {
       const std::vector<std::pair<std::string, double>>& numbers) {
     return Numbers(numbers);
   }
+  static Json ToJson(const Warning& warning) { return WarningToJson(warning); }
   // [from, to, bytes]
   static Json ToJson(const EdgeTraffic& edge) {
     const auto& [from, to, bytes] = edge;
@@ -221,7 +213,7 @@ class ObjectReader {
       Wrong(key, "16 hexadecimal digits");
     }
   }
-  // Files of Parley 0.1 have no others.
+  // Files of Parley 0.1 have the evaluations only under these names.
   void FormerNames(RoundReport& report) {
     if (report.test_set.empty()) IfAny("central", report.test_set);
     if (!report.mean_evaluation().empty()) return;
@@ -281,6 +273,9 @@ class ObjectReader {
     for (const auto& [name, member] : value.members()) {
       Read(key, member, out.emplace_back(name, 0).second);
     }
+  }
+  void Read(const char*, const Json& value, Warning& out) {
+    out = WarningOfJson(value);
   }
   void Read(const char* key, const Json& value, EdgeTraffic& out) {
     auto& [from, to, bytes] = out;

@@ -11,6 +11,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workload.h"
+#include "common/features/rules/ineffective_settings.h"
 #include "common/measures/class_measures.h"
 #include "common/report/chosen_round.h"
 #include "common/report/description_file.h"
@@ -123,7 +124,8 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
       data.outcome().empty() && counted.sites().size() > 1 &&
       !data.columns().empty() && !data.has_train() &&
       !config.model().has_custom()) {
-    run->warnings.push_back(absl::StrCat(
+    run->warnings.push_back(PublicWarning(
+        "different_outcomes", "data.outcome",
         "each site chose its own outcome column, and their names were not "
         "compared; any data without column names must be in the order of "
         "data.columns",
@@ -146,6 +148,9 @@ absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
   run.warnings = warnings.Get();
+  for (const std::string& text : IneffectiveSettings(config)) {
+    run.warnings.push_back(PublicWarning(kSettingWarning, "", text));
+  }
   if (config.has_loop()) run.loop = warnings.loop().ToJson();
   PARLEY_RETURN_IF_ERROR(ReadResults(folder, config, counted, &run));
   if (!config.diagnostics().has_direction_gap()) return run;

@@ -11,6 +11,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
+#include "common/base/warning.h"
 #include "common/data/splits/partition.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/run_history.h"
@@ -28,8 +29,8 @@ struct ReportRun {
   RunHistory history;
   // What diagnostics.direction_gap knew before the first round, in sentences.
   std::vector<std::string> direction;
-  std::vector<std::string> privacy;   // PrivacySentences
-  std::vector<std::string> warnings;  // of RunWarnings
+  std::vector<std::string> privacy;  // PrivacySentences
+  Warnings warnings;
   std::optional<GossipFacts> gossip;  // of a gossip run
   Json loop;                          // LoopFigures::ToJson, or null
   Json description;                   // description.json, or null

@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/warning.h"
+
 namespace parley {
 
 // Why a client that was asked did not count.
@@ -189,7 +191,7 @@ struct RoundReport {
   // kMaxEvaluations sites. It is empty in a secure sum.
   std::vector<ClientEvaluation> training = {};
   // Warnings for the run's result that have arisen in this round.
-  std::vector<std::string> warnings = {};
+  Warnings warnings = {};
 
   // That of `evaluations`.
   const EvaluationReport& mean_evaluation() const {

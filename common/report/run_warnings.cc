@@ -101,8 +101,8 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
     unreported_rounds_ += std::max<int64_t>(0, report.round - round_ - 1);
   round_ = report.round;
   loop_.Add(report);
-  for (const std::string& text : report.warnings) {
-    if (std::ranges::count(stated_, text) == 0) stated_.push_back(text);
+  for (const Warning& warning : report.warnings) {
+    if (std::ranges::count(stated_, warning) == 0) stated_.push_back(warning);
   }
   if (site_rounds_ && !report.counted.empty()) {
     ++counted_rounds_;
@@ -211,49 +211,52 @@ std::string RunWarnings::JudgeNoised() const {
       doubt, "; ", advice);
 }
 
-std::vector<std::string> RunWarnings::Get() const {
-  std::vector<std::string> warnings = stated_;
+Warnings RunWarnings::Get() const {
+  Warnings warnings = stated_;
+  const auto warn = [&warnings](const char* code, absl::string_view subject,
+                                const auto&... parts) {
+    warnings.push_back(PublicWarning(code, subject, parts...));
+  };
   if (const std::string missed = MissedRounds(); !missed.empty()) {
-    warnings.push_back(missed);
+    warn("missed_rounds", "cohort", missed);
   }
   if (unreported_rounds_ > 0) {
-    warnings.push_back(absl::StrCat(
-        "the metrics and their counts lack ", unreported_rounds_,
-        " rounds whose reports did not arrive; the model includes them"));
+    warn("missing_reports", "", "the metrics and their counts lack ",
+         unreported_rounds_,
+         " rounds whose reports did not arrive; the model includes them");
   }
   if (round_ == 0) return warnings;
   if (site_rounds_ && std::ssize(*site_rounds_) < corpus_parts_) {
-    warnings.push_back(absl::StrCat(
-        "the run trained on at most ", site_rounds_->size(), " of the ",
-        corpus_parts_,
-        " parts of the corpus (loop.parts), because no more sites took part"));
+    warn("unused_parts", "loop.parts", "the run trained on at most ",
+         site_rounds_->size(), " of the ", corpus_parts_,
+         " parts of the corpus (loop.parts), because no more sites took part");
   }
   gossip_.AppendWarnings(&warnings);
-  if (const auto verdict = divergence_.Verdict()) warnings.push_back(*verdict);
+  if (const auto verdict = divergence_.Verdict())
+    warn("diverging", "", *verdict);
   for (const auto& [setting, measure] : awaited_) {
-    warnings.push_back(absl::StrCat(
-        setting, " had no effect, because no evaluation reported ", measure));
+    warn("not_evaluated", setting, setting,
+         " had no effect, because no evaluation reported ", measure);
   }
   if (const BestRound* const best = chosen()) {
-    if (std::string caveat = ranking_->Caveat(); !caveat.empty()) {
-      warnings.push_back(std::move(caveat));
+    if (const std::string caveat = ranking_->Caveat(); !caveat.empty()) {
+      warn("best_round", "", caveat);
     }
     if (has_personal_models_ && best->round != round_) {
-      warnings.push_back(absl::StrCat(
-          "the best round is round ", best->round,
-          ", but the clients keep only their latest personal models; to get "
-          "that round's, run again with stop.rounds: ",
-          best->round));
+      warn("best_round", "personal", "the best round is round ", best->round,
+           ", but the clients keep only their latest personal models; to get "
+           "that round's, run again with stop.rounds: ",
+           best->round);
     }
   }
   if (dp_.has_epsilon() && NoiseMargin(last_.measures, "loss") > 0) {
-    if (std::string doubt = JudgeNoised(); !doubt.empty()) {
-      warnings.push_back(std::move(doubt));
+    if (const std::string doubt = JudgeNoised(); !doubt.empty()) {
+      warn("not_learned", "", doubt);
     }
   } else if (const std::string how = CompareWithConstant(); !how.empty()) {
-    warnings.push_back(absl::StrCat(
-        "the model is worse than a constant predictor: ", how,
-        ". Check the step size, the number of rounds and the features"));
+    warn("not_learned", "",
+         "the model is worse than a constant predictor: ", how,
+         ". Check the step size, the number of rounds and the features");
   }
   return warnings;
 }

@@ -30,11 +30,10 @@ class RunWarnings {
   // Returns a warning that should not wait for the end of the run, if any.
   std::optional<std::string> Add(const RoundReport& report);
 
-  // Returns one sentence for each warning.
-  std::vector<std::string> Get() const;
+  Warnings Get() const;
 
   // Those among them that the rounds have stated, and so hold during the run.
-  const std::vector<std::string>& stated() const { return stated_; }
+  const Warnings& stated() const { return stated_; }
   const LoopFigures& loop() const { return loop_; }
 
   // Returns the best round if it is the run's result, and otherwise null.
@@ -70,7 +69,7 @@ class RunWarnings {
   GossipWatch gossip_;
   LoopFigures loop_;
   int32_t corpus_parts_;
-  std::vector<std::string> stated_;
+  Warnings stated_;
 };
 
 }  // namespace parley

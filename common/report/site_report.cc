@@ -2,8 +2,12 @@
 
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
+#include "absl/strings/str_replace.h"
 #include "absl/strings/string_view.h"
+#include "common/base/warning.h"
 
 namespace parley {
 namespace {
@@ -21,22 +25,40 @@ Json GossipForSites(const Json& facts) {
   return kept;
 }
 
+// Pairs of a text and its replacement.
+using Redactions = std::vector<std::pair<std::string, std::string>>;
+
+// Collects the reasons for which sites are left out, since sentences repeat
+// them.
+void FindReasons(const Json& value, absl::string_view key,
+                 Redactions& reasons) {
+  const Json* const reason = value.Find("reason");
+  if (key == "omitted_sites" && reason != nullptr &&
+      reason->AsString() != nullptr && !reason->AsString()->empty()) {
+    reasons.emplace_back(*reason->AsString(), kReasonNotShown);
+  }
+  for (const Json& item : value.items()) FindReasons(item, key, reasons);
+  for (const auto& [name, member] : value.members())
+    FindReasons(member, name, reasons);
+}
+
 // `value` is the member `key`, or an item of it, within the member `parent`.
 // Results embed their provenance at several depths, so all levels are searched.
 Json ValueForSites(const Json& value, absl::string_view parent,
-                   absl::string_view key) {
+                   absl::string_view key, const Redactions& reasons) {
   if (parent == "runs" && key == "gossip") return GossipForSites(value);
   if (value.is_array()) {
     Json items = Json::Array();
     for (const Json& item : value.items()) {
-      items.Add(ValueForSites(item, parent, key));
+      if (key == "warnings" && !WarningOfJson(item).is_public) continue;
+      items.Add(ValueForSites(item, parent, key, reasons));
     }
     return items;
   }
   if (value.is_object()) {
     Json members = Json::Object();
     for (const auto& [name, member] : value.members()) {
-      members.Set(name, ValueForSites(member, key, name));
+      members.Set(name, ValueForSites(member, key, name, reasons));
     }
     return members;
   }
@@ -47,14 +69,15 @@ Json ValueForSites(const Json& value, absl::string_view parent,
   }
   if (parent == "runs" && (key == "reason" || key == "run_file")) return "";
   if (parent == "labels" && key == "why") return "";
-  if (text->starts_with("Left out: site ")) {  // From ProvenanceText.
-    return text->substr(0, text->find(','));
-  }
-  return value;
+  return absl::StrReplaceAll(*text, reasons);
 }
 
 }  // namespace
 
-Json ReportForSites(const Json& data) { return ValueForSites(data, "", ""); }
+Json ReportForSites(const Json& data) {
+  Redactions reasons;
+  FindReasons(data, "", reasons);
+  return ValueForSites(data, "", "", reasons);
+}
 
 }  // namespace parley

@@ -8,6 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/rpc/proxy.h"
 #include "common/wire/protocol.h"
+#include "common/wire/protocol_version.h"
 
 namespace parley {
 namespace {
@@ -48,6 +49,7 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(
   SetCommon(options.lookahead_bytes, options.max_message_bytes,
             kMaxMessageBytes, options.keepalive,
             [&](const char* name, int value) { args.SetInt(name, value); });
+  args.SetUserAgentPrefix(UserAgent());
   // Channels to one address would share a connection otherwise.
   args.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   // Retries are the session's business; gRPC's would buffer what is sent.

@@ -2,7 +2,7 @@ add_library(parley_setup STATIC
   build.cc
   central_evaluator.cc
   class_labels.cc
-  earlier_defaults.cc
+  stored_run.cc
   earlier_model.cc
   facts.cc
   layout_check.cc

@@ -34,7 +34,7 @@ void StateSplit(bool by_content, v1::RunConfig* config) {
   const v1::Data& data = config->data();
   // parley.sklearn.client holds out rows even without data.held_out.
   const bool splits = data.held_out() > 0 || (config->model().has_custom() &&
-                                              config->evaluation().federated());
+                                              config->evaluation().held_out());
   if (splits && !data.has_held_out_by_content() && !data.has_train() &&
       !WorkloadOf(*config).has_app && !ProtectsRows(*config)) {
     config->mutable_data()->set_held_out_by_content(by_content);

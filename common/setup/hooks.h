@@ -12,6 +12,7 @@
 #include "absl/types/span.h"
 #include "common/base/hooks.h"
 #include "common/base/json.h"
+#include "common/base/warning.h"
 #include "common/config/model_options.h"
 #include "common/config/workload.h"
 #include "common/data/dataset.h"
@@ -93,9 +94,7 @@ struct SetupHooks {
     // declare them.
     Hook<absl::Status(Run, const DataSource&, Texts& classes)> sort_classes;
     Hook<absl::Status(v1::RunConfig&)> put_reference_first;
-    // These return the warnings about data.train, and those in a run's folder.
-    Hook<Texts(Run)> train_warnings;
-    Hook<Texts(const std::string& folder)> read_warnings;
+    Hook<Warnings(Run)> train_warnings;  // About data.train.
   } tables;
 };
 

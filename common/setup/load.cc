@@ -250,7 +250,10 @@ absl::StatusOr<WrittenRun> ReadRun(absl::string_view text,
                                    absl::Span<const std::string> overrides,
                                    const std::string& folder, bool complete,
                                    const PathCheck& check = nullptr) {
-  const std::string decoded = DecodeMarkedText(std::string(text));
+  std::string decoded = DecodeMarkedText(std::string(text));
+  const fs::path file = fs::path(path).filename();
+  if (file == kRunFile || file == kWrittenFile)
+    decoded = WithCurrentNames(decoded);
   text = decoded;
   PARLEY_RETURN_IF_ERROR(CheckConfigText(text, path));
   const ConfigText parsed =

@@ -14,11 +14,8 @@
 namespace parley {
 namespace {
 
-// Parley 0.3 ignores unknown fields, and would use a model with expressions on
-// the file's raw columns. Such a model is therefore described under another
-// key, and kModelNote requires a column that no file has.
+// Parley 0.4 to 0.6 described a model with expressions under this key.
 constexpr char kExpressionModelNote[] = "model_with_expressions";
-constexpr char kUnknownColumn[] = "this model needs Parley 0.4";
 
 }  // namespace
 
@@ -70,13 +67,6 @@ FileNotes ModelNotes(const v1::RunConfig& config) {
     printer.SetSingleLineMode(true);
     printer.SetUseUtf8StringEscaping(true);
     (void)printer.PrintToString(ModelPart(config), &notes[kModelNote]);
-    if (!config.data().formula().empty() || !config.data().derive().empty()) {
-      notes[kExpressionModelNote] = notes[kModelNote];
-      v1::RunConfig unusable;
-      *unusable.mutable_model() = config.model();
-      unusable.mutable_data()->add_columns(kUnknownColumn);
-      (void)printer.PrintToString(unusable, &notes[kModelNote]);
-    }
   }
   return notes;
 }

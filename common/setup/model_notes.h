@@ -20,6 +20,8 @@ inline constexpr char kUnfinishedFit[] =
 inline constexpr char kMeanIntercept[] =
     "the model was fitted with intercept_per_site, but predicts with the "
     "sites' mean intercept here, so it is calibrated for none of them";
+// The warnings about the result, as a JSON list (common/base/warning.h).
+inline constexpr char kWarningsNote[] = "parley.warnings";
 // Marks the model of a run's best round, and its copies.
 inline constexpr char kBestNote[] = "parley_best";
 // With privacy.dp: a bound on the privacy loss of the model, its delta, the

@@ -129,9 +129,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& config) {
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
-  for (const std::string& warning :
+  for (const Warning& warning :
        HooksOf<SetupHooks>().tables.train_warnings(config))
-    LogWarning(warning);
+    LogWarning(warning.text);
   PARLEY_ASSIGN_OR_RETURN(const std::string quantity,
                           CheckNumericOutcome(model, targets));
   if (!quantity.empty()) LogWarning("data.train: ", quantity);

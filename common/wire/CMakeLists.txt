@@ -12,9 +12,11 @@ add_library(parley_wire STATIC
   inline_chunks.cc
   parameter_sink.cc
   payload_source.cc
+  protocol_version.cc
   proxy_refusal.cc
   spec.cc
   valid_text.cc
+  warnings.cc
 )
 target_link_libraries(parley_wire PUBLIC
   parley_proto parley_model parley_kernels parley_base

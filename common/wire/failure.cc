@@ -3,46 +3,12 @@
 #include <string>
 
 #include "absl/strings/cord.h"
-#include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 
 namespace parley {
 namespace {
 
 constexpr char kCausePayload[] = "parley/cause";
-
-// Returns N if the text has "in round N,", and otherwise 0.
-int64_t RoundInText(absl::string_view text) {
-  constexpr absl::string_view kBefore = "in round ";
-  const size_t found = text.find(kBefore);
-  if (found == absl::string_view::npos) return 0;
-  text.remove_prefix(found + kBefore.size());
-  int64_t round = 0;
-  return absl::SimpleAtoi(text.substr(0, text.find(',')), &round) ? round : 0;
-}
-
-// These are the texts of releases 0.1 to 0.4.
-v1::Cause CauseInText(absl::string_view text) {
-  if (absl::StrContains(text, "a second sum would reveal the difference")) {
-    return MakeCause(absl::StrContains(text, "over other clients")
-                         ? v1::Cause::SUM_OVER_OTHER_CLIENTS
-                         : v1::Cause::SUM_WITH_OTHER_RESULT,
-                     RoundInText(text));
-  }
-  if (absl::StrContains(text, "this client has sent all the updates")) {
-    return MakeCause(v1::Cause::NO_UPDATES_LEFT);
-  }
-  if (absl::StrContains(text, "training diverged") ||
-      absl::StrContains(text, "probably diverged")) {
-    return MakeCause(v1::Cause::DIVERGED);
-  }
-  text = absl::StripPrefix(text, "the client ");
-  const bool gone = absl::StartsWith(text, "is lost") || text == "left" ||
-                    absl::StartsWith(text, "left: ");
-  return MakeCause(gone ? v1::Cause::CLIENT_GONE : v1::Cause::OTHER);
-}
 
 }  // namespace
 
@@ -75,22 +41,11 @@ absl::Status DivergedError(absl::string_view details) {
       v1::Cause::DIVERGED);
 }
 
-v1::Cause CauseOf(const v1::Cause& stated, absl::string_view text) {
-  if (stated.code() == v1::Cause::CODE_UNSPECIFIED) return CauseInText(text);
-  return v1::Cause::Code_IsValid(stated.code())
-             ? MakeCause(stated.code(), stated.round())
-             : MakeCause(v1::Cause::OTHER);
-}
-
-v1::Cause StatedCauseOf(const absl::Status& error) {
-  v1::Cause stated;
-  const auto payload = error.GetPayload(kCausePayload);
-  if (payload && !stated.ParseFromString(std::string(*payload))) stated.Clear();
-  return stated;
-}
-
 v1::Cause CauseOf(const absl::Status& error) {
-  return CauseOf(StatedCauseOf(error), error.message());
+  v1::Cause cause;
+  const auto payload = error.GetPayload(kCausePayload);
+  const bool stated = payload && cause.ParseFromString(std::string(*payload));
+  return stated ? cause : MakeCause(v1::Cause::OTHER);
 }
 
 }  // namespace parley

@@ -24,23 +24,12 @@ v1::Cause CauseNamed(const std::string& name);
 absl::Status WithCause(absl::Status error, v1::Cause::Code code,
                        int64_t round = 0);
 
-// Returns the cause that WithCause has attached, or one without a code.
-v1::Cause StatedCauseOf(const absl::Status& error);
-
 // Returns the error "training diverged: DETAILS", with its cause.
 absl::Status DivergedError(absl::string_view details);
 
-// Returns `stated`, unless it has no code. In that case the failure comes from
-// a release before 0.5 or from a user's trainer, and its cause is recognized in
-// its text. The result always has a code, which is OTHER if nothing is known.
-v1::Cause CauseOf(const v1::Cause& stated, absl::string_view text);
-
-// The same for an error, and for a message that has a cause and a reason.
+// Returns the cause that WithCause has attached. Its code is OTHER if there is
+// none. The cause of a message is simply its field `cause`.
 v1::Cause CauseOf(const absl::Status& error);
-template <typename Message>
-v1::Cause CauseOf(const Message& failure) {
-  return CauseOf(failure.cause(), failure.reason());
-}
 
 }  // namespace parley
 

@@ -5,14 +5,19 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "common/base/warning.h"
 #include "common/model/parameters.h"
 
 namespace parley {
 
-inline constexpr char kIdenticalUpdates[] =
-    "updates were identical to another site's, so they probably come from the "
-    "same data and add nothing; give each site its own data, or its own part "
-    "and seed";
+inline Warning IdenticalUpdates() {
+  return PublicWarning(
+      "identical_updates", "",
+      "updates were identical to another site's, so they probably come from "
+      "the "
+      "same data and add nothing; give each site its own data, or its own part "
+      "and seed");
+}
 
 // Returns the update's hash in the rounds 1, 2, 4, 8 and every 16th, which
 // costs little. Returns 0 in other rounds, and for an update that changes

@@ -6,7 +6,9 @@
 
 namespace parley {
 
-inline constexpr uint32_t kProtocolVersion = 1;
+// Raise it, also in python/parley/_wire.py, whenever an older program would
+// compute something else or skip a check.
+inline constexpr uint32_t kProtocolVersion = 2;
 inline constexpr int64_t kChunkBytes = 1 << 20;  // what a sender aims at
 // Between peers, who fold each chunk while it is in the cache.
 inline constexpr int64_t kPeerChunkBytes = 512 << 10;
@@ -35,15 +37,8 @@ inline constexpr char kMessagePayload[] = "message";  // Opaque bytes.
 inline constexpr char kGossipFeature[] = "gossip";  // can be a peer
 inline constexpr char kInlineFeature[] = "inline";  // reads Task.chunks
 inline constexpr char kQuietFeature[] = "quiet";    // may say nothing for long
-inline constexpr char kNamesFeature[] = "names";    // knows data.by_name
+inline constexpr char kTablesFeature[] = "tables";  // reads its own table
 inline constexpr char kSurveyFeature[] = "survey";  // answers Survey
-// Parley 0.2's bundle of run-file options; see common/features/client_features.h.
-inline constexpr char kMeasuresFeature[] = "measures";
-
-// The same for diagnostics.average_direction and gossip.keep_ensemble.
-inline constexpr char kPeerModelsFeature[] = "peer_models";
-// The client sends PeerStatus, and follows PeerSettings.
-inline constexpr char kPeerStatusFeature[] = "peer_status";
 
 // The client accepts a second Registered with another part before round 1.
 inline constexpr char kPartChangeFeature[] = "part_change";
@@ -51,8 +46,6 @@ inline constexpr char kPartChangeFeature[] = "part_change";
 inline constexpr char kPulseFeature[] = "pulse";
 // The client understands KitOutdated.
 inline constexpr char kKitOutdatedFeature[] = "kit_outdated";
-// The client knows data.held_out_by_content. Other clients are not sent it.
-inline constexpr char kContentSplitFeature[] = "content_split";
 // The client understands SecureTask.Mask.follow_up.
 inline constexpr char kFollowUpSumsFeature[] = "follow_up_sums";
 

@@ -6,5 +6,3 @@ endforeach()
 configure_file(program/page_files.cc.in page_files.cc @ONLY)
 target_sources(parley_modules_program PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/page_files.cc)
 target_link_libraries(parley_modules_program PRIVATE parley_http PkgConfig::HTTPLIB)
-# Earlier releases exported the site's page under this name.
-set_target_properties(parley_modules_program PROPERTIES EXPORT_NAME parley_client_page)

@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import config
 from ._client import Client
+from ._command import RunWarning
 from ._describe import Description, Validation, describe, validate
 from ._dial import Refused, Tls, Unreachable
 from ._fit import fit, trees
@@ -41,7 +42,6 @@ from ._serve import serve
 from ._strategy import ClientUpdate, Round
 from ._summary import Summary
 from ._version import VERSION as __version__
-from ._version import warn_of_namesake
 from ._wire import Parameters
 
 if TYPE_CHECKING:
@@ -55,15 +55,14 @@ if TYPE_CHECKING:
 
 __all__ = ["Cancelled", "Client", "ClientStatus", "ClientUpdate", "Coordinator", "Description",
            "Evaluation", "Fit", "Forest", "Metrics", "Model", "Parameters", "Refused", "Round",
-           "Run", "RunState", "RunStatus", "Summary", "Task", "Tls", "Unreachable", "Update",
-           "Validation", "__version__", "config", "connect", "describe", "fit", "load",
+           "Run", "RunState", "RunStatus", "RunWarning", "Summary", "Task", "Tls", "Unreachable",
+           "Update", "Validation", "__version__", "config", "connect", "describe", "fit", "load",
            "load_parameters", "load_run", "run", "serve", "trees", "validate"]
 
 # ONNX Runtime reads this when it is imported. Without it, it stores a device id and
 # sends usage data to its vendor. None of the modules above imports it.
 _os.environ["ORT_DISABLE_TELEMETRY"] = "1"
 
-warn_of_namesake()
 
 
 def __getattr__(name: str) -> Any:

@@ -92,7 +92,7 @@ def refuse_unsupported(config: Any, who: str, paths: Collection[str],
 def require_measures(config: Any, measured: Collection[str]) -> None:
     """Raises ValueError if the run depends on a measure of the clients' that is not in
     `measured`."""
-    if config.evaluation.central or not config.evaluation.federated:
+    if config.evaluation.test_set or not config.evaluation.held_out:
         return
     needed = {f"stop.{field.name}": field.name for field, _ in config.stop.ListFields()
               if field.name not in ("rounds", "wall_seconds")}

@@ -19,13 +19,14 @@ from ._dial import Path, Tls, check_address
 from ._job import Evaluate, Train, Workbench
 from ._kit import Kit
 from ._memory import usable_memory
-from ._native import NativeSession, find_client
+from ._native import NativeSession
 from ._own_data import OwnData
+from ._programs import find
 from ._version import VERSION
 from ._wire import encodings
 
 # Parley's programs survey the rows of a client with data, and hold some out.
-_DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class",
+_DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class", "data.prepare",
                   "data.prepare.codes")
 _ROWS_FEATURE = "privacy.dp.rows"
 _NATIVE_ONLY_FEATURES = ("aggregation.scaffold", _ROWS_FEATURE)
@@ -55,13 +56,12 @@ def _find_program(native: bool | None, needed_by: Sequence[str]) -> str | None:
     """Returns the path of parley-client, or None to use the pure-Python client."""
     try:
         if native is not False:
-            return find_client()
-    except (FileNotFoundError, RuntimeError) as error:
+            return find("parley-client")
+    except FileNotFoundError as error:
         if native or needed_by:
-            raise type(error)(f"the argument {'native' if native else needed_by[0]} requires the native "
-                              f"client: {error}") from None
-        level = logging.INFO if isinstance(error, FileNotFoundError) else logging.WARNING
-        logging.getLogger("parley").log(level, "using the pure-Python client: %s", error)
+            raise FileNotFoundError(f"the argument {'native' if native else needed_by[0]} requires "
+                                    f"the native client: {error}") from None
+        logging.getLogger("parley").info("using the pure-Python client: %s", error)
     if needed_by:
         raise ValueError(f"the argument {needed_by[0]} requires the native client, but native is "
                          "False")
@@ -200,7 +200,7 @@ class Client:
             Refused: If the client is incompatible with the run, or the coordinator rejects it.
             Unreachable: If no coordinator responds for `max_offline` seconds.
             OSError, ValueError: If an argument or a file that it names is invalid.
-            RuntimeError: If the parley-client process dies.
+            RuntimeError: If parley-client is of another version, or its process dies.
         """
         servers = [server] if isinstance(server, str) else list(server or ())
         if not (servers or kit or flags):
@@ -279,7 +279,9 @@ class Client:
     def _flags(self, values: Mapping[str, Any]) -> list[str]:
         """Returns parley-client's flags for this client and for the `values` that are not None."""
         bench = self._bench
-        pairs = [*values.items(), ("data", bench.data.word if bench.data else None),
+        pairs = [*(("site_file" if name == "site" else name, value)
+                   for name, value in values.items()),
+                 ("data", bench.data.word if bench.data else None),
                  ("evaluate_only", None if bench.train else "true"),
                  ("bridge_train_only", None if bench.evaluate else "true"),
                  *(("label", f"{key}={value}") for key, value in self._labels.items()),

@@ -17,18 +17,37 @@ from ._programs import Program, find
 _log = logging.getLogger("parley")
 _INFORMATION = re.compile(r"[\d-]+ [\d:.]+ I ")
 _WARNING_PREFIX = re.compile(
-    r"^([\d-]+ [\d:.]+ W |[Ww]arning: |Caution: )?(.*/(frame\.csv|dev/stdin): )?")
+    r"^([\d-]+ [\d:.]+ W |[Ww]arning: )?(.*/(frame\.csv|dev/stdin): )?")
 
 
-def warn(message: str) -> None:
-    """Issue a UserWarning at the line that called this package.
+class RunWarning(UserWarning):
+    """A doubt about a run's settings, data or result. str() returns its text.
+
+    Attributes:
+        code: The kind of doubt, such as "not_learned". It is empty if it is unknown.
+        subject: The column, setting or sites that it concerns, or an empty string.
+    """
+
+    def __init__(self, text: str, code: str = "", subject: str = "") -> None:
+        super().__init__(text)
+        self.code, self.subject = code, subject
+
+
+def warnings_in(stored: Iterable[Any]) -> tuple[RunWarning, ...]:
+    """Convert a JSON list of warnings. Parley 0.6 and earlier stored only their texts."""
+    return tuple(RunWarning(one) if isinstance(one, str)
+                 else RunWarning(one["text"], one["code"], one["subject"]) for one in stored)
+
+
+def warn(warning: RunWarning) -> None:
+    """Issue the warning at the line that called this package.
 
     Unlike with warnings.warn, it is shown again if that line gives another result with it.
     """
     frame = sys._getframe()
     while frame.f_back and frame.f_globals.get("__package__") == __package__:
         frame = frame.f_back
-    warnings.warn_explicit(message, UserWarning, frame.f_code.co_filename, frame.f_lineno,
+    warnings.warn_explicit(warning, RunWarning, frame.f_code.co_filename, frame.f_lineno,
                            frame.f_globals.get("__name__", "<string>"))
 
 
@@ -36,7 +55,7 @@ def warn_of_lines(lines: Iterable[str], known: Iterable[str] = ()) -> None:
     """Issue each warning in a command's plain lines once, unless it is `known`."""
     for message in dict.fromkeys(_WARNING_PREFIX.sub("", line).strip() for line in lines):
         if message and message not in known and not _INFORMATION.match(message):
-            warn(message.replace("csv:FILE,site=NAME", 'site="NAME"'))
+            warn(RunWarning(message.replace("csv:FILE,site=NAME", 'site="NAME"')))
 
 
 def run_parley(words: list[str], output: pathlib.Path, quiet: bool = False) -> str | None:
@@ -62,7 +81,7 @@ def run_parley(words: list[str], output: pathlib.Path, quiet: bool = False) -> s
                     _log.warning("%s: %s", event["event"], event["message"])
                 elif event["message"] not in warned:
                     warned.add(event["message"])
-                    warn(event["message"])
+                    warn(RunWarning(event["message"], event["code"], event["subject"]))
         code = program.process.wait()
     if code != 0:
         message = "".join(errors).strip() or f"parley {words[1]} ended with exit code {code}"

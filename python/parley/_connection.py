@@ -1,6 +1,6 @@
 """The connection of parley.connect(), which follows a coordinator through a restart or takeover.
 
-It does in gRPC what tools/cli/coordinator does, since the package also works without the programs.
+It does in gRPC what tools/shared does, since the package also works without the programs.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import grpc
 from . import _proto
 from ._dial import Calls, Unreachable, connection_hint, dial
 from ._run_state import RunState
+from ._version import VERSION
 
 _log = logging.getLogger("parley")
 
@@ -109,11 +110,8 @@ class Connection:
                 call.cancel()
 
     def _probe(self, calls: Calls) -> None:
-        try:
-            calls.get_status(_proto.StatusRequest(), timeout=self._timeout)
-        except grpc.RpcError as error:
-            if error.code() in _NO_RESPONSE:  # A refusal is a response too.
-                raise
+        """Fails unless the coordinator responds, and speaks this package's protocol."""
+        calls.greet(_proto.GreetRequest(), timeout=self._timeout)
 
     def _open(self, wait: bool) -> tuple[str, Calls]:
         deadline = None
@@ -121,7 +119,9 @@ class Connection:
             try:
                 link = self._link = self._link or self._connect()
                 return link
-            except Unreachable as error:  # There are several addresses.
+            except Unreachable as error:
+                if len(self._addresses) == 1:  # No standby can take over.
+                    raise
                 if wait and deadline is None:
                     deadline = time.monotonic() + TAKEOVER_PATIENCE
                     _log.warning("waiting up to %g s for a standby to take over: %s",
@@ -138,12 +138,13 @@ class Connection:
             self._addresses = sorted(self._addresses, key=address.__eq__)
             calls = Calls(dial(address, self._credentials))
             try:
-                if len(self._addresses) > 1:
-                    self._probe(calls)
+                self._probe(calls)
                 return address, calls
             except grpc.RpcError as error:
-                errors.append(str(_exception(address, error)))
                 calls.channel.close()
+                if len(self._addresses) == 1 or error.code() not in _NO_RESPONSE:
+                    raise _exception(address, error) from None
+                errors.append(str(_exception(address, error)))
         raise Unreachable("; ".join(errors))
 
 
@@ -160,6 +161,6 @@ def _exception(address: str, error: Any) -> Exception:
     if code in (grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED):
         return PermissionError(text)
     if code is grpc.StatusCode.UNIMPLEMENTED:
-        return RuntimeError(f"the coordinator at {address} is an older version that does not "
-                            "support this request")
+        return RuntimeError(f"the coordinator at {address} runs Parley 0.6 or earlier: "
+                            f"install Parley {VERSION} there")
     return LookupError(text) if code is grpc.StatusCode.NOT_FOUND else RuntimeError(text)

@@ -11,6 +11,7 @@ from typing import Any
 import grpc
 
 from . import _files, _proto
+from ._command import RunWarning
 from ._connection import Connection
 from ._dial import Calls, Path, Tls, check_address
 from ._kit import Kit, joined_kit
@@ -85,7 +86,7 @@ class RunStatus:
         fleet: With cohort.check_in_seconds, the numbers of "known" and "waiting" devices, and of
             their "check_ins".
         cause: Why the run has failed, as a code such as "DIVERGED" or "OTHER". It is "" for other
-            runs, and with a coordinator before 0.5.
+            runs.
     """
 
     run: str
@@ -157,7 +158,7 @@ def _status(m: Any) -> RunStatus:
         fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
         if m.HasField("fleet") else None,
         study={name: getattr(m.study, name) for name in ("name", "question", "where")}
-        if m.HasField("study") else None, warnings=tuple(m.warnings), advice=m.advice,
+        if m.HasField("study") else None, warnings=tuple(one.text for one in m.warnings), advice=m.advice,
         site_figures={site.name: dict(site.figures) for site in m.site_figures})
 
 
@@ -255,8 +256,11 @@ class Coordinator:
         Example:
             parley.connect("localhost:7070").run("mine-1").parameters
         """
-        status = self.status(run)
+        message = self._connection.query(lambda calls: calls.get_status(
+            _proto.StatusRequest(run=run), timeout=self._timeout))
+        status = _status(message)
         name = status.run
+        warnings = tuple(RunWarning(one.text, one.code, one.subject) for one in message.warnings)
 
         def fetch(kind: int) -> bytes:
             return bytes(self._read_file(name, kind, b"".join))
@@ -266,7 +270,7 @@ class Coordinator:
         except LookupError:  # before the first round is over
             metrics = ""
         return make_run(pathlib.Path(status.folder), fetch(_proto.RUN_FILE_CONFIG).decode(),
-                        metrics, status.state, status.detail, _files.Remote(fetch))
+                        metrics, status.state, status.detail, warnings, _files.Remote(fetch))
 
     def _read_file(self, run: str, kind: int, take: Callable[[Iterator[bytes]], Any]) -> Any:
         def download(calls: Calls) -> Any:  # However large the file is.

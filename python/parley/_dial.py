@@ -11,7 +11,8 @@ from os import PathLike
 from typing import Any, Protocol, Union
 
 from ._proxy import goes_by_proxy, is_loopback, proxy_hint
-from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES
+from ._version import VERSION
+from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES, PROTOCOL_VERSION
 
 # gRPC's own handlers of a fork break connections that are in use, and processes that
 # never use gRPC, as those of a DataLoader and of run(), need none.
@@ -144,6 +145,7 @@ def dial(address: str, credentials: Any) -> Any:
     sent yet."""
     import grpc
     options = [
+        ("grpc.primary_user_agent", f"parley/{VERSION} parley-protocol/{PROTOCOL_VERSION}"),
         ("grpc.keepalive_time_ms", 30000),
         ("grpc.keepalive_timeout_ms", 10000),
         ("grpc.keepalive_permit_without_calls", 1),
@@ -177,6 +179,7 @@ class Calls:
                             p.ServerMessage)
         self.download = call("unary_stream", "Coordinator/Download", p.DownloadRequest, p.Chunk)
         self.upload = call("stream_unary", "Coordinator/Upload", p.Chunk, p.UploadReply)
+        self.greet = call("unary_unary", "Admin/Greet", p.GreetRequest, p.GreetReply)
         self.get_status = call("unary_unary", "Admin/GetStatus", p.StatusRequest, p.RunStatus)
         self.watch = call("unary_stream", "Admin/Watch", p.StatusRequest, p.RunStatus)
         self.stop = call("unary_unary", "Admin/Stop", p.StopRequest, p.StopReply)

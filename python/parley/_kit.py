@@ -64,7 +64,7 @@ def joined_kit(address: str, timeout: float) -> pathlib.Path | None:
     """Return this user's kit from `parley join`, if `address` is empty or is its coordinator's.
 
     The kit is renewed first if that is due. The folders are those of PersonalFolder in
-    tools/cli/consortium/consortium_folder.h.
+    tools/shared/consortium_folder.h.
     """
     places = {"PARLEY_HOME": "", "XDG_CONFIG_HOME": "parley", "HOME": ".config/parley"}
     path = next((pathlib.Path(os.environ[name], rest, "member.kit")

@@ -88,7 +88,7 @@ class Launch:
     def coordinator(self, folder: pathlib.Path, flags: Sequence[str], sets: Mapping[str, object],
                     receive: Callable[[Call], None] | None = None) -> CoordinatorProcess:
         return CoordinatorProcess(
-            ["--run", str(self.asked.save(folder)), "--dir", str(folder), *flags,
+            ["--run-file", str(self.asked.save(folder)), "--dir", str(folder), *flags,
              *self.set_flags(sets), *["--resume"] * self._resume], self._functions, folder, receive)
 
     @contextlib.contextmanager

@@ -12,12 +12,12 @@ from typing import Any
 
 from . import _proto
 from ._adapter import Adapter, default_start
+from ._command import warn
 from ._dial import Path
 from ._fork_safety import prevents_fork
 from ._job import Evaluate
 from ._launch import BestBy, Launch
 from ._members import Learner, Member, members_of, run_members
-from ._native import find_client
 from ._programs import Program, find
 from ._progress import Progress
 from ._run_file import RunFile
@@ -124,7 +124,10 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             _run_built_in(launch, path, clients, shown)
         else:
             _run_command(launch, path, clients, simulate, shown)
-    return launch.result(path, members[0].given if members else None)
+    ended = launch.result(path, members[0].given if members else None)
+    for warning in ended.warnings:
+        warn(warning)
+    return ended
 
 
 def _run_command(launch: Launch, folder: pathlib.Path, clients: int | None, simulate: bool,
@@ -182,7 +185,7 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
 
     def check(config: Any) -> None:
         check_exact(start or {}, _proto.DType[config.precision].lower())
-        if config.evaluation.federated and not evaluates:
+        if config.evaluation.held_out and not evaluates:
             raise ValueError("the run file asks for evaluation on held-out rows "
                              "(evaluation.held_out or data.held_out), but no client can evaluate; "
                              "give the clients an evaluate function or held-out data")
@@ -195,7 +198,7 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
                                  "a custom model; remove data.test, and evaluate on the clients "
                                  "or with evaluate_central")
 
-    find_client()  # for its errors
+    find("parley-client")  # for its errors
     if not simulate and (framework := prevents_fork()):
         simulate = True
         logging.getLogger("parley").warning(

@@ -18,7 +18,6 @@ from ._driver import Ended
 from ._machine_job import JobMachine
 from ._machine_state import FIRST_DELAY, MAX_DELAY
 from ._states import ANSWERING, Link, Stage, Waiting, waits_for_job
-from ._wire import PROTOCOL_VERSION
 
 DIAL_TIMEOUT = 20.0
 LEAVE_TIMEOUT = 0.5
@@ -157,20 +156,12 @@ class Machine(JobMachine):
         elif kind == "task_over":
             self._on_task_over(message.task_over)
         else:
-            self._say(logging.WARNING, "ignoring a message of an unknown type; the coordinator "
-                                       "may be newer than this client")
+            self._say(logging.WARNING, "ignoring a message of an unknown type")
 
     def _on_registered(self, message: Any) -> None:
         if self._link not in ANSWERING:
             return
         registered, server = message.registered, self.servers[self._server]
-        if registered.protocol_version != PROTOCOL_VERSION:
-            reason = (f"the coordinator at {server} uses protocol version "
-                      f"{registered.protocol_version} ({registered.software}), but this client "
-                      f"uses {PROTOCOL_VERSION} ({self.hello.software}); use programs of the same "
-                      "version")
-            self._run, self._term, self._link = message.run, message.term, Link.UP
-            return self._leave(reason, Refused(reason))
         if (message.term, registered.token) in self._deposed:
             return self._lose_link(f"the coordinator at {server} is stale: a newer one has taken "
                                    "over the run; restart it if it should lead again",

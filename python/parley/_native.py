@@ -2,52 +2,22 @@
 
 from __future__ import annotations
 
-import functools
-import os
 import queue
-import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ._bridge import Bridge, Call, describe
 from ._dial import Dismissed, Refused, Unreachable
-from ._job import NoRows, Request, Workbench
+from ._job import DivergenceError, NoRows, Request, Workbench
 from ._patience import Patience
 from ._private import count_units, work_on_units
-from ._programs import find
 from ._shared_memory import Loan, store
 from ._unknown_fields import config_refusal
-from ._version import VERSION
 from ._wire import Array, Parameters, Spec
 
 _USAGE_ERROR = 2  # an exit code
 _UNAVAILABLE = 14  # a status code
 _WITHHELD = "with privacy.dp, the reason is only in its own log"  # as in discretion.cc
-
-
-def find_client() -> str:
-    """Returns the path of parley-client.
-
-    Raises:
-        FileNotFoundError: If it is not installed.
-        RuntimeError: If it does not run, or is not of this package's version.
-    """
-    path = find("parley-client")
-    try:
-        said, errors = _version_of(path, os.stat(path).st_mtime_ns)
-    except OSError as error:
-        raise RuntimeError(f"cannot run {path}: {error}") from None
-    if said != f"parley-client {VERSION}":
-        raise RuntimeError(f"the Python package {VERSION} needs parley-client of the same "
-                           f"version, but `{path} --version` printed: {said or errors}")
-    return path
-
-
-@functools.cache
-def _version_of(path: str, modified: int) -> tuple[str, str]:
-    done = subprocess.run([path, "--version"], capture_output=True, text=True, errors="replace",
-                          check=False)
-    return done.stdout.strip(), done.stderr.strip()
 
 
 class NativeSession:
@@ -89,7 +59,8 @@ class NativeSession:
             raise Unreachable(bridge.status.message)
         if self._refusal and bridge.status.message.endswith(_WITHHELD):  # The coordinator's echo.
             raise Refused(self._refusal)
-        refused = _refusal_of(bridge.status.message)
+        kind = Dismissed if bridge.status.dismissed else Refused
+        refused = kind(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))
         if self._patience.failure is not None:  # the cause, which the user can fix
             raise self._patience.failure from refused
         raise refused
@@ -152,23 +123,13 @@ class NativeSession:
             call.result()
         except Exception as error:
             cancelled = call.cancelled.is_set()
-            call.fail(describe(error))
+            call.fail(describe(error), isinstance(error, DivergenceError))
             if cancelled:
                 return
             failure = error
         else:
             call.result(**ready)
         self._patience.ended(call.kind, failure)
-
-
-def _refusal_of(message: str) -> Refused:
-    """Returns the error for the message with which parley-client has exited.
-
-    Its status has the same code for its own refusals and the coordinator's, so the text of
-    SessionMachine::OnGoodbye tells them apart.
-    """
-    kind = Dismissed if " says: " in message else Refused
-    return kind(message.replace("--max-model-bytes", "max_model_bytes"))
 
 
 def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import pathlib
 import shutil
@@ -11,24 +12,45 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ._version import VERSION
+
 # In a session of its own, which the end of this process does not reach: ends the
 # program once its input does.
 _GUARD = "import os, signal, sys; sys.stdin.read(); os.kill(int(sys.argv[1]), signal.SIGINT)"
 
 
 def find(name: str) -> str:
-    """The program's path. FileNotFoundError says how to get it."""
+    """Return the program's path.
+
+    Raises:
+        FileNotFoundError: If it is not installed. The message says how to get it.
+        RuntimeError: If it does not run, or is not of this package's version.
+    """
     folder = os.environ.get("PARLEY_BIN")
     beside = pathlib.Path(__file__).parent / "bin"
     path = str(folder) if folder else os.pathsep.join((str(beside), os.environ.get("PATH", "")))
     found = shutil.which(name, path=path)
     if found:
+        _check_version(found, os.stat(found).st_mtime_ns)
         return found
     where = f"in PARLEY_BIN ({folder})" if folder else "in the package or on the PATH"
     raise FileNotFoundError(
         f"cannot find the program {name} {where}; Parley's programs require Linux. Build them "
         "with ./quickstart in a clone, then reinstall the package (pip install ./python) or set "
         "PARLEY_BIN to build/release/bin")
+
+
+@functools.cache
+def _check_version(path: str, modified: int) -> None:
+    """`modified` makes the cache notice an upgrade."""
+    try:
+        done = subprocess.run([path, "--version"], capture_output=True, text=True,
+                              errors="replace", check=False)
+    except OSError as error:
+        raise RuntimeError(f"cannot run {path}: {error}") from None
+    if done.stdout.split()[1:2] != [VERSION]:
+        raise RuntimeError(f"the Python package {VERSION} needs the programs of Parley {VERSION}, "
+                           f"but `{path} --version` printed: {(done.stdout or done.stderr).strip()}")
 
 
 def environment(given: Mapping[str, str] | None = None) -> dict[str, str]:

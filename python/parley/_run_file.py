@@ -135,6 +135,6 @@ class Asked:
                                                  or asked.cohort.label):
             sets["cohort.expected"] = clients  # The result must not depend on who connects first.
         judged = asked.evaluation
-        if evaluates and not (judged.HasField("held_out") or judged.HasField("federated")):
+        if evaluates and not judged.HasField("held_out"):
             sets["evaluation.held_out"] = True
         return sets

@@ -7,6 +7,8 @@ import json
 import os
 import pathlib
 
+from ._command import RunWarning, warnings_in
+
 
 class RunState(enum.Enum):
     """The state of a run.
@@ -41,14 +43,15 @@ class RunState(enum.Enum):
         return cls.UNKNOWN
 
 
-def state_of(folder: pathlib.Path) -> tuple[RunState, str]:
-    """With the reason. ValueError: its file is damaged."""
+def state_of(folder: pathlib.Path) -> tuple[RunState, str, tuple[RunWarning, ...]]:
+    """With the reason and the warnings. ValueError: its file is damaged."""
     path = folder / "status.json"
     try:
         status = json.loads(path.read_text(encoding="utf-8"))
-        return RunState.__members__.get(status["state"].upper(), RunState.UNKNOWN), status["reason"]
+        return (RunState.__members__.get(status["state"].upper(), RunState.UNKNOWN),
+                status["reason"], warnings_in(status.get("warnings", ())))
     except FileNotFoundError:
-        return RunState.RUNNING if _is_running(folder) else RunState.INTERRUPTED, ""
+        return RunState.RUNNING if _is_running(folder) else RunState.INTERRUPTED, "", ()
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"{path} is damaged: {error}") from None
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import html
+import json
 import os
 import pathlib
 from collections.abc import Callable
@@ -12,7 +13,7 @@ from typing import Any
 from google.protobuf import text_format
 
 from . import _files, _proto
-from ._command import warn
+from ._command import RunWarning, warn, warnings_in
 from ._dial import Path
 from ._metrics import Metrics, read_metrics
 from ._run_state import RunState, state_of
@@ -39,6 +40,7 @@ class Run:
         config: The run file with all defaults filled in, as a protobuf message.
         state: Whether the run has ended, and how.
         reason: Why the run ended.
+        warnings: The doubts about the result, which run() has also issued as warnings.
     """
 
     folder: pathlib.Path
@@ -47,6 +49,7 @@ class Run:
     config: Any
     state: RunState = RunState.UNKNOWN
     reason: str = ""
+    warnings: tuple[RunWarning, ...] = field(default=(), compare=False)
     _source: _files.Files = field(default=_files.Folder(pathlib.Path()), compare=False)
     _complete: Callable[[Parameters], Parameters] = field(default=dict, compare=False)
 
@@ -140,7 +143,8 @@ class Run:
             raise ValueError(f"{self.folder / name} {error}") from None
         if self.config.local.HasField("newton") and self.state not in (RunState.FINISHED,
                                                                        RunState.UNKNOWN):
-            warn(f"the exact fit {self.name} has not finished, so its parameters are not estimates")
+            warn(RunWarning(f"the exact fit {self.name} has not finished, so its parameters are "
+                            "not estimates", "unfinished"))
         return self._complete(tensors)
 
     def _summary(self) -> str:
@@ -174,8 +178,8 @@ def load_run(folder: Path) -> Run:
         metrics = (path / _files.METRICS).read_text(encoding="utf-8")
     except FileNotFoundError:  # before the first round is over
         metrics = ""
-    state, reason = state_of(path)
-    return make_run(path, text, metrics, state, reason, _files.Folder(path))
+    state, reason, warnings = state_of(path)
+    return make_run(path, text, metrics, state, reason, warnings, _files.Folder(path))
 
 
 def load_parameters(path: Path) -> Parameters:
@@ -187,23 +191,32 @@ def load_parameters(path: Path) -> Parameters:
         parameters = read_safetensors(pathlib.Path(path).read_bytes(), {})
     except ValueError as error:
         raise ValueError(f"{path} {error}") from None
-    if unfinished := read_notes(path).get("parley.unfinished"):
-        warn(unfinished)
+    notes = read_notes(path)
+    if unfinished := notes.get("parley.unfinished"):
+        warn(RunWarning(unfinished, "unfinished"))
+    for warning in warnings_in(json.loads(notes.get("parley.warnings", "[]"))):
+        warn(warning)
     return parameters
 
 
+def parse_stored_run(text: str) -> Any:
+    """Return the RunConfig in a run folder's run.textproto, which any release may have written."""
+    for old, new in (("central", "test_set"), ("federated", "held_out")):  # Until Parley 0.6.
+        text = text.replace(f"\n  {old}: ", f"\n  {new}: ")
+    return text_format.Parse(text, _proto.RunConfig(), allow_unknown_field=True)
+
+
 def make_run(folder: pathlib.Path, text: str, metrics: str, state: RunState, reason: str,
-             files: _files.Files) -> Run:
+             warnings: tuple[RunWarning, ...], files: _files.Files) -> Run:
     """Build a Run from the text of its run file and metrics. Raises ValueError if damaged."""
-    config = _proto.RunConfig()
     try:
-        text_format.Parse(text, config, allow_unknown_field=True)
+        config = parse_stored_run(text)
     except text_format.ParseError as error:
         raise ValueError(f"{folder / 'run.textproto'}: {error}") from None
     make_absolute(config, lambda path: path if os.path.isabs(path)
                   else os.path.normpath(folder.resolve() / path))
     rounds = Metrics(read_metrics(metrics, str(folder / _files.METRICS)))
-    return Run(folder, config.name, rounds, config, state, reason, files)
+    return Run(folder, config.name, rounds, config, state, reason, warnings, files)
 
 
 def make_absolute(message: Any, resolve: Callable[[str], object]) -> None:

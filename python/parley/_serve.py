@@ -9,6 +9,7 @@ from typing import Any
 
 from ._adapter import default_start
 from ._client import Client
+from ._command import warn
 from ._dial import Path, Tls
 from ._launch import BestBy, Launch
 from ._run_file import RunFile
@@ -76,4 +77,7 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
                 on_listening(coordinator.address)
             while coordinator.step():
                 shown.update()
-    return launch.result(path, client)
+    ended = launch.result(path, client)
+    for warning in ended.warnings:
+        warn(warning)
+    return ended

@@ -27,7 +27,7 @@ from ._machine import Machine
 from ._patience import Patience
 from ._queues import TimedQueue
 from ._unknown_fields import config_refusal, refusal
-from ._wire import Spec, WireError
+from ._wire import PROTOCOL_VERSION, Spec, WireError
 
 _log = logging.getLogger("parley")
 
@@ -312,13 +312,13 @@ class Session:
 
 
 # Whoever holds the interpreter's lock holds up the heartbeats, too: the connection
-# is to speak for this client ("quiet"). The functions may use data.held_out_by_content.
-FEATURES = ("quiet", "content_split")
+# is to speak for this client ("quiet").
+FEATURES = ("quiet",)
 
 
 def register(name: str, labels: Mapping[str, str], kinds: Sequence[int],
              encodings: Sequence[int], software: str, features: Sequence[str]) -> Any:
-    return _proto.Register(protocol_version=1, name=name, incarnation=secrets.randbits(63) + 1,
-                           labels=dict(labels), kinds=list(kinds), encodings=list(encodings),
-                           software=software,
+    return _proto.Register(protocol_version=PROTOCOL_VERSION, name=name,
+                           incarnation=secrets.randbits(63) + 1, labels=dict(labels),
+                           kinds=list(kinds), encodings=list(encodings), software=software,
                            features=[*FEATURES, *features])

@@ -11,7 +11,7 @@ import tempfile
 from typing import Any
 
 from . import _files, _plots
-from ._command import warn_of_lines
+from ._command import warn, warn_of_lines, warnings_in
 from ._programs import find
 
 
@@ -84,5 +84,7 @@ def summarize_file(source: pathlib.Path, level: float) -> Summary:
     if done.returncode != 0:
         raise ValueError(done.stderr.strip())
     fit = json.loads(done.stdout)
-    warn_of_lines(done.stderr.splitlines() + fit["warnings"])
+    warn_of_lines(done.stderr.splitlines(), [one["text"] for one in fit["warnings"]])
+    for warning in warnings_in(fit["warnings"]):
+        warn(warning)
     return Summary(fit, fit["text"].rstrip())

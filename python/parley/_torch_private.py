@@ -125,7 +125,7 @@ class PrivateRows:
             self._tried = list(self._trainable())
             self._cpu_only = hasattr(torch, "accelerator") and not (
                 torch.accelerator.is_available() or torch.cuda.is_available())
-        if task.config.evaluation.federated:
+        if task.config.evaluation.held_out:
             counts["held_out_units"] = self._test.count(task)
         if counts["held_out_units"]:
             self._load_initial()

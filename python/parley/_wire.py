@@ -16,7 +16,7 @@ from . import _proto
 Array = npt.NDArray[Any]
 Parameters = dict[str, Array]
 
-PROTOCOL_VERSION = 1
+PROTOCOL_VERSION = 2
 CHUNK_BYTES = 1 << 20  # what a sender aims at
 MAX_CHUNK_BYTES = 4 << 20  # what a receiver takes
 MAX_SERVER_MESSAGE_BYTES = 64 << 20

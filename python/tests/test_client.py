@@ -128,7 +128,7 @@ def probe(name, parameters=None, fail=None, evaluate=True, before=lambda: None):
 
 
 def test_merge_rules_evaluation_and_what_a_run_leaves(serve, clients):
-    server = serve(CUSTOM + "evaluation { federated: true }")
+    server = serve(CUSTOM + "evaluation { held_out: true }")
     start = {"w": np.ones((2, 3)), "mine": [5, 5], "seen": 0}
     one, three = probe("p1", start), probe("p3")
     clients.start(one, server.address)
@@ -148,7 +148,7 @@ def test_merge_rules_evaluation_and_what_a_run_leaves(serve, clients):
     last = run.metrics[-1]
     assert last["round"] == 3 and last["metrics.own"] == 2.5
     assert last["federated.loss"] == pytest.approx(7.5 + (8 + 3) / 2)
-    assert last["federated.accuracy"] == 0.5 and last["central.loss"] is None
+    assert last["held_out.accuracy"] == 0.5 and "test_set.loss" not in last
     assert not any(isinstance(value, dict) for value in last.values())
     assert run.name == "run" and run.config.stop.rounds == 3
 

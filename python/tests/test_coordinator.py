@@ -13,7 +13,7 @@ from test_client import CUSTOM, probe
 
 
 def test_watch_follows_a_run_to_its_end(serve, clients):
-    server = serve(CUSTOM + "evaluation { federated: true }")
+    server = serve(CUSTOM + "evaluation { held_out: true }")
     with parley.connect(server.address) as coordinator:
         seen = coordinator.watch()
         first = next(seen)

@@ -463,7 +463,7 @@ def test_the_example_over_tls_with_kits_after_changing_one_line(serve, tmp_path)
     np.savez("start.npz", np.zeros((8, 3), np.float32), np.zeros(3, np.float32))
     server = serve(RUN_FILE, "--tls-ca", "certs/ca.pem", "--tls-cert", "certs/localhost.pem",
                    "--tls-key", "certs/localhost.key")
-    certs("kit", "north", "south", "--server", server.address.replace("127.0.0.1", "localhost"))
+    certs("kit", "north", "south", "--address", server.address.replace("127.0.0.1", "localhost"))
     script = (EXAMPLE / "client.py").read_text()
     assert script.count(OLD_LINE) == 1
     (tmp_path / "north.py").write_text(script.replace(OLD_LINE, NEW_LINE))

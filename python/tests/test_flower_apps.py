@@ -276,7 +276,7 @@ def test_sites_apply_their_rules(start):
     def site(name, limits="", app=PROBE):
         pathlib.Path(f"{name}.site").write_text(limits)
         return start(f"{name}.log", "run", app, "--server", address, "--name", name, "--state",
-                     name, "--site", f"{name}.site", "--node-config", f'path="{name}.csv"')
+                     name, "--site-file", f"{name}.site", "--node-config", f'path="{name}.csv"')
 
     for name, process, reason in [
             ("strict", site("strict", "secure_sum {}"), "opaque"),
@@ -288,12 +288,12 @@ def test_sites_apply_their_rules(start):
     north = site("north", "approval {} disclosure {} max_update_bytes: 1000")
     south = site("south")
     wait_until(lambda: "parley approve" in text("north.log"), logs=pathlib.Path())
-    shown = command("approve", "--state=north", "probe", "--yes")
+    shown = command("approve", "--dir=north", "probe", "--yes")
     assert "OPAQUE" in shown and '"scenario": "sites"' in " ".join(shown.split())
     wait_until(pathlib.Path("waiting").exists, logs=pathlib.Path())
     south.kill()
     assert (coordinator.wait(120), north.wait(120)) == (0, 0), text("log")
-    record = command("record", "--state=north", "probe")
+    record = command("record", "--dir=north", "probe")
     assert "OPAQUE" in record and "max_update_bytes" in record
 
 
@@ -313,10 +313,10 @@ def test_sites_can_require_a_secure_sum(start):
     for i, limits in enumerate(["max_parameters: 1250", "approval {}", "", ""]):
         pathlib.Path(f"{i}.site").write_text(f"secure_sum {{}} {limits}")
         sites.append(start(f"{i}.log", "run", PROBE, "--server", address, "--name", f"site-{i}",
-                           "--state", f"state-{i}", "--site", f"{i}.site", "--node-config",
+                           "--state", f"state-{i}", "--site-file", f"{i}.site", "--node-config",
                            f"partition-id={i}"))
     wait_until(lambda: "parley approve" in text("1.log"), logs=pathlib.Path())
-    shown = " ".join(command("approve", "--state=state-1", "probe", "--yes").split())
+    shown = " ".join(command("approve", "--dir=state-1", "probe", "--yes").split())
     assert "IN THE CLEAR: the names, shapes and types" in shown and "OPAQUE" not in shown
     assert [program.wait(120) for program in (coordinator, *sites)] == [0] * 5, text("log")
     # Site 0 drops out in the middle of each sum of arrays, in which it has no weight.

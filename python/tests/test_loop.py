@@ -418,11 +418,11 @@ def test_a_site_with_a_kit_takes_one_run_of_a_queue(queue, fork, monkeypatch):
     server = queue("--tls-ca", "certs/ca.pem", "--tls-cert", "certs/localhost.pem",
                    "--tls-key", "certs/localhost.key")
     command("certs", "add", "s0")
-    command("certs", "kit", "s0", "--server", server.address.replace("127.0.0.1", "localhost"))
+    command("certs", "kit", "s0", "--address", server.address.replace("127.0.0.1", "localhost"))
     monkeypatch.setenv("PARLEY_KIT", "certs/s0.kit")
     site = fork(train, 0, None, save_model="final.safetensors")
     pathlib.Path("run.textproto").write_text(run_file(1, 4, **STREAMING))
-    command("submit", "run.textproto", "--to", "runs")
+    command("submit", "run.textproto", "runs")
     assert_equal([site], diloco(plain(1), 4, **STREAMING))
     assert "head.weight" in parley.load_parameters("final.safetensors")
     # A site may follow the run, but does not see what the sites have reported.

@@ -132,7 +132,7 @@ def test_trainers_at_served_sites_finish_through_failures(fork, request):
     pathlib.Path("run.textproto").write_text(
         f'loop {{ steps: 5 parts: 3 }} start {{ file: "{start}" }} stop {{ rounds: 80 }} '
         "cohort { min: 2 }")
-    command("submit", "run.textproto", "--to", "hub")
+    command("submit", "run.textproto", "hub")
     sites = [fork(site, "a")]
     fork(site, "b", lambda state: state.global_step == 9 and die())(-signal.SIGKILL)
     sites += [fork(site, "b"), fork(site, "c")]
@@ -302,7 +302,7 @@ def test_a_peer_that_returns_too_late_to_join_gets_the_result(queue, fork):
     server = queue()
     pathlib.Path("run.textproto").write_text(
         run_file(3, 3, "gossip { outer {} send_result: true }", steps=2))
-    command("submit", "run.textproto", "--to", "runs")
+    command("submit", "run.textproto", "runs")
     pause = at(5, lambda: wait_until(lambda: os.path.exists("wake")))
     others = [fork(train, i, server.address, pause) for i in (0, 1)]
     fork(train, 2, server.address, at(5, die), state="s2")(-signal.SIGKILL)
@@ -395,7 +395,7 @@ def test_weight_averaging_causes_a_warning(alone, caplog):
 def test_a_site_that_misses_the_end_gets_the_result(queue, fork):
     server = queue()
     pathlib.Path("run.textproto").write_text(run_file(2, 2, steps=3))
-    command("submit", "run.textproto", "--to", "runs")
+    command("submit", "run.textproto", "runs")
     other = fork(train, 0, server.address)
     fork(train, 1, server.address, at(4, die), state="s1")(-signal.SIGKILL)
     expected, worker = other(), Worker(1)
@@ -405,7 +405,7 @@ def test_a_site_that_misses_the_end_gets_the_result(queue, fork):
         worker.step(0)  # with a second optimizer
     assert vector(worker.model).equal(expected)
     assert os.path.exists("s1/results/run-1.safetensors") and not os.path.exists("s1/loop-run")
-    command("submit", "run.textproto", "--to", "runs", "--set", "start.run=runs/run-1")
+    command("submit", "run.textproto", "runs", "--set", "start.run=runs/run-1")
 
 
 def test_a_restarted_plain_loop_warns_of_its_own_rate_and_outlasts_one_cycle(alone, caplog):

@@ -61,7 +61,7 @@ class World:
         self.machine.on_message(self.connection, message, self.now)
 
     def join(self, term=1, **fields):
-        self.hear(term, registered=p.Registered(protocol_version=1, token=b"t", heartbeat_ms=5000,
+        self.hear(term, registered=p.Registered(token=b"t", heartbeat_ms=5000,
                                                 **fields))
 
     def pass_time(self, until):
@@ -359,12 +359,6 @@ def test_the_ways_to_an_end(world):
     later.pass_time(1)
     assert later.driver.done[-2][2] == "b:2"
 
-    other = World()
-    other.hear(registered=p.Registered(protocol_version=2))
-    assert other.driver.sent()[-1] == "leave"
-    other.pass_time(1)
-    assert "protocol version 2" in str(other.driver.errors[0])
-
 
 def test_looks_for_the_next_coordinator_for_as_long_as_it_is_asked():
     for own, most in ((float("inf"), 600), (30, 30)):
@@ -494,7 +488,7 @@ def test_a_deposed_process_is_refused_for_good(world, token, is_restored):
     world.lose()
     for later in range(16, 300, 16):
         world.pass_time(later)
-        world.hear(registered=p.Registered(protocol_version=1, token=token))
+        world.hear(registered=p.Registered(token=token))
         world.task()
     assert bool(world.driver.take("open_job")) == is_restored
 

@@ -53,14 +53,14 @@ def test_a_kit_names_the_client_and_a_site_file_limits_runs(tmp_path):
     certs("add", "north")
     address, ended = serving(start={"w": np.zeros(7)}, clients=1, rounds=2, tls=parley.Tls(
         "certs/ca.pem", "certs/localhost.pem", "certs/localhost.key"))
-    certs("kit", "north", "--server", f"localhost:{address.split(':')[1]}")
+    certs("kit", "north", "--address", f"localhost:{address.split(':')[1]}")
     (tmp_path / "site.textproto").write_text("max_parameters: 6")
     with pytest.raises(parley.Refused, match="7 parameters.*max_parameters"):
         parley.Client(step).run(kit="certs/north.kit", site=tmp_path / "site.textproto")
     with pytest.raises(ValueError, match="none.kit"):
         parley.Client(step).run(kit="none.kit")
     certs("request", "south")
-    certs("sign", "south.csr", "--server", f"localhost:{address.split(':')[1]}")
+    certs("sign", "south.csr", "--address", f"localhost:{address.split(':')[1]}")
     os.rename("certs/south.kit", "south.kit")
     with pytest.raises(parley.Refused, match="max_parameters"):
         parley.Client(step).run(kit="south.kit", site=tmp_path / "site.textproto")
@@ -77,7 +77,7 @@ def test_a_kit_names_the_client_and_a_site_file_limits_runs(tmp_path):
 
 def test_a_function_is_called_only_after_approval(tmp_path, clients):
     def approve(*words):
-        return subprocess.run([f"{BIN}/parley", "approve", "--state", "state", *words],
+        return subprocess.run([f"{BIN}/parley", "approve", "--dir", "state", *words],
                               stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
 
     def train(parameters, task):
@@ -250,7 +250,7 @@ def test_gossip_without_a_coordinator(clients, tmp_path):
         f'peers {{ name: "p{i}" address: "unix:{tmp_path}/{i}" }}' for i in range(4)))
     for i in range(4):
         clients.start(parley.Client(step, name=f"p{i}", part=(i, 4)), flags=[
-            "--gossip", "ring.textproto", "--peers", "peers.textproto", "--dir", f"peer-{i}"])
+            "--gossip", "ring.textproto", "--peers-file", "peers.textproto", "--dir", f"peer-{i}"])
     assert set(clients.join().values()) == {None}
     np.testing.assert_allclose(parley.load_run("peer-0").parameters["w"],
                                ring_average(np.ones(7), 3), rtol=1e-12)

@@ -51,7 +51,7 @@ def test_a_sites_own_key_of_each_kind(server, kind, clients, caplog):
     subprocess.run(["openssl", "genpkey", *KEYS[kind], "-out", "north.key"], check=True,
                    capture_output=True)
     certs("request", "north")
-    certs("sign", "north.csr", "--server", address_of(server))
+    certs("sign", "north.csr", "--address", address_of(server))
     pathlib.Path("certs/north.kit").rename("north.kit")
     client = parley.Client(keep)
     if kind in ("p521", "ed25519") and HAS_BORINGSSL:
@@ -69,7 +69,7 @@ def test_a_sites_own_key_of_each_kind(server, kind, clients, caplog):
 
 def test_a_kit_that_was_saved_on_windows_works_without_the_programs(server, monkeypatch):
     certs("add", "north")
-    certs("kit", "north", "--server", address_of(server))
+    certs("kit", "north", "--address", address_of(server))
     kit = pathlib.Path("certs/north.kit")
     kit.write_bytes(b"\xef\xbb\xbf" + kit.read_bytes().replace(b"\n", b"\r\n"))
     with monkeypatch.context() as patch:
@@ -80,7 +80,7 @@ def test_a_kit_that_was_saved_on_windows_works_without_the_programs(server, monk
 
 def test_errors_name_the_problem(server):
     certs("add", "north")
-    certs("kit", "north", "--server", address_of(server))
+    certs("kit", "north", "--address", address_of(server))
     kit = pathlib.Path("certs/north.kit")
     text = kit.read_text()
     with pytest.raises(parley.Refused, match="north"):

@@ -21,7 +21,7 @@ def ports(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     first, second = reserve_port(), reserve_port()
     for words in ("init", "add localhost --role coordinator", "add ann --role researcher",
-                  f"kit ann --server localhost:{first} --server localhost:{second}"):
+                  f"kit ann --address localhost:{first} --address localhost:{second}"):
         subprocess.run([f"{BIN}/parley", "certs", *words.split()], check=True, capture_output=True)
     return first, second
 

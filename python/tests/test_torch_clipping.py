@@ -23,7 +23,7 @@ X, Y = torch.randn(12, 6), torch.randint(3, (12,))
 ROWS = data.TensorDataset(X, Y)
 TOKENS = [torch.randint(1, 9, (3 + i % 3,)) for i in range(12)]
 RUN = ("local { sgd { batch_size: 4 } step_size { initial: 0.1 } %s } "
-       "privacy { dp { epsilon: 3 %s } } evaluation { federated: true }")
+       "privacy { dp { epsilon: 3 %s } } evaluation { held_out: true }")
 PERSONS = RUN % ("", 'unit_column: "id"')
 BATCH = [7, 0, 3, 11, 4, 5, 9]
 

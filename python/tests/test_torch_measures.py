@@ -75,4 +75,4 @@ def test_a_sum_is_reported_as_the_mean_of_the_targets_that_count():
 def test_a_goal_that_the_loss_has_no_measure_for_is_refused():
     with pytest.raises(ValueError, match="stop.accuracy needs accuracy"):
         call(client_of(masked, SCORES, LABELS), "evaluate",
-             "evaluation { federated: true } stop { accuracy: 0.9 }")
+             "evaluation { held_out: true } stop { accuracy: 0.9 }")

@@ -172,9 +172,9 @@ def test_a_site_approves_records_and_charges_a_run(queue, clients, tmp_path):
 
     def submit(name, text):
         (tmp_path / "asked.textproto").write_text(f"{RUN} stop {{ rounds: 3 }} {text}")
-        command("submit", "asked.textproto", "--name", name, "--to", server.address)
+        command("submit", "asked.textproto", "--name", name, server.address)
 
-    approve = partial(command, "approve", "--state", "state", "--site", "site.textproto")
+    approve = partial(command, "approve", "--dir", "state", "--site-file", "site.textproto")
     submit("refused", "cohort { min: 1 } data { held_out: 0.2 } privacy { dp { epsilon: 3 } }")
     wait_until(lambda: "pending" in approve(), "a request that the client cannot serve")
     approve(approve().split()[-1], "--yes")
@@ -187,8 +187,8 @@ def test_a_site_approves_records_and_charges_a_run(queue, clients, tmp_path):
     assert "A noisy number of rows" in shown and "rests on each site's own Python code" in shown
     assert "column" not in shown and "Evaluation" not in shown and "Metrics" not in shown
     wait_until(lambda: (tmp_path / "runs/first-1/model.safetensors").exists(), "the first run")
-    assert "ε = 3" in command("record", "--state", "state", "--csv")
-    assert "first" in command("privacy", "ledger", "--site", "site.textproto")
+    assert "ε = 3" in command("record", "--dir", "state", "--csv")
+    assert "first" in command("privacy", "ledger", "--site-file", "site.textproto")
 
     submit("second", "cohort { min: 1 } privacy { dp { epsilon: 3 rows: 1800 } }")
     wait_until(lambda: "pending" in approve(), "the second request")

@@ -13,7 +13,6 @@
 #include "common/rpc/tls/certificate_name.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
-#include "common/wire/declined.h"
 
 namespace parley {
 namespace {
@@ -56,8 +55,9 @@ absl::Status Access::Rules::Check(const Caller& caller, absl::string_view role,
         (*trust)->Verify(caller.certificate, TlsRole::kClient, absl::Now());
     if (!valid.ok()) {
       return absl::Status(
-          valid.code(), absl::StrCat("'", absl::Utf8SafeCHexEscape(caller.name),
-                                     kNoLongerAdmitted, valid.message()));
+          valid.code(),
+          absl::StrCat("'", absl::Utf8SafeCHexEscape(caller.name),
+                       "' is no longer admitted: ", valid.message()));
     }
   }
   return policy ? policy->Check(caller.name, action, role)
@@ -144,6 +144,7 @@ void Access::Follow(const std::shared_ptr<OpenCall>& call) {
 }
 
 absl::Status Access::Decide(const Caller& caller, Action action) {
+  if (!caller.version.ok()) return caller.version;
   return rules().Check(caller, RoleOf(caller.certificate), action);
 }
 

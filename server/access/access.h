@@ -32,6 +32,8 @@ struct Caller {
   std::string certificate = {};  // PEM
   std::string address = {};      // for logs
   bool is_owner = false;         // owns the coordinator's folder; unrestricted
+  // An error if it speaks another version of the protocol, and may do nothing.
+  absl::Status version = absl::OkStatus();
 };
 
 // A long-lived call, whose caller may lose authorization while it is open.

@@ -33,7 +33,7 @@ void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
     }
   };
   phase.is_final = [this, &round](const v1::TaskFailed& failure) {
-    if (CauseOf(failure).code() != v1::Cause::NO_UPDATES_LEFT) return false;
+    if (failure.cause().code() != v1::Cause::NO_UPDATES_LEFT) return false;
     Exhaust(failure.task().client(), round);
     return true;
   };

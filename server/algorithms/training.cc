@@ -199,7 +199,7 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
 }
 
 ProgramStep TrainingProgram::AfterUpdate(Round& round) {
-  const bool held_out = config_.evaluation().federated();
+  const bool held_out = config_.evaluation().held_out();
   if (recorded_ != nullptr || (!held_out && context_.evaluators.empty()) ||
       !(EvaluationIsDue(config_, round, /*changed=*/true) || BudgetIsSpent())) {
     return step::Commit{};

@@ -287,7 +287,6 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
       return sum.run_id() != driver.store->run_id();
     });
   }
-  PARLEY_ASSIGN_OR_RETURN(machine.model_features, ModelFileFeatures(config));
   PARLEY_ASSIGN_OR_RETURN(
       machine.start_file,
       KeepPersonalStart(config, model.spec, options.folder, options.resume));

@@ -60,8 +60,7 @@ absl::StatusOr<Form> FormOf(v1::RunFile file) {
     default:
       return absl::InvalidArgumentError(absl::StrCat(
           "the requested kind of file (number ", static_cast<int>(file),
-          ") is unknown to this coordinator, which may be an older Parley "
-          "version"));
+          ") is unknown to this coordinator"));
   }
 }
 
@@ -98,7 +97,7 @@ std::string FirstBest(const v1::RunConfig& config, bool over) {
   if (config.checkpoints().has_best() && !config.checkpoints().best()) {
     return "no best model is kept, because checkpoints.best is false";
   }
-  if (!EvaluatesCentrally(config) && !evaluation.federated()) {
+  if (!EvaluatesCentrally(config) && !evaluation.held_out()) {
     return "no best model is kept, because the run has no evaluation";
   }
   if (over) {

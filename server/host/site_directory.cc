@@ -29,12 +29,11 @@ constexpr char kSiteForgotten[] = "forgotten";
 // The sessions of a site that exits end within this time of each other.
 constexpr absl::Duration kExitTime = absl::Seconds(10);
 
-// Such a client has no table that a fit could read. Clients of 0.1 and those
-// without modules may have one, although they answer no survey either.
+// Such a client has no table that a fit could read. Clients without modules may
+// have one, although they answer no survey either.
 bool HasOwnTrainer(const v1::Register& hello) {
   return std::ranges::count(hello.features(), kSurveyFeature) == 0 &&
-         std::ranges::count(hello.features(), kNoModulesFeature) == 0 &&
-         !hello.software().starts_with("parley-client 0.1.");
+         std::ranges::count(hello.features(), kNoModulesFeature) == 0;
 }
 
 // Shortens the last data sets until all fit. Details go before any column does.
@@ -117,6 +116,7 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   site.sessions.insert(id);
   site.notices.KeepSessions(site.sessions);
   site.returns = false;
+  site.other_version.clear();
   site.is_device = hello.returning() || hello.once();
   session.may_check_in = IsDevice(hello);
   site.status.set_state(kSiteDisconnected);
@@ -127,6 +127,39 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   *site.status.mutable_apps() = hello.apps();
   SetCertificate(session.certificate, site.status);
   ++version_;
+}
+
+bool SiteDirectory::OnOtherVersion(Id id, const v1::Register& hello,
+                                   absl::string_view why) {
+  MutexLock lock(mu_);
+  const auto session = sessions_.find(id);
+  // A session that has been admitted ends through Close.
+  if (session == sessions_.end() || !session->second.site.empty()) return true;
+  const Certificate certificate = std::move(session->second.certificate);
+  sessions_.erase(session);
+  const std::string name =
+      SiteText(certificate.name.empty() ? hello.name() : certificate.name,
+               kMaxSiteNameBytes);
+  const absl::Time now = options_.now();
+  Site& site = SiteNamed(name);
+  const bool is_news =
+      std::exchange(site.other_version, std::string(why)) != why;
+  if (site.sessions.empty()) {
+    site.is_device = false;
+    site.status.set_state(kSiteRefused);
+    site.status.set_detail(absl::StrCat("must upgrade: ", why));
+    site.status.set_software(SiteText(hello.software(), kMaxSoftwareBytes));
+    site.status.set_last_contact(absl::ToUnixSeconds(now));
+    SetCertificate(certificate, site.status);
+  }
+  if (is_news && lines_.HasRoom(now, kTotalLines)) {
+    ++lines_.lines;
+    options_.log(LogLevel::kWarning,
+                 absl::StrCat("site ", name, " was refused: ", why));
+  }
+  if (is_news) ++version_;
+  DropExcess();
+  return is_news;
 }
 
 void SiteDirectory::OnReceived(Id id, const v1::ClientMessage& message) {

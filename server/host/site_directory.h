@@ -68,6 +68,9 @@ class SiteDirectory {
   Id Open(Certificate certificate);
   void OnReceived(Id id, const v1::ClientMessage& message);
   void OnSent(Id id, const v1::ServerMessage& message);
+  // Ends the session of a site that must upgrade, and lists it as refused.
+  // Such a site keeps trying, so this logs `why` and returns true only once.
+  bool OnOtherVersion(Id id, const v1::Register& hello, absl::string_view why);
   // `why` is as in SessionSink::Close, or Cancelled if the connection ended.
   void Close(Id id, const absl::Status& why);
 
@@ -101,6 +104,7 @@ class SiteDirectory {
     // Its state and detail are those that apply when it has no session.
     v1::SiteStatus status;
     std::set<Id> sessions;
+    std::string other_version;  // The last such refusal since it was admitted.
     SiteNotices notices;
     absl::Time closed_at = absl::InfinitePast();  // Of its latest session.
     bool returns = false;  // That session was closed on Leave.temporary.

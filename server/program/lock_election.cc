@@ -5,7 +5,6 @@
 
 #include <cerrno>
 #include <string>
-#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -22,9 +21,7 @@ namespace {
 class LockElection final : public Election {
  public:
   LockElection(const std::string& folder, absl::Duration duration)
-      : folder_(folder),
-        path_(folder + kTermsFolder + "/lock"),
-        duration_(duration) {}
+      : path_(folder + kTermsFolder + "/lock"), duration_(duration) {}
   ~LockElection() override { Close(); }
   LockElection(const LockElection&) = delete;
   LockElection& operator=(const LockElection&) = delete;
@@ -38,12 +35,9 @@ class LockElection final : public Election {
     }
     if (flock(fd_, LOCK_EX | LOCK_NB) == 0) return Renew();
     if (errno != EWOULDBLOCK) return FileError("lock", path_);
-    // A leader of Parley 0.4 leaves the file empty, and stays while it has the
-    // folder.
     const std::string record = ReadWhole(path_).value_or("");
     if (observed_.UnchangedFor("record " + record, clock_->Now()) >=
             duration_ &&
-        (!record.empty() || FolderLock::Holder(folder_).empty()) &&
         HasCurrentFile() && unlink(path_.c_str()) != 0 && errno != ENOENT) {
       return FileError("remove", path_);
     }
@@ -64,7 +58,6 @@ class LockElection final : public Election {
   }
 
   absl::StatusOr<std::string> Renew() {
-    held_ = true;
     const std::string record =
         absl::StrCat(absl::ToUnixNanos(clock_->Now()), "\n");
     // Closing a descriptor makes NFS send the data. Unlike fsync, it does not
@@ -77,16 +70,13 @@ class LockElection final : public Election {
   }
 
   void Close() {
-    // The next leader may be of Parley 0.4.
-    if (std::exchange(held_, false)) std::ignore = ftruncate(fd_, 0);
     if (fd_ >= 0) close(std::exchange(fd_, -1));
   }
 
-  const std::string folder_, path_;
+  const std::string path_;
   const absl::Duration duration_;
   const std::unique_ptr<Clock> clock_ = MakeRealClock();
   int fd_ = -1;
-  bool held_ = false;
   ObservedRecord observed_;
 };
 

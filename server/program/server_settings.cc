@@ -54,7 +54,6 @@ void ServerSettings::AddTo(Flags* flags) {
   flags->Add("run-file", &run_file, "FILE",
              "The run file. Required, except with --queue or --resume.\n"
              "With --resume, the default is the one in the run folder.");
-  flags->Add("run", &run_file, "FILE", /*help=*/"");
   flags->Add("set", &sets, "FIELD=VALUE",
              "Override a field of the run file. May be repeated.");
   flags->Add("dir", &folder, "DIR",

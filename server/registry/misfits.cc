@@ -35,7 +35,7 @@ void Misfits::Add(const std::string& client, absl::string_view reason,
 void Misfits::Add(const std::string& client, const v1::Leave& leave) {
   Add(client, Printable(leave.reason()));
   if (refusals_.contains(client) &&
-      CauseOf(leave).code() == v1::Cause::NO_UPDATES_LEFT) {
+      leave.cause().code() == v1::Cause::NO_UPDATES_LEFT) {
     exhausted_.insert(client);
   }
 }

@@ -10,14 +10,12 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/status/status.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/config/hooks.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
-#include "common/privacy/sum_names.h"
 #include "common/wire/final_model.h"
 #include "common/wire/protocol.h"
 
@@ -59,12 +57,6 @@ absl::Status CheckAbilities(const v1::Register& request,
 
 absl::Status CheckIdentity(const v1::Register& request,
                            absl::string_view certificate_name) {
-  if (request.protocol_version() != kProtocolVersion) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the client uses protocol version ", request.protocol_version(),
-        ", but the coordinator uses version ", kProtocolVersion,
-        ": install the same release of Parley on both sides"));
-  }
   if (!IsClientName(request.name())) {
     return absl::InvalidArgumentError(
         "invalid client name: expected 1 to 128 characters from A-Z, a-z, 0-9, "
@@ -198,11 +190,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->part_may_change = part && !options_.shares_corpus &&
                            !request.has_part() &&
                            Has(request, kPartChangeFeature);
-  known->voids_sums = Has(request, kVoidSumsFeature);
   known->wants_final_model = Has(request, kFinalModelFeature);
-  known->splits_by_content = Has(request, kContentSplitFeature);
-  known->sends_deviance = Has(request, kDevianceFeature);
-  known->sends_site_effects = Has(request, kSiteEffectsFeature);
   known->follows_up_sums = Has(request, kFollowUpSumsFeature);
   known->kinds.clear();
   for (const int kind : request.kinds()) {
@@ -212,8 +200,6 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   ClearLost(known->name);
   known->reads_inline = Has(request, kInlineFeature);
   known->quiet = Has(request, kQuietFeature);
-  known->by_place = !Has(request, kNamesFeature) &&
-                    absl::StartsWith(request.software(), "parley-client");
   known->token = TokenOf(*known);
   Renew(*known, now);
   admission.client = known;

@@ -37,18 +37,12 @@ struct Client {
   std::set<v1::TaskKind> kinds;  // The tasks that it may be given.
   bool reads_inline = false;     // has kInlineFeature
   bool quiet = false;            // has kQuietFeature
-  // Takes columns by their place: a parley-client without kNamesFeature.
-  bool by_place = false;
   std::optional<int32_t> part;
   // Asked for any part, and has kPartChangeFeature.
   bool part_may_change = false;
-  bool voids_sums = false;          // It has kVoidSumsFeature.
-  bool wants_final_model = false;   // It has kFinalModelFeature.
-  bool splits_by_content = false;   // It has kContentSplitFeature.
-  bool sends_deviance = false;      // It has kDevianceFeature.
-  bool sends_site_effects = false;  // It has kSiteEffectsFeature.
-  bool follows_up_sums = false;     // It has kFollowUpSumsFeature.
-  bool is_device = false;           // It has checked in, and leaves again.
+  bool wants_final_model = false;  // It has kFinalModelFeature.
+  bool follows_up_sums = false;    // It has kFollowUpSumsFeature.
+  bool is_device = false;          // It has checked in, and leaves again.
   // Of a device: the latest PrivacyUse.updates since it registered.
   int64_t reported_updates = 0;
   // The model version of the latest task that this process has completed.
@@ -94,7 +88,7 @@ struct RegistryOptions {
   std::string token_key;
   absl::Duration lease;
   int32_t max_clients = 10000;
-  int32_t parts = 0;  // of the named data set; 0: there is none
+  int32_t parts = 0;           // of the named data set; 0: there is none
   bool shares_corpus = false;  // The parts are those of loop.parts instead.
   std::vector<v1::Encoding> encodings;  // that every client must know
   std::vector<ClientFeature> required_features;

@@ -6,7 +6,6 @@
 #include "common/features/client_features.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
-#include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -20,8 +19,6 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
   registry.token_key = token_key;
   registry.lease = absl::Seconds(config.limits().lease_seconds());
   registry.max_clients = config.limits().clients();
-  // Not filled in with the other defaults: the run files in folders are read by
-  // Parley 0.1 too, which does not know the field.
   registry.unfit_patience = config.limits().has_unfit_seconds()
                                 ? absl::Seconds(config.limits().unfit_seconds())
                                 : absl::Hours(24);
@@ -45,7 +42,6 @@ v1::ServerMessage MakeWelcome(const v1::RunConfig& config,
   v1::ServerMessage message;
   v1::Registered& welcome = *message.mutable_registered();
   const double lease_seconds = config.limits().lease_seconds();
-  welcome.set_protocol_version(kProtocolVersion);
   *welcome.mutable_config() = config;
   HideCoordinatorSettings(welcome.mutable_config());
   welcome.set_lease_ms(static_cast<int64_t>(lease_seconds * 1000));
@@ -54,7 +50,6 @@ v1::ServerMessage MakeWelcome(const v1::RunConfig& config,
   welcome.set_parts(config.data().partition().parts());
   *welcome.mutable_spec() = SpecToProto(spec);
   welcome.set_spec_hash(spec.Hash());
-  welcome.set_software("parley-server");
   welcome.set_run_id(run_id);
   return message;
 }

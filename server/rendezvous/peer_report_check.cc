@@ -209,26 +209,18 @@ absl::Status CheckPeerStatus(const v1::PeerStatus& status) {
 absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
                        const PeerTable& peers) {
   if (!absl::c_linear_search(request.features(), kGossipFeature)) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "run ", config.name(),
-        " is a gossip run, but this client lacks the feature \"",
-        kGossipFeature,
-        "\": use parley-client from the same release as the coordinator"));
+    return absl::FailedPreconditionError(
+        absl::StrCat("run ", config.name(),
+                     " is a gossip run, but this client lacks the feature \"",
+                     kGossipFeature,
+                     "\": use parley-client, or a Python client with Parley's "
+                     "programs installed"));
   }
   if (config.data().has_train() && !request.wants_part()) {
     return absl::FailedPreconditionError(
         absl::StrCat("run ", config.name(),
                      " partitions data.train among the peers: start the client "
                      "with --data part:auto"));
-  }
-  if (const v1::PeerSettings settings = PeerSettingsOf(
-          config, peers.peers(), peers.notes().all_have_status());
-      settings.evaluates_average() &&
-      !absl::c_linear_search(request.features(), kPeerStatusFeature)) {
-    return absl::FailedPreconditionError(
-        "the run's peers evaluate their average (gossip.evaluate_average), "
-        "which this client does not support: use parley-client of the same "
-        "Parley version as the coordinator");
   }
   if (request.peer_address().empty()) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(CheckPeerStatus(request.peer_status()));

@@ -32,10 +32,8 @@ PeerTable::PeerTable(int peers, bool stays,
         member.has_resumes_from() || told_rounds >= membership->first_round();
     if (member.has_resumes_from()) entry.resumes_from = member.resumes_from();
     if (member.has_part()) entry.part = member.part();
-    if (member.has_status()) {
-      entry.status.emplace().set_keeps_checkpoints(member.keeps_checkpoints());
-      entry.status_is_recorded = true;
-    }
+    entry.status.set_keeps_checkpoints(member.keeps_checkpoints());
+    entry.status_is_recorded = true;
     entries_.push_back(std::move(entry));
   }
   Note(membership->first_round());
@@ -77,7 +75,7 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
   now.address = request.peer_address();
   now.connected = true;
   now.heard_at = time;
-  if (request.has_peer_status()) now.status = request.peer_status();
+  now.status = request.peer_status();
   if (!begun()) {
     gathering_[now.name] = std::move(now);
     return Change::kNone;
@@ -166,7 +164,6 @@ bool PeerTable::Begin() {
                    });
   begun_ = true;
   Note(1);
-  NoteCommonStart();
   return true;
 }
 
@@ -207,10 +204,9 @@ void PeerTable::Advance(std::vector<PeerEntry> members, int64_t first_round) {
 void PeerTable::Resume(std::vector<PeerEntry> members,
                        const v1::PeerCheckpoint& cut, bool exact) {
   for (const PeerEntry& member : members) {
-    if (!member.status) continue;
     // After a restore, the peers know of later epochs than the journal does.
-    epoch_ = std::max(epoch_, member.status->running_epoch());
-    for (const v1::PeerCheckpoint& held : member.status->checkpoint()) {
+    epoch_ = std::max(epoch_, member.status.running_epoch());
+    for (const v1::PeerCheckpoint& held : member.status.checkpoint()) {
       epoch_ = std::max(epoch_, held.epoch());
     }
   }
@@ -235,13 +231,6 @@ void PeerTable::Resume(std::vector<PeerEntry> members,
          notes_.loss().rbegin()->round() > cut.round()) {
     notes_.mutable_loss()->RemoveLast();
   }
-  NoteCommonStart();
-}
-
-void PeerTable::NoteCommonStart() {
-  notes_.set_all_have_status(absl::c_all_of(
-      entries_,
-      [](const PeerEntry& entry) { return entry.status.has_value(); }));
 }
 
 void PeerTable::EndAfter(int64_t round, std::string reason, bool stopped) {
@@ -287,7 +276,6 @@ v1::Membership PeerTable::membership() const {
     if (entries_[i].resumes_from)
       *member.mutable_resumes_from() = *entries_[i].resumes_from;
     if (entries_[i].part) member.set_part(*entries_[i].part);
-    member.set_has_status(entries_[i].status.has_value());
     member.set_keeps_checkpoints(entries_[i].keeps_checkpoints());
   }
   return membership;

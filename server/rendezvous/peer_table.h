@@ -35,18 +35,14 @@ struct PeerEntry {
   absl::Time heard_at =
       absl::InfinitePast();  // Its arrival, or its latest message.
   absl::Time lost_at = absl::InfinitePast();
-  std::optional<v1::PeerStatus> status;  // Peers of 0.5 and earlier have none.
+  v1::PeerStatus status;
   // The status is from the journal, which does not list the checkpoints.
   bool status_is_recorded = false;
   std::optional<v1::PeerCheckpoint> resumes_from;
   std::optional<int64_t> awaits_verdict;  // on that round
 
-  bool keeps_checkpoints() const {
-    return status && status->keeps_checkpoints();
-  }
-  bool has_checkpoints() const {
-    return status && status->checkpoint_size() > 0;
-  }
+  bool keeps_checkpoints() const { return status.keeps_checkpoints(); }
+  bool has_checkpoints() const { return status.checkpoint_size() > 0; }
   // One that joins has none before its first round.
   bool has_model() const { return since == 0 || joined; }
 };
@@ -145,7 +141,6 @@ class PeerTable {
   };
 
   void Note(int64_t first_round);  // the present epoch
-  void NoteCommonStart();
 
   const int planned_;
   const bool stays_;

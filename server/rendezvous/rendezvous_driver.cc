@@ -85,8 +85,6 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
                                           .config = options.config,
                                           .resume = options.resume}));
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
-  PARLEY_ASSIGN_OR_RETURN(machine.model_features,
-                          ModelFileFeatures(options.config));
   PARLEY_ASSIGN_OR_RETURN(machine.start_file,
                           KeepStartFile(options.config, machine.spec,
                                         options.folder, options.resume));

@@ -10,7 +10,6 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
-#include "common/wire/declined.h"
 #include "common/wire/failure.h"
 #include "server/registry/welcome.h"
 #include "server/rendezvous/peer_report_check.h"
@@ -27,8 +26,6 @@ constexpr size_t kMaxNoticeBytes = 1000;
 RegistryOptions ToRegistryOptions(const RendezvousMachineOptions& options) {
   RegistryOptions registry = RegistryOptionsOf(options.config, options.run,
                                                options.term, options.token_key);
-  absl::c_copy(options.model_features,
-               std::back_inserter(registry.required_features));
   if (registry.parts == 0 || !options.membership) return registry;
   const v1::Membership& membership = *options.membership;
   std::map<int32_t, std::string> owners;
@@ -157,11 +154,6 @@ void RendezvousMachine::Impl::On(event::StopRequested& e) {
     end_ = {e.state, e.reason};
     resumes_ = e.resumes;
     return;
-  }
-  if (!absl::c_all_of(peers_.entries(), [](const PeerEntry& entry) {
-        return entry.lost || entry.status.has_value();
-      })) {
-    stop_by_ = out_.now + absl::Minutes(1);
   }
   // Too few peers pause by themselves, before the others count as lost.
   const auto present = absl::c_count_if(peers_.entries(), [](const auto& peer) {
@@ -350,8 +342,8 @@ void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
   const uint64_t incarnation = registry_.Find(name)->incarnation;
   Lose(name, absl::StrCat("left", leave.reason().empty() ? "" : ": ",
                           Printable(leave.reason())));
-  if (CauseOf(leave).code() == v1::Cause::DIVERGED) diverged_.insert(name);
-  if (IsDeclined(leave.reason())) declined_.insert(name);
+  if (leave.cause().code() == v1::Cause::DIVERGED) diverged_.insert(name);
+  if (leave.cause().code() == v1::Cause::DECLINED) declined_.insert(name);
   if (const int index = peers_.IndexOf(name); index >= 0) {
     if (leave.unfit() && peers_.entries()[index].incarnation == incarnation)
       failed_.insert(name);

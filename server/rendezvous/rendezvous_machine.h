@@ -1,8 +1,8 @@
 // The rendezvous of a gossip run: who its peers are, where they are, what they
 // tell of their rounds, and when all are done. It has no part in the rounds
-// themselves, and sees no parameter unless the run asks for its result. A pure state machine: no I/O, no threads,
-// no clock. What it wants done it returns as effects; what happens comes as
-// events.
+// themselves, and sees no parameter unless the run asks for its result. A pure
+// state machine: no I/O, no threads, no clock. What it wants done it returns as
+// effects; what happens comes as events.
 //
 // It is the one writer of membership. Whoever is lost or leaves is dropped by a
 // new epoch, whoever comes later, or was started anew, is let in by one: with a
@@ -13,12 +13,13 @@
 #define PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_MACHINE_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
-#include <functional>
 
+#include "absl/functional/function_ref.h"
 #include "absl/time/time.h"
 #include "common/features/client_features.h"
 #include "common/model/parameters.h"
@@ -26,7 +27,6 @@
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 #include "server/rendezvous/rendezvous_events.h"
-#include "absl/functional/function_ref.h"
 
 namespace parley {
 
@@ -37,10 +37,9 @@ struct RendezvousMachineOptions {
   uint64_t run_id = 0;
   uint64_t first_run_id = 0;  // As in RunStore.
   std::string submitted_by;   // As in RunStatus.
-  ParameterSpec spec;  // of the model
+  ParameterSpec spec;         // of the model
   std::string token_key;
-  std::vector<ClientFeature> model_features;  // from ModelFileFeatures
-  std::optional<v1::StartFile> start_file;    // for Registered
+  std::optional<v1::StartFile> start_file;  // for Registered
   // Of a run that is taken up again: its latest membership, and the rounds that
   // were told.
   std::optional<v1::Membership> membership;

@@ -139,8 +139,6 @@ class RendezvousMachine::Impl {
   std::string pause_;  // Why the peers do not train; empty if they do.
   int awaited_ = 0;    // The peers that would end the pause.
   absl::Time pause_ends_ = absl::InfiniteFuture();  // By itself.
-  // A stop that older peers may never complete ends without them.
-  absl::Time stop_by_ = absl::InfiniteFuture();
   // The previous coordinator died while the run was being stopped.
   bool inherited_stop_ = peers_.notes().stopped();
   std::optional<RunEnd> end_;

@@ -13,8 +13,7 @@ namespace parley {
 
 v1::PeerSettings RendezvousMachine::Impl::Settings() const {
   v1::PeerSettings settings = PeerSettingsOf(
-      options_.config, options_.config.data().partition().parts(),
-      peers_.notes().all_have_status());
+      options_.config, options_.config.data().partition().parts());
   // Whoever remains may compute the average of a run that is being stopped.
   if (peers_.notes().stopped()) settings.set_minimum_peers(1);
   return settings;
@@ -31,19 +30,12 @@ void RendezvousMachine::Impl::BeginIfReady() {
   judge_ = GossipJudge(options_.config, Settings().evaluates_average());
   begun_at_ = out_.now;
   out_.Say(absl::StrCat("all ", peers_.peers(), " peers are ready"));
-  if (!Settings().evaluates_average() &&
-      PeerSettingsOf(options_.config, peers_.peers()).evaluates_average()) {
-    out_.Warn(
-        "a peer runs Parley 0.5 or earlier, so the targets in `stop` apply to "
-        "the mean over the peers' own models, and not to their average");
-  }
   const auto stateless = absl::c_count_if(
       peers_.entries(),
       [](const PeerEntry& entry) { return !entry.keeps_checkpoints(); });
   if (stateless > 0) {
     out_.Say(absl::StrCat(stateless, " of ", peers_.peers(),
-                          " peers keep no checkpoints, for lack of --state or "
-                          "because they run Parley 0.5 or earlier"));
+                          " peers keep no checkpoints, for lack of --state"));
   }
   TellMembership();
 }
@@ -61,7 +53,6 @@ void RendezvousMachine::Impl::SendMembership(const std::string& only_to) {
   membership.clear_notes();
   for (v1::Membership::Member& member : *membership.mutable_member()) {
     member.clear_part();
-    member.clear_has_status();
     member.clear_keeps_checkpoints();
   }
   *membership.mutable_settings() = Settings();
@@ -371,7 +362,7 @@ void RendezvousMachine::Impl::EndIfDiverged() {
 // and while the run is paused they may never end by themselves.
 void RendezvousMachine::Impl::EndIfModelIsGone() {
   if (peers_.begun() && peers_.notes().stopped() && peers_.done() == 0 &&
-      (!peers_.AnyHasModel() || out_.now >= stop_by_)) {
+      !peers_.AnyHasModel()) {
     end_ = {v1::STOPPED, peers_.notes().end_reason() +
                              "; the peers could not compute their average"};
     return;

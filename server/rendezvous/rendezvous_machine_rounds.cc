@@ -41,8 +41,8 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
   }
   // Its rounds are void, and may be of an epoch that a restore has lost.
   if (const PeerEntry* peer = peers_.Find(session.client);
-      peer != nullptr && peer->status && peers_.Waits(peer->name) &&
-      peer->status->running_epoch() > peers_.epoch()) {
+      peer != nullptr && peers_.Waits(peer->name) &&
+      peer->status.running_epoch() > peers_.epoch()) {
     return;
   }
   if (reports.report_size() == 0 || reports.report_size() > kMaxPeerReports) {
@@ -418,9 +418,8 @@ void RendezvousMachine::Impl::SetTimer() {
   next = std::min({next, back_by_, reception_.NextTimer()});
   const absl::Time out_of_time =
       out_.now + absl::Seconds(options_.config.stop().wall_seconds()) - worked_;
-  for (const absl::Time at :
-       {epochs_.wake_at(), planner_.wake_at(), result_.wake_at(), pause_ends_,
-        stop_by_, out_of_time}) {
+  for (const absl::Time at : {epochs_.wake_at(), planner_.wake_at(),
+                              result_.wake_at(), pause_ends_, out_of_time}) {
     if (at > out_.now) next = std::min(next, at);
   }
   for (const auto& [session, registration] : deferred_)

@@ -19,8 +19,7 @@ using CutId = std::pair<int64_t, int64_t>;  // The round and the epoch.
 CutId IdOf(const v1::PeerCheckpoint& cut) { return {cut.round(), cut.epoch()}; }
 
 const v1::PeerCheckpoint* FindCheckpoint(const PeerEntry& entry, CutId id) {
-  if (!entry.status) return nullptr;
-  for (const v1::PeerCheckpoint& held : entry.status->checkpoint()) {
+  for (const v1::PeerCheckpoint& held : entry.status.checkpoint()) {
     if (IdOf(held) == id) return &held;
   }
   return nullptr;
@@ -31,8 +30,7 @@ std::map<CutId, std::vector<const PeerEntry*>> HoldersOfCuts(
     const std::vector<const PeerEntry*>& present) {
   std::map<CutId, std::vector<const PeerEntry*>> holders;
   for (const PeerEntry* entry : present) {
-    if (!entry->status) continue;
-    for (const v1::PeerCheckpoint& held : entry->status->checkpoint()) {
+    for (const v1::PeerCheckpoint& held : entry->status.checkpoint()) {
       auto& of_cut = holders[IdOf(held)];
       if (of_cut.empty() || of_cut.back() != entry) of_cut.push_back(entry);
     }
@@ -106,7 +104,7 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
   std::deque<PeerEntry> at_start;
   for (const PeerEntry*& entry : present) {
     if (const auto cut = InitialCut(peers_, *entry)) {
-      *at_start.emplace_back(*entry).status->add_checkpoint() = *cut;
+      *at_start.emplace_back(*entry).status.add_checkpoint() = *cut;
       entry = &at_start.back();
     }
   }
@@ -199,7 +197,7 @@ std::optional<v1::PeerCheckpoint> ResumePlanner::FindBestCut(
   std::optional<int64_t> floor;
   for (const PeerEntry* entry : present) {
     if (!entry->has_checkpoints() || peers_.IndexOf(entry->name) < 0) continue;
-    floor = std::max(floor.value_or(0), entry->status->checkpoint(0).round());
+    floor = std::max(floor.value_or(0), entry->status.checkpoint(0).round());
   }
   if (!floor) return std::nullopt;
   std::optional<v1::PeerCheckpoint> best;

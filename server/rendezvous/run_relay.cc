@@ -118,8 +118,7 @@ void RunRelay::Forward(const std::string& sender, RelayPort& port,
   } else if (!is_allowed || segment.opens()) {
     // An open tunnel instead waits for the receiver to connect again.
     port.Send(ClosingFrame(receiver, segment.tunnel(),
-                           is_allowed ? "that peer is not connected to it, or "
-                                        "runs Parley 0.5 or earlier"
+                           is_allowed ? "that peer is not connected to it"
                                       : "the two peers are not neighbours"),
               backlog);
   }

@@ -72,7 +72,7 @@ bool CohortPhase::Excuse(size_t i, Client& client,
     Refill();
     return true;
   }
-  // Clients of Parley 0.1 that have no rows just fail every time.
+  // A user's trainer that has no rows may just fail every time.
   const bool always = enough_ > 0 && tasks().complete() > 0 &&
                       client.failures + 1 >= kMaxFailures;
   if (!policy().optional || !(failure.unable() || always)) return false;

@@ -81,7 +81,8 @@ absl::StatusOr<event::AppStep> MessageRelay::Collect() {
       bridge_.Call(request, {.memory = {&block}, .cancelled = &closing_}));
   const v1::BridgeStep& given = result.step();
   event::AppStep step = {.finish = given.finish()};
-  step.warnings.assign(given.warnings().begin(), given.warnings().end());
+  for (const std::string& text : given.warnings())
+    step.warnings.push_back(PublicWarning("app", "", text));
   if (given.has_end_round() || given.finish()) {
     v1::RoundCommitted& record = step.end_round.emplace();
     AddRoundTotal(v1::TRAIN, given.end_round().training(), record);

@@ -259,7 +259,8 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         aggregating_ = false;
         if (!model_->warning().empty() &&
             !std::exchange(warned_of_model_, true))
-          unreported_.push_back(model_->warning());
+          unreported_.push_back(
+              PublicWarning("lost_precision", "", model_->warning()));
         StopIfInterrupted(hash->status());
         Handle(event::Aggregated{hash->status(), hash->value_or(0),
                                  /*unchanged=*/!hash->ok() && model_->whole(),
@@ -453,7 +454,7 @@ void RoundDriver::Perform(effect::Record& e) {
 }
 
 void RoundDriver::Perform(effect::ReportRound& e) {
-  for (std::string& warning : std::exchange(unreported_, {}))
+  for (Warning& warning : std::exchange(unreported_, {}))
     e.warnings.push_back(std::move(warning));
   const RoundReport report = Summarize(e, Seconds());
   Append(report);

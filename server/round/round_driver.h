@@ -38,8 +38,8 @@ struct RoundDriverOptions : BasicDriverOptions {
   ProgramFactory make_program;
   std::vector<Codec> upload_codecs;  // By fragment, if updates are coded.
   std::unique_ptr<ModelStore> model;
-  std::unique_ptr<SumStore> sums;  // Null if the program seals no sums.
-  FileNotes notes;                 // For the model's file.
+  std::unique_ptr<SumStore> sums;       // Null if the program seals no sums.
+  FileNotes notes;                      // For the model's file.
   std::shared_ptr<MessageRelay> relay;  // Null unless the run has `messages`.
 
   // All functions below may be null. The configuration that they get is the
@@ -136,9 +136,9 @@ class RoundDriver final : public BasicDriver,
   absl::AnyInvocable<absl::Status(const v1::RunConfig&)> prepare_;
   CentralEvaluation evaluate_;
   Observers observers_;
-  FileNotes notes_;                          // of the model's file
-  const std::unique_ptr<ModelStore> model_;  // on compute_, read by downloads
-  const std::unique_ptr<SumStore> sums_;     // may be null
+  FileNotes notes_;                            // of the model's file
+  const std::unique_ptr<ModelStore> model_;    // on compute_, read by downloads
+  const std::unique_ptr<SumStore> sums_;       // may be null
   const std::shared_ptr<MessageRelay> relay_;  // May be null.
   const v1::Encoding down_;
 
@@ -156,7 +156,7 @@ class RoundDriver final : public BasicDriver,
   bool aggregating_ = false;           // on compute_
   std::map<std::string, double> next_values_;  // of the last committed round
   PartHolders parts_;                          // as the journal has them
-  std::vector<std::string> unreported_;        // Warnings for the next report.
+  Warnings unreported_;                        // Warnings for the next report.
   bool warned_of_model_ = false;
 
   WorkLane compute_;

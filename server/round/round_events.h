@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "common/base/warning.h"
 #include "common/privacy/shamir.h"
 #include "common/privacy/tally.h"
 #include "parley/v1/coordinator.pb.h"
@@ -95,9 +96,9 @@ struct AppStep {
   // If it is set, the current round ends, and this is merged into its record.
   std::optional<v1::RoundCommitted> end_round = {};
   std::vector<OutgoingMessage> messages = {};
-  bool finish = false;  // The run ends with `end_round`.
+  bool finish = false;             // The run ends with `end_round`.
   std::optional<AppSum> sum = {};  // A step that has it has nothing else.
-  std::vector<std::string> warnings = {};  // For the run's result.
+  Warnings warnings = {};          // For the run's result.
 };
 
 }  // namespace event
@@ -200,7 +201,7 @@ struct ReportRound {
   std::vector<std::pair<std::string, double>> phase_seconds;
   int32_t registered = 0;
   bool has_loop = false;
-  std::vector<std::string> warnings = {};
+  Warnings warnings = {};
 };
 struct WriteCheckpoint {
   int64_t round;

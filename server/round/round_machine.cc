@@ -43,8 +43,6 @@ RegistryOptions ToRegistryOptions(
     registry.encodings.push_back(encoding);
   }
   registry.reserved_parts = options.parts;
-  absl::c_copy(options.model_features,
-               std::back_inserter(registry.required_features));
   // A replay is of those who took part, whoever they are here.
   if (!options.script.empty()) registry.cohort.Clear();
   for (const v1::RoundOpened& round : options.script) {
@@ -142,8 +140,8 @@ class RoundMachine::Impl {
   }
   void On(event::MisfitNoted& e) {
     context_.registry.misfits().Add(e.client, e.reason, /*asked=*/false);
-    if (e.reason.starts_with(kOtherAppVersion))
-      reception_.Warn(e.client, e.reason);
+    if (e.cause == v1::Cause::OTHER_APP_VERSION)
+      reception_.Warn(e.client, PublicWarning("site_left_out", "", e.reason));
   }
   void On(event::RunWritten& e);
   void On(event::StopRequested& e) {
@@ -391,15 +389,6 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
         out_.Say(absl::StrCat(client.name, " joined, ",
                               context_.registry.size(), " registered"));
       }
-      if (const v1::Data& data = context_.options.config.data();
-          client.by_place && data.by_name() && !data.has_train() &&
-          !context_.options.config.model().has_custom()) {
-        out_.Say(absl::StrCat(
-            client.name,
-            " runs an older release, which reads CSV columns by position, not "
-            "by name; update it, or sort its columns as in data.columns "
-            "(alphabetically if that is not set)"));
-      }
       if (const auto untold = context_.untold.find(client.name);
           untold != context_.untold.end()) {
         if (untold->second.first == client.incarnation) {
@@ -420,7 +409,9 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
       client.excluded_until_round = client.missed_rounds = 0;
       out_.Say(absl::StrCat(client.name, " reconnected after a restart"));
       if (has_app())
-        reception_.Warn(client.name, "restarted, and lost its context.state");
+        reception_.Warn(client.name,
+                        PublicWarning("restarted", "",
+                                      "restarted, and lost its context.state"));
       break;
   }
   flow_.OnRegistered(client, admission->kind);

@@ -18,8 +18,8 @@
 #include "common/model/parameters.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
-#include "server/run/metric_watch.h"
 #include "server/round/round_events.h"
+#include "server/run/metric_watch.h"
 
 namespace parley {
 
@@ -28,9 +28,9 @@ struct RoundMachineOptions {
   std::string run;       // config.name, or what the driver made of it
   std::string folder;    // Of the run, for messages; it may be empty.
   uint64_t term = 1;
-  uint64_t run_id = 0;  // 0: has none; it is kept nowhere
+  uint64_t run_id = 0;        // 0: has none; it is kept nowhere
   uint64_t first_run_id = 0;  // As in RunStore.
-  ParameterSpec spec;   // of the model
+  ParameterSpec spec;         // of the model
   // Rounds that are committed already, when a run is taken up again.
   int64_t committed_rounds = 0;
   std::string finished;    // why the run had finished then; empty: it had not
@@ -43,8 +43,7 @@ struct RoundMachineOptions {
   uint64_t model_hash = 0;  // of the model as it is; 0: not known
   // Secret; session tokens derive from it by keyed hash.
   std::string token_key;
-  std::vector<ClientFeature> model_features;  // from ModelFileFeatures
-  std::optional<v1::StartFile> start_file;    // for Registered
+  std::optional<v1::StartFile> start_file;  // for Registered
   // Replay: the cohort of each round, all of which must answer, in place of
   // selection. Empty: no replay.
   std::vector<v1::RoundOpened> script;
@@ -52,9 +51,9 @@ struct RoundMachineOptions {
   // itself, so that they hear of it.
   absl::Duration linger;
   v1::Checkpoint checkpoint;  // The head of the one that the run resumes from.
-  std::vector<v1::SealedSum> sealed;  // The secure sums in the run's folder.
+  std::vector<v1::SealedSum> sealed;   // The secure sums in the run's folder.
   std::vector<uint64_t> seen_devices;  // As in JournalRecord.device_seen.
-  std::string submitted_by;           // As in RunStatus.
+  std::string submitted_by;            // As in RunStatus.
   // A survey has had cohort.min clients, so the run counts as started.
   bool started = false;
   // The sites that have declined the run during its survey.

@@ -94,7 +94,7 @@ absl::StatusOr<RunModel> MakeRunModel(const v1::RunConfig& config, bool start,
   } else {
     made.start = ParameterVector(made.shared.dtype(), made.shared.elements());
   }
-  if (config.evaluation().central()) {
+  if (config.evaluation().test_set()) {
     PARLEY_ASSIGN_OR_RETURN(made.evaluator,
                             MakeTestEvaluator(config, executor));
   }

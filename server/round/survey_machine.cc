@@ -55,7 +55,6 @@ std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {
     TranslateIn(*received, out);
   } else if (const auto* closed = std::get_if<event::SessionClosed>(&event)) {
     tasks_.erase(closed->session);
-    older_.erase(closed->session);
   } else if (auto* written = std::get_if<event::RunWritten>(&event)) {
     if (written->state == v1::FAILED) written->reason = kFailureForSites;
   }
@@ -96,9 +95,6 @@ void SurveyMachine::TranslateIn(event::MessageReceived& e,
         absl::c_linear_search(hello.features(), kSurveyFeature)) {
       hello.add_kinds(v1::SURVEY);
     }
-    if (!absl::c_linear_search(hello.features(), kContentSplitFeature)) {
-      older_.insert(e.session);
-    }
     hello.add_features(kQuietFeature);
     return;
   }
@@ -131,18 +127,10 @@ void SurveyMachine::TranslateIn(event::MessageReceived& e,
   }
 }
 
-v1::RunConfig SurveyMachine::ConfigFor(SessionId session) const {
-  v1::RunConfig config = config_;
-  if (config.has_data() && older_.contains(session)) {
-    config.mutable_data()->clear_held_out_by_content();
-  }
-  return config;
-}
-
 bool SurveyMachine::TranslateOut(effect::Send& e) {
   if (IsOffer(e.message)) {
     v1::Registered& offer = *e.message.mutable_registered();
-    *offer.mutable_config() = ConfigFor(e.session);
+    *offer.mutable_config() = config_;
     offer.clear_spec();
     offer.clear_spec_hash();
   } else if (e.message.has_registered()) {
@@ -153,7 +141,7 @@ bool SurveyMachine::TranslateOut(effect::Send& e) {
     tasks_[e.session] = task.task();
     e.message.clear_term();
     v1::Survey& survey = *e.message.mutable_survey();
-    *survey.mutable_config() = ConfigFor(e.session);
+    *survey.mutable_config() = config_;
     if (task.has_secure() || !task.question().empty()) {
       task.clear_deadline_ms();  // A repeated task must be the same message.
       *survey.mutable_task() = std::move(task);

@@ -32,8 +32,6 @@ class SurveyMachine {
   // Returns false if the message is not to be sent.
   bool TranslateOut(effect::Send& e);
   v1::ServerMessage Notice() const;
-  // Returns `config_` without what the session's client would refuse.
-  v1::RunConfig ConfigFor(SessionId session) const;
 
   v1::RunConfig config_;
   const uint64_t term_;
@@ -42,8 +40,7 @@ class SurveyMachine {
   bool composes_ = false;  // As Survey.composes.
   RoundMachine machine_;
   std::map<SessionId, v1::TaskId> tasks_;  // The latest, by admitted session.
-  std::set<SessionId> older_;  // Their clients lack kContentSplitFeature.
-  std::string detail_;         // Of the latest status.
+  std::string detail_;                     // Of the latest status.
   absl::Time machine_timer_ = absl::InfiniteFuture();
   absl::Time next_notice_ = absl::InfinitePast();
 };

@@ -487,7 +487,7 @@ void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
   Blame(client, context_.out.now);
   ++failures_;
   Fail(*i, absl::StrCat("the client failed: ", Printable(failure.reason())),
-       CauseOf(failure).code());
+       failure.cause().code());
 }
 
 void TaskTable::Fail(size_t i, absl::string_view reason, v1::Cause::Code cause,

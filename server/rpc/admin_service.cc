@@ -248,8 +248,20 @@ class WatchReactor final : public grpc::ServerWriteReactor<v1::RunStatus>,
 }  // namespace
 
 Caller AdminService::WhoCalls(const grpc::ServerContextBase& context) const {
-  if (callers_ == For::kAnybody) return CallerOf(context);
-  return {.address = kAdminSocket, .is_owner = true};
+  Caller caller = callers_ == For::kAnybody
+                      ? CallerOf(context)
+                      : Caller{.address = kAdminSocket, .is_owner = true};
+  caller.version = VersionOfCaller(context);
+  return caller;
+}
+
+grpc::ServerUnaryReactor* AdminService::Greet(
+    grpc::CallbackServerContext* context, const v1::GreetRequest*,
+    v1::GreetReply*) {
+  const Caller caller = WhoCalls(*context);
+  // It needs no role, but Check logs the refusal of another version.
+  if (caller.version.ok()) return Answer(context, absl::OkStatus());
+  return Answer(context, access_->Check(caller, Action::kViewProgress));
 }
 
 v1::RunStatus AdminService::Meant(const RunViewer& viewer,

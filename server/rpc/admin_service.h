@@ -33,6 +33,9 @@ class AdminService final : public v1::Admin::CallbackService {
         sites_(sites),
         files_{.patience = patience} {}
 
+  grpc::ServerUnaryReactor* Greet(grpc::CallbackServerContext* context,
+                                  const v1::GreetRequest* request,
+                                  v1::GreetReply* response) override;
   grpc::ServerUnaryReactor* GetStatus(grpc::CallbackServerContext* context,
                                       const v1::StatusRequest* request,
                                       v1::RunStatus* response) override;

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/rpc/address.h"
 #include "common/rpc/tls/credentials.h"
+#include "common/wire/protocol_version.h"
 
 namespace parley {
 
@@ -14,6 +15,12 @@ Caller CallerOf(const grpc::ServerContextBase& context) {
   return {.name = std::move(certificate.name),
           .certificate = std::move(certificate.pem),
           .address = AddressOfPeer(context.peer())};
+}
+
+absl::Status VersionOfCaller(const grpc::ServerContextBase& context) {
+  const auto found = context.client_metadata().find("user-agent");
+  if (found == context.client_metadata().end()) return CheckUserAgent("");
+  return CheckUserAgent({found->second.data(), found->second.size()});
 }
 
 absl::Status TransferGate::Conclude(const absl::Status& outcome) const {

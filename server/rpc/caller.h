@@ -12,6 +12,10 @@ namespace parley {
 
 Caller CallerOf(const grpc::ServerContextBase& context);
 
+// Returns Caller::version for a call outside a session. A session states its
+// version in Register, and certificates are renewed for any version.
+absl::Status VersionOfCaller(const grpc::ServerContextBase& context);
+
 // Authorizes one caller's downloads and uploads, and records their refusals.
 class TransferGate {
  public:

@@ -11,6 +11,7 @@
 #include "common/rpc/probe_protocol.h"
 #include "common/rpc/status.h"
 #include "common/wire/protocol.h"
+#include "common/wire/protocol_version.h"
 #include "parley/v1/coordinator.pb.h"
 #include "server/rpc/caller.h"
 
@@ -107,8 +108,10 @@ bool IsProbe(const grpc::CallbackServerContext& context) {
 
 grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>* AnswerSessionProbe(
     grpc::CallbackServerContext* context, Access* access) {
-  const Caller caller = CallerOf(*context);
+  Caller caller = CallerOf(*context);
+  caller.version = VersionOfCaller(*context);
   const absl::Status allowed = access->Check(caller, Action::kTakePart);
+  context->AddTrailingMetadata(kProtocolKey, absl::StrCat(kProtocolVersion));
   context->AddTrailingMetadata(kProbeTimeKey,
                                absl::StrCat(absl::ToUnixMillis(absl::Now())));
   if (allowed.ok()) {

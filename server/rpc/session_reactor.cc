@@ -10,6 +10,7 @@
 #include "common/rpc/tls/openssl_ptr.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
+#include "common/wire/protocol_version.h"
 #include "server/rpc/caller.h"
 #include "server/rpc/direct_service.h"
 #include "server/run/dismissal.h"
@@ -22,6 +23,7 @@ SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
   auto reactor = std::make_shared<SessionReactor>(context, coordinator, access,
                                                   tickets, calls);
   reactor->self_ = reactor;
+  context->AddInitialMetadata(kProtocolKey, absl::StrCat(kProtocolVersion));
   reactor->pulses_ = pulses;
   const Caller& caller = reactor->caller();
   PeerIdentity peer = {.address = context->peer(),
@@ -119,10 +121,10 @@ void SessionReactor::OnJoined(const v1::ServerMessage& welcome) {
   access_->Record("joined", caller(), welcome.run(), who);
 }
 
-void SessionReactor::EndWithGoodbye(const absl::Status& why) {
+void SessionReactor::EndWithGoodbye(const absl::Status& why, bool retry) {
   v1::ServerMessage goodbye;
   goodbye.mutable_goodbye()->set_reason(std::string(why.message()));
-  goodbye.mutable_goodbye()->set_retry(absl::IsUnauthenticated(why));
+  goodbye.mutable_goodbye()->set_retry(absl::IsUnauthenticated(why) || retry);
   Waiting last = {EncodeSessionMessage(std::move(goodbye), nullptr),
                   /*ahead=*/false};
   for (const Waiting& dropped : queue_) queued_bytes_ -= dropped.bytes.Length();
@@ -150,10 +152,31 @@ void SessionReactor::Expel(const absl::Status& why) {
   // In its name: the run would wait for a client that has lost its connection.
   if (!leave.run().empty()) {
     leave.mutable_leave()->set_reason(std::string(why.message()));
+    leave.mutable_leave()->mutable_cause()->set_code(v1::Cause::DECLINED);
     coordinator_->Receive(id_, std::move(leave));
   }
   coordinator_->CloseSession(id_, why);
   Advance();
+}
+
+bool SessionReactor::AdmitVersion(const v1::Register& hello) {
+  const absl::Status version =
+      CheckProtocol("the client", hello.protocol_version(), hello.software(),
+                    "the coordinator");
+  if (version.ok()) return true;
+  const bool is_news =
+      sites_ == nullptr ||
+      sites_->OnOtherVersion(site_session_, hello, version.message());
+  if (is_news) RecordRefusal(version.message());
+  {
+    MutexLock lock(mu_);
+    // A client that keeps trying also keeps renewing its certificate, and is
+    // admitted as soon as either side has been upgraded.
+    if (!end_) EndWithGoodbye(version, /*retry=*/true);
+  }
+  coordinator_->CloseSession(id_, version);
+  Advance();
+  return false;
 }
 
 void SessionReactor::OnKitOutdated() {
@@ -306,6 +329,8 @@ bool SessionReactor::Receive(grpc::ByteBuffer& bytes, LongField field) {
       asked_run_ = message.run();
     }
   }
+  if (message.has_register_() && !AdmitVersion(message.register_()))
+    return false;
   if (message.leave().temporary()) {
     std::string run;
     {

@@ -105,7 +105,10 @@ class SessionReactor final
   void OnJoined(const v1::ServerMessage& welcome);
   // In the place of all that waits, a goodbye. It is for good unless `why` is
   // Unauthenticated.
-  void EndWithGoodbye(const absl::Status& why) REQUIRES(mu_);
+  void EndWithGoodbye(const absl::Status& why, bool retry = false)
+      REQUIRES(mu_);
+  // Ends the session and returns false if the client speaks another protocol.
+  bool AdmitVersion(const v1::Register& hello);
   // Ends the session from this side and tells the coordinator, unless it is
   // the one that ended it.
   void Break(const absl::Status& why);

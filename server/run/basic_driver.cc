@@ -18,6 +18,7 @@
 #include "common/report/run_status.h"
 #include "common/setup/hooks.h"
 #include "common/wire/failure.h"
+#include "common/wire/warnings.h"
 #include "server/run/run_files.h"
 #include "server/store/movable_paths.h"
 
@@ -141,9 +142,11 @@ void BasicDriver::Suspend(const std::string& reason) {
 }
 
 void BasicDriver::NoteMisfit(const std::string& client,
-                             const std::string& reason) {
-  OnSequence([this, client, reason] {
-    if (!run_over_) Bring(event::MisfitNoted{client, reason});
+                             const absl::Status& why) {
+  OnSequence([this, client, why] {
+    if (run_over_) return;
+    Bring(event::MisfitNoted{client, std::string(why.message()),
+                             CauseOf(why).code()});
   });
 }
 
@@ -235,7 +238,8 @@ void BasicDriver::Append(const RoundReport& report) {
   if (const auto warning = warnings_->Add(report)) {
     Say(LogLevel::kWarning, *warning);
   }
-  for (const std::string& text : report.warnings) Say(LogLevel::kWarning, text);
+  for (const Warning& warning : report.warnings)
+    Say(LogLevel::kWarning, warning.text);
   AppendTo(metrics_.get(), report);
 }
 
@@ -408,8 +412,7 @@ v1::RunStatus BasicDriver::Status() {
   SetStudy(options_.config, &status);
   warnings_->loop().Describe(status);
   if (!run_over_)
-    status.mutable_warnings()->Assign(warnings_->stated().begin(),
-                                      warnings_->stated().end());
+    AddPublicWarnings(warnings_->stated(), status.mutable_warnings());
   return status;
 }
 
@@ -456,17 +459,20 @@ void BasicDriver::Perform(effect::EndRun& e) {
             [this](const absl::Status&) { FinishEnd(); });
 }
 
-void BasicDriver::FinishEnd(std::vector<std::string> unreported) {
+void BasicDriver::FinishEnd(Warnings unreported) {
   status_ = Status();
   RecordEnd();
   const auto ended = std::make_shared<v1::RunStatus>(status_);
-  for (const auto& text : warnings_->Get()) ended->add_warnings(text);
+  AddPublicWarnings(warnings_->Get(), ended->mutable_warnings());
   WriteFile([this, ended,
              late = std::move(unreported)] { return WriteEnd(*ended, late); },
             [this, ended](const absl::Status& written) {
               *status_.mutable_warnings() = ended->warnings();
-              for (const std::string& text : status_.warnings()) {
-                if (!options_.is_replay) Say(LogLevel::kWarning, text);
+              for (const v1::Warning& warning : status_.warnings()) {
+                // Those about settings have been logged at the start.
+                if (options_.is_replay || warning.code() == kSettingWarning)
+                  continue;
+                Say(LogLevel::kWarning, warning.text());
               }
               if (!written.ok()) {
                 Fail(written);
@@ -494,7 +500,7 @@ void BasicDriver::RecordEnd() {
 }
 
 absl::Status BasicDriver::WriteEnd(v1::RunStatus& status,
-                                   const std::vector<std::string>& unreported) {
+                                   const Warnings& unreported) {
   if (store_ == nullptr) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(store_->SyncAll());
   // It only shows what the other files say: the run is good without it.
@@ -504,7 +510,9 @@ absl::Status BasicDriver::WriteEnd(v1::RunStatus& status,
     if (IsDiskFull(report)) return report;
     LogWarning("cannot write ", kReportFile, ": ", report.message());
   }
-  for (const std::string& text : unreported) status.add_warnings(text);
+  AddPublicWarnings(unreported, status.mutable_warnings());
+  PARLEY_RETURN_IF_ERROR(AddWarningsToModels(
+      options_.config, WarningsIn(status.warnings()), options_.folder));
   // This comes last, so that a run that has it also has its report.
   return ReplaceFile(store_->Path(kStatusFile), StatusJson(status));
 }

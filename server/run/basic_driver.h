@@ -58,8 +58,7 @@ class BasicDriver : public RunDriver {
   void Start() override;
   void Stop(const std::string& reason) override;
   void Suspend(const std::string& reason) override;
-  void NoteMisfit(const std::string& client,
-                  const std::string& reason) override;
+  void NoteMisfit(const std::string& client, const absl::Status& why) override;
   // Blocks until the run is over and all is written; the final status. Not from
   // a thread of the executors.
   v1::RunStatus Wait();
@@ -140,7 +139,7 @@ class BasicDriver : public RunDriver {
   // in what it writes.
   void BeginEnd(const effect::EndRun& e);
   // `unreported` are warnings that came after the last report of a round.
-  void FinishEnd(std::vector<std::string> unreported = {});
+  void FinishEnd(Warnings unreported = {});
 
  private:
   struct FileWrite {
@@ -160,8 +159,7 @@ class BasicDriver : public RunDriver {
   v1::RunStatus ShownStatus();  // with what it waits for
   void TellWatchers();
   void RecordEnd();
-  absl::Status WriteEnd(v1::RunStatus& status,
-                        const std::vector<std::string>& unreported);
+  absl::Status WriteEnd(v1::RunStatus& status, const Warnings& unreported);
   void TellEnd();
   void TellDismissed();
   // Returns the seconds of this start in which the run was not stalled.

@@ -11,6 +11,7 @@
 #include "common/config/workload.h"
 #include "common/report/gossip_watch.h"
 #include "common/report/metrics_log.h"
+#include "common/wire/warnings.h"
 #include "server/store/journal.h"
 #include "server/store/run_store.h"
 
@@ -64,13 +65,16 @@ absl::Status WarnOfChangedRows(const v1::RunConfig& config,
           trained = rows;
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
-  const std::string warning = absl::StrFormat(
-      "some or all rounds were trained on %.0f rows, but the row counts and "
-      "the "
-      "preparation are from the %.0f rows that the sites had at the start",
-      trained, surveyed);
+  const Warning warning = PublicWarning(
+      "rows_changed", "",
+      absl::StrFormat(
+          "some or all rounds were trained on %.0f rows, but the row counts "
+          "and "
+          "the "
+          "preparation are from the %.0f rows that the sites had at the start",
+          trained, surveyed));
   if (trained != surveyed && std::ranges::count(run.warnings, warning) == 0) {
-    provenance.add_warnings(warning);
+    AddPublicWarnings({warning}, provenance.mutable_warnings());
     run.warnings.push_back(warning);
   }
   return absl::OkStatus();

@@ -28,14 +28,6 @@ std::string NameOf(const Session& session) {
                                           : session.client);
 }
 
-// An older client would refuse a run with this field. Without it, the client
-// splits its rows by position, which does not affect the other clients.
-void HideContentSplit(v1::ServerMessage& welcome) {
-  if (!welcome.registered().config().data().held_out_by_content()) return;
-  v1::RunConfig& config = *welcome.mutable_registered()->mutable_config();
-  config.mutable_data()->clear_held_out_by_content();
-}
-
 }  // namespace
 
 Reception::Reception(v1::ServerMessage welcome, absl::Duration lease,
@@ -217,14 +209,6 @@ std::optional<Admission> Reception::Admit(SessionId id, Session& session,
         absl::AbortedError("the same client connected again, so its older "
                            "connection was closed"));
   }
-  if (const v1::Data& data = welcome_.registered().config().data();
-      admission->kind == Admission::Kind::kNew && !client.splits_by_content &&
-      data.held_out_by_content() && data.held_out() > 0) {
-    out_->Say(absl::StrCat(
-        client.name,
-        " runs an older release, which chooses its held-out rows by position; "
-        "they change if its data changes or if it is updated during the run"));
-  }
   SendWelcome(client);
   return *admission;
 }
@@ -251,9 +235,6 @@ absl::Status Reception::Offer(SessionId id, Session& session,
   v1::ServerMessage offer = welcome_;
   offer.mutable_registered()->set_run_id(origin_.first_run_id);
   offer.mutable_registered()->set_submitted_by(origin_.submitted_by);
-  if (!absl::c_linear_search(request.features(), kContentSplitFeature)) {
-    HideContentSplit(offer);
-  }
   out_->Send(id, std::move(offer));
   return absl::OkStatus();
 }
@@ -324,7 +305,6 @@ void Reception::SendWelcome(const Client& client) {
   welcome.set_allocated_registered(new v1::Registered(welcome_.registered()));
   welcome.mutable_registered()->set_token(client.token);
   if (client.part) welcome.mutable_registered()->set_part(*client.part);
-  if (!client.splits_by_content) HideContentSplit(welcome);
   out_->Send(client, std::move(welcome));
 }
 

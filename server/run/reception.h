@@ -118,15 +118,17 @@ class Reception {
     return Lingers() ? linger_until_ : deliver_until_;
   }
 
-  std::vector<std::string> TakeWarnings() { return warnings_.Take(); }
-  void Warn(const std::string& site, const std::string& text) {
-    warnings_.Warn(site, text);
+  Warnings TakeWarnings() { return warnings_.Take(); }
+  void Warn(const std::string& site, const Warning& warning) {
+    warnings_.Warn(site, warning);
   }
   // Warns of each site that the run asks for, but that has declined it. The
   // other sites get the report's warnings, so these must not have the reasons.
   void WarnOfAbsentSites() {
     for (const auto& [name, reason] : registry_->misfits().refusals())
-      Warn(name, "absent from some or all rounds; the run's log says why");
+      Warn(name, PublicWarning(
+                     "site_left_out", "",
+                     "absent from some or all rounds; the run's log says why"));
   }
 
  private:

@@ -21,7 +21,7 @@ class RunDriver : public Coordinator {
   // A client is there that the run does not ask for, and does not hear of it.
   // While no other is, the run says that no client fits.
   virtual void NoteMisfit(const std::string& client,
-                          const std::string& reason) = 0;
+                          const absl::Status& why) = 0;
   // `on_change` is called with the present status at once and then at each
   // change, at most every 100 ms, and with the final status (state FINISHED,
   // STOPPED or FAILED) last. Returns an id.

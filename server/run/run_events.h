@@ -34,6 +34,7 @@ struct TimerFired {};
 struct MisfitNoted {
   std::string client;
   std::string reason;
+  v1::Cause::Code cause = v1::Cause::OTHER;
 };
 struct StopRequested {
   std::string reason;

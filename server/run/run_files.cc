@@ -15,7 +15,9 @@
 #include "common/base/utf8.h"
 #include "common/config/privacy_text.h"
 #include "common/config/question_text.h"
+#include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
+#include "common/files/safetensors.h"
 #include "common/report/hooks.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
@@ -23,7 +25,9 @@
 #include "common/report/result_files.h"
 #include "common/report/run_status.h"
 #include "common/setup/load.h"
+#include "common/setup/model_notes.h"
 #include "common/wire/failure.h"
+#include "common/wire/warnings.h"
 #include "google/protobuf/descriptor.h"
 #include "server/run/changed_rows.h"
 #include "server/store/run_store.h"
@@ -80,7 +84,7 @@ std::string StatusJson(const v1::RunStatus& status) {
     if (status.GetReflection()->HasField(status, field)) {
       json.Set(field->name(), status.GetReflection()->GetDouble(status, field));
     } else if (field->name() == "loss" || field->name() == "accuracy") {
-      json.Set(field->name(), Json());  // as readers of 0.1 expect
+      json.Set(field->name(), Json());  // These two are always there.
     }
   }
   if (status.delta() > 0) json.Set("delta", status.delta());
@@ -100,8 +104,7 @@ std::string StatusJson(const v1::RunStatus& status) {
     json.Set("cause", cause);
   }
   if (!status.warnings().empty()) {
-    json.Set("warnings", Json::Array(std::vector(status.warnings().begin(),
-                                                 status.warnings().end())));
+    json.Set("warnings", WarningsToJson(WarningsIn(status.warnings())));
   }
   if (!status.advice().empty()) json.Set("advice", status.advice());
   // This keeps the run hidden even if its run file is damaged.
@@ -118,8 +121,7 @@ absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
   PARLEY_ASSIGN_OR_RETURN(const ReportRun run,
                           ReadEndedRun(config, status, folder));
   status.clear_warnings();
-  for (const std::string& warning : run.warnings)
-    status.add_warnings(ToUtf8(warning));
+  AddPublicWarnings(run.warnings, status.mutable_warnings());
   // A run that has not begun can still be resumed with another question.
   if (run.provenance && status.round() > 0) {
     PARLEY_RETURN_IF_ERROR(
@@ -128,6 +130,24 @@ absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
   }
   if (!StoresReport(config)) return absl::OkStatus();
   return WriteHtmlReport({run}, absl::StrCat(folder, "/", kReportFile));
+}
+
+absl::Status AddWarningsToModels(const v1::RunConfig& config, Warnings warnings,
+                                 const std::string& folder) {
+  std::erase_if(warnings, [&config](const Warning& warning) {
+    // A private model may be published, so it names no site or column here.
+    const bool reveals = config.privacy().has_dp() && !warning.subject.empty();
+    return reveals || warning.code == kSettingWarning;
+  });
+  if (warnings.empty()) return absl::OkStatus();
+  const FileNotes notes = {
+      {kWarningsNote, WarningsToJson(warnings).ToString()}};
+  for (const char* const file : {kModelFile, kBestFile}) {
+    const absl::Status added =
+        AddFileNotes(absl::StrCat(folder, "/", file), notes);
+    if (!absl::IsNotFound(added)) PARLEY_RETURN_IF_ERROR(added);
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::string> MakeUnstoredReport(const std::string& folder) {
@@ -191,9 +211,7 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
     }
   }
   if (const Json* const warnings = json.Find("warnings")) {
-    for (const Json& warning : warnings->items()) {
-      if (warning.AsString()) status.add_warnings(ToUtf8(*warning.AsString()));
-    }
+    AddPublicWarnings(WarningsOfJson(*warnings), status.mutable_warnings());
   }
   status.set_advice(string("advice"));
   status.set_delta(number("delta").value_or(0));

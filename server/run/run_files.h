@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/base/warning.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
@@ -28,6 +29,11 @@ int64_t EndTimeInStatusJson(const std::string& text);
 // report's warnings into `status`.
 absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
                          const std::string& folder);
+
+// Records the warnings about the result in the model files that `folder` has,
+// so that they accompany every copy of the model.
+absl::Status AddWarningsToModels(const v1::RunConfig& config, Warnings warnings,
+                                 const std::string& folder);
 
 // Both, where a coordinator died between the journal's last word and them.
 // `submitted_by` as RunStatus has it. Errors as WriteReport.

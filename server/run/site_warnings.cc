@@ -2,24 +2,21 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
-#include "common/base/printable.h"
 #include "common/wire/fingerprint.h"
+#include "common/wire/warnings.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kMaxWarningTexts = 100, kMaxWarnedSites = 20,
-                 kMaxWarningBytes = 600, kMaxFingerprints = 10000;
+                 kMaxFingerprints = 10000;
 
 }  // namespace
 
 void SiteWarnings::Add(const std::string& site,
                        const v1::ClientMessage& message) {
-  for (const std::string& text : message.warnings()) {
-    if (all_.size() < kMaxWarningTexts)
-      Warn(site, Printable(text, kMaxWarningBytes));
+  for (const Warning& warning : WarningsOfSite(message.warnings())) {
+    if (all_.size() < kMaxWarningTexts) Warn(site, warning);
   }
   constexpr char kNotFinite[] =
       "loss_not_finite";  // A metric of parley.torch.Site.
@@ -28,8 +25,9 @@ void SiteWarnings::Add(const std::string& site,
                           [&](const auto& report) {
                             return report.scalars().contains(kNotFinite);
                           })) {
-    Warn(site,
-         "a loss was NaN or infinite, and is left out of the run's figures");
+    Warn(site, PublicWarning("loss_not_finite", "",
+                             "a loss was NaN or infinite, and is left out of "
+                             "the run's figures"));
   }
   Compare(site, message.update_ready().task().round(),
           message.update_ready().fingerprint());
@@ -37,12 +35,12 @@ void SiteWarnings::Add(const std::string& site,
     Compare(site, report.round(), report.fingerprint());
 }
 
-void SiteWarnings::Warn(const std::string& site, const std::string& text) {
+void SiteWarnings::Warn(const std::string& site, const Warning& warning) {
   // The sites' own texts cannot take the second half.
-  if (all_.size() >= 2 * kMaxWarningTexts && !all_.contains(text)) return;
-  std::set<std::string>& sites = all_[text];
+  if (all_.size() >= 2 * kMaxWarningTexts && !all_.contains(warning)) return;
+  std::set<std::string>& sites = all_[warning];
   if (sites.size() < kMaxWarnedSites && sites.insert(site).second)
-    new_[text].insert(site);
+    new_[warning].insert(site);
 }
 
 void SiteWarnings::Compare(const std::string& site, int64_t round,
@@ -52,17 +50,17 @@ void SiteWarnings::Compare(const std::string& site, int64_t round,
   const std::string& first =
       senders_.try_emplace({round, fingerprint}, site).first->second;
   if (first == site) return;
-  Warn(first, kIdenticalUpdates);
-  Warn(site, kIdenticalUpdates);
+  Warn(first, IdenticalUpdates());
+  Warn(site, IdenticalUpdates());
 }
 
-std::vector<std::string> SiteWarnings::Take() {
-  std::vector<std::string> warnings;
-  for (const auto& [text, sites] : std::exchange(new_, {})) {
-    warnings.push_back(absl::StrCat(
-        sites.size() > 1 ? "sites " : "site ", absl::StrJoin(sites, ", "),
-        all_[text].size() < kMaxWarnedSites ? "" : " and perhaps others", ": ",
-        text));
+Warnings SiteWarnings::Take() {
+  Warnings warnings;
+  for (const auto& [warning, sites] : std::exchange(new_, {})) {
+    std::vector<std::string> names(sites.begin(), sites.end());
+    if (all_[warning].size() == kMaxWarnedSites)
+      names.emplace_back("and perhaps others");
+    warnings.push_back(AtSites(names, warning));
   }
   return warnings;
 }

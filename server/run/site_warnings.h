@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/warning.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
@@ -19,15 +20,15 @@ namespace parley {
 class SiteWarnings {
  public:
   void Add(const std::string& site, const v1::ClientMessage& message);
-  void Warn(const std::string& site, const std::string& text);
+  void Warn(const std::string& site, const Warning& warning);
 
   // Returns the warnings that are new since the last call.
-  std::vector<std::string> Take();
+  Warnings Take();
 
  private:
   void Compare(const std::string& site, int64_t round, uint64_t fingerprint);
 
-  std::map<std::string, std::set<std::string>> all_, new_;  // Sites by text.
+  std::map<Warning, std::set<std::string>> all_, new_;  // Their sites.
   std::map<std::pair<int64_t, uint64_t>, std::string> senders_;
 };
 

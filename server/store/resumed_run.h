@@ -11,14 +11,6 @@
 
 namespace parley {
 
-// `config` is `written` with today's defaults. If the run in `folder` has
-// begun, returns it with the original defaults in the fields that were unset
-// then and are unset now; otherwise unchanged. Returns InvalidArgument if the
-// result is invalid. RunStore::Open checks whether other fields may differ.
-absl::StatusOr<v1::RunConfig> ConfigToResume(const std::string& folder,
-                                             const v1::RunConfig& written,
-                                             v1::RunConfig config);
-
 // Returns whether the folder records rounds, or the peers of a gossip run.
 bool HasBegun(const std::string& folder);
 
@@ -27,9 +19,9 @@ struct ResumedRun {
   std::string text;      // replaces written.textproto unless it is empty
 };
 
-// Resolves `run`, which was read from `path` with `overrides`. If `path` is the
-// folder's generated run.textproto, its defaults are used as they are. Fails
-// like ConfigToResume.
+// Resolves `run`, which was read from `path` with `overrides`. If the run in
+// `folder` has begun, it gets its original settings, and fails like
+// UpgradeStoredRun. RunStore::Open checks whether other fields may differ.
 absl::StatusOr<ResumedRun> ResumeRun(const std::string& folder,
                                      const std::string& path,
                                      absl::Span<const std::string> overrides,

@@ -378,13 +378,7 @@ v1::RunOpened RunStore::Opened() const {
   opened.set_term(term());
   opened.set_run_id(run_id());
   opened.set_journal_version(kJournalVersion);
-  v1::RunConfig* config = opened.mutable_config();
-  *config = options_.config;
-  // Parley 0.1 fills it in, and goes on with a run only if it finds it here.
-  if (!config->has_gossip() &&
-      config->cohort().too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED) {
-    config->mutable_cohort()->set_too_few(v1::Cohort::WAIT);
-  }
+  *opened.mutable_config() = options_.config;
   return opened;
 }
 

@@ -14,6 +14,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "common/config/run_text.h"
 #include "common/files/file_io.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
@@ -24,7 +25,6 @@
 namespace parley {
 
 inline constexpr char kJournalFile[] = "journal";
-inline constexpr char kRunFile[] = "run.textproto";
 inline constexpr char kExportedFile[] = "model.onnx";  // of model.exported
 inline constexpr char kModelFile[] = "model.safetensors";
 inline constexpr char kStatusFile[] = "status.json";

@@ -164,7 +164,7 @@ def measure_rounds(bin_dir, net, peers, gossip, parameters, rounds, all_to_all=T
         lookahead = max(1 << 20, 2 * net.round_trip_bytes)
         deadline = time.monotonic() + PATIENCE
         with processes([[*net.inside(i), f"{bin_dir}/idle-peer", "--gossip",
-                         folder / "run.textproto", "--peers", folder / "peers.textproto",
+                         folder / "run.textproto", "--peers-file", folder / "peers.textproto",
                          "--index", i, "--dir", folder / f"{i}", "--log", folder / f"{i}.log",
                          "--insecure", "--lookahead", lookahead]
                         for i in range(peers)],

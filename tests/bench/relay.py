@@ -48,7 +48,7 @@ def seconds_per_round(flags: argparse.Namespace, relayed: bool) -> float:
         for words in (["init"], *(["add", name] for name in names)):
             subprocess.run([programs / "parley", "certs", *words], cwd=folder, check=True,
                            capture_output=True)
-        server = start(0, "parley-server", "--run run --dir out --listen 0.0.0.0:7070")
+        server = start(0, "parley-server", "--run-file run --dir out --listen 0.0.0.0:7070")
         for i in range(flags.peers):
             start(i + 1, "parley-client", f"--server hub:7070 --name peer{i} --data part:{i}"
                   + (" --peer-address 127.0.0.1:1" if relayed else ""))

@@ -78,7 +78,7 @@ def run_rounds(bin_dir: str, network: Network | None, run_file: str,
             stack.callback(process.kill)
             return process
 
-        server = start(*inside(0), f"{bin_dir}/parley-server", "--run", run_file, "--insecure",
+        server = start(*inside(0), f"{bin_dir}/parley-server", "--run-file", run_file, "--insecure",
                        "--dir", f"{folder}/run", "--listen", f"{host}:0", "--ready-fd", "1",
                        "--log", f"{folder}/log", stdout=subprocess.PIPE)
         assert server.stdout is not None

@@ -510,7 +510,7 @@ class ReportTest(unittest.TestCase):
         self.assertIn("No round was completed", dom)
 
     def test_a_run_without_evaluation(self):
-        page = self.simulate("blind", "evaluation.central=false", "evaluation.federated=false")
+        page = self.simulate("blind", "evaluation.test_set=false", "evaluation.held_out=false")
         self.opens(page, [c for c in ALL_LINES + ALL_MATRICES if not any(b in c for b in BLIND)],
                    "blind")
 

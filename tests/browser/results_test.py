@@ -71,7 +71,7 @@ class ResultsTest(GuardTest):
     def submit(self, name):
         self.write(f"{name}.textproto",
                    RUNS[name] + ("" if name == "gossip" else " cohort { min: 3 }"))
-        self.check_call(f"parley submit {name}.textproto --to {self.address} {tls_flags('ann')}")
+        self.check_call(f"parley submit {name}.textproto {self.address} {tls_flags('ann')}")
 
     def get(self, path, headers=None, certificate=None, method="GET"):
         connection = http.client.HTTPConnection("127.0.0.1", self.port)

@@ -84,7 +84,7 @@ class StudiesTest(SiteCase):
         self.write("east.csv",
                    (self.folder / "west.csv").read_text().replace("ward", "confidential"))
         self.write("reviews", 'submitters: "*"')
-        flags = {"north": ("--http", "127.0.0.1:0"), "south": ("--site", "reviews")}
+        flags = {"north": ("--http", "127.0.0.1:0"), "south": ("--site-file", "reviews")}
         for site in ROLES["client"].split():
             self.client(site, *self.key(site), *flags.get(site, ()))
             wait_for_text(self.folder / f"{site}.log", "waiting for a run")
@@ -153,7 +153,7 @@ class StudiesTest(SiteCase):
     def check_starting_from_a_study(self) -> None:
         def submit(name: str, text: str, code: int = 2) -> str:
             self.write("secret-next", text)
-            return self.ask(name, "submit secret-next --to HUB", code)
+            return self.ask(name, "submit secret-next HUB", code)
 
         (self.folder / "link").symlink_to("runs/secret-fit-1")
         start = FIT.replace("local { newton {} }", LOCAL + "stop { rounds: 1 }")
@@ -205,7 +205,7 @@ class StudiesTest(SiteCase):
             wait_until((saved / name).exists)
         # The last entry may still grow.
         self.assertEqual((saved / "record.csv").read_text().splitlines()[:2],
-                         self.parley("record", "--state", "north", "--csv").splitlines()[:2])
+                         self.parley("record", "--dir", "north", "--csv").splitlines()[:2])
         report = browser.open((saved / "secret-fit-1.report.html").as_uri())
         report.wait_for("document.getElementById('fit').innerText.includes('odds ratio')")
         self.look(report, "report")

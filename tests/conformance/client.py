@@ -35,7 +35,7 @@ class Client:
     def run(self):
         """Returns whether the run ended well."""
         self.send(register=pb.Register(
-            protocol_version=1, name=self.name, incarnation=random.getrandbits(63) + 1,
+            protocol_version=2, name=self.name, incarnation=random.getrandbits(63) + 1,
             encodings=list(DTYPES), features=self.features, kinds=[pb.TRAIN],
             software="conformance client"))
         for message in self.stub.Session(iter(self.outbox.get, None)):

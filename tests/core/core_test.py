@@ -64,7 +64,7 @@ class CoreTest(SiteCase):
     def test_a_coordinator_does_not_skip_the_comparison_of_columns(self):
         self.write("run", OWN_DATA.replace("logistic {}", "logistic {} features: 4"))
         self.assertIn("column names needs the module tables", self.parley(
-            "--run", "run", "--dir", "out", "--listen", self.address, code=1,
+            "--run-file", "run", "--dir", "out", "--listen", self.address, code=1,
             program="parley-server"))
 
     def test_a_full_coordinator_names_the_module_that_a_client_lacks(self):
@@ -96,7 +96,7 @@ class CoreTest(SiteCase):
                 wait_for_text(log, "a joined")
                 self.parley(*flags, "b", "--data", "csv:named.csv,target=y",
                             program=BIN / "parley-client")
-            self.assertRegex((self.folder / f"out{i}/data_warnings.txt").read_text(),
+            self.assertRegex((self.folder / f"out{i}/status.json").read_text(),
                              "data of a has no column names.*: a, b")
 
     def test_a_site_leaves_no_gap_in_its_record(self):

@@ -28,13 +28,11 @@ from manual import TOP, Page, pages  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PAGES = pages()
-# A message names the first only if it was given. `parley run APP --help` has the second.
-HIDDEN_FLAGS = ("--days", "--own-round")
+# Only `parley run APP --help` has this flag.
+HIDDEN_FLAGS = ("--own-round",)
 # What messages name that is neither Parley's flag nor a field: other programs' flags, and files.
 FOREIGN_NAMES = ("--format", "--logdir", "--partition", "--tls", "cohort.csv", "limits.ledger",
                  "model.npz", "model.safetensors", "start.safetensors", "study.csv")
-# Released flags that still work, and that only a message about their own use names.
-FORMER_FLAGS = ("--days",)
 # Where a checklist has to be complete. Studies only use what the checklists add.
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
            "modules/**/*", "tools/**/*")

@@ -112,10 +112,6 @@ class SiteTest(unittest.TestCase):
             name = path.relative_to(TOP).with_name(html_name(Page(path)))
             self.assertTrue((self.site / "repository" / name).is_file(), name)
 
-    def test_old_names_redirect(self) -> None:
-        for old, new in (("exported-models", "pytorch"), ("machines", "by-hand")):
-            self.assertIn(f'url={new}.html"', (self.site / f"{old}.html").read_text())
-
     def test_the_search_index_has_exactly_the_manual(self) -> None:
         entries = json.loads((self.site / "search/search_index.json").read_text())["docs"]
         self.assertEqual({entry["location"].partition("#")[0] for entry in entries},

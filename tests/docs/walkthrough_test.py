@@ -79,7 +79,7 @@ class WalkthroughTest(unittest.TestCase):
         certs = page.block("parley certs init")
         certs.text = certs.text.replace("north south", "north south west")
         clients.text += clients.text.splitlines()[-1].replace("south", "west")
-        page.blocks = [certs, run, page.block("parley-server --run"), clients]
+        page.blocks = [certs, run, page.block("parley-server --run-file"), clients]
         last = rounds_of(self.follow(page) / "runs/ours")[-1]
         self.assertEqual(sorted(last["counted"]), ["north", "south", "west"])
         self.assertGreater(last["held_out"]["accuracy"], 0.85)

@@ -22,9 +22,9 @@ class SlowTreeTrainer final : public Trainer {
                                        const ParameterVector& w) override {
     return trainer_->Evaluate(task, w);
   }
-  TreeTrainer* AsTrees() override {
+  SumTrainer* AsSums() override {
     world_->Spend(absl::Seconds(1 + client_));
-    return trainer_->AsTrees();
+    return trainer_->AsSums();
   }
 
  private:

@@ -51,7 +51,7 @@ std::optional<Derivatives> DistortedDerivatives(
                         .events = 5,
                         .intercept_rows = 20};
   answer.extras.resize(request.kind() == v1::FitRequest::BASELINES
-                           ? BaselineSums::kSumsOfOlderClients
+                           ? BaselineSums::kUncheckedSums
                            : BaselineSums::kSums * request.strata_size(),
                        5);
   if (request.capacity() > 0)

@@ -16,7 +16,7 @@ v1::RunConfig RoundRun(Tape& tape) {
   config.mutable_cohort()->set_min(1 + tape.Below(3));
   config.mutable_cohort()->set_too_few(
       static_cast<v1::Cohort::TooFew>(tape.Below(4)));
-  config.mutable_evaluation()->set_federated(tape.Below(2) != 0);
+  config.mutable_evaluation()->set_held_out(tape.Below(2) != 0);
   if (tape.Below(2) != 0) config.mutable_wire()->set_inline_bytes(kInlineBytes);
   return config;
 }

@@ -21,8 +21,6 @@ from PIL import Image, PngImagePlugin
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASED = ROOT / "tests" / "released" / "0.1.0"
-sys.path.insert(0, str(ROOT / "tests" / "support"))
-from conversations import read_conversation  # noqa: E402
 
 # Fuzzers get no further with more, only slower.
 MOST_BYTES = 64 << 10
@@ -30,6 +28,11 @@ MOST_BYTES = 64 << 10
 
 def files(folder: pathlib.Path, pattern: str) -> list[bytes]:
     return [path.read_bytes() for path in sorted(folder.glob(pattern))]
+
+
+def field(number: int, content: bytes) -> bytes:
+    """Encodes a protobuf field of at most 127 bytes."""
+    return bytes([number << 3 | 2, len(content)]) + content
 
 
 def npz() -> Iterable[bytes]:
@@ -54,19 +57,16 @@ def lease() -> Iterable[bytes]:
 
 def ledger() -> Iterable[bytes]:
     """The entry of a first update: after its length, and as a record. Then released ledgers."""
-    def number(field: int, value: float) -> bytes:
-        return struct.pack("<Bd", field << 3 | 1, value)
-
-    def message(field: int, content: bytes) -> bytes:
-        return bytes([field << 3 | 2, len(content)]) + content
+    def number(tag: int, value: float) -> bytes:
+        return struct.pack("<Bd", tag << 3 | 1, value)
 
     def block(offset: int, content: bytes) -> bytes:
         checksum = xxhash.xxh3_64_intdigest(struct.pack("<Q", offset) + content)
         return content + struct.pack("<Q", checksum)
 
     plan = number(4, 3) + number(5, 1e-5) + b"\x40\x04\x48\x01" + number(10, 0.5) + number(11, 2)
-    entry = (message(2, number(1, 8) + number(2, 1e-5))
-             + message(3, message(1, plan) + b"\x10\x04") + message(4, b"\x10\x02"))
+    entry = (field(2, number(1, 8) + number(2, 1e-5))
+             + field(3, field(1, plan) + b"\x10\x04") + field(4, b"\x10\x02"))
     yield bytes([len(entry)]) + entry
     yield block(48, struct.pack("<Q", len(entry))) + block(64, entry)
     for whole in files(RELEASED.parent, "*/state/private/south/south.ledger"):
@@ -121,18 +121,13 @@ def pictures() -> Iterable[bytes]:
 
 
 def messages() -> Iterable[bytes]:
-    """One of each kind and length that a release sent. The first byte tells the pieces in
-    which it came."""
-    seen = set()
-    for path in sorted((RELEASED / "conversations").glob("*.txt")):
-        for line in read_conversation(path).lines:
-            if line.message is None:
-                continue
-            data = line.message.SerializeToString(deterministic=True)
-            if (line.call, data[:1], len(data) // 64) in seen:
-                continue
-            seen.add((line.call, data[:1], len(data) // 64))
-            yield b"\xff" + data
+    """A chunk of four numbers: alone, from a peer, in an update and in a task. The first byte is
+    the size of the pieces in which the message arrives."""
+    numbers = struct.pack("<4f", 1, 2, 3, 4)
+    chunk = b"\x21" + struct.pack("<Q", xxhash.xxh3_64_intdigest(numbers)) + field(15, numbers)
+    for message in (chunk, field(15, chunk), field(6, field(11, chunk)), field(4, field(8, chunk))):
+        yield b"\xff" + message
+        yield b"\x02" + message
 
 
 def tapes(seed: int) -> Iterable[bytes]:
@@ -177,10 +172,8 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "csv": lambda: [*(table[:2000] for table in files(ROOT / "examples" / "data", "*.csv")),
                     "Größe;am;y\r\n1.234,5;23.12.2026;ja\r\n2;1.1.2026;nein\r\n".encode("utf-16"),
                     b'"a ""b""",when,y\n1,2026-12-23 14:05,0\n"2\n",NA,1\n'],
-    "sql": lambda: [b"SELECT a.*, [x] / 2.0 y FROM t a JOIN `t` USING (x) -- c\n#\nx,d\n1,V4\n",
-                    b"SELECT (SELECT min(d) FROM t u WHERE u.x = t.x), CAST(\"d\" AS TEXT) FROM t"
-                    b" /* ' */#parley-column,x,category,,b,a\n#parley-column,d,date,\n"
-                    b"x,d\na,2020-01-02T03:04Z\nb,NA\n"],
+    "sql": lambda: [b"SELECT a.*, [x] / 2.0 y FROM t a JOIN `t` USING (x) -- c\n",
+                    b"SELECT (SELECT min(d) FROM t u), CAST(\"d\" AS TEXT) FROM t /* ' */"],
     "formula": lambda: [b"y ~ (a + bb + factor(c))^2 - a:bb + d / I(e > 1) + f %in% gg - 1",
                         b"Surv(a, b, c == 2) ~ ns(x, df = 3) * relevel(g, 'B') + strata(s, t)",
                         b"y ~ ns(x, knots = c(-1, 2), Boundary.knots = c(-3, 9)) + offset(log(t))"

@@ -14,19 +14,21 @@ parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(access audit certs chain epsilon machines
   remembered_guards renewal roles security_page site sites)
 
-parley_process_tests(consortium consortium_upkeep)
-# What earlier releases wrote and sent.
-parley_process_tests(conversation released released_03 released_04 released_05)
-set(task_state integration.released_05.test_python_loop_continues_from_its_task_state)
-set_property(TEST ${task_state} APPEND PROPERTY FIXTURES_REQUIRED python_package)
-set_property(TEST ${task_state} APPEND PROPERTY
-  ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
+parley_process_tests(consortium consortium_upkeep versions)
+# What earlier releases have stored.
+parley_process_tests(released released_03 released_04 released_05 released_06)
+parley_starts_pypi_python(
+  integration.consortium_upkeep.test_a_study_keeps_its_approval_and_its_queried_rows_through_a_takeover
+  integration.released_06.test_installed_app_runs_again)
 # These have cases with exported models.
 parley_process_tests(final_model ONNXRUNTIME)
 parley_process_tests(check outbound personal pictures released_02 secure_sum settings ONNXRUNTIME)
-set(outbound integration.outbound.test_no_telemetry_and_no_other_address)
-set_property(TEST ${outbound} APPEND PROPERTY FIXTURES_REQUIRED python_package)
-set_property(TEST ${outbound} APPEND PROPERTY
+set(with_package
+  integration.outbound.test_no_telemetry_and_no_other_address
+  integration.released_05.test_python_loop_continues_from_its_task_state
+  integration.versions.test_the_python_package_refuses_other_programs_and_coordinators)
+set_property(TEST ${with_package} APPEND PROPERTY FIXTURES_REQUIRED python_package)
+set_property(TEST ${with_package} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 
 # These speak the protocols through stubs that are made from the .proto files.
@@ -64,7 +66,6 @@ parley_process_tests(proxy SERVERS)
 set_property(TEST
   integration.check.test_http_proxy
   integration.check.test_reverse_proxies
-  integration.check.test_an_older_coordinator
   integration.sites.test_notices_reach_the_table_the_log_and_the_metrics
   integration.sites.test_alert_rules_use_real_metrics_and_fire
   APPEND PROPERTY LABELS servers)

@@ -106,7 +106,7 @@ class AccessTest(unittest.TestCase):
                 (("--tls-crl", "policy"), ("--tls-crl requires --tls-ca",)),
                 (("--audit", "none/audit"), ("cannot write none/audit",))):
             with self.subTest(flags=flags):
-                ended = subprocess.run([BIN / "parley-server", "--run", "ours", *flags],
+                ended = subprocess.run([BIN / "parley-server", "--run-file", "ours", *flags],
                                        cwd=self.folder, capture_output=True, text=True, check=False)
                 self.assertEqual(ended.returncode, 2, ended.stderr)
                 for text in says:
@@ -117,7 +117,7 @@ class AccessTest(unittest.TestCase):
         self.openssl("ca", "-config", "ca.cnf", "-gencrl", "-out", "crl.pem")
         (self.folder / "policy").write_text("rule { name: 'site-?' role: CLIENT }\n"
                                             "rule { name: 'alice' role: VIEWER }\n")
-        server = self.start_server("--run", "ours", "--listen", "localhost:0", "--policy",
+        server = self.start_server("--run-file", "ours", "--listen", "localhost:0", "--policy",
                                    "policy", "--tls-crl", "crl.pem", "--audit", "audit",
                                    *self.tls("localhost"))
         sites = [self.start(f"{i}.log", BIN / "parley-client", "--server", self.address, "--name",

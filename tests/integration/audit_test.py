@@ -51,11 +51,11 @@ class AuditTest(GuardTest):
         _, address = self.serve(f"--queue {GUARDED} --policy policy --data-root data "
                                 "--tls-crl certs/crl.pem --max-clients 9")
         for name, command, reason in (
-                ("eve", "ls", "may not view"), ("eve", "submit run.textproto --to", "may not"),
+                ("eve", "ls", "may not view"), ("eve", "submit run.textproto", "may not"),
                 ("eve", "stop", "may not"), ("gone", "ls", "revoked"),
-                ("bob", "submit reads --to", "--data-root"),
-                ("bob", "submit starts --to", "--data-root"),
-                ("bob", "submit wrong --to", "modell"),
+                ("bob", "submit reads", "--data-root"),
+                ("bob", "submit starts", "--data-root"),
+                ("bob", "submit wrong", "modell"),
                 ("bob", "stop --run none", "none")):
             with self.subTest(name=name, command=command):
                 self.call(f"parley {command} {address} {tls_flags(name)}")
@@ -68,12 +68,12 @@ class AuditTest(GuardTest):
                 (ENDLESS_RUN, "--name north --data part:7", "part"),
                 (ENDLESS_RUN + 'cohort { clients: "s*" }', "--name north", "cohort.clients"),
                 (ENDLESS_RUN + GOSSIP, "--name north --data part:7", "part"),
-                (ENDLESS_RUN, "--name north --site site", "declined"),
-                (survey, "--name north --data csv:outside.csv,target=y --site site", "mlp"))):
+                (ENDLESS_RUN, "--name north --site-file site", "declined"),
+                (survey, "--name north --data csv:outside.csv,target=y --site-file site", "mlp"))):
             with self.subTest(run=run, flags=flags):
                 self.write("site", 'models: ["mlp"]')
                 self.write("run.textproto", run)
-                server, address = self.serve(f"--run run.textproto --dir run{i} {GUARDED}")
+                server, address = self.serve(f"--run-file run.textproto --dir run{i} {GUARDED}")
                 client = self.start(
                     "client.log", f"parley-client --server {address} {flags} {tls_flags('north')}")
                 self.expect_refusal("north", reason)

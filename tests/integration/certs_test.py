@@ -162,7 +162,7 @@ class CertsTest(unittest.TestCase):
             self.openssl(f"req -new -nodes -newkey {key} -keyout {name}.key -out {name}.csr "
                          f"-subj {subject or f'/O=Clinic/OU=operator/CN={name}'} "
                          "-addext subjectAltName=DNS:localhost -addext basicConstraints=CA:TRUE")
-            return f"certs sign {name}.csr --server localhost:1"
+            return f"certs sign {name}.csr --address localhost:1"
 
         curve = "ec -pkeyopt ec_paramgen_curve:"
         self.parley("certs init")
@@ -195,7 +195,7 @@ class CertsTest(unittest.TestCase):
     def test_no_private_key_is_overwritten(self) -> None:
         self.parley("certs init")
         self.parley("certs add north")
-        self.parley("certs kit north --server localhost:1")
+        self.parley("certs kit north --address localhost:1")
         key = (self.cwd / "certs/north.key").rename(self.cwd / "north.key").read_text()
         self.parley("certs renew north")
         self.parley("certs kit north")
@@ -208,7 +208,7 @@ class CertsTest(unittest.TestCase):
 
     def test_pinned_keys_require_a_certificate(self) -> None:
         (self.cwd / "site").write_text(Page("docs/privacy.md").block("# private-site").text)
-        self.assertIn("requires a certificate", self.parley("--server localhost:1 --site site",
+        self.assertIn("requires a certificate", self.parley("--server localhost:1 --site-file site",
                                                             code=2, program="parley-client"))
 
 

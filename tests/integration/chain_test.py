@@ -212,7 +212,7 @@ class ChainTest(GuardTest):
         self.issue("a", "root", "a")
         self.make_list("stale", "root", begin=-3 * DAY, end=-2 * DAY)
         self.set_files("root", "a", "root")
-        _, address = self.serve("--run run.textproto --listen localhost:0 --audit audit.log "
+        _, address = self.serve("--run-file run.textproto --listen localhost:0 --audit audit.log "
                                 f"--tls-ca trusted --tls-crl lists {OWN}")
         self.start("a.log", f"parley-client --server {address} --name a --tls-ca own.pem "
                             "--tls-cert shown --tls-key key")
@@ -227,7 +227,7 @@ class ChainTest(GuardTest):
         self.issue("deep", "mid")
         self.make_list("root-mid", "root", "mid")
         self.set_files("root mid", "deep", "root")
-        _, address = self.serve("--run run.textproto --listen localhost:0 --tls-cert shown "
+        _, address = self.serve("--run-file run.textproto --listen localhost:0 --tls-cert shown "
                                 "--tls-key key")
         checking = "--tls-ca trusted --tls-crl lists"
         self.start("client.log", f"parley-client --server {address} --name a {checking}")
@@ -248,7 +248,7 @@ class ChainTest(GuardTest):
         self.write("peers", "".join(
             f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}\n' for name in "ab"))
         trust = {checker: "--tls-ca trusted --tls-crl lists", other: "--tls-ca own.pem"}
-        return [self.start(f"{name}.log", f"parley-client --gossip run.textproto --peers peers "
+        return [self.start(f"{name}.log", f"parley-client --gossip run.textproto --peers-file peers "
                            f"--name {name} --dir {name}{next(self.serials)} --data part:{part} "
                            f"--tls-cert {name}.pem --tls-key {name}.key {trust[name]}")
                 for part, name in enumerate("ab")]

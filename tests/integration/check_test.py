@@ -57,7 +57,7 @@ class CheckTest(SiteTest):
         self.write("policy", 'rule { name: "north" role: CLIENT }')
         self.write("north.csv", ROWS)
         port = self.queue(f"{tls_flags(HOST)} --policy policy --audit audit.log")
-        self.check_call(f"parley certs kit north --server {HOST}:{port} --out north.kit")
+        self.check_call(f"parley certs kit north --address {HOST}:{port} --out north.kit")
         page = Page("docs/by-hand.md")
         (command,) = next(b for b in page.blocks if "--check" in b.text).commands()
         files = set(self.cwd.rglob("*"))
@@ -79,7 +79,7 @@ class CheckTest(SiteTest):
         self.write("site", "max_parameters: many\n")
         self.write("north.csv", ROWS + "1,2\n")
         self.write("file", "")
-        results = self.check(f"{site(self.queue())} --site site --state file/state --log no/log "
+        results = self.check(f"{site(self.queue())} --site-file site --state file/state --log no/log "
                              "--data csv:north.csv,target=outcome --onnxruntime none.so")
         for check, fact in {"site file": "site:1", "data": "22", "state": "file",
                             "output": "no/log", "ONNX Runtime": "none.so.*pip install"}.items():
@@ -94,22 +94,22 @@ class CheckTest(SiteTest):
             self.assert_fails(self.check(f"{flags} --data {data}"), "data", fact)
         self.assertRegex(self.check(flags)["data"], "^not run")
         self.write("site", 'approval { folder: "north.csv/approvals" }')
-        self.assert_fails(self.check(f"{flags} --site site"), "site file", "north.csv.*approvals")
+        self.assert_fails(self.check(f"{flags} --site-file site"), "site file", "north.csv.*approvals")
         self.write("site", 'max_epsilon: 8 approval { folder: "approvals" }')
-        self.assert_passes(self.check(f"{flags} --site site"))
+        self.assert_passes(self.check(f"{flags} --site-file site"))
         self.assertEqual([*self.cwd.glob("approvals"), *self.cwd.glob("site.*")], [])
         self.write("site.ledger", "This is no ledger. " * 10)
-        self.assert_fails(self.check(f"{flags} --site site"), "site file", "site.ledger")
+        self.assert_fails(self.check(f"{flags} --site-file site"), "site file", "site.ledger")
 
     def test_onnx_runtime_is_required_only_if_it_is_asked_for(self) -> None:
         flags = site(self.queue())
         self.assertRegex(self.check(flags)["ONNX Runtime"], "^warning")
         self.write("site", 'models: ["mlp"]')
-        self.assertRegex(self.check(f"{flags} --site site")["ONNX Runtime"], "^ok: not needed")
+        self.assertRegex(self.check(f"{flags} --site-file site")["ONNX Runtime"], "^ok: not needed")
         self.write("site", 'models: ["exported"]')
-        self.assert_fails(self.check(f"{flags} --site site"), "ONNX Runtime", "pip install")
+        self.assert_fails(self.check(f"{flags} --site-file site"), "ONNX Runtime", "pip install")
         library = os.environ["PARLEY_ONNXRUNTIME"]
-        results = self.check(f"{flags} --site site --onnxruntime {library}")
+        results = self.check(f"{flags} --site-file site --onnxruntime {library}")
         self.assertRegex(results["ONNX Runtime"], r"^ok: 1\.\d+.*libonnxruntime")
 
     def test_name_and_connection(self) -> None:
@@ -171,7 +171,7 @@ class CheckTest(SiteTest):
         self.assert_fails(self.check(site(self.queue(""))), "TLS", "does not use TLS")
 
     def test_clock_and_expiry(self) -> None:
-        self.check_call(f"parley certs renew {HOST} --days 2")
+        self.check_call(f"parley certs renew {HOST} --valid 2d")
         flags = site(self.queue())
 
         def at(offset: str) -> dict[str, str]:
@@ -236,14 +236,6 @@ class CheckTest(SiteTest):
                 (reserve_port(), "", "coordinator", "HTTP 502.*running")):
             self.assert_fails(self.check(f"--server 127.0.0.1:{self.plain_nginx(backend, extra)}"),
                               check, fact)
-
-    def test_an_older_coordinator(self) -> None:
-        # Without the header, the coordinator runs the code that it had in 0.1 and 0.2.
-        port = self.plain_nginx(self.queue(""), 'grpc_set_header parley-probe "";')
-        results = self.check(f"--server 127.0.0.1:{port}")
-        self.assertRegex(results["access"], "^ok")
-        for check in ("clock", "upload", "download"):
-            self.assertRegex(results[check], "^not run.*older than Parley 0.3")
 
     def test_gossip_without_a_coordinator_is_refused(self) -> None:
         done = self.call("parley-client --check --gossip run.textproto")

@@ -89,7 +89,7 @@ class CohortTest(unittest.TestCase):
             self.client(server, "lab-1", "--label", "country=de")
             self.client(server, "clinic-1", "--label", "country=fr")
             for file in (german, other):
-                self.parley("submit", file, "--to", server.address)
+                self.parley("submit", file, server.address)
             # The first has nobody, and does not hold up the second.
             self.parley("watch", server.address, "--run", "other-1")
             runs = [json.loads(line)

@@ -297,7 +297,7 @@ class Combination(unittest.TestCase):
                     if self.own_data else f"part:{who}")
             source = ["--data", data]
             if self.has("data.dataset"):
-                source = ["--site", f"{run}-{who}.site"]
+                source = ["--site-file", f"{run}-{who}.site"]
                 (self.folder / source[1]).write_text(f'dataset {{ name: "table" data: "{data}" }}')
             processes[who] = subprocess.Popen(
                 [BIN / "parley-client", "--server", address, "--name", f"client-{who + 1:04}",

@@ -68,13 +68,13 @@ class CompressionTest(GuardTest):
         self.write("capped.site", "max_megabits_per_second: 100 max_update_bytes: 1000")
         _, address = self.serve("--queue --dir runs --listen 127.0.0.1:0")
         for part in range(3):
-            self.client(address, part, "--site capped.site" if part == 0 else "")
-        self.check_call("parley submit run.textproto --to runs")
+            self.client(address, part, "--site-file capped.site" if part == 0 else "")
+        self.check_call("parley submit run.textproto runs")
         self.assertEqual(self.finished("runs/run-1")[-1]["model_hash"], self.simulated_hash())
 
     def test_killed_processes_resume_to_the_same_model(self):
         self.write("run.textproto", RUN.replace("rounds: 60", "rounds: 300"))
-        flags = "--run run.textproto --dir run --listen"
+        flags = "--run-file run.textproto --dir run --listen"
         server, address = self.serve(f"{flags} 127.0.0.1:0")
         clients = [self.client(address, part, f"--state state{part}") for part in range(3)]
         self.wait_until(lambda: len(self.rounds("run")) > 7)
@@ -89,7 +89,7 @@ class CompressionTest(GuardTest):
 
     def test_a_client_without_a_state_folder_loses_only_its_residual(self):
         self.write("run.textproto", RUN.replace("rounds: 60", "rounds: 100000"))
-        server, address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
+        server, address = self.serve("--run-file run.textproto --dir run --listen 127.0.0.1:0")
         clients = [self.client(address, part) for part in range(3)]
         # By then the changes since the start exceed half of the model.
         self.wait_until(lambda: len(self.rounds("run")) > 15)
@@ -108,7 +108,7 @@ class CompressionTest(GuardTest):
         rogue_test.make_stubs(PROTO, str(self.cwd))
         sys.path.insert(0, str(self.cwd))
         rogue_test.import_stubs()
-        _, address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
+        _, address = self.serve("--run-file run.textproto --dir run --listen 127.0.0.1:0")
         for part in [1, 2]:
             self.client(address, part)
         garbage = b"\xff" * 100

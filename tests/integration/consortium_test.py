@@ -41,8 +41,8 @@ class ConsortiumTest(ConsortiumCase):
 
     def approve(self, name: str) -> str:
         for site in SITES:
-            wait_until(lambda: name in self.call(f"parley approve --state {site}"), "the request")
-            shown = self.call(f"parley approve --state {site} {name} --yes")
+            wait_until(lambda: name in self.call(f"parley approve --dir {site}"), "the request")
+            shown = self.call(f"parley approve --dir {site} {name} --yes")
         return shown
 
     def test_the_manual_reaches_a_secure_fit_and_pins_the_keys(self) -> None:
@@ -88,9 +88,7 @@ class ConsortiumTest(ConsortiumCase):
         site_file = self.folder / "north/site.textproto"
         own = site_file.read_text() + "secure_sum { min_other_sites: 3 }  # ours\n"
         # A relative path is resolved beside the link, and not beside its target.
-        own += """dataset { name: "raw" data: "csv:../north.csv" hidden: true }
-                  dataset { name: "query" sql_file: "query.sql" hidden: true }\n"""
-        (self.folder / "north/query.sql").write_text("SELECT * FROM raw")
+        own += 'dataset { name: "raw" data: "csv:../north.csv" hidden: true }\n'
         site_file = site_file.rename(self.folder / "linked.textproto")
         (self.folder / "north/site.textproto").symlink_to(site_file)
         site_file.write_text(own)
@@ -109,9 +107,9 @@ class ConsortiumTest(ConsortiumCase):
         self.assertIn("parley serve", self.call("parley watch hub", code=1))
         self.start(restart[0], "live at")
         self.site(restart[1])
-        self.call(f"{FIT} --secure-sum --clients 4")
+        self.call(f"{FIT} --secure-sum --min-sites 4")
         self.site(f"parley join {self.invite('invented')} --data csv:west.csv")
-        self.assertIn("not pinned", self.call(f"{FIT} --secure-sum --clients 5", code=1))
+        self.assertIn("not pinned", self.call(f"{FIT} --secure-sum --min-sites 5", code=1))
 
     def test_the_other_tutorials_follow_on_the_same_coordinator(self) -> None:
         self.serve()
@@ -150,11 +148,11 @@ class ConsortiumTest(ConsortiumCase):
                             ("start.run", "certs"), ("data.test.text.path", "runs/ours-1"),
                             ("data.test.text.path", "runs/ours-1/run.textproto")):
             self.assertIn("--data-root", self.call(f"{submit} --set {field}={hub}/{path}", code=2))
-        self.call("parley approve --state west treatment --withdraw")
-        self.call("parley approve --state west treatment --reject")
+        self.call("parley approve --dir west treatment --withdraw")
+        self.call("parley approve --dir west treatment --reject")
         self.assertIn("rejected the study's plan",
                       self.call(f"{rest[0]} --set study.analyses[0]=TRAINING", code=1))
-        record = list(map(json.loads, self.call("parley record --state west --json").splitlines()))
+        record = list(map(json.loads, self.call("parley record --dir west --json").splitlines()))
         self.assertCountEqual([row["question"].split()[-1] for row in record
                                if row["run"] == "treatment"],
                               ["ask.", "ask.", "withdrawn.", "rejected."])
@@ -198,7 +196,7 @@ class ConsortiumTest(ConsortiumCase):
 
         # A data set does not silently leave the remembered --data on offer.
         (self.folder / "own.textproto").write_text('dataset { name: "a" data: "csv:north.csv" }')
-        self.assertIn("--data none", self.call("parley join north --site own.textproto --no-start"))
+        self.assertIn("--data none", self.call("parley join north --site-file own.textproto --no-start"))
         self.assertNotIn("--data none", self.call("parley join north --data none --no-start"))
 
         # Revoking ends a site's connection, and it returns with a new key.
@@ -213,7 +211,7 @@ class ConsortiumTest(ConsortiumCase):
         self.assertIn("withdrawn", self.call(f"parley join {withdrawn}", code=1))
         self.call(f"parley join {self.invite('bob --role viewer')}")
         self.call("parley ls")
-        self.assertIn("only viewer", self.call(f"{FIT} --clients 1", code=1))
+        self.assertIn("only viewer", self.call(f"{FIT} --min-sites 1", code=1))
 
     def test_a_caller_without_a_certificate_can_only_enrol_and_not_often(self) -> None:
         self.serve()
@@ -298,13 +296,13 @@ class ConsortiumTest(ConsortiumCase):
 
     def test_an_existing_kit_gossips_with_a_site_that_has_joined(self) -> None:
         for words in ("init", "add hub.example --role coordinator", "add south",
-                      f"kit south --server {self.address}"):
+                      f"kit south --address {self.address}"):
             self.call(f"parley certs {words} --dir hub/certs")
         self.serve()
         self.site("parley-client --kit hub/certs/south.kit --data csv:south.csv,target=died")
         self.site(f"parley join {self.invite('north')} --data csv:north.csv,target=died")
         (self.folder / "ring.textproto").write_text(GOSSIP)
-        self.assertIn("finished", self.call("parley submit ring.textproto --to hub --watch"))
+        self.assertIn("finished", self.call("parley submit ring.textproto hub --watch"))
 
         # A lost authority is not replaced by one that nobody trusts.
         (self.folder / "hub/certs").rename(self.folder / "moved")
@@ -329,7 +327,7 @@ class ConsortiumTest(ConsortiumCase):
         hub.stop()
         site.restart()
         hub.start()
-        self.call(f"{FIT} {hub.folder} --clients 1")
+        self.call(f"{FIT} {hub.folder} --min-sites 1")
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ local { gd {} step_size { initial: 0.01 } } stop { rounds: 100 } checkpoints { e
 """
 PLAN = """name: "dose" purpose: "A test." analysts: "alice" sites: ["north", "south"]
 end_date: "2999-01-01" outcomes: "y" covariates: "x" analyses: FIT
-query { name: "low" sql: "SELECT * FROM rows WHERE x < 0.66" }
+query { name: "low" duckdb: "SELECT * FROM rows WHERE x < 0.66" }
 """
 QUERYING_SITE = """approval {}
 dataset { name: "rows" command: ["sh", "-c", "echo >> %s.calls; cat rows.csv"] }
@@ -157,7 +157,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
     def test_backups_of_a_busy_coordinator_resume_to_the_same_model(self):
         hub = self.serve()
         site = self.site(f"parley join {self.invite('north')} --data csv:rows.csv,target=y")
-        self.call("parley submit run.textproto --to hub")
+        self.call("parley submit run.textproto hub")
         run, taken = self.folder / "hub/runs/run-1", 0
         while taken == 0 or not (run / "status.json").exists():
             self.call(f"parley backup hub backup-{taken}")
@@ -183,7 +183,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         shutil.rmtree(self.folder / "hub/runs")
         self.serve()
         self.site("parley join north")
-        self.call("parley submit run.textproto --to hub --set stop.rounds=1")
+        self.call("parley submit run.textproto hub --set stop.rounds=1")
         self.until(lambda: any(kept.endswith(model) for kept in self.contents(
             "north/results/replaced/*/run-1.safetensors").values()), "the earlier model")
 
@@ -205,7 +205,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         hub = self.serve()
         for name in ("north", "south"):
             self.site(f"parley join {self.invite(name)} --data csv:rows.csv,target=y")
-        self.call("parley submit run.textproto --to hub --set gossip.d_sgd={} --set cohort.min=2 "
+        self.call("parley submit run.textproto hub --set gossip.d_sgd={} --set cohort.min=2 "
                   "--set data.partition.parts=2 --set stop.rounds=1000000")
         run = self.folder / "hub/runs/run-1"
         self.until(lambda: rounds_of(run), "a round")
@@ -216,7 +216,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.serve()
         for log in ("2.log", "3.log"):
             wait_for_text(self.folder / log, "run run-1 has ended")
-        self.call("parley submit --resume run-1 --to hub")
+        self.call("parley submit --resume run-1 hub")
         for log in ("2.log", "3.log"):
             wait_for_text(self.folder / log, "resuming gossip")
 
@@ -225,7 +225,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         (self.folder / "limits").write_text('models: "mlp"')
         for name, more in (("north", ""), ("south", "--site-file limits")):
             self.site(f"parley join {self.invite(name)} --data csv:rows.csv,target=y {more}")
-        self.call("parley submit run.textproto --to hub --watch --set data.prepare.auto={} "
+        self.call("parley submit run.textproto hub --watch --set data.prepare.auto={} "
                   "--set cohort.expected=2 --set stop.rounds=1")
         log = (self.folder / "hub/runs/run-1/log").read_text()
         self.assertIn("south left", log)
@@ -486,7 +486,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         leader.kill()
         wait_for_text(self.folder / "3.log", "live at")
         self.site(f"parley join {line} --data csv:south.csv")
-        self.call('parley fit "died ~ age" --family binomial --clients 2')
+        self.call('parley fit "died ~ age" --family binomial --min-sites 2')
         self.assertEqual(self.addresses("south"), [two, one])
         self.assertIn("the running", self.call("parley certs revoke south --dir hub"))
 
@@ -513,17 +513,16 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.start(f"parley serve hub --address 127.0.0.1:{self.http}", "standing by")
         self.call(f"parley join {self.invite('alice --role analyst')}")
         self.call(f"parley join {self.invite('bob --role analyst')} --dir bob")
-        self.env["PARLEY_PYTHON"] = "absent"  # The sites need not look for DuckDB.
         for site in sites:
             (self.folder / f"{site}.site").write_text(QUERYING_SITE % site)
             self.site(f"parley join {self.invite(site)} --site-file {site}.site")
-        question = "parley fit y~x --study plan --clients 2 --json"
+        question = "parley fit y~x --study plan --min-sites 2 --json"
         fit = self.start(question, "its SQL (north, south)")
-        self.call("parley approve --state north dose --yes")
+        self.call("parley approve --dir north dose --yes")
         wait_for_text(self.folder / "hub/runs/fit-1/log", "north joined")
         leader.kill()
         wait_for_text(self.log, "reconnected")
-        self.call("parley approve --state south dose --yes")
+        self.call("parley approve --dir south dose --yes")
         self.assertEqual(fit.wait(120), 0, self.log.read_text())
         for site in sites:  # The first call found the columns.
             self.assertEqual((self.folder / f"{site}.calls").read_text().count("\n"), 2)
@@ -554,7 +553,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         invite = page.block("parley invite").commands()[0].replace("100000", "3")
         self.env["PARLEY_INVITATION"] = self.call(invite).splitlines()[0]
         self.assertIn("open invitation", self.call(invite, code=1))
-        self.call("parley submit run.textproto --to hub --set stop.rounds=1 "
+        self.call("parley submit run.textproto hub --set stop.rounds=1 "
                   "--set cohort.check_in_seconds=1 --set cohort.max=2 --set cohort.min=2")
         join = page.block("parley join").commands()[0]
         first = self.start(join.replace("device", "d1"), "waiting")

@@ -30,7 +30,6 @@ from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 eventually = functools.partial(wait_until, seconds=300)
-RELEASED = TOP / "tests/released/0.2.0/docker"
 OWNER = 1234
 MIXTURE = "/usr/share/parley/examples/mixture_quick.textproto"
 DIGITS = "/usr/share/parley/examples/digits.textproto"
@@ -141,7 +140,7 @@ class DockerTest(unittest.TestCase):
         one_host = self.project(*compose, file=TOP / "docker/compose.yaml")
         one_host("up", "-d")
         one_host.await_coordinator()
-        run = one_host.parley("submit", "--to", ".", MIXTURE, *ENDLESS)
+        run = one_host.parley("submit", ".", MIXTURE, *ENDLESS)
         one_host.await_round(2)
         self.check_the_checklist(one_host)
         one_host.parley("stop", ".")
@@ -168,8 +167,8 @@ class DockerTest(unittest.TestCase):
         site("up", "-d")
         client = site.inspect("client")
         self.check_container(client)
-        run = one_host.parley("submit", "--to", ".", "own.textproto")
-        approve = ("docker", "exec", client["Id"], "parley", "approve", "--state", "/state")
+        run = one_host.parley("submit", ".", "own.textproto")
+        approve = ("docker", "exec", client["Id"], "parley", "approve", "--dir", "/state")
         eventually(lambda: run in output_of(*approve))
         output_of(*approve, run, "--yes")
         self.assertIn("finished", one_host.parley("watch", ".", "--run", run))
@@ -193,7 +192,7 @@ class DockerTest(unittest.TestCase):
         eventually(lambda: (process / "comm").read_text().startswith("parley-"))
         command = (process / "cmdline").read_text()
         self.assertNotIn("--insecure", command)
-        for flag in ("--tls-crl", "--data-root", "--site" if "--state" in command else "--policy"):
+        for flag in ("--tls-crl", "--data-root", "--site-file" if "--state" in command else "--policy"):
             self.assertIn(flag, command)
         self.assertNotIn("\nUid:\t0", (process / "status").read_text())
         self.assertTrue(container["HostConfig"]["ReadonlyRootfs"])
@@ -218,7 +217,7 @@ class DockerTest(unittest.TestCase):
         self.assertIn(("refused", "client-1"), one_host.audit())
         check_live_page(f"localhost:{ports['8080/tcp'][0]['HostPort']}", certificates)
         with self.assertRaisesRegex(RuntimeError, "--data-root"):
-            output_of("docker", "exec", coordinator["Id"], "parley", "submit", "--to", ".", MIXTURE,
+            output_of("docker", "exec", coordinator["Id"], "parley", "submit", ".", MIXTURE,
                       "--set", "start.file=/audit/audit.jsonl", stderr=subprocess.STDOUT)
 
     @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
@@ -266,7 +265,7 @@ class DockerTest(unittest.TestCase):
         for mode, rounds in (("", 3000), ("gossip { topology { ring {} } }", 12000)):
             with self.subTest(mode=mode):
                 (one_host.folder / "runs/long.textproto").write_text(LONG.format(mode=mode))
-                words = ("submit", "--to", ".", "long.textproto", "--set", f"stop.rounds={rounds}")
+                words = ("submit", ".", "long.textproto", "--set", f"stop.rounds={rounds}")
                 undisturbed = one_host.parley(*words)
                 one_host.parley("watch", ".", "--run", undisturbed)
                 run = one_host.parley(*words)
@@ -287,43 +286,6 @@ class DockerTest(unittest.TestCase):
     def test_compose_as_a_plugin_of_docker(self) -> None:
         self.follow_the_page("docker", "compose")
 
-    @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
-    def test_upgrade_from_0_2(self) -> None:
-        one_host = self.project("docker-compose", file=RELEASED / "compose.yaml")
-        shutil.copy(RELEASED / "prepare.sh", one_host.folder)
-        file = one_host.folder / "compose.yaml"
-        file.write_text(file.read_text().replace("/usr/share/parley/prepare.sh", "prepare.sh"))
-        one_host("up", "-d")
-        one_host("run", "--rm", "prepare", "site-1")
-        site = self.site(one_host, RELEASED / "site.yaml")
-        shutil.copytree(one_host.folder / "certificates/site-1", site.folder / "certificates")
-        one_host.await_coordinator()
-        run = one_host.parley("submit", "--to", ".", DIGITS, *ENDLESS)
-        one_host.await_round(12)
-        one_host("down")
-        metrics = one_host.folder / "runs" / run / "metrics.jsonl"
-        before = metrics.read_text().splitlines()
-        self.assertGreaterEqual(len(before), 12)
-
-        one_host.use(TOP / "docker/compose.yaml")
-        one_host("up", "-d")
-        one_host.await_coordinator()
-        one_host.await_round(len(before) + 5)
-        after = metrics.read_text().splitlines()
-        # It resumed from a checkpoint that is at most five rounds older.
-        self.assertEqual(after[:len(before) - 5], before[:-5])
-        self.assertEqual({client for line in after for client in json.loads(line)["counted"]},
-                         {"client-1", "client-2"})
-        one_host.parley("stop", ".")
-
-        # The site's certificate works with either site.yaml, until it is revoked.
-        for file in (RELEASED / "site.yaml", TOP / "docker/site.yaml"):
-            site.use(file)
-            site("up", "-d")
-            self.assertIn("finished",
-                          one_host.parley("submit", "--to", ".", "own.textproto", "--watch"))
-        self.revoke(one_host, site)
-
     def run_container(self, *words: str) -> str:
         name = output_of("docker", "run", "-d", *words)
         self.addCleanup(output_of, "docker", "rm", "-f", "-v", name)
@@ -333,7 +295,7 @@ class DockerTest(unittest.TestCase):
         self.folder.chmod(0o700)  # root's, as if Docker had made it
         coordinator = self.run_container(
             "--restart", "on-failure", "-v", f"{self.folder}:/data", IMAGE,
-            "parley-server", "--run", MIXTURE, "--resume", "--set", "data.partition.parts=1",
+            "parley-server", "--run-file", MIXTURE, "--resume", "--set", "data.partition.parts=1",
             "--dir", "run")
         client = self.run_container(
             "--restart", "on-failure", "--network", f"container:{coordinator}", f"{IMAGE}-client",

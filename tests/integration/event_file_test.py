@@ -118,10 +118,10 @@ def main():
                       pathlib.Path(folder, "runs", name, "metrics.jsonl").read_text().splitlines()]
             found = read(pathlib.Path(folder, path))
             expected = {
-                "loss/central": [r["central"]["loss"] for r in rounds],
-                "loss/federated": [r["federated"]["loss"] for r in rounds],
+                "loss/test_set": [r["test_set"]["loss"] for r in rounds],
+                "loss/held_out": [r["held_out"]["loss"] for r in rounds],
                 "loss/training": [r["train_loss"] for r in rounds],
-                "accuracy/central": [r["central"]["accuracy"] for r in rounds],
+                "accuracy/test_set": [r["test_set"]["accuracy"] for r in rounds],
                 "accuracy_by_client/least": [min(e["accuracy"] for e in r["evaluations"])
                                              for r in rounds],
                 "seconds/train": [r["seconds"]["train"] for r in rounds],

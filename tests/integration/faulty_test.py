@@ -77,8 +77,8 @@ class FaultyTest(PeersTest):
         run = self.write(3, extra="faults { clients: 1 flip_signs {} }")
         self.list_peers(3)
         for words in (["parley", "run", run],
-                      ["parley-server", "--run", run, "--listen", "127.0.0.1:0"],
-                      ["parley-client", "--gossip", run, "--peers", "peers.textproto",
+                      ["parley-server", "--run-file", run, "--listen", "127.0.0.1:0"],
+                      ["parley-client", "--gossip", run, "--peers-file", "peers.textproto",
                        "--index", "0", "--dir", "peer"]):
             done = subprocess.run([BIN / words[0], *words[1:]], cwd=self.folder, text=True,
                                   capture_output=True, timeout=PATIENCE, check=False)

@@ -76,7 +76,7 @@ class FinalModelTest(unittest.TestCase):
         self.serve('name: "big" cohort { min: 3 }' + TABLES.replace(
             "logistic {}", "mlp { hidden: 20000 }").replace("rounds: 2", "rounds: 1"))
         (self.folder / "slow").write_text("max_megabits_per_second: 4")
-        self.finish(self.site("north", "--save-model", "mine.safetensors", "--site", "slow"),
+        self.finish(self.site("north", "--save-model", "mine.safetensors", "--site-file", "slow"),
                     self.site("south", "--state", "south"),
                     self.site("west", "--state", "west", "--no-results"))
         for path in ("mine.safetensors", "south/results/big.safetensors"):
@@ -97,7 +97,7 @@ class FinalModelTest(unittest.TestCase):
 
         def submit(name, extra=""):
             (self.folder / f"{name}.textproto").write_text(TABLES + "cohort { min: 2 }" + extra)
-            self.parley("submit", f"{name}.textproto", "--to", self.address, "--watch",
+            self.parley("submit", f"{name}.textproto", self.address, "--watch",
                         *self.key("alice"))
 
         def predict(site, run, code=0):

@@ -82,7 +82,7 @@ class FleetTest(SiteCase):
         self.serve("--http", "127.0.0.1:0")
         self.write("site.textproto", 'hours { days: "mon-sun" }')
         devices = [self.device(i) for i in range(3)]
-        self.device(5, "--site", "site.textproto")
+        self.device(5, "--site-file", "site.textproto")
         run = self.submit("fleet.textproto", RUN.replace("rounds: 6", "rounds: 1000000"))
         wait_until(lambda: len({name for one in rounds_of(self.folder / "runs" / run)
                                 for name in one["counted"]}) == 4, logs=self.folder)
@@ -236,7 +236,7 @@ class FleetTest(SiteCase):
         self.address = f"127.0.0.1:{reserve_port()}"
         text = RUN + "privacy { secure_sum {} }"
         killed = subprocess.Popen(
-            [self.bin / "parley-server", "--run", self.write("run.textproto", text), "--dir", "run",
+            [self.bin / "parley-server", "--run-file", self.write("run.textproto", text), "--dir", "run",
              "--listen", self.address, "--log", "server.log"], cwd=self.folder,
             env=os.environ | {**preloading(self.bin / "stop-at.so"),
                               "STOP_AT": "rename=checkpoint-",

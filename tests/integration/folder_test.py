@@ -88,7 +88,7 @@ class FolderTest(unittest.TestCase):
         # Beyond loopback no address can be dialled without a word about TLS.
         flags = ["--insecure", "--http", "127.0.0.1:0"]
         with Server(BIN, None, self.cwd / "runs", *flags, listen="0.0.0.0:0") as server:
-            self.assertEqual(self.parley("submit", "q", "--to", "runs"), "q-1\n")
+            self.assertEqual(self.parley("submit", "q", "runs"), "q-1\n")
             self.assertIn("q-1", self.parley("ls", server.address, "--insecure"))
             self.parley("stop", "runs/q-1")
             self.parley("watch", "runs/q-1", code=3)

@@ -65,7 +65,7 @@ class GossipMemoryTest(unittest.TestCase):
                 f'peers {{ name: "peer-{i}" address: "127.0.0.1:{reserve_port()}" }}\n'
                 for i in range(PEERS)))
             peers = [subprocess.Popen(
-                [BIN / "parley-client", "--gossip", run, "--peers", folder / "peers.textproto",
+                [BIN / "parley-client", "--gossip", run, "--peers-file", folder / "peers.textproto",
                  "--index", str(i), "--dir", folder / f"{i}", "--log", folder / f"{i}.log"])
                 for i in range(PEERS)]
             watches = [PeakAnonymous(peer.pid) for peer in peers]

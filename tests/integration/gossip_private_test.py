@@ -157,7 +157,7 @@ class PrivateGossipTest(PeersTest):
         self.assertEqual(self.server.wait(), 0)
         self.assertIn("accuracy_dp_noise", rounds_of(self.folder / "run")[4]["held_out"])
         self.assertNotIn("no differential privacy",
-                         self.parley("record", "--state", "state0", "--json"))
+                         self.parley("record", "--dir", "state0", "--json"))
 
     def test_other_rows_get_new_noise_and_are_charged(self):
         self.interrupt()

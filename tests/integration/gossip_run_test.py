@@ -59,14 +59,14 @@ class GossipRunTest(PeersTest):
                 self.assertEqual(both[0][0]["round"], 1)
                 for a, b in both:
                     for number in ("loss", "accuracy"):
-                        self.assertAlmostEqual(a["federated"][number], b["federated"][number],
+                        self.assertAlmostEqual(a["peers"][number], b["peers"][number],
                                                places=9)
                 for a, b in zip(ran, simulated):
                     for rounds in (a, b):
                         self.expect_conserved(rounds["metrics"], 4)
                         self.assertAlmostEqual(rounds["metrics"]["mass"], 4, places=9)
                         self.assertEqual(rounds["metrics"]["written_off"], 0)
-                self.assertGreater(ran[-1]["central"]["accuracy"], 0.5)
+                self.assertGreater(ran[-1]["test_set"]["accuracy"], 0.5)
                 self.assertEqual(len(ran[-1]["evaluations"]), 4)
                 for folder in ("run", "sim"):
                     shutil.rmtree(self.folder / folder)
@@ -120,8 +120,8 @@ class GossipRunTest(PeersTest):
         loss, accuracy, consensus, contraction, rho, up, down = map(float, line.groups())
         rounds = rounds_of(self.folder / "ring")
         last = rounds[-1]
-        self.assertAlmostEqual(loss, last["central"]["loss"], delta=1e-4)
-        self.assertAlmostEqual(accuracy, 100 * last["central"]["accuracy"], delta=0.1)
+        self.assertAlmostEqual(loss, last["test_set"]["loss"], delta=1e-4)
+        self.assertAlmostEqual(accuracy, 100 * last["test_set"]["accuracy"], delta=0.1)
         self.assertAlmostEqual(consensus / last["metrics"]["consensus"], 1, delta=0.01)
         self.assertAlmostEqual(rho, (1 + 2 * math.cos(math.pi / 4)) / 3, delta=1e-3)
         # Of the rounds so far; before the first one all were the same.
@@ -258,9 +258,9 @@ class GossipRunTest(PeersTest):
         self.assertLess(came, LONG / 2)
         for r in rounds[came - 1:]:
             self.assertEqual(r["counted"], [name(i) for i in range(4)])
-        own = [r["federated"]["accuracy"] for r in rounds[:first - 1] if r["evaluations"]]
+        own = [r["peers"]["accuracy"] for r in rounds[:first - 1] if r["evaluations"]]
         self.assertLess(own[-1], 0.5)
-        self.assertGreater(rounds[-1]["central"]["accuracy"], 0.9)
+        self.assertGreater(rounds[-1]["test_set"]["accuracy"], 0.9)
         self.assertIn(name(3), (folder / "report.html").read_text())
 
     def test_without_a_rendezvous_a_dead_peer_costs_its_edges_until_it_is_back(self):

@@ -103,10 +103,10 @@ class GossipTest(PeersTest):
                 simulated = rounds_of(self.folder / "simulated")
                 for r in (3, 6):
                     own = [self.metrics(i)[r - 1]["evaluations"][0]["loss"] for i in range(peers)]
-                    self.assertAlmostEqual(sum(own) / peers, simulated[r - 1]["federated"]["loss"],
+                    self.assertAlmostEqual(sum(own) / peers, simulated[r - 1]["peers"]["loss"],
                                            places=6)
                 self.expect_conserved(range(peers), 6, edges="exact_average" not in gossip)
-                self.assertGreater(self.metrics(0)[6]["central"]["accuracy"], 0.4)
+                self.assertGreater(self.metrics(0)[6]["test_set"]["accuracy"], 0.4)
                 self.assertLess(self.metrics(0)[5]["train_loss"], self.metrics(0)[0]["train_loss"])
 
     def test_the_others_finish_when_one_is_killed(self):
@@ -233,7 +233,7 @@ class GossipTest(PeersTest):
         self.list_peers(3)
         (self.folder / "twice").write_text('peers { name: "a" address: "h:1" }\n' * 2)
         (self.folder / "broken").write_text("peers { nam: 1 }")
-        peers = ("--peers", "peers.textproto")
+        peers = ("--peers-file", "peers.textproto")
         for flags, says in (
                 (("--gossip", "run.textproto"), "--peers-file FILE is missing"),
                 ((*peers, "--dir", "d"), "--gossip FILE is missing"),
@@ -243,9 +243,9 @@ class GossipTest(PeersTest):
                  "--index must be from 0 to 2 for this --peers-file, got 3"),
                 (("--gossip", "run.textproto", *peers, "--dir", "d", "--name", "x"),
                  "has no peer named x"),
-                (("--gossip", "run.textproto", "--peers", "twice", "--dir", "d", "--index", "0"),
+                (("--gossip", "run.textproto", "--peers-file", "twice", "--dir", "d", "--index", "0"),
                  "two peers are named a"),
-                (("--gossip", "run.textproto", "--peers", "broken", "--dir", "d", "--index", "0"),
+                (("--gossip", "run.textproto", "--peers-file", "broken", "--dir", "d", "--index", "0"),
                  "broken:1: "),
                 (("--gossip", "run.textproto", *peers, "--dir", "d", "--index", "0",
                   "--server", "a:1"), "cannot be combined with --gossip"),

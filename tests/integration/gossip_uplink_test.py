@@ -54,7 +54,7 @@ class UplinkTest(PeersTest):
                 subprocess.run([*net.inside(i), "sh", "-c",
                                 "echo bbr > /proc/sys/net/ipv4/tcp_congestion_control"],
                                check=False)
-                self.start_peer(i, "--gossip", self.folder / "run.textproto", "--peers",
+                self.start_peer(i, "--gossip", self.folder / "run.textproto", "--peers-file",
                                 self.folder / "peers.textproto", "--index", str(i), "--dir",
                                 self.folder_of(i), "--insecure", *self.data(i),
                                 prefix=net.inside(i))

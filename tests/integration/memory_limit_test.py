@@ -59,7 +59,7 @@ class MemoryTest(unittest.TestCase):
     def test_failed_allocations_and_threads_end_with_a_message(self) -> None:
         large = self.write(mixture(10, 20000, "mlp { hidden: 8192 }"))
         self.assert_refused("400 MiB", "parley", "simulate", large, "--threads", "1")
-        self.assert_refused("400 MiB", "parley-server", "--run", large, "--dir", "out",
+        self.assert_refused("400 MiB", "parley-server", "--run-file", large, "--dir", "out",
                             "--listen", "127.0.0.1:0")
         self.assert_refused("400 MiB", "parley", "simulate", self.write(mixture(10, 2)),
                             "--threads", "256")

@@ -36,7 +36,7 @@ class PairwiseTest(PeersTest):
                     # Each has at least its own exchange.
                     self.assertGreaterEqual(r["metrics"]["used_edges"], 4)
                 self.assertLess(rounds[-1]["train_loss"], rounds[0]["train_loss"])
-                self.assertGreater(rounds[-1]["central"]["accuracy"], 0.5)
+                self.assertGreater(rounds[-1]["test_set"]["accuracy"], 0.5)
                 # All have the average, which is no better or worse for any.
                 self.assertEqual(status_of(folder)["reason"], "all rounds are done")
                 self.assertTrue((folder / "model.safetensors").exists())
@@ -49,7 +49,7 @@ class PairwiseTest(PeersTest):
         one, two = ((self.folder / f / "model.safetensors").read_bytes() for f in ("one", "two"))
         self.assertEqual(one, two)
         rounds = rounds_of(self.folder / "one")
-        self.assertGreater(rounds[-1]["central"]["accuracy"], 0.5)
+        self.assertGreater(rounds[-1]["test_set"]["accuracy"], 0.5)
         self.assertGreater(rounds[-1]["metrics"]["consensus"], 0)
         self.assertNotIn("rho", rounds[-1]["metrics"])
 

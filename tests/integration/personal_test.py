@@ -274,7 +274,7 @@ class PersonalTest(GuardTest):
                                ("layers", LAYERS + 'start { run: "ditto" }')):
             self.write("run.textproto",
                        OWN % (KEPT, personal + "cohort { min: 2 } stop { rounds: 15 }"))
-            server, address = self.serve(f"--run run.textproto --dir {name} --listen 127.0.0.1:0")
+            server, address = self.serve(f"--run-file run.textproto --dir {name} --listen 127.0.0.1:0")
             clients = [self.client(address, "a", f"--save-model {name}.safetensors"),
                        self.client(address, "b", f"--state {name}-b")]
             self.assertEqual([process.wait(100) for process in (server, *clients)], [0, 0, 0])
@@ -294,8 +294,8 @@ class PersonalTest(GuardTest):
         self.write_sites()
         self.write("a.site", "max_local_steps: 7")
         self.write("run.textproto", OWN % ("", DITTO + "cohort { min: 1 } stop { rounds: 1 }"))
-        _, address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
-        self.assertNotEqual(self.client(address, "a", "--site a.site").wait(100), 0)
+        _, address = self.serve("--run-file run.textproto --dir run --listen 127.0.0.1:0")
+        self.assertNotEqual(self.client(address, "a", "--site-file a.site").wait(100), 0)
         self.assertIn("a round takes 8 local steps", self.read("a.log"))
 
     def test_the_best_round_may_be_that_of_the_personal_models(self):
@@ -310,7 +310,7 @@ class PersonalTest(GuardTest):
         self.write_sites()
         self.write("run.textproto", OWN % (
             KEPT, LAYERS + "cohort { min: 2 too_few: WAIT } stop { rounds: 100000 }"))
-        _, address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
+        _, address = self.serve("--run-file run.textproto --dir run --listen 127.0.0.1:0")
         for _ in range(2):
             before = len(rounds_of(self.cwd / "run"))
             clients = [self.client(address, "a"), self.client(address, "b", "--state kept")]

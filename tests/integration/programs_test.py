@@ -53,7 +53,7 @@ class ProgramsTest(GuardTest):
 
     def submit(self, name, text):
         self.write(f"{name}.textproto", text)
-        self.check_call(f"parley submit {name}.textproto --to runs")
+        self.check_call(f"parley submit {name}.textproto runs")
         return f"runs/{name}-1"
 
     def test_every_connected_site_is_surveyed_and_a_run_only_evaluates(self):
@@ -69,7 +69,7 @@ class ProgramsTest(GuardTest):
 
     def test_a_refusal_is_shown_and_does_not_block_the_queue(self):
         self.write("a.site", 'models: ["softmax"]')
-        address = self.queue({"a": "--site a.site"})
+        address = self.queue({"a": "--site-file a.site"})
         rest = "cohort { min: 3 } stop { rounds: 2 }"
         self.submit("refused", RUN.replace("softmax {}", "mlp { hidden: 4 }") + rest)
         self.finished(self.submit("fits", RUN + rest))
@@ -97,7 +97,7 @@ class ProgramsTest(GuardTest):
                                           "cohort { min: 3 too_few: WAIT }")
 
         def run(folder, kill):
-            flags = f"--run run.textproto --dir {folder} --listen"
+            flags = f"--run-file run.textproto --dir {folder} --listen"
             server, address = self.serve(f"{flags} 127.0.0.1:0")
             clients = [self.client(address, site, f"--state {folder}-{site}") for site in SITES]
             if kill:
@@ -116,7 +116,7 @@ class ProgramsTest(GuardTest):
     def test_scaffold_restarts_its_control_variates_if_one_is_damaged(self):
         self.write("run.textproto", RUN + "aggregation { scaffold {} } stop { rounds: 100000 } "
                                           "cohort { min: 2 too_few: WAIT }")
-        _, address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
+        _, address = self.serve("--run-file run.textproto --dir run --listen 127.0.0.1:0")
         self.client(address, "b")
         client = self.client(address, "a", "--state kept")
         self.wait_until(lambda: len(self.rounds("run")) > 3)

@@ -37,7 +37,7 @@ class ProxyTest(SiteTest):
 
     def coordinator(self, flags: str = "") -> int:
         self.write("run.textproto", RUN)
-        self.server, address = self.serve(f"--run run.textproto --dir run --listen 127.0.0.1:0 "
+        self.server, address = self.serve(f"--run-file run.textproto --dir run --listen 127.0.0.1:0 "
                                           f"{flags}")
         return int(address.rpartition(":")[2])
 
@@ -105,7 +105,7 @@ class ProxyTest(SiteTest):
                    self.read(f"certs/{HOST}.pem") + self.read(f"certs/{HOST}.key"))
         self.check_call("parley certs add south")
         self.write("ring.textproto", RUN.replace("hidden: 1000", "hidden: 50") + "gossip {}")
-        server, address = self.serve("--run ring.textproto --dir run --listen 127.0.0.1:0")
+        server, address = self.serve("--run-file ring.textproto --dir run --listen 127.0.0.1:0")
         # This line carries all that the coordinator gets, without the outer encryption.
         line = self.enterContext(CutLine(int(address.rpartition(":")[2])))
         for part, (name, block) in enumerate(zip(("north", "south"), BLOCKS[2:4])):
@@ -123,10 +123,10 @@ class ProxyTest(SiteTest):
     def test_the_pages_work_under_a_sub_path(self) -> None:
         require_chromium()
         backend = self.queue("--http 127.0.0.1:0")
-        self.check_call("parley submit run.textproto --to runs")
+        self.check_call("parley submit run.textproto runs")
         self.write("site", "approval {}")
         self.start("north.log", f"parley-client --server 127.0.0.1:{backend} --data part:0 "
-                                "--site site --state north --http 127.0.0.1:0")
+                                "--site-file site --state north --http 127.0.0.1:0")
         self.wait_until((self.cwd / "north/page-link").exists)
         site, token = self.read("north/page-link").strip().split("/#")
         locations = BLOCKS[4].text.replace("127.0.0.1:8080", self.read("runs/http-address").strip())

@@ -70,7 +70,7 @@ class QueueTest(unittest.TestCase):
         return done.stdout if code == 0 else done.stdout + done.stderr
 
     def submit(self, file, *flags):
-        return self.parley("submit", file, "--to", self.address, *flags).splitlines()[0]
+        return self.parley("submit", file, self.address, *flags).splitlines()[0]
 
     def watch(self, run, code=0):
         return self.parley("watch", self.address, "--run", run, code=code)
@@ -333,7 +333,7 @@ class QueueTest(unittest.TestCase):
                                      stdout=out, stderr=out)
             self.stack.callback(lambda: (watch.kill(), watch.wait()))
         self.wait_until(lambda: waits in watched.read_text())
-        self.assertIn("No space left", self.parley("submit", b, "--to", self.address, code=1))
+        self.assertIn("No space left", self.parley("submit", b, self.address, code=1))
 
         with self.subTest("nor does a coordinator fail that is started meanwhile"):
             server.send_signal(signal.SIGTERM)
@@ -357,23 +357,23 @@ class QueueTest(unittest.TestCase):
         data = self.folder / "data.textproto"
         data.write_text("model { logistic {} }\ndata { train { libsvm { path: \"none.svm\" } } }\n"
                         "local { gd {} step_size { initial: 1 } }\nstop { rounds: 1 }\n")
-        self.assertIn("socket", self.parley("submit", good, "--to", self.address, code=1))
+        self.assertIn("socket", self.parley("submit", good, self.address, code=1))
         self.assertIn("HOST:PORT", self.parley("submit", good, code=2))
         self.server()
         self.await_listening()
-        said = self.parley("submit", bad, "--to", self.address, "--set", "stop.rounds=0",
+        said = self.parley("submit", bad, self.address, "--set", "stop.rounds=0",
                            "--tag", "no tag", code=2)
         for wrong in ("bad.textproto:", "no field what", "evaluation.every", "--set stop.rounds=0"):
             self.assertIn(wrong, said)
-        self.assertIn("tags[0]", self.parley("submit", good, "--to", self.address,
+        self.assertIn("tags[0]", self.parley("submit", good, self.address,
                                              "--tag", "no tag", code=2))
         self.assertIn(str(self.folder / "none.svm"),
-                      self.parley("submit", data, "--to", self.address, code=2))
+                      self.parley("submit", data, self.address, code=2))
         self.assertIn("no such file", self.parley(
-            "submit", self.folder / "none", "--to", self.address, code=2).lower())
+            "submit", self.folder / "none", self.address, code=2).lower())
         self.assertEqual(self.ls(), {})
         self.assertEqual(list(self.runs.glob("*-1")), [])
-        reply = json.loads(self.parley("submit", "good.textproto", "--to", self.runs, "--json",
+        reply = json.loads(self.parley("submit", "good.textproto", self.runs, "--json",
                                        cwd=self.folder))
         self.assertEqual(reply, {"run": "good-1", "folder": f"{self.runs}/good-1", "position": 0})
         for command in ("watch", "stop"):
@@ -381,15 +381,15 @@ class QueueTest(unittest.TestCase):
         # A second one in the same folder.
         self.assertEqual(self.start(BIN / "parley-server", "--queue", "--dir", self.runs,
                                     "--listen", "127.0.0.1:0").wait(PATIENCE), 1)
-        self.assertEqual(self.start(BIN / "parley-server", "--queue", "--run",
+        self.assertEqual(self.start(BIN / "parley-server", "--queue", "--run-file",
                                     good).wait(PATIENCE), 2)
 
     def test_a_single_run_has_no_queue(self):
         file = self.write("one", 9, 3)
-        self.start(BIN / "parley-server", "--run", file, "--dir", self.folder / "one",
+        self.start(BIN / "parley-server", "--run-file", file, "--dir", self.folder / "one",
                    "--listen", self.address, "--log", self.folder / "one.log")
         self.await_listening()
-        self.assertIn("--queue", self.parley("submit", file, "--to", self.address, code=1))
+        self.assertIn("--queue", self.parley("submit", file, self.address, code=1))
         self.assertEqual(list(self.ls()), ["one"])
         clients = self.clients()
         self.watch("one")

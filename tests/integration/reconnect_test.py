@@ -45,7 +45,7 @@ class ReconnectTest(SiteCase):
         server = self.serve()
         self.write("ours", RUN)
         commands = {
-            "submit": self.command("submit", "submit", "ours", "--to=runs", "--watch", "--json")}
+            "submit": self.command("submit", "submit", "ours", "runs", "--watch", "--json")}
         wait_for_text(self.folder / "submit.out", "WAITING")
         commands["watch"] = self.command("watch", "watch", "runs/ours-1")
         commands["logs"] = self.command("logs", "logs", "runs", "--run=ours-1", "--follow")
@@ -73,7 +73,7 @@ class ReconnectTest(SiteCase):
         self.parley("certs", "add", "north", "south")
         self.parley("certs", "add", "ann", "--role=researcher")
         self.parley("certs", "kit", "north", "south", "ann",
-                    *(f"--server=localhost:{port}" for port in ports))
+                    *(f"--address=localhost:{port}" for port in ports))
         servers = []
         for port, state in zip(ports, ("is listening", "standing by for")):
             servers.append(self.start(
@@ -88,7 +88,7 @@ class ReconnectTest(SiteCase):
 
         site("north")
         question = ("fit", "age ~ ward", "--json")
-        fit = self.command("fit", *question, "--kit=certs/ann.kit", "--clients=2", "--events")
+        fit = self.command("fit", *question, "--kit=certs/ann.kit", "--min-sites=2", "--events")
         wait_for_text(self.folder / "fit.log", "submitted")
         watch = self.command("watch", "watch", "--kit=certs/ann.kit", "--json")
         wait_for_text(self.folder / "watch.out", "fit-1")

@@ -71,7 +71,7 @@ class RecoveryTest(unittest.TestCase):
 
     # A socket file stays the server's; a port may be another's meanwhile.
     def server(self, name, *flags):
-        return self.start(BIN / "parley-server", "--run", self.folder / "run.textproto",
+        return self.start(BIN / "parley-server", "--run-file", self.folder / "run.textproto",
                           "--dir", self.folder / name, "--log", self.folder / f"{name}.log",
                           "--listen", f"unix:{self.folder}/{name}.socket", *flags)
 

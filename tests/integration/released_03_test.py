@@ -53,7 +53,7 @@ class Released03Test(unittest.TestCase):
                                                 "--log", self.folder / "server.log"))
             clients = {}
             for site in SITES:
-                limits = ("--site", site_file) if site_file and site == "north" else ()
+                limits = ("--site-file", site_file) if site_file and site == "north" else ()
                 clients[site] = subprocess.Popen(
                     [BIN / "parley-client", "--server", server.address, "--name", site, "--data",
                      f"csv:{site}.csv,target=sick", "--state", f"state/{run}/{site}", "--log",
@@ -100,7 +100,7 @@ class Released03Test(unittest.TestCase):
         self.check_model("compressed")
 
     def receipt(self):
-        return json.loads(self.parley("privacy", "ledger", "--site", "budget.site", "--json"))
+        return json.loads(self.parley("privacy", "ledger", "--site-file", "budget.site", "--json"))
 
     def charges(self, receipt):
         return [(run["name"], run["survey_answers"], run["updates"]) for run in receipt["runs"]]
@@ -147,7 +147,7 @@ class Released03Test(unittest.TestCase):
     def test_requests_keep_their_decisions(self):
         for run in ("approved", "rejected", "pending"):
             request = json.loads(
-                self.parley("approve", "--state", f"state/{run}/north", "--all", "--json"))
+                self.parley("approve", "--dir", f"state/{run}/north", "--all", "--json"))
             self.assertEqual((request["run"], request["status"]), (run, run))
 
     def test_approved_run_resumes_without_a_new_approval(self):

@@ -64,7 +64,7 @@ class Released04Test(ReleasedCase):
         self.assertIn("term 3", (self.folder / "standby/lock").read_text())
 
     def test_site_reads_its_record_and_its_final_model(self) -> None:
-        self.check_table("record.csv", "record", "--state", "north", "--csv")
+        self.check_table("record.csv", "record", "--dir", "north", "--csv")
         self.check_table("result.predictions.csv",
                          "predict", "north/results/linear-1.safetensors", "new.csv")
 
@@ -87,7 +87,7 @@ class Released04Test(ReleasedCase):
                    seconds=PATIENCE, logs=self.folder)
         self.check_table("fit.summary.csv",
                          "summary", "--kit", "bob/member.kit", "--run", "fit-1", "--csv")
-        record = rows_of(self.parley("record", "--state", "north", "--csv"))
+        record = rows_of(self.parley("record", "--dir", "north", "--csv"))
         self.assertEqual({entry["run"] for entry in record}, {"linear-1", "fit-1"})
         then, now = ((top / "hub/audit.jsonl").read_text() for top in (RELEASED, self.folder))
         self.assertEqual(now[:len(then)], then)

@@ -3,8 +3,7 @@
 
 usage: released_05_test.py BIN_DIR
 
-The test of task.state needs the Python package on PYTHONPATH. conversation_test.py finishes the
-interrupted gossip run.
+The test of task.state needs the Python package on PYTHONPATH.
 """
 
 import json
@@ -68,7 +67,7 @@ class Released05Test(ReleasedCase):
                              for site in ("north", "south")})
 
     def test_approved_plan_covers_a_new_run_but_no_other_column(self):
-        self.check_table("record.csv", "record", "--state", "north", "--csv")
+        self.check_table("record.csv", "record", "--dir", "north", "--csv")
         self.serve("hub")
         self.start_sites()
         self.start("within", "parley", "fit", "sick ~ age + smoker", *STUDY)
@@ -129,7 +128,7 @@ class Released05Test(ReleasedCase):
 
     def test_gossip_peers_keep_their_records_and_results(self):
         for run in ("gossip", "interrupted_gossip"):
-            self.check_table(f"{run}.record.csv", "record", "--state", f"state/{run}/0", "--csv")
+            self.check_table(f"{run}.record.csv", "record", "--dir", f"state/{run}/0", "--csv")
         # The peers that were interrupted take part in another run.
         with Server(BIN, self.folder / "gossip.textproto", self.folder / "again",
                     "--log", self.folder / "server.log") as server:
@@ -141,7 +140,7 @@ class Released05Test(ReleasedCase):
         then, now = (read_model(self.folder / f"state/{run}/0/results/gossip.safetensors")[1]
                      for run in ("gossip", "interrupted_gossip"))
         self.assertEqual(now, then)
-        record = rows_of(self.parley("record", "--state", "state/interrupted_gossip/0", "--csv"))
+        record = rows_of(self.parley("record", "--dir", "state/interrupted_gossip/0", "--csv"))
         self.assertCountEqual([entry["run"] for entry in record], ("interrupted_gossip", "gossip"))
 
 

@@ -61,7 +61,7 @@ class ReleasedTest(unittest.TestCase):
     def finish(self, run: str, clients: list[subprocess.Popen[bytes]]) -> str:
         """Takes the run up; what the coordinator said."""
         server = self.start("parley-server", "server.log",
-                            "--run", self.folder / f"{run}.textproto",
+                            "--run-file", self.folder / f"{run}.textproto",
                             "--dir", self.folder / run, "--listen", self.socket, "--resume")
         self.assertEqual([p.wait(PATIENCE) for p in (server, *clients)], [0] * 3)
         self.assertEqual(self.model(run), self.expected[run])
@@ -129,6 +129,10 @@ class Released04Test(ReleasedTest):
 
 class Released05Test(Released04Test):
     release = "0.5.0"
+
+
+class Released06Test(Released04Test):
+    release = "0.6.0"
 
 
 if __name__ == "__main__":

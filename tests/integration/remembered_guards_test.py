@@ -82,20 +82,20 @@ class RememberedGuardsTest(GuardTest):
                     self.kill(server)
 
     def test_single_run(self):
-        self.check_restarts("--run run.textproto", "--resume", ("", LISTEN))
+        self.check_restarts("--run-file run.textproto", "--resume", ("", LISTEN))
 
     def test_queue(self):
         self.check_restarts("--queue", "--queue", (LISTEN,))
 
     def test_run_resumed_outside_its_queue(self):
         server, address = self.serve(f"--queue --dir runs {ALL}")
-        self.check_call(f"parley submit run.textproto --to {address} {tls_flags('ann')}")
+        self.check_call(f"parley submit run.textproto {address} {tls_flags('ann')}")
         self.kill(server)
         _, address = self.serve(f"--resume --dir runs/run-1 {LISTEN}")
         self.expect_guards("runs/run-1", address, {})
 
     def test_refuses_to_start_without_a_guard(self):
-        self.kill(self.serve(f"--run run.textproto --dir run {ALL}")[0])
+        self.kill(self.serve(f"--run-file run.textproto --dir run {ALL}")[0])
         resume = f"parley-server --resume --dir run {LISTEN}"
 
         def expect_refusal(line, reason):
@@ -106,7 +106,7 @@ class RememberedGuardsTest(GuardTest):
         expect_refusal(f"{resume} --insecure", "add --forget tls")
         expect_refusal(f"{resume} --forget polcy", "must be one of")
         expect_refusal(f"{resume} --forget tls-ca", "--tls-crl requires --tls-ca")
-        expect_refusal("parley-server --run run.textproto --forget all", "requires --resume")
+        expect_refusal("parley-server --run-file run.textproto --forget all", "requires --resume")
         (self.cwd / "policy").unlink()
         expect_refusal(resume, "cannot read")
         self.write("run/endpoint.json", "{")

@@ -56,7 +56,7 @@ class RemoteTest(unittest.TestCase):
     def test_a_run_that_goes_on_and_one_that_is_over(self):
         with Server(BIN, None, self.runs) as server:
             at = server.address
-            self.assertEqual(self.parley("submit", self.folder / "q", "--to", at), "q-1\n")
+            self.assertEqual(self.parley("submit", self.folder / "q", at), "q-1\n")
             self.assertIn("there is no model.safetensors in",
                           self.parley("model", "show", at, code=1))
             follow = self.popen(BIN / "parley", "logs", at, "--run", "q-1", "--follow",

@@ -87,7 +87,7 @@ class RenewalTest(unittest.TestCase):
         self.addCleanup(self.server.__exit__)
         self.line = CutLine(int(self.server.address.rpartition(":")[2])).__enter__()
         self.addCleanup(self.line.__exit__)
-        self.parley(f"certs kit {' '.join(SITES)} --server localhost:{self.line.port}")
+        self.parley(f"certs kit {' '.join(SITES)} --address localhost:{self.line.port}")
         for site in SITES:
             self.start(site)
         for i in range(renewals):

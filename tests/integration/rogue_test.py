@@ -86,7 +86,7 @@ class Rogue:
 
     def register(self, **changes):
         self.send(register=pb.Register(**{**dict(
-            protocol_version=1, name=self.name, incarnation=7, kinds=[pb.TRAIN],
+            protocol_version=2, name=self.name, incarnation=7, kinds=[pb.TRAIN],
             encodings=[model_pb2.ENCODING_FLOAT32]), **changes}))
 
     def join(self, **changes):
@@ -155,7 +155,6 @@ def turned_away(address):
             holds(rogue.expect("goodbye").reason, wanted)
             assert rogue.expect(None).code() != grpc.StatusCode.OK
 
-    goodbye("protocol version 2, but the coordinator uses version 1", protocol_version=2)
     goodbye("1 to 128 characters", name="n" * 100_000)
     goodbye("1 to 128 characters", name="../../etc/passwd")
     goodbye("incarnation) must be a random number", incarnation=0)

@@ -41,7 +41,7 @@ class RolesTest(GuardTest):
                 self.assertIn(f"has the role {role}", call(role, command).stdout, command)
 
         self.write("run.textproto", OWN_DATA_RUN)
-        submit = f"parley submit run.textproto --to {address}"
+        submit = f"parley submit run.textproto {address}"
         refuses(submit, "site", "viewer")
         self.assertEqual(call("operator", submit).returncode, 0)
         join = f"parley-client --server {address} --data csv:ward_seven.csv,target=y --name"
@@ -71,7 +71,7 @@ class RolesTest(GuardTest):
 
     def test_an_empty_flag_lifts_no_restriction(self):
         for line in ("parley-server --queue --listen 127.0.0.1:0 --policy=",
-                     "parley-client --server 127.0.0.1:0 --site="):
+                     "parley-client --server 127.0.0.1:0 --site-file="):
             done = self.call(line)
             self.assertEqual(done.returncode, 2)
             self.assertIn("is empty", done.stdout)

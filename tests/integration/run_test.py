@@ -94,7 +94,7 @@ class RunTest(unittest.TestCase):
                 self.assertEqual([r["model_hash"] for r in rounds],
                                  [r["model_hash"] for r in simulated])
                 self.assertEqual([r["counted"] for r in rounds], [r["counted"] for r in simulated])
-                self.assertGreater(rounds[-1]["central"]["accuracy"], 0.9)
+                self.assertGreater(rounds[-1]["test_set"]["accuracy"], 0.9)
                 self.assertIn("bit for bit", parley("replay", precision, cwd=self.cwd))
 
     def test_every_algorithm_makes_the_same_model_everywhere(self):
@@ -188,11 +188,11 @@ class RunTest(unittest.TestCase):
         with np.load(f"{self.cwd}/model.npz") as arrays:
             self.assertTrue(all(np.isfinite(arrays[name]).all() for name in arrays))
             self.assertGreater(len(arrays.files), 0)
-        first = self.metrics("a")[0]["central"]["loss"]
+        first = self.metrics("a")[0]["test_set"]["loss"]
         for start in (f'start.file="{self.cwd}/model.npz"', f'start.run="{self.cwd}/a"'):
             out = parley("simulate", QUICK, "--json", "--set", start, "--set", "stop.rounds=1",
                          cwd=self.cwd)
-            self.assertLess(json.loads(out)["central"]["loss"], first)
+            self.assertLess(json.loads(out)["test_set"]["loss"], first)
 
     def test_ctrl_c_ends_all_and_ls_and_watch_tell(self):
         process = self.start(*LONG)
@@ -321,7 +321,7 @@ class RunTest(unittest.TestCase):
         self.assertFalse(file.exists())
 
     def test_the_live_view_stays_on_this_machine(self):
-        done = subprocess.run([BIN / "parley-server", "--run", QUICK, "--dir", "run", "--listen",
+        done = subprocess.run([BIN / "parley-server", "--run-file", QUICK, "--dir", "run", "--listen",
                                "127.0.0.1:0", "--http", "0.0.0.0:0"], cwd=self.cwd,
                               capture_output=True, text=True, timeout=60)
         self.assertEqual(done.returncode, 1)
@@ -329,7 +329,7 @@ class RunTest(unittest.TestCase):
 
     def test_a_run_that_has_no_room_for_its_clients_says_so(self):
         done = subprocess.run(
-            ["sh", "-c", 'ulimit -n 100 && exec "$@"', "sh", BIN / "parley-server", "--run", QUICK,
+            ["sh", "-c", 'ulimit -n 100 && exec "$@"', "sh", BIN / "parley-server", "--run-file", QUICK,
              "--dir", "run", "--listen", "127.0.0.1:0", "--set", "data.partition.parts=100"],
             cwd=self.cwd, capture_output=True, text=True, timeout=60)
         self.assertEqual(done.returncode, 1)

@@ -142,7 +142,7 @@ class SecureSumTest(unittest.TestCase):
     def own_key(self, site, server):
         """Returns the flags of a site whose private key the authority has never seen."""
         self.parley("certs", "request", site)
-        self.parley("certs", "sign", f"{site}.csr", "--server", server.address)
+        self.parley("certs", "sign", f"{site}.csr", "--address", server.address)
         return "--kit", f"certs/{site}.kit", "--tls-key", f"{site}.key"
 
     def pins(self, keys):
@@ -155,10 +155,10 @@ class SecureSumTest(unittest.TestCase):
         server = self.serve(MIXTURE % 3 + SECURE, *self.authority(), listen="localhost:0")
         flags = {site: self.own_key(site, server) for site in SITES[:2]}
         self.parley("certs", "add", "south")
-        self.parley("certs", "kit", "south", "--server", server.address)
+        self.parley("certs", "kit", "south", "--address", server.address)
         flags["south"] = "--kit", "certs/south.kit"
         pins = self.pins({site: f"certs/{site}.kit" for site in SITES})
-        self.finish(server, [self.client(server.address, site, *flags[site], "--site", pins)
+        self.finish(server, [self.client(server.address, site, *flags[site], "--site-file", pins)
                              for site in SITES])
         self.assertEqual([sorted(r["counted"]) for r in server.rounds()], [SITES] * 3)
 
@@ -167,7 +167,7 @@ class SecureSumTest(unittest.TestCase):
         flags = {site: self.own_key(site, server) for site in SITES}
         self.parley("certs", "request", "south", "--key", "real.key", "--out", "real.csr")
         pins = self.pins({"north": "north.key", "south": "real.key"})
-        east = self.client(server.address, "east", *flags["east"], "--site", pins)
+        east = self.client(server.address, "east", *flags["east"], "--site-file", pins)
         for site in SITES[1:]:
             self.client(server.address, site, *flags[site])
         self.assertEqual(east.wait(PATIENCE), 1)
@@ -179,7 +179,7 @@ class SecureSumTest(unittest.TestCase):
             server = self.serve(MIXTURE % 4 + SECURE + "cohort { quorum: 0.75 min_to_continue: 3 }",
                                 run=f"run{others}")
             site = self.write("site", f"secure_sum {{ min_other_sites: {others} }}")
-            strict = self.client(server.address, "strict", "--data", "part:3", "--site", site)
+            strict = self.client(server.address, "strict", "--data", "part:3", "--site-file", site)
             self.finish(server, self.clients(server, 3))
             self.assertEqual(strict.wait(PATIENCE), code)
             self.assertEqual([len(r["counted"]) for r in server.rounds()], [4 - code] * 3)
@@ -230,27 +230,13 @@ class SecureSumTest(unittest.TestCase):
         for name, values in plain.items():
             np.testing.assert_allclose(secure[name], values, rtol=1e-5, atol=1e-6, err_msg=name)
 
-    def test_released_clients_are_refused_with_the_reason(self):
-        import conversations
-        server = self.serve(MIXTURE % 3 + SECURE)
-        for release in ("0.1.0", "0.2.0"):
-            recorded = conversations.read_conversation(
-                TESTS / "released" / release / "conversations/inline.txt")
-            outbox = queue.Queue()  # The stream must stay open until the answer arrives.
-            outbox.put(recorded.lines[0].message)
-            with conversations.grpc.insecure_channel(server.address) as channel:
-                answer = next(conversations.dial(channel, "Session", iter(outbox.get, None)))
-                outbox.put(None)
-            self.assertIn("privacy.secure_sum", answer.goodbye.reason)
-            self.assertFalse(answer.goodbye.retry)
-
     def test_queue_runs_secure_and_plain_runs(self):
         server = self.serve(None, "--at-once", "2")
         for i in range(3):
             self.client(server.address, f"client-{i + 1:04}", "--data", f"part:{i}")
         files = [self.write(f"{i}.textproto", MIXTURE % 3 + more)
                  for i, more in enumerate((SECURE, SECURE, "", SECURE + "seed: 7"))]
-        runs = [self.parley("submit", file, "--to", server.address).strip() for file in files]
+        runs = [self.parley("submit", file, server.address).strip() for file in files]
         for run, file in zip(runs, files):
             self.parley("watch", server.address, "--run", run)
             self.assert_as_simulated(f"run/{run}", file)

@@ -78,7 +78,7 @@ class SecurityPageTest(unittest.TestCase):
         (self.cwd / "ours.textproto").write_text(
             "model { logistic {} features: 2 } cohort { min: 1 } stop { rounds: 2 }\n"
             "local { gd { steps: 1 } step_size { initial: 0.1 } }")
-        self.sh(f"parley submit ours.textproto --to {COORDINATOR}:{port} {tls}")
+        self.sh(f"parley submit ours.textproto {COORDINATOR}:{port} {tls}")
 
         example = json.loads(SECURITY.block('{"time"').text)
         told = json.loads((self.cwd / "audit").read_text().splitlines()[0])
@@ -100,7 +100,7 @@ class SecurityPageTest(unittest.TestCase):
 
         (self.cwd / "mine.csv").write_text("a,b,ill\n" + "1,2,0\n2,1,1\n" * 20)
         self.sh(f"exec parley-client --kit certs/robot-1.kit --server {COORDINATOR}:{port} "
-                "--site limits.textproto --data-root . --data csv:mine.csv,target=ill & "
+                "--site-file limits.textproto --data-root . --data csv:mine.csv,target=ill & "
                 f"client=$!; trap 'kill $client' EXIT; "
                 f"parley watch {COORDINATOR}:{port} --run ours-1 {tls}")
 

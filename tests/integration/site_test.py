@@ -67,10 +67,10 @@ class SiteTest(unittest.TestCase):
                 lines = parley("ls", server.address, "--json").splitlines()
                 return {r["run"]: r for r in map(json.loads, lines)}[run].get("detail", "")
 
-            self.client("--server", server.address, "--name", "strict", "--site", "site",
+            self.client("--server", server.address, "--name", "strict", "--site-file", "site",
                         "--data-root", "data")
             for name, (text, why) in refused.items():
-                run = parley("submit", self.write(name, text), "--to", server.address).strip()
+                run = parley("submit", self.write(name, text), server.address).strip()
                 wait_until(lambda: why in detail(run), lambda: f"{why!r} in {detail(run)!r}")
                 log = (self.folder / "runs" / run / "log").read_text()
                 self.assertIn("strict left: ", log)
@@ -80,7 +80,7 @@ class SiteTest(unittest.TestCase):
                 free.terminate()
                 free.wait()
             small = self.write("small", RUN % ("softmax {}", ROWS) + ONE)
-            run = parley("submit", small, "--to", server.address).strip()
+            run = parley("submit", small, server.address).strip()
             parley("watch", server.address, "--run", run)
             self.assertIn("strict joined", (self.folder / "runs" / run / "log").read_text())
 
@@ -88,8 +88,8 @@ class SiteTest(unittest.TestCase):
         run = self.write("ring", RUN % ("mlp { hidden: 50 }", ROWS) + "gossip {}")
         self.write("peers", "".join(f'peers {{ name: "{n}" address: "localhost:1" }}\n'
                                     for n in "ab"))
-        peer = ("--gossip", run, "--peers", "peers", "--dir", "a", "--name", "a")
-        self.assertIn("this site's limit is 100", self.fails(*peer, "--site", "site", code=1))
+        peer = ("--gossip", run, "--peers-file", "peers", "--dir", "a", "--name", "a")
+        self.assertIn("this site's limit is 100", self.fails(*peer, "--site-file", "site", code=1))
         csv = self.write("rows.csv", "x,y\n1,0\n2,1\n")
         self.assertIn("ring:3: data.train.csv.path cannot be used", self.fails(
             *peer[:1], self.write("ring", RUN % ("logistic {}", f'csv {{ path: "{csv}" }}')),
@@ -110,7 +110,7 @@ class SiteTest(unittest.TestCase):
 
     def test_what_is_wrong_is_told_at_the_start(self):
         self.write("wrong", "max_steps: 5\nmodels: 'mpl'")
-        said = self.fails("--server", "localhost:1", "--site", "wrong")
+        said = self.fails("--server", "localhost:1", "--site-file", "wrong")
         self.assertIn("wrong:1: Site has no field max_steps", said)
         self.assertIn("wrong:2: models[0] is unknown", said)
         csv = self.write("rows.csv", "x,y\n1,0\n")

@@ -212,7 +212,7 @@ class SitesTest(unittest.TestCase):
         hostile = 'a"} 1\n\x1b[2J\\'
         hours = pb.SiteNotice(kind=pb.SiteNotice.OUTSIDE_HOURS, text=hostile)
         outbox.put(pb.ClientMessage(notice=hours, register=pb.Register(
-            protocol_version=1, name="north", incarnation=1, software=hostile)))
+            protocol_version=2, name="north", incarnation=1, software=hostile)))
         self.wait_for_states(north="outside hours")
         table = self.parley("sites", "runs")
         self.assertEqual((table.count("\n"), table.count("\x1b")), (2, 0))

@@ -34,7 +34,7 @@ class SlowLinksTest(GuardTest):
         self.check_call("parley simulate run.textproto --dir simulated")
 
         def start(flags):
-            server, address = self.serve(f"{flags} --run run.textproto --dir run "
+            server, address = self.serve(f"{flags} --run-file run.textproto --dir run "
                                          "--listen 127.0.0.1:0")
             return [server, *(
                 self.start(f"{part}.log", f"parley-client --server {address} --data part:{part} "
@@ -61,7 +61,7 @@ class SlowLinksTest(GuardTest):
                 "wire { overlap: true } aggregation { geometric_median {} }"], 1):
             self.write("run.textproto", RUN + settings)
             self.check_call(f"parley simulate run.textproto --dir simulated{number}")
-            self.check_call("parley submit run.textproto --to runs --watch")
+            self.check_call("parley submit run.textproto runs --watch")
             self.assertEqual(rounds_of(self.cwd / f"runs/run-{number}")[-1]["model_hash"],
                              rounds_of(self.cwd / f"simulated{number}")[-1]["model_hash"])
 

@@ -143,7 +143,7 @@ def main() -> None:
                          "--name", f"client-{part + 1:04}", "--log", folder / f"client-{part}.log")
         while subprocess.run([binaries / "parley", "ls", address], capture_output=True).returncode:
             programs.supervise(0.1)
-        names = [parley("submit", file, "--to", address).split()[0] for file in files]
+        names = [parley("submit", file, address).split()[0] for file in files]
 
         end = time.monotonic() + seconds
         done: dict[str, int] = {}

@@ -113,7 +113,7 @@ class StandbyTest(SiteCase):
 
     def interrupt_each(self, text, phases):
         """Runs to the end, with a takeover in each of the phases."""
-        flags = ("--run", self.write("run.textproto", text))
+        flags = ("--run-file", self.write("run.textproto", text))
         sites = self.sites(self.addresses)
         deposed = None
         for phase in phases:
@@ -177,8 +177,8 @@ class StandbyTest(SiteCase):
         leader, standby = self.leader_and_standby("--queue")
         self.sites(self.addresses)
         self.write("run.textproto", RUN)
-        first = self.parley("submit", "run.textproto", "--to", "shared", *ENDLESS).strip()
-        second = self.parley("submit", "run.textproto", "--to", "shared").strip()
+        first = self.parley("submit", "run.textproto", "shared", *ENDLESS).strip()
+        second = self.parley("submit", "run.textproto", "shared").strip()
         self.await_rounds(self.shared / first)
         suspend(leader)
         self.leases.give_to("", unknown_to=leader.name)
@@ -196,7 +196,7 @@ class StandbyTest(SiteCase):
         self.assertEqual(self.leases.holder(), "")
 
     def test_a_standby_resumes_a_suspended_run_but_not_a_stopped_one(self):
-        flags = ("--run", self.write("run.textproto", RUN), *ENDLESS)
+        flags = ("--run-file", self.write("run.textproto", RUN), *ENDLESS)
         leader, standby = self.leader_and_standby(*flags)
         self.sites(self.addresses)
         self.await_rounds(self.shared)
@@ -268,7 +268,7 @@ class StandbyTest(SiteCase):
             variables = stop_at([step], 0) | leases.environment
             leaders[home / "log"] = self.start(
                 "env", *map("=".join, variables.items()), self.bin / "parley-server", "--standby",
-                "--run=run.textproto", *ENDLESS, f"--dir={i}/run", f"--log={i}/log",
+                "--run-file=run.textproto", *ENDLESS, f"--dir={i}/run", f"--log={i}/log",
                 f"--audit={i}/audit", f"--listen={address}", *leases.flags("leader", 3),
                 *(["--set=data.partition.parts=4"] if step != SAVED else []))
             self.sites([address], f"{i}/state")
@@ -300,7 +300,7 @@ class StandbyTest(SiteCase):
     def commands_wait_for_the_standby(self, interrupt):
         self.use_leases()
         for words in ("init", "add 127.0.0.1 --role=coordinator", "add ann --role=researcher",
-                      "kit ann --server={} --server={}".format(*self.addresses)):
+                      "kit ann --address={} --address={}".format(*self.addresses)):
             self.parley("certs", *words.split())
         leader, _ = self.leader_and_standby(
             "--queue", "--tls-ca=certs/ca.pem", "--tls-cert=certs/127.0.0.1.pem",
@@ -317,7 +317,7 @@ class StandbyTest(SiteCase):
         commands = []
         for line in (f"ls {kit}", f"sites {kit}", f"logs {kit} --run=shared-1", f"submit run {kit}",
                      f"stop {kit} --run=shared-2", f"rm {kit} --run=shared-4", "sites shared",
-                     "submit run --to=shared", "stop shared/shared-3", "rm shared --run=shared-5"):
+                     "submit run shared", "stop shared/shared-3", "rm shared --run=shared-5"):
             log = self.folder / f"command{len(commands)}.log"
             commands.append((log, self.start("sh", "-c", f'exec "$0" {line} 2>{log.name}',
                                              self.bin / "parley")))

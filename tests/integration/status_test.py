@@ -23,7 +23,7 @@ SECURE = "privacy { secure_sum {} } "
 class StatusTest(GuardTest):
     bin = BIN
 
-    def begin(self, text, flags="--run run.textproto"):
+    def begin(self, text, flags="--run-file run.textproto"):
         self.write("run.textproto", text)
         self.server, self.address = self.serve(f"{flags} --dir run --listen localhost:0")
         self.clients = [self.start(f"{i}.log", f"parley-client --server {self.address} "
@@ -69,7 +69,7 @@ class StatusTest(GuardTest):
 
     def test_a_client_at_work_is_not_waiting_for_a_run(self):
         self.begin(DATA + GD + "stop { rounds: 50 }", "--queue")
-        self.check_call("parley submit run.textproto --to run --watch")
+        self.check_call("parley submit run.textproto run --watch")
         during = self.read("0.log").split("joined run")[1].split("round 50")[0]
         self.assertNotIn("waiting for a run", during)
 

@@ -46,7 +46,7 @@ class UpkeepTest(GuardTest):
         return server
 
     def train(self, expected, flags=""):
-        self.says(f"parley submit a.textproto --to runs --watch {flags}", f"{expected} finished")
+        self.says(f"parley submit a.textproto runs --watch {flags}", f"{expected} finished")
 
     def listed(self):
         lines = self.call(f"parley ls {self.address} --json").stdout.splitlines()
@@ -62,9 +62,9 @@ class UpkeepTest(GuardTest):
         self.write("policy", "rule { name: ['ann', 'bob'] role: RESEARCHER }"
                              "rule { name: 'north' role: CLIENT }")
         _, address = self.serve(f"{QUEUE} --policy policy {tls_flags('localhost')}")
-        self.check_call(f"parley certs kit north bob --server {address}")
+        self.check_call(f"parley certs kit north bob --address {address}")
         # The first address does not respond.
-        self.check_call(f"parley certs kit ann --server unix:{self.cwd}/none --server {address}")
+        self.check_call(f"parley certs kit ann --address unix:{self.cwd}/none --address {address}")
         self.write("rows.csv", "x,y\n" + "".join(f"{i % 7},{i % 2}\n" for i in range(80)))
         self.write("fit.textproto", "model { logistic {} } local { newton {} } cohort { min: 1 }")
         self.start("north.log", "parley-client --kit certs/north.kit --data csv:rows.csv,target=y")
@@ -93,7 +93,7 @@ class UpkeepTest(GuardTest):
         server = self.queue()
         self.train("a-1")
         self.train("a-2")
-        self.check_call("parley submit a.textproto --to runs --name next --set cohort.clients=x "
+        self.check_call("parley submit a.textproto runs --name next --set cohort.clients=x "
                         "--set start.run=runs/a-1")
         self.says("parley rm runs/next-1", "has not ended", 1)
         self.says("parley rm runs/a-1", "next-1", 1)
@@ -152,14 +152,14 @@ class UpkeepTest(GuardTest):
         self.train("a-1")
         self.write("d.textproto", "describe {} cohort { min: 1 }")
         for _ in range(2):
-            self.check_call("parley submit d.textproto --to runs --watch")
+            self.check_call("parley submit d.textproto runs --watch")
         self.wait_until(lambda: self.listed() == ["a-1", "d-2"])
 
     def test_keep_runs(self):
         server = self.queue()
         for name in ("a-1", "a-2", "a-3"):
             self.train(name)
-        self.check_call("parley submit a.textproto --to runs --name next --set cohort.clients=x "
+        self.check_call("parley submit a.textproto runs --name next --set cohort.clients=x "
                         "--set start.run=runs/a-1")
         self.check_call("parley run a.textproto --dir runs/mine-1")
         self.kill(server)

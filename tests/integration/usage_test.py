@@ -33,18 +33,6 @@ local { sgd { batch_size: 20 epochs: 1 } step_size { initial: 0.1 } }
 stop { rounds: 3 }
 """
 
-# A command, its released flag that help no longer shows, and the flag that replaces it.
-ALIASES = [
-    ("parley-server", "--run", "--run-file"),
-    ("parley model import a b", "--run", "--run-file"),
-    ("parley-client", "--peers", "--peers-file"),
-    *((command, "--site", "--site-file") for command in (
-        "parley-client", "parley join", "parley approve", "parley privacy ledger")),
-    *((f"parley {name}", "--state", "--dir") for name in ("approve", "record", "privacy ledger")),
-    *((f"parley {name}", "--clients", "--min-sites") for name in ("fit", "describe", "validate")),
-    *((f"parley certs {name}", "--server", "--address") for name in ("kit", "sign")),
-]
-
 # Command line, exit code, and the whole of what it says.
 SAYS = [
     ("parley rnu q", 2, 'parley: unknown command "rnu"; did you mean run?\nSee parley --help.'),
@@ -108,22 +96,22 @@ SAYS = [
      "See parley-server --help."),
     ("parley-server --resume --dir folder", 2, "parley-server: folder/run.textproto: no such "
      "file\nSee parley-server --help."),
-    ("parley-server --run q --http-token q", 2, "parley-server: --http-token requires --http\n"
+    ("parley-server --run-file q --http-token q", 2, "parley-server: --http-token requires --http\n"
      "See parley-server --help."),
     ("parley-client --server localhost:1 --tls-crl q", 2, "parley-client: --tls-crl requires "
      "--tls-ca or --kit\nSee parley-client --help."),
-    ("parley-server --run q --listen here", 2, 'parley-server: --listen: invalid address "here": '
+    ("parley-server --run-file q --listen here", 2, 'parley-server: --listen: invalid address "here": '
      "expected HOST:PORT, [IPV6]:PORT or unix:PATH\nSee parley-server --help."),
-    ("parley-server --run q --listen 127.0.0.1:99999", 2, 'parley-server: --listen: '
+    ("parley-server --run-file q --listen 127.0.0.1:99999", 2, 'parley-server: --listen: '
      'invalid address "127.0.0.1:99999": * 0 to 65535\nSee parley-server --help.'),
-    ("parley-server --run q --dir new --listen 0.0.0.0:0", 1, "refusing unencrypted transport at "
+    ("parley-server --run-file q --dir new --listen 0.0.0.0:0", 1, "refusing unencrypted transport at "
      "0.0.0.0:0, which is not a loopback address; * --tls-ca, --tls-cert and --tls-key, "
      "* --insecure"),
-    ("parley-server --run q --dir new --listen unix:/nowhere/socket", 1,
+    ("parley-server --run-file q --dir new --listen unix:/nowhere/socket", 1,
      "cannot listen on unix:/nowhere/socket: No such file or directory"),
-    ("parley-server --run q --dir done --listen 127.0.0.1:0", 1,
+    ("parley-server --run-file q --dir done --listen 127.0.0.1:0", 1,
      "done already contains a run: * --resume*"),
-    ("parley-server --run q --dir new --tls-cert q", 1,
+    ("parley-server --run-file q --dir new --tls-cert q", 1,
      "--tls-key is missing: --tls-cert and --tls-key must be used together"),
     ("parley-client", 2, "parley-client: --server HOST:PORT is missing: * --gossip FILE *\n"
      "See parley-client --help."),
@@ -158,9 +146,9 @@ SAYS = [
 
 # Against a running coordinator, at ADDRESS and PORT, with the folder "busy".
 SAYS_TO_SERVER = [
-    ("parley-server --run q --dir new --listen ADDRESS", 1,
+    ("parley-server --run-file q --dir new --listen ADDRESS", 1,
      "cannot listen on ADDRESS: Address already in use; use port 0 *"),
-    ("parley-server --run q --dir busy --listen 127.0.0.1:0", 1,
+    ("parley-server --run-file q --dir busy --listen 127.0.0.1:0", 1,
      "another coordinator is running in busy (process * on *): * parley stop busy"),
     ("parley run q --dir busy", 1, "busy is not empty; * --dir*"),
     ("parley-client --server ADDRESS --data part:9", 1, "the coordinator at ADDRESS says: "
@@ -257,7 +245,7 @@ class UsageTest(unittest.TestCase):
     def test_alone(self):
         self.check(SAYS)
 
-    def test_released_forms_work_but_are_not_shown(self):
+    def test_a_role_has_two_names(self):
         def call(line, code=0):
             words = line.split()
             done = subprocess.run([BIN / words[0], *words[1:]], cwd=self.cwd, text=True, timeout=60,
@@ -265,27 +253,14 @@ class UsageTest(unittest.TestCase):
             self.assertEqual(done.returncode, code, done.stdout)
             return done.stdout
 
-        for command, old, new in ALIASES:
-            with self.subTest(f"{command} {old}"):
-                page = call(f"{command} {old} 1 --help")
-                self.assertIn(f"\n  {new} ", page)
-                self.assertNotIn(f"\n  {old} ", page)
-                if new != "--address":  # It may be repeated.
-                    self.assertIn("given twice", call(f"{command} {old} 1 {new} 1", 2))
-        for command in ("submit", "study cross-site"):
-            self.assertNotIn("--to", call(f"parley {command} --help"))
-            said = [call(f"parley {command} own {to} folder", 1) for to in ("", "--to")]
-            self.assertEqual(said[0], said[1])
-
-        self.assertNotIn("--days", call("parley certs init --help"))
-        call("parley certs init --days 9")
+        call("parley certs init --valid 9d")
         for old, new in (("client", "site"), ("researcher", "analyst")):
-            self.assertIn(f": {new}, ", call(f"parley certs add {old} --role {old} --days 2"))
+            self.assertIn(f": {new}, ", call(f"parley certs add {old} --role {old} --valid 2d"))
             call(f"parley certs add {new} --role {new} --valid 2d")
             self.assertIn(f": {new}, ", call(f"parley certs renew {old} --role {new}"))
             self.assertRegex(call("parley certs list"), f"\n{old} +{new} ")
             self.assertEqual(call("parley certs list --json").count(f'"role":"{old}"'), 2)
-        call("parley certs kit site --server a.example:1")
+        call("parley certs kit site --address a.example:1")
         self.assertIn("a.example:1", (self.cwd / "certs/site.kit").read_text())
 
     def test_with_a_coordinator(self):

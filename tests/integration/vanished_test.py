@@ -78,7 +78,7 @@ class VanishedTest(unittest.TestCase):
         subprocess.run(["tc", "-n", server, "qdisc", "add", "dev", "wire", "root", "tbf", "rate",
                         "20mbit", "burst", "70000", "limit", "1000000"], check=True)
         ready, write = os.pipe()
-        coordinator = self.popen(server, BIN / "parley-server", "--run", "q", "--dir", "run",
+        coordinator = self.popen(server, BIN / "parley-server", "--run-file", "q", "--dir", "run",
                                  "--listen", "10.78.0.1:0", "--insecure", "--ready-fd", str(write),
                                  pass_fds=[write])
         os.close(write)

@@ -1,6 +1,6 @@
 // Prints what FillDefaults fills in: each field of a run file where a run has
 // the message that the field is in, and nothing else of it. Where a release
-// changes a default, tests/unit/config/earlier_defaults_test.cc compares.
+// changes a default, tests/unit/config/stored_run_test.cc compares.
 #include <cstdio>
 
 #include "common/config/defaults.h"

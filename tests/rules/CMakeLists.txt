@@ -6,4 +6,3 @@ parley_test(rules_test
   MORE *.secure_*_site *.secure_changed_file *.secure_resume *.secure_takeover
        *.ResumesAtEveryStep/* *.LaterCheckpoints GossipCheckpoint.Kill
   TIMEOUT 1500)
-target_compile_definitions(rules_test PRIVATE RELEASED="${PROJECT_SOURCE_DIR}/tests/released")

@@ -54,21 +54,18 @@ void WriteSiteTable(const std::string& path, const std::string& site,
   }
 }
 
-// Adds what the gRPC services do besides sessions and transfers, and lets a
-// client announce the features of an earlier release.
+// Adds what the gRPC services do besides sessions and transfers.
 class SiteTransport final : public CoordinatorTransport {
  public:
   SiteTransport(std::unique_ptr<CoordinatorTransport> link, std::string site,
-                SiteOptions options, const std::string* run_folder)
+                const std::string* run_folder)
       : link_(std::move(link)),
         site_(std::move(site)),
-        options_(std::move(options)),
         run_folder_(*run_folder) {}
 
   std::unique_ptr<ClientSession> OpenSession(
       const std::string& address, SessionListener* listener) override {
-    return std::make_unique<Session>(link_->OpenSession(address, listener),
-                                     &options_);
+    return link_->OpenSession(address, listener);
   }
   std::unique_ptr<Transfer> Download(const v1::DownloadRequest& request,
                                      ChunkSink* sink, Done done) override {
@@ -92,34 +89,8 @@ class SiteTransport final : public CoordinatorTransport {
   }
 
  private:
-  class Session final : public ClientSession {
-   public:
-    Session(std::unique_ptr<ClientSession> link, const SiteOptions* options)
-        : link_(std::move(link)), options_(*options) {}
-
-    void Send(v1::ClientMessage message) override {
-      if (const auto& features = options_.features) {
-        if (message.has_register_()) {
-          message.mutable_register_()->mutable_features()->Assign(
-              features->begin(), features->end());
-        }
-        // A client announces this feature in its summary too.
-        if (message.surveyed().has_summary() &&
-            std::ranges::count(*features, "privacy.dp.compose_survey") == 0) {
-          message.mutable_surveyed()->mutable_summary()->clear_renyi_order();
-        }
-      }
-      link_->Send(std::move(message));
-    }
-
-   private:
-    const std::unique_ptr<ClientSession> link_;
-    const SiteOptions& options_;
-  };
-
   const std::unique_ptr<CoordinatorTransport> link_;
   const std::string site_;
-  const SiteOptions options_;
   const std::string& run_folder_;
 };
 
@@ -301,9 +272,9 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
     return MakeConfigTrainer(config, part, data, /*evaluate_only=*/false, name);
   };
   if (given.trainer) factory = given.trainer;
-  const auto make_transport = [this, name, given, port = client.port] {
+  const auto make_transport = [this, name, port = client.port] {
     return std::make_unique<SiteTransport>(network_.MakeTransport(port), name,
-                                           given, &run_folder_);
+                                           &run_folder_);
   };
   RendezvousPeerOptions peer;
   peer.save_model = trace.model_file;

@@ -31,8 +31,6 @@ struct SiteOptions {
   // and the outcome `ill`. A longer file begins with the rows of a shorter one.
   int rows = kSiteRows;
   std::string site_file = "";
-  // If it is set, the client announces these features instead of its own.
-  std::optional<std::vector<std::string>> features = std::nullopt;
   TrainerFactory trainer = nullptr;  // Null for that of the workload.
 };
 

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <functional>
 #include <map>
 #include <memory>
@@ -13,7 +12,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/report/metrics_log.h"
@@ -466,70 +464,16 @@ void CheckDelivery(const Case& c) {
   EXPECT_PRED2(Contains, west.log, "withholds its final model");
 }
 
-// Returns the features that each release's client announces, by version.
-std::map<std::string, std::vector<std::string>> ReleasedFeatures() {
-  std::map<std::string, std::vector<std::string>> features;
-  for (const auto& release : std::filesystem::directory_iterator(RELEASED)) {
-    std::ifstream file(release.path() / "conversations/inline.txt");
-    std::string line;
-    while (std::getline(file, line) && !Contains(line, "> register {")) {
-    }
-    const std::vector<std::string> parts = absl::StrSplit(line, "features: \"");
-    for (size_t i = 1; i < parts.size(); ++i) {
-      features[release.path().filename()].push_back(
-          parts[i].substr(0, parts[i].find('"')));
-    }
-  }
-  return features;
-}
-
-// A client that announces only what an earlier release did either takes part
-// with the same statistic, or is refused with the reason before it is asked.
-void CheckOlderClient(const Case& c) {
-  const Result& expected = ReferenceOf(*c.row, false).result;
-  const auto releases = ReleasedFeatures();
-  ASSERT_GE(releases.size(), 4U);
-  bool takes_part = false;
-  for (const auto& [release, all] : releases) {
-    SCOPED_TRACE(release);
-    auto features = all;
-    // A client that runs an app has never announced this.
-    if (std::string(c.row->name) == "messages") std::erase(features, "names");
-    takes_part |= c.row->first_release && release == c.row->first_release;
-    ASSERT_OK_AND_ASSIGN(
-        const auto run,
-        Launch(*c.row, false, {.west = SiteOptions{.features = features}}));
-    if (takes_part) {
-      ASSERT_OK_AND_ASSIGN(const Result result, Complete(*c.row, *run));
-      // The bits may differ, because older clients hold out other rows.
-      EXPECT_EQ(result.statistic, expected.statistic);
-      EXPECT_EQ(result.sites, expected.sites);
-      continue;
-    }
-    run->RunFor(absl::Seconds(10));
-    const SiteTrace& west = run->site(kWest);
-    EXPECT_EQ(west.questions, 0);
-    ASSERT_TRUE(west.exit.has_value());
-    EXPECT_PRED2(Contains, west.exit->ToString(), "use parley-client");
-  }
-}
-
 }  // namespace
 
-// A client of 0.4 makes each sum take its second exchange again.
-TEST(FollowUpSums, SaveExchangesUnlessAClientIsOlder) {
+TEST(FollowUpSums, TakeOneExchangeEach) {
   for (const Row& row : AllRows()) {
     const std::string name = row.name;
     if (name != "trees" && name != "fit" && name != "description") continue;
-    SCOPED_TRACE(name);
-    const Reference& current = ReferenceOf(row, /*secure=*/true);
     // The survey and the rounds each begin with keys, shares and an unmasking.
-    EXPECT_LE(current.questions, ReferenceOf(row, false).questions + 12);
-    const SiteOptions older = {.features = ReleasedFeatures().at("0.4.0")};
-    ASSERT_OK_AND_ASSIGN(const auto run, Launch(row, true, {.west = older}));
-    ASSERT_OK_AND_ASSIGN(const Result result, Complete(row, *run));
-    EXPECT_EQ(result.statistic, current.result.statistic);
-    EXPECT_GT(run->site(kWest).questions, current.questions);
+    EXPECT_LE(ReferenceOf(row, /*secure=*/true).questions,
+              ReferenceOf(row, /*secure=*/false).questions + 12)
+        << name;
   }
 }
 
@@ -542,8 +486,7 @@ std::vector<Case> CasesOf(const Row& row) {
        row.min_rows_of_filter},
       {&row, "min_rows_of_file", CheckMinRowsOfFile, row.min_rows_of_file},
       {&row, "provenance", CheckProvenance, row.provenance},
-      {&row, "delivery", CheckDelivery, row.delivery},
-      {&row, "older_client", CheckOlderClient, row.older_client}};
+      {&row, "delivery", CheckDelivery, row.delivery}};
   for (const bool secure : {false, true}) {
     const FailureCells& cells = secure ? row.secure : row.plain;
     const auto add = [&](const char* rule, auto check, Cell cell) {

@@ -182,7 +182,6 @@ const std::vector<Row>& AllRows() {
          aggregation { momentum {} } stop { rounds: 3 })",
        .read_result = ReadModel,
        .discloses = "Survey",
-       .first_release = "0.2.0",
        .plain = All(kHolds),
        .secure_sum = kHolds,
        .secure = {.lost_site = kNeedsTheSite,
@@ -195,8 +194,7 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = kHolds,
-       .older_client = kHolds},
+       .delivery = kHolds},
 
       {.name = "private_survey",
        .run_file = R"(
@@ -206,7 +204,6 @@ const std::vector<Row>& AllRows() {
          privacy { dp { epsilon: 9 survey_share: 0.6 } } stop { rounds: 2 })",
        .read_result = ReadNoisedModel,
        .discloses = "ε = 9",
-       .first_release = "0.3.0",
        .plain = All(kHolds),
        .secure_sum = kHolds,
        .secure = {.lost_site = kHolds,
@@ -219,8 +216,7 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = kHolds,
-       .older_client = kHolds},
+       .delivery = kHolds},
 
       {.name = "evaluation",
        .run_file = R"(
@@ -229,7 +225,6 @@ const std::vector<Row>& AllRows() {
        .starts_from = "training",
        .read_result = ReadEvaluation,
        .discloses = "Evaluation",
-       .first_release = "0.3.0",
        .plain = All(kHolds),
        .secure_sum = kHolds,
        .secure = All(kHolds),
@@ -238,8 +233,7 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = Refused("no survey that counts them"),
-       .delivery = kHolds,
-       .older_client = kHolds},
+       .delivery = kHolds},
 
       {.name = "fit",
        .run_file = R"(
@@ -247,7 +241,6 @@ const std::vector<Row>& AllRows() {
          data { prepare { auto {} } columns: ["age", "ward"] })",
        .read_result = ReadFit,
        .discloses = "Hessian",
-       .first_release = "0.3.0",
        .plain = {.lost_site = kNeedsTheSite,
                  .returning_site = kHolds,
                  .changed_file = Refused("data has changed"),
@@ -264,8 +257,7 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = kHolds,
-       .older_client = kHolds},
+       .delivery = kHolds},
 
       {.name = "trees",
        .run_file = R"(
@@ -274,7 +266,6 @@ const std::vector<Row>& AllRows() {
          stop { rounds: 3 })",
        .read_result = ReadModel,
        .discloses = "at least 40 rows",
-       .first_release = "0.4.0",
        .plain = All(kHolds),
        .secure_sum = kHolds,
        .secure = {.lost_site = kNeedsTheSite,
@@ -287,14 +278,12 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = kHolds,
-       .older_client = kHolds},
+       .delivery = kHolds},
 
       {.name = "description",
        .run_file = R"(describe {} data { columns: ["age", "ward"] })",
        .read_result = ReadDescription,
        .discloses = "category counts",
-       .first_release = "0.3.0",
        .plain = All(kHolds),
        .secure_sum = kHolds,
        .secure = {.lost_site = kNeedsTheSite,
@@ -307,15 +296,13 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = NotApplicable("a description stays at the coordinator"),
-       .older_client = kHolds},
+       .delivery = NotApplicable("a description stays at the coordinator")},
 
       {.name = "validation",
        .run_file = R"run(describe { validation { prediction: "risk" } }
          data { derive { name: "risk" expression: "plogis(age / 50)" } })run",
        .read_result = ReadValidation,
        .discloses = "concordant",
-       .first_release = "0.5.0",
        .plain = {.lost_site = kHolds,
                  .returning_site = kHolds,
                  .changed_file = kHolds,
@@ -332,8 +319,7 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = NotApplicable("a validation has no model"),
-       .older_client = kHolds},
+       .delivery = NotApplicable("a validation has no model")},
 
       {.name = "gossip",
        .run_file = R"(
@@ -344,7 +330,6 @@ const std::vector<Row>& AllRows() {
        .gossips = true,
        .read_result = ReadAverage,
        .discloses = "whole model, to its neighbours",
-       .first_release = nullptr,  // Because of send_result.
        // The run begins only with all its peers. A peer that has finished waits
        // 15 s for the coordinator, and after that has to be started again.
        .plain = {.lost_site = Refused("waiting for 1 more client"),
@@ -368,7 +353,6 @@ const std::vector<Row>& AllRows() {
          loop { steps: 2 fragments: 2 } aggregation { momentum {} } stop { rounds: 3 })",
        .read_result = ReadModel,
        .discloses = "own training loop",
-       .first_release = "0.5.0",
        .plain = kLoopFailures,
        .secure_sum = kHolds,
        .secure = kLoopFailures,
@@ -378,14 +362,12 @@ const std::vector<Row>& AllRows() {
            Refused("choose the rows and columns in your own code"),
        .min_rows_of_file = kOnlyTheLoopReads,
        .provenance = kOnlyTheLoopReads,
-       .delivery = Refused("each site's loop ends with the final model"),
-       .older_client = kHolds},
+       .delivery = Refused("each site's loop ends with the final model")},
 
       {.name = "messages",
        .run_file = R"(messages {} model { custom { name: "app" } })",
        .read_result = ReadReplies,
        .discloses = "OPAQUE MESSAGES",
-       .first_release = "0.4.0",
        .plain = {.lost_site = kHolds,
                  .returning_site = kHolds,
                  .changed_file = kHolds,
@@ -403,8 +385,7 @@ const std::vector<Row>& AllRows() {
            Refused("choose the rows and columns in your own code"),
        .min_rows_of_file = NotApplicable("only the app reads a site's data"),
        .provenance = NotApplicable("only the app reads a site's data"),
-       .delivery = NotApplicable("the app holds the model"),
-       .older_client = kHolds},
+       .delivery = NotApplicable("the app holds the model")},
   };
   return kRows;
 }

@@ -60,8 +60,6 @@ struct Row {
   absl::StatusOr<Result> (*read_result)(const Federation&);
   // Words that a site's request and record must have for what leaves the site.
   const char* discloses;
-  // The first release whose clients take part, or null if none does yet.
-  const char* first_release;
 
   FailureCells plain = {};
   Cell secure_sum = {};
@@ -72,7 +70,6 @@ struct Row {
   Cell min_rows_of_file = {};
   Cell provenance = {};
   Cell delivery = {};
-  Cell older_client = {};
 };
 
 // One cell, with all that its check needs.

@@ -2,7 +2,7 @@
 """Fails on an include that points against the arrows of the architecture.
 
     base <- {kernels <- model <- {files <- data, wire, config}, topology} <- features <- setup
-         <- {costs, report} <- {server, client} <- modules <- the parley command <- tests
+         <- {costs, report} <- {server, client} <- tools/shared <- modules <- tools/cli <- tests
 
 server and client never include each other; gRPC stays in */rpc and the mains;
 protobuf stays out of what users link against.
@@ -82,6 +82,8 @@ def wrong(path: str, include: str) -> str:
         return ""
     if "tests" in include.split("/"):
         return "only tests include tests"
+    if include.startswith("tools/cli/") and folder != "tools/cli":
+        return "tools/cli is on top; what others need of it belongs in tools/shared"
     if parts[0] == "modules":
         return wrong_in_module(parts[1], parts[2], include)
     if top == "modules" and folder != "tools/cli":
@@ -127,6 +129,8 @@ def main() -> int:
     assert wrong("client/session/x.cc", "modules/trees/client/y.h")
     assert wrong("modules/tables/rules/x.cc", "modules/trees/model/y.h")
     assert wrong("modules/trees/server/x.cc", "modules/tables/client/y.h")
+    assert wrong("modules/tables/cli/x.cc", "tools/cli/command.h")
+    assert wrong("tools/shared/x.cc", "modules/tables/cli/y.h")
     assert sorted(MODULES) == sorted(one.name for one in TOP.glob("modules/*") if one.is_dir())
     print("\n".join(errors) or f"{files} files: every include follows the arrows")
     return 1 if errors or files < 20 else 0

@@ -47,7 +47,6 @@ QUICK_TESTS = """
     integration.check.test_the_manuals_command_passes_and_leaves_no_trace
     integration.compression.test_messages_and_transfers_give_the_simulator_s_model
     integration.consortium.test_the_manual_reaches_a_secure_fit_and_pins_the_keys
-    integration.conversation.test_released_clients_with_our_coordinator
     integration.direct.test_clients_on_either_path_make_the_simulators_model
     integration.fleet.test_devices_that_check_in_once_train_a_model
     integration.gossip.test_mutual_tls
@@ -61,6 +60,7 @@ QUICK_TESTS = """
     integration.released.test_a_run_goes_on
     integration.released_02.test_prepared_run_predicts_and_resumes
     integration.released_03.test_private_run_resumes_with_its_plan_and_its_ledger
+    integration.released_06.test_default_runs_end_with_the_same_bits
     integration.run.test_processes_and_simulator_make_the_same_model_and_replay_proves_it
     integration.run_resume.test_with_state_at_the_clients
     integration.secure_sum.test_run_equals_its_simulation_and_replays
@@ -68,6 +68,7 @@ QUICK_TESTS = """
     integration.site.test_runs_go_on_without_a_site_that_refuses_them
     integration.sites.test_roles_refusals_and_a_retired_site
     integration.standby.test_a_queue_goes_on_with_its_standby
+    integration.versions.test_a_site_is_refused_and_listed_until_it_is_upgraded
     onnx.exported.test_a_client_gets_the_file_once_and_says_what_it_lacks
     papers.compare.test_tunes_on_held_out_rows_and_pairs_seeds
     statistics.newton.test_fits_equal_the_pooled_ones

@@ -14,7 +14,7 @@ def check_site_cannot_operate(binaries: pathlib.Path, address: str, kit: pathlib
     """The coordinator must have an active run."""
     for words in (("ls", address), ("stop", address), ("logs", address),
                   ("model", "export", address, str(kit.parent / "model.npz")),
-                  ("submit", "--to", address, str(TOP / "examples/mixture_quick.textproto"))):
+                  ("submit", address, str(TOP / "examples/mixture_quick.textproto"))):
         done = subprocess.run([binaries / "parley", *words, "--kit", kit], capture_output=True,
                               text=True, timeout=120, check=False)
         assert done.returncode == 1 and "grants only site" in done.stderr, done

@@ -153,7 +153,7 @@ class PeersTest(unittest.TestCase):
 
     def start_listed(self, i, *flags, run="run", folder=None):
         """A peer without a rendezvous."""
-        return self.start_peer(i, "--gossip", self.folder / f"{run}.textproto", "--peers",
+        return self.start_peer(i, "--gossip", self.folder / f"{run}.textproto", "--peers-file",
                                self.folder / "peers.textproto", "--index", str(i), "--dir",
                                folder or self.folder_of(i), *flags)
 

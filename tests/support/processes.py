@@ -54,7 +54,7 @@ class Server:
         self.folder = pathlib.Path(folder)
         ready, write = os.pipe()
         self.process = subprocess.Popen(
-            [f"{bin_dir}/parley-server", *(["--run", run_file] if run_file else
+            [f"{bin_dir}/parley-server", *(["--run-file", run_file] if run_file else
                                            [] if "--resume" in flags else ["--queue"]),
              "--listen", listen, "--dir", folder, "--ready-fd", str(write), *flags],
             pass_fds=[write])

@@ -26,7 +26,7 @@ class SiteTest(GuardTest):
         self.env = {name: value for name, value in environment(self.cwd, HOST).items()
                     if not name.lower().endswith("_proxy") and name != "PARLEY_ONNXRUNTIME"}
         for words in ("init", f"add {HOST} --role coordinator", "add north",
-                      f"kit north --server {HOST}:1"):
+                      f"kit north --address {HOST}:1"):
             self.check_call(f"parley certs {words}")
         self.proxies = 0
 

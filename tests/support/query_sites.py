@@ -23,7 +23,7 @@ class QuerySitesCase(GuardTest):
             self.write(f"{name}/site.textproto", text)
         process = self.start(
             f"{name}.log", f"parley-client --server {self.address} --name {name} {flags} "
-            f"--site {name}/site.textproto --state {name}/state --data-root {name}/data")
+            f"--site-file {name}/site.textproto --state {name}/state --data-root {name}/data")
         self.wait_until(lambda: any(site["name"] == name and site["connected"]
                                     for site in self.lines(f"sites {self.address}")),
                         lambda: self.read(f"{name}.log"))
@@ -43,8 +43,8 @@ class QuerySitesCase(GuardTest):
 
     def approve(self, site, name):
         self.wait_until(lambda: any(request["run"] == name for request in
-                                    self.lines(f"approve --state {site}/state")))
-        return self.parley(f"approve --state {site}/state {name} --yes")
+                                    self.lines(f"approve --dir {site}/state")))
+        return self.parley(f"approve --dir {site}/state {name} --yes")
 
     def start_postgres(self):
         """It listens only on a socket in a new folder, which the services a, b and c name."""

@@ -63,7 +63,7 @@ class SiteCase(unittest.TestCase):
 
     def submit(self, name: str, text: str) -> str:
         self.write(name, text)
-        return self.parley("submit", name, "--to", self.address, *self.credentials).strip()
+        return self.parley("submit", name, self.address, *self.credentials).strip()
 
     def finish(self, run: str) -> None:
         self.parley("watch", self.address, "--run", run, *self.credentials)

@@ -10,25 +10,13 @@ add_custom_command(
   DEPENDS embed_demo.cmake ${demo_paths}
   VERBATIM)
 
-# `parley run`, and what it shares with the other commands.
+# `parley run`, which also exists without the modules.
 add_library(parley_cli_run STATIC
-  consortium/consortium_folder.cc
-  coordinator/await_run.cc
-  coordinator/coordinator_connection.cc
-  coordinator/event_printer.cc
-  local/fellow.cc
   local/flower_app.cc
-  local/local_run.cc
-  local/pipes.cc
-  local/progress.cc
-  local/training_script.cc
   local/run_command.cc
-  local/run_folder.cc
   local/run_to_resume.cc
-  local/supervisor.cc
 )
-target_link_libraries(parley_cli_run PUBLIC
-  parley_sim_names parley_server_host parley_server_store parley_client_rpc parley_costs parley_report)
+target_link_libraries(parley_cli_run PUBLIC parley_cli_shared parley_costs)
 target_precompile_headers(parley_cli_run REUSE_FROM parley_precompiled_rpc)
 add_library(parley_run_main OBJECT run_main.cc)
 target_link_libraries(parley_run_main PUBLIC parley_cli_run)
@@ -38,7 +26,6 @@ endif()
 
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
-  coordinator/admin_target.cc
   consortium/certs_command.cc
   consortium/certs_kit.cc
   consortium/certs_list.cc
@@ -54,7 +41,6 @@ add_library(parley_cli STATIC
   queue/logs_command.cc
   queue/ls_command.cc
   models/model_command.cc
-  models/model_source.cc
   models/posterior.cc
   models/predict_command.cc
   models/predictor.cc
@@ -64,7 +50,6 @@ add_library(parley_cli STATIC
   local/report_command.cc
   queue/rm_command.cc
   planning/round_time.cc
-  queue/run_files.cc
   local/simulate_command.cc
   queue/show_run.cc
   queue/sites_command.cc
@@ -73,7 +58,6 @@ add_library(parley_cli STATIC
   queue/submit_command.cc
   planning/topology_command.cc
   planning/topology_text.cc
-  models/unlabelled_rows.cc
   study_command.cc
   version_command.cc
   queue/watch_command.cc

@@ -9,7 +9,9 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/nearest.h"
+#include "modules/governance/cli/commands.h"
 #include "modules/statistics/cli/commands.h"
+#include "modules/tables/cli/commands.h"
 
 namespace parley {
 namespace {

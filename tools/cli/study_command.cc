@@ -1,5 +1,5 @@
-#include "tools/cli/study_command.h"
-
+#include "modules/governance/cli/commands.h"
+#include "modules/papers/cli/commands.h"
 #include "tools/cli/command.h"
 
 namespace parley {

@@ -19,7 +19,6 @@ struct ProgramHooks;
 struct OnnxModule {
   static constexpr char kName[] = "onnx";
   static constexpr char kFields[] = "Model.exported";
-  static void AddTo(RunHooks&);
   static void AddTo(SetupHooks&);
   static void AddTo(ProgramHooks&);
 };

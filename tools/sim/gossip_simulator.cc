@@ -255,7 +255,7 @@ class Recorder {
       Tell(last_->report);
     }
     PARLEY_RETURN_IF_ERROR(error_);
-    for (const std::string& warning : warnings_.Get()) Warn(warning);
+    for (const Warning& warning : warnings_.Get()) Warn(warning.text);
     status_.set_run(options_.config.name());
     status_.set_state(v1::FINISHED);
     status_.set_detail(
@@ -309,7 +309,7 @@ class Recorder {
 
   void EvaluateHeldOut(int peer, const ParameterVector& model,
                        OpenRound* round) {
-    if (!options_.config.evaluation().federated()) return;
+    if (!options_.config.evaluation().held_out()) return;
     std::unique_ptr<Trainer>& trainer = trainers_[peer];
     // The world has made the same before.
     if (trainer == nullptr) trainer = *make_trainer_(peer);

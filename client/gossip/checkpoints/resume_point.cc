@@ -11,7 +11,8 @@ std::optional<ResumePoint> Reconcile(const ResumePoint& own,
                                      const std::vector<int64_t>& rounds,
                                      const v1::PeerHello& hello) {
   const v1::ResumePoint& theirs = hello.resume_point();
-  if (!IsPeerCounter(hello.epoch()) || !IsPeerCounter(theirs.round())) {
+  if (!hello.has_resume_point() || !IsPeerCounter(hello.epoch()) ||
+      !IsPeerCounter(theirs.round())) {
     return std::nullopt;
   }
   const bool same = hello.epoch() == own.epoch && theirs.round() == own.round;
@@ -20,16 +21,8 @@ std::optional<ResumePoint> Reconcile(const ResumePoint& own,
                                std::max(floor, theirs.oldest())};
   const int64_t oldest = std::max(floor, rounds.empty() ? 0 : rounds.front());
   const int64_t newest = std::max(floor, rounds.empty() ? 0 : rounds.back());
-  // Peers of 0.5 and earlier cannot go back, so a peer that has just restarted
-  // follows one that is ahead. The maximum makes other such peers do the same.
-  if (!hello.has_resume_point()) {
-    if (same || newest > own.round || hello.round() < own.round)
-      return std::nullopt;
-    return ResumePoint{hello.epoch(), 0, kMaxPeerCounter};
-  }
   if (newest < theirs.oldest()) {
-    if (same && (own.joins_after || theirs.oldest() == kMaxPeerCounter))
-      return std::nullopt;
+    if (same && own.joins_after) return std::nullopt;
     return joining;
   }
   const bool prevails =

@@ -132,9 +132,7 @@ bool NeighbourLinks::OnMessage(int peer, const v1::PeerMessage& message) {
   if (message.has_leave()) {
     Neighbour& n = neighbours_[peer];
     n.left = true;
-    // Peers of 0.5 and earlier do not say why they leave.
-    n.completed = message.leave().completed() ||
-                  n.round >= context_.rounds.training_rounds();
+    n.completed = message.leave().completed();
   }
   return !message.has_ready() || OnReady(peer, message.ready().step());
 }

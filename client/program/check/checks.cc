@@ -24,6 +24,7 @@
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
 #include "common/setup/own_data_form.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -85,7 +86,7 @@ void CheckRows(const std::string& spec, const std::string& origin,
   if (csv != nullptr) std::get<CsvOptions>(lenient.kind).maker = NoFeatures();
   const absl::StatusOr<SourceTargets> read = LoadTargets(lenient);
   if (origin != "--data" &&
-      absl::EndsWith(read.status().message(), "the file has no rows")) {
+      CauseOf(read.status()).code() == v1::Cause::NO_ROWS) {
     return report.Warn(kDataCheck, read.status().message(),
                        absl::StrCat("only a query can read ", origin));
   }

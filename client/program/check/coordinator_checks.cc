@@ -30,10 +30,6 @@ namespace {
 // training hours shift.
 constexpr absl::Duration kMaxClockSkew = absl::Minutes(5);
 
-constexpr char kNoProbes[] =
-    "the coordinator is older than Parley 0.3, or a proxy removes the header "
-    "parley-probe";
-
 // Returns the remedy for a failed handshake, by the errors of
 // TrustStore::Verify and FromGrpc.
 std::string RemedyForHandshake(absl::string_view error) {
@@ -184,8 +180,12 @@ class CoordinatorChecks {
     if (const auto refusal = FindProxyRefusal(status.message())) {
       return Stop(refusal->what, refusal->remedy);
     }
-    if (!status.ok() && !absl::IsPermissionDenied(status) &&
-        !absl::IsUnauthenticated(status)) {
+    if (absl::IsFailedPrecondition(status)) {
+      return Stop(status.message(), "all members need the same release");
+    }
+    // Every coordinator states its time, unless a proxy removes the probe's
+    // header.
+    if (!greeting_.clock_ahead) {
       return Stop(status.ToString(),
                   "check that this is the port of a Parley coordinator, and "
                   "look at the log of any proxy in front of it");
@@ -196,7 +196,6 @@ class CoordinatorChecks {
   }
 
   void Clocks() {
-    if (!greeting_.clock_ahead) return report_.Skip(check_, kNoProbes);
     const absl::Duration ahead = *greeting_.clock_ahead;
     const absl::Duration skew =
         absl::Trunc(absl::AbsDuration(ahead), absl::Seconds(1));
@@ -223,13 +222,11 @@ class CoordinatorChecks {
   void Admission() {
     if (const absl::Status& status = greeting_.status; !status.ok()) {
       return Stop(status.message(),
-                  absl::StrContains(status.message(), "policy")
-                      ? "ask the operator to give this site the role CLIENT in "
-                        "the coordinator's --policy"
-                      : "ask the operator for a new kit or certificate");
+                  "ask the operator for the role CLIENT in the coordinator's "
+                  "--policy, or for a new kit if the certificate is at fault");
     }
     const std::string own = OwnCertificateName();
-    const std::string seen = greeting_.clock_ahead ? greeting_.caller : own;
+    const std::string& seen = greeting_.caller;
     if (!seen.empty() && seen != name_) {
       return Stop(absl::StrCat("the coordinator sees the certificate of ", seen,
                                ", but this client would register as ",
@@ -250,7 +247,6 @@ class CoordinatorChecks {
   }
 
   void Upload() {
-    if (!greeting_.clock_ahead) return report_.Skip(check_, kNoProbes);
     const auto sent = probe_->Upload();
     if (sent.ok() && sent->bytes < kProbeUploadBytes) {
       return report_.Warn(
@@ -261,10 +257,7 @@ class CoordinatorChecks {
     ReportTransfer(sent);
   }
 
-  void Download() {
-    if (!greeting_.clock_ahead) return report_.Skip(check_, kNoProbes);
-    ReportTransfer(probe_->Download());
-  }
+  void Download() { ReportTransfer(probe_->Download()); }
 
   static std::string RateText(const CoordinatorProbe::Transferred& done) {
     return absl::StrFormat("%d MiB in %.2f s", done.bytes >> 20,

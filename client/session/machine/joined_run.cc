@@ -9,17 +9,6 @@
 
 namespace parley::session_internal {
 
-absl::Status JoinedRun::CheckProtocol(const v1::ServerMessage& message,
-                                      const std::string& server) const {
-  const v1::Registered& theirs = message.registered();
-  if (theirs.protocol_version() == kProtocolVersion) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      "the coordinator at ", server, " uses protocol version ",
-      theirs.protocol_version(), " (", theirs.software(),
-      "), but this client uses ", kProtocolVersion, " (", client_->software(),
-      "); use the same Parley version on both"));
-}
-
 absl::Status JoinedRun::CheckTerm(const v1::ServerMessage& message,
                                   const std::string& server) {
   if (deposed_.contains({message.term(), message.registered().token()})) {

@@ -29,9 +29,6 @@ class JoinedRun {
   JoinedRun(StepContext* step, const v1::Register* client)
       : step_(step), client_(client) {}
 
-  // Fails if the coordinator uses another version of the protocol.
-  absl::Status CheckProtocol(const v1::ServerMessage& message,
-                             const std::string& server) const;
   // Fails if the coordinator is stale and the client should try the next one.
   absl::Status CheckTerm(const v1::ServerMessage& message,
                          const std::string& server);

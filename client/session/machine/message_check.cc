@@ -23,8 +23,6 @@ void Tidy(std::string* text) { *text = Printable(*text, kMostText); }
 
 void TidyTexts(v1::ServerMessage* message) {
   switch (message->kind_case()) {
-    case v1::ServerMessage::kRegistered:
-      return Tidy(message->mutable_registered()->mutable_software());
     case v1::ServerMessage::kVerdict:
       return Tidy(message->mutable_verdict()->mutable_reason());
     case v1::ServerMessage::kTaskOver:

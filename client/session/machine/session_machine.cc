@@ -9,7 +9,7 @@
 #include "client/session/machine/message_check.h"
 #include "client/tasks/failure_marks.h"
 #include "common/config/run_queries.h"
-#include "common/wire/declined.h"
+#include "common/wire/failure.h"
 #include "common/wire/offer.h"
 
 namespace parley {
@@ -224,8 +224,7 @@ bool SessionMachine::CheckAccepted(const v1::ServerMessage& message) {
   if (!offer_.is_accepted()) {
     const absl::Status error = absl::FailedPreconditionError(
         "this site reviews runs before it joins them (approval, submitters or "
-        "hours in its site file), which requires a coordinator of Parley 0.3 "
-        "or later");
+        "hours in its site file), but the coordinator has made no offer");
     Refuse(message, Marked(error, kPublicMark));
     return false;
   }
@@ -241,9 +240,6 @@ void SessionMachine::OnRegistered(v1::ServerMessage message) {
       message.registered().part() != run_.registered().part();
   if (!link_.is_joining() && !part_changes) return;
   const std::string& server = link_.server();
-  if (const absl::Status s = run_.CheckProtocol(message, server); !s.ok()) {
-    return Refuse(message, s);
-  }
   if (const absl::Status s = run_.CheckTerm(message, server); !s.ok()) {
     return Disconnect(s.message());
   }
@@ -330,7 +326,8 @@ void SessionMachine::OnGoodbye(const std::string& run,
     request_.ForgetRefusals();
     return Disconnect(text);
   }
-  absl::Status status = absl::FailedPreconditionError(text);
+  absl::Status status =
+      WithCause(absl::FailedPreconditionError(text), v1::Cause::DISMISSED);
   // The run may also have ended while the peer was reconnecting.
   if (run_.config().has_gossip() &&
       (link_.Is(LinkState::kJoined) || goodbye.more_runs())) {
@@ -359,8 +356,7 @@ void SessionMachine::OnRunMessage(v1::ServerMessage message) {
       return peer_.OnReportsTaken(message.reports_taken().round());
     default:
       return step_.Log(LogLevel::kWarning,
-                       "ignoring a message of unknown type; the coordinator "
-                       "may be a newer version");
+                       "ignoring a message of unknown type");
   }
 }
 
@@ -407,8 +403,11 @@ void SessionMachine::PollOffer() {
     if (link_.Is(LinkState::kHeld)) offer_.Accept(Registration());
   } else if (decision == Decision::kAwaitApproval && peer_.has_started()) {
     // A peer's share of the model cannot wait for the approval.
-    LeaveIfError(
-        Marked(absl::FailedPreconditionError(kNoLongerApproved), kPublicMark));
+    LeaveIfError(Marked(WithCause(absl::FailedPreconditionError(
+                                      "the site has left the gossip run, which "
+                                      "is no longer approved there"),
+                                  v1::Cause::DECLINED),
+                        kPublicMark));
   } else {
     tasks_.Cancel();
     survey_.Reset();

@@ -39,10 +39,10 @@ std::string EvaluationResults(const Request& request) {
   Run r = request.run;
   // A client answers any request to evaluate, if it has the rows.
   const bool evaluates = !request.trains || r.data().held_out() > 0 ||
-                         r.model().has_custom() || r.evaluation().federated();
+                         r.model().has_custom() || r.evaluation().held_out();
   if (!evaluates) return "";
   if (request.noised && r.model().has_custom()) {
-    return r.evaluation().federated()
+    return r.evaluation().held_out()
                ? "The loss, the accuracy and the number of held-out rows or "
                  "persons, with noise."
                : "";
@@ -64,22 +64,17 @@ std::string OwnMetrics(const Request& request) {
 using Source = const v1::Source&;
 
 // Adds an option of a data source. Clients read data.train if they take a part
-// of it, and data.test if they are gossip peers. An option of Parley 0.2 is in
-// that release's bundle; a later one also has a name for the diagnostics'
-// probe.
-void AddSourceOption(const char* path, bool of_02, bool (*used)(Source),
+// of it, and data.test if they are gossip peers.
+void AddSourceOption(const char* path, bool (*used)(Source),
                      std::vector<Feature>& table) {
-  std::vector<std::string> bundles;
-  if (of_02) bundles = {kMeasuresFeature};
-  table.push_back(ClientOption(
-      {absl::StrCat("data.train.", path),
-       [used](Run r) { return used(r.data().train()); }},
-      {.by = By::kTrainer, .bundles = bundles, .only_with_part = true}));
+  table.push_back(
+      ClientOption({absl::StrCat("data.train.", path),
+                    [used](Run r) { return used(r.data().train()); }},
+                   {.by = By::kTrainer, .only_with_part = true}));
   table.push_back(ClientOption(
       {absl::StrCat("data.test.", path),
        [used](Run r) { return r.has_gossip() && used(r.data().test()); }},
-      {By::kProgram, bundles}));
-  if (of_02) return;
+      {By::kProgram}));
   table.push_back(
       ClientOption({absl::StrCat("diagnostics.average_direction.probe.", path),
                     [used](Run r) {
@@ -91,31 +86,26 @@ void AddSourceOption(const char* path, bool of_02, bool (*used)(Source),
 void AddSourceOptions(std::vector<Feature>& table) {
   const struct {
     const char* path;
-    bool of_02;
     bool (*used)(Source);
   } options[] = {
-      {"image_folder", false, [](Source s) { return s.has_image_folder(); }},
-      {"image_folder.skip_damaged", false,
+      {"image_folder", [](Source s) { return s.has_image_folder(); }},
+      {"image_folder.skip_damaged",
        [](Source s) { return s.image_folder().skip_damaged(); }},
-      {"regression.true_models", false,
+      {"regression.true_models",
        [](Source s) { return s.regression().true_models() > 1; }},
-      {"csv.table", false, [](Source s) { return !s.csv().table().empty(); }},
-      {"csv.header_row", false,
-       [](Source s) { return s.csv().header_row() > 0; }},
-      {"arrays", true, [](Source s) { return s.has_arrays(); }},
-      {"libsvm.zero_based", true,
-       [](Source s) { return s.libsvm().zero_based(); }},
-      {"csv.separator", true,
+      {"csv.table", [](Source s) { return !s.csv().table().empty(); }},
+      {"csv.header_row", [](Source s) { return s.csv().header_row() > 0; }},
+      {"arrays", [](Source s) { return s.has_arrays(); }},
+      {"libsvm.zero_based", [](Source s) { return s.libsvm().zero_based(); }},
+      {"csv.separator",
        [](Source s) { return s.csv().separator() > v1::Csv::COMMA; }},
-      {"csv.decimal_comma", true,
-       [](Source s) { return s.csv().decimal_comma(); }},
-      {"csv.header", true,
+      {"csv.decimal_comma", [](Source s) { return s.csv().decimal_comma(); }},
+      {"csv.header",
        [](Source s) { return s.csv().has_header() && !s.csv().header(); }},
-      {"csv.skip_missing", true,
-       [](Source s) { return s.csv().skip_missing(); }},
-      {"csv.dates", true, [](Source s) { return s.csv().dates() != 0; }}};
+      {"csv.skip_missing", [](Source s) { return s.csv().skip_missing(); }},
+      {"csv.dates", [](Source s) { return s.csv().dates() != 0; }}};
   for (const auto& option : options) {
-    AddSourceOption(option.path, option.of_02, option.used, table);
+    AddSourceOption(option.path, option.used, table);
   }
 }
 
@@ -158,7 +148,7 @@ std::vector<Feature> DataFeatures() {
                           "an exported model gives only a batch's gradient",
                           "train it with parley.torch.client, or protect whole "
                           "clients with privacy.dp.unit: CLIENT"}},
-       .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+       .capability = Capability{By::kTrainer},
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone},
@@ -174,7 +164,6 @@ std::vector<Feature> DataFeatures() {
 
       ClientOption({"model.cox", [](Run r) { return r.model().has_cox(); }},
                    {By::kTrainer}),
-      // Clients of 0.1 ignore the order of model.class_names.
       ClientOption({"model.positive_class",
                     [](Run r) { return !r.model().positive_class().empty(); }},
                    {By::kTrainer}),
@@ -188,7 +177,7 @@ std::vector<Feature> DataFeatures() {
       ClientOption(
           {"data.held_out_by_column",
            [](Run r) { return !r.data().held_out_by_column().empty(); }},
-          {By::kTrainer, {kMeasuresFeature}}),
+          {By::kTrainer}),
 
       {.setting = {"data.held_out_by_class",
                    [](Run r) { return r.data().held_out_by_class(); }},
@@ -198,7 +187,7 @@ std::vector<Feature> DataFeatures() {
                         "remove it"},
                        {kBuiltinTrainer, "it chooses the held-out rows"}},
        .removes = kNone,
-       .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+       .capability = Capability{By::kTrainer},
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone}};

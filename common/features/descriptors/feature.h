@@ -75,13 +75,12 @@ struct Exclusion {
 
 // What carries a feature out at a client: the program, whatever its trainer is,
 // or the trainer together with the data that it reads. kAnyClient means that
-// clients have no part in it, or have supported it since Parley 0.1.
+// clients have no part in it, or that all of them support it.
 enum class By { kAnyClient, kProgram, kTrainer };
 
 // What a client must announce in Register.features. See ClientFeature.
 struct Capability {
   By by = By::kAnyClient;
-  std::vector<std::string> bundles = {};
   bool only_with_part = false;
   const char* name = nullptr;  // Null for the setting's path.
   const char* advice = "";

@@ -126,9 +126,7 @@ std::vector<Feature> ResultFeatures() {
        .excludes = {{"gossip.clipped_gossip",
                      "a faulty peer could claim any number of rows"}}},
 
-      // CountGossip counts the traffic and the memory. A run that only
-      // has a target admits older peers, and then judges the peers'
-      // own models.
+      // CountGossip counts the traffic and the memory.
       {.setting = {"gossip.evaluate_average",
                    [](Run r) { return r.gossip().evaluate_average(); }},
        .needs = Claims{{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}},
@@ -199,7 +197,7 @@ std::vector<Feature> GossipFeatures() {
        .needs = Claims{{kGlobalAverage,
                         "it saves the models before the final average"}},
        .removes = kNone,
-       .capability = Capability{By::kProgram, {kPeerModelsFeature}},
+       .capability = Capability{By::kProgram},
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone},
@@ -221,17 +219,10 @@ std::vector<Feature> GossipFeatures() {
                         "parameters",
                         "use a built-in or exported model"}},
        .removes = kNone,
-       .capability = Capability{By::kTrainer, {kPeerModelsFeature}},
+       .capability = Capability{By::kTrainer},
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone},
-      // Clients of 0.2 measure only built-in models.
-      ClientOption({"diagnostics.average_direction.exported",
-                    [](Run r) {
-                      return r.diagnostics().has_average_direction() &&
-                             r.model().has_exported();
-                    }},
-                   {By::kTrainer}),
 
       {.setting = {"diagnostics.direction_gap",
                    [](Run r) { return r.diagnostics().has_direction_gap(); }},
@@ -259,7 +250,7 @@ std::vector<Feature> GossipFeatures() {
   table.push_back(ClientOption(
       {"gossip.d_sgd.adaptive_consensus",
        [](Run r) { return r.gossip().d_sgd().has_adaptive_consensus(); }},
-      {By::kProgram, {kMeasuresFeature}}));
+      {By::kProgram}));
   return table;
 }
 

@@ -41,7 +41,6 @@ std::vector<Feature> MessageFeatures() {
        .keeps_state = kNone,
        .cost = kNone},
 
-      // An older app would send its replies in the clear.
       {.setting = {"messages",
                    [](Run r) {
                      return r.has_messages() && r.privacy().has_secure_sum();

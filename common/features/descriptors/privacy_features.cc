@@ -74,17 +74,6 @@ std::vector<Feature> PrivacyFeatures() {
             "remove it, and evaluate on data.test (in Python, pass "
             "evaluate_central instead of evaluate)"}}),
 
-      // Parley 0.5 supports both settings, but its peers add no noise.
-      ClientOption(
-          {"privacy.dp",
-           [](Run r) { return r.has_gossip() && r.privacy().has_dp(); },
-           "in gossip"},
-          {.by = By::kProgram, .name = "privacy.dp.gossip"}),
-      ClientOption({"privacy.dp.compose_survey",
-                    [](Run r) { return r.privacy().dp().compose_survey(); }},
-                   {.by = By::kProgram,
-                    .advice = ", or begin the run with "
-                              "privacy.dp.compose_survey: false"}),
       ClientOption({"privacy.dp.max_loss",
                     [](Run r) { return r.privacy().dp().has_max_loss(); }},
                    {.by = By::kProgram, .advice = kNativeClient}),

@@ -132,7 +132,7 @@ void AddGoals(std::vector<Feature>& table) {
            return (r.has_gossip() || NeedsClientCounts(kind, r)) && is_goal(r);
          },
          "as clients measure it"},
-        {By::kProgram, {kMeasuresFeature}}));
+        {By::kProgram}));
   }
 }
 
@@ -192,17 +192,16 @@ std::vector<Feature> RoundFeatures() {
        .cost = Cost{.coordinator_vectors = 1}},
 
       Constraint({"evaluation.test_set",
-                  [](Run r) { return r.evaluation().central(); }},
+                  [](Run r) { return r.evaluation().test_set(); }},
                  {kEvaluatesWhole}),
       Constraint({"data.held_out",
                   [](Run r) {
-                    return r.evaluation().federated() &&
-                           r.data().held_out() > 0;
+                    return r.evaluation().held_out() && r.data().held_out() > 0;
                   }},
                  {kEvaluatesAtClients}),
       Constraint({"evaluation.held_out",
                   [](Run r) {
-                    return r.evaluation().federated() &&
+                    return r.evaluation().held_out() &&
                            r.data().held_out() == 0;
                   }},
                  {kEvaluatesAtClients}),
@@ -241,7 +240,6 @@ std::vector<Feature> RoundFeatures() {
        .needs = Claims{kPicksRound, kRanksInStep, kRanksAverage},
        .removes = kNone,
        .capability = Capability{.by = By::kProgram,
-                                .bundles = {kMeasuresFeature},
                                 .when =
                                     [](Run r) {
                                       const MeasureKind* const by = BestBy(r);

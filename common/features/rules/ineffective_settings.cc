@@ -160,7 +160,7 @@ class SettingWarnings {
 
   void CheckEvaluation() {
     const v1::Evaluation& evaluation = config_.evaluation();
-    if (!EvaluatesCentrally(config_) && !evaluation.federated()) {
+    if (!EvaluatesCentrally(config_) && !evaluation.held_out()) {
       constexpr char kWhy[] = "without data.test or data.held_out";
       WarnIf(evaluation.every() > 1, "evaluation.every", kWhy);
       WarnIf(evaluation.measures(), "evaluation.measures", kWhy);

@@ -9,6 +9,9 @@
 
 namespace parley {
 
+// The Warning::code of these in a run's result.
+inline constexpr char kSettingWarning[] = "setting";
+
 // Returns a warning for each such setting. They are not errors, because run
 // files that released versions accept must keep working. `config` has its
 // defaults filled in.

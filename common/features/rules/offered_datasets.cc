@@ -10,6 +10,7 @@
 #include "common/base/printable.h"
 #include "common/config/run_queries.h"
 #include "common/features/rules/wanted_clients.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -27,20 +28,23 @@ absl::Status CheckHasApp(const std::string& app, const v1::Register& client) {
   // A client that was started with --app does not say which one it has. One
   // that reads tables itself announces all features, even without an app.
   if (client.apps().empty()
-          ? has("messages") && !(has(kSurveyFeature) && has(kNamesFeature))
+          ? has("messages") && !(has(kSurveyFeature) && has(kTablesFeature))
           : std::ranges::count(client.apps(), app) > 0) {
     return absl::OkStatus();
   }
   for (const std::string& own : client.apps()) {
     if (own.starts_with(app.substr(0, app.find("==")) + "=="))
-      return absl::FailedPreconditionError(kOtherAppVersion + Printable(own));
+      return WithCause(
+          absl::FailedPreconditionError(
+              "left out, because it has another version of the app: " +
+              Printable(own)),
+          v1::Cause::OTHER_APP_VERSION);
   }
   return absl::FailedPreconditionError(
       absl::StrCat("the run uses messages of the app ", Printable(app),
                    ", but the client offers ",
                    client.apps().empty()
-                       ? "no app; use parley-client 0.6 or later, with an app "
-                         "in its site file"
+                       ? "no app; name one in its site file"
                        : Printable(absl::StrJoin(client.apps(), ", "), 150)));
 }
 

@@ -43,10 +43,6 @@ inline bool IsAppName(const std::string& wanted) {
   return wanted.starts_with('@');
 }
 
-// The start of the next function's error for a site that is probably outdated.
-inline constexpr char kOtherAppVersion[] =
-    "left out, because it has another version of the app: ";
-
 // Returns FailedPrecondition, listing what the client offers instead, if it has
 // no data for a run with this data.dataset, which may be empty.
 absl::Status CheckHasOffer(const std::string& dataset,

@@ -110,13 +110,13 @@ class PrivacyRules {
     const v1::Evaluation& evaluation = config_.evaluation();
     Refuse(dp_.has_rounds_per_client(), "privacy.dp.rounds_per_client",
            "gossip peers train in every round; remove it");
-    Refuse(evaluation.central() && !config_.data().has_train(), "data.test",
+    Refuse(evaluation.test_set() && !config_.data().has_train(), "data.test",
            "gossip peers would read it at their sites, and report exact "
            "scores; use data.held_out");
-    if (!evaluation.federated()) return;
+    if (!evaluation.held_out()) return;
     Refuse(config_.gossip().has_clipped_gossip(), "gossip.clipped_gossip",
            "private peers evaluate only their average on held-out rows; set "
-           "evaluation.federated: false");
+           "evaluation.held_out: false");
     Refuse(evaluation.every() > 0 && !config_.gossip().evaluate_average(),
            "evaluation.every",
            "gossip peers spend their budget only on evaluating their average; "
@@ -181,16 +181,16 @@ class PrivacyRules {
     constexpr char kNoEvaluation[] =
         "must not be set, because the clients do not evaluate on held-out rows";
     const v1::Evaluation& evaluation = config_.evaluation();
-    if (!evaluation.federated() &&
+    if (!evaluation.held_out() &&
         dp_.evaluation_share() != kDefaultEvaluationShare &&
         complaints_.InRange("privacy.dp.evaluation_share")) {
       complaints_.Conflict("privacy.dp.evaluation_share", kNoEvaluation);
     }
-    if (!evaluation.federated() && dp_.has_max_loss() &&
+    if (!evaluation.held_out() && dp_.has_max_loss() &&
         complaints_.InRange("privacy.dp.max_loss")) {
       complaints_.Conflict("privacy.dp.max_loss", kNoEvaluation);
     }
-    if (!evaluation.federated() || EvaluatesCentrally(config_)) return;
+    if (!evaluation.held_out() || EvaluatesCentrally(config_)) return;
     constexpr char kWhy[] =
         "clients report only their accuracy and loss; use one of these, or set "
         "data.test";
@@ -304,7 +304,7 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
                       (config.start().has_run() || config.start().has_file());
   // Another clipping norm may suit the target, which an evaluation would show.
   const bool evaluates =
-      config.evaluation().federated() || config.data().has_test();
+      config.evaluation().held_out() || config.data().has_test();
   if (HasSquaredLoss(config.model()) && !dp.has_target() && !unread &&
       (dp.clip_norm() == 1 || !evaluates)) {
     warnings.push_back(absl::StrCat(

@@ -19,7 +19,7 @@ void CheckEvaluationOnly(const v1::RunConfig& config, Complaints& complaints) {
   if (config.stop().rounds() > 1) {
     complaints.Incompatible("evaluation.only", "stop.rounds above 1", kOnce);
   }
-  if (!config.evaluation().federated()) {
+  if (!config.evaluation().held_out()) {
     complaints.Incompatible("evaluation.only", "evaluation.held_out: false",
                             kOnce);
   }

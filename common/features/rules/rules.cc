@@ -12,7 +12,6 @@
 #include "common/config/goals.h"
 #include "common/config/hooks.h"
 #include "common/config/model_options.h"
-#include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/features/combinations.h"
@@ -301,10 +300,7 @@ class Rules : private Complaints {
   void CheckEvaluation() {
     const v1::Evaluation& evaluation = config_.evaluation();
     const bool custom = config_.model().has_custom();
-    if (evaluation.has_test_set() &&
-        evaluation.test_set() != evaluation.central()) {
-      Contradiction("evaluation.test_set", evaluation.test_set());
-    } else if (evaluation.central()) {
+    if (evaluation.test_set()) {
       if (evaluation.custom()) {
         Conflict("evaluation.test_set",
                  "is true: must be false with evaluation.custom, which "
@@ -317,20 +313,10 @@ class Rules : private Complaints {
         Conflict("evaluation.test_set", "is true: needs data.test");
       }
     }
-    if (evaluation.has_held_out() &&
-        evaluation.held_out() != evaluation.federated()) {
-      Contradiction("evaluation.held_out", evaluation.held_out());
-    } else if (evaluation.federated() && !custom && !evaluation.only() &&
-               config_.data().held_out() == 0) {
+    if (evaluation.held_out() && !custom && !evaluation.only() &&
+        config_.data().held_out() == 0) {
       Conflict("evaluation.held_out", "is true: needs data.held_out > 0");
     }
-  }
-
-  // Of a field that has the other value by its other name.
-  void Contradiction(const std::string& path, bool value) {
-    const auto name = [](bool x) { return x ? "true" : "false"; };
-    Conflict(path, absl::StrCat("is ", name(value), ": must match its alias ",
-                                OtherName(path), ", which is ", name(!value)));
   }
 
   void CheckStop() {
@@ -348,7 +334,7 @@ class Rules : private Complaints {
   // measures while the run goes on.
   bool CheckEvaluated(const std::string& path) {
     const v1::Evaluation& evaluation = config_.evaluation();
-    if (!EvaluatesCentrally(config_) && !evaluation.federated()) {
+    if (!EvaluatesCentrally(config_) && !evaluation.held_out()) {
       Conflict(
           path,
           config_.model().has_custom()

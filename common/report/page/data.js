@@ -24,7 +24,7 @@
 //   refusals: [{reason, times, first, last (rounds), clients, more_clients}];
 //   privacy: sentences on the run's guarantees (PrivacySentences);
 //   loop: {table, advice} of a run with `loop` (LoopFigures), or null;
-//   warnings: sentences on what is wrong with the result (RunWarnings);
+//   warnings: what is wrong with the result, as in WARNINGS.md;
 //   direction: sentences on what diagnostics.direction_gap measures against;
 //   measured: {round, elapsed, bytes_up, bytes_down, numbers: columns by name (of
 //     RoundReport::direction)}, of the rounds at which it measured; of

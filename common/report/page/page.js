@@ -385,8 +385,9 @@ function refresh(data) {
 
 function showTexts(data, run) {
   showSummary(data.runs);
+  // The results that a site has saved from Parley 0.6 have only the texts.
   byId("warnings").replaceChildren(...data.runs.flatMap((one) => (one.warnings ?? []).map(
-      (text) => element("p", {textContent: `${data.runs.length > 1 ? one.name : "Warning"}: ${text}`}))));
+      (warning) => element("p", {textContent: `${data.runs.length > 1 ? one.name : "Warning"}: ${warning.text ?? warning}`}))));
   byId("privacy").replaceChildren(...data.runs.filter((one) => one.privacy.length > 0).map((one) =>
       element("p", {textContent: (data.runs.length > 1 ? `${one.name}: ` : "") + one.privacy.join(" ")})));
   byId("notes").textContent = notesOf(data.runs);

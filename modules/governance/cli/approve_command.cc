@@ -27,13 +27,14 @@
 #include "common/base/visible_text.h"
 #include "common/config/run_text.h"
 #include "common/files/file_io.h"
+#include "modules/governance/cli/commands.h"
 #include "modules/governance/client/approvals.h"
 #include "modules/governance/client/request_text.h"
 #include "modules/governance/client/requested_files.h"
 #include "modules/governance/client/row_history.h"
 #include "modules/governance/client/run_recorder.h"
-#include "tools/cli/command.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/command.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {
@@ -400,10 +401,8 @@ int ApproveCommand(int argc, const char* const* argv) {
   flags.Add("dir", &options.state, "DIR",
             "The site's folder: that of `parley join`, or\n"
             "parley-client's --state.");
-  flags.Add("state", &options.state, "DIR", /*help=*/"");
   flags.Add("site-file", &options.site, "FILE",
             "The site file, if it sets approval.folder.");
-  flags.Add("site", &options.site, "FILE", /*help=*/"");
   flags.Add("all", &options.all, "", "List decided requests too.");
   flags.Add("similar", &options.similar, "",
             "List the runs whose rows differed by only a few from\n"

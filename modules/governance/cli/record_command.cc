@@ -7,11 +7,12 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/printable.h"
+#include "modules/governance/cli/commands.h"
 #include "modules/governance/client/record_csv.h"
 #include "modules/governance/client/request_text.h"
 #include "modules/governance/client/site_record.h"
-#include "tools/cli/command.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/command.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {
@@ -110,7 +111,6 @@ int RecordCommand(int argc, const char* const* argv) {
   flags.Add("dir", &state, "DIR",
             "The site's folder: that of `parley join`, or\n"
             "parley-client's --state.");
-  flags.Add("state", &state, "DIR", /*help=*/"");
   flags.Add("csv", &csv, "", "Print all fields as CSV, one row per entry.");
   flags.Add("json", &json, "", "Print one JSON object per entry.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;

@@ -22,11 +22,11 @@
 #include "common/config/text_format.h"
 #include "common/report/description_file.h"
 #include "common/setup/load.h"
+#include "modules/governance/cli/commands.h"
 #include "modules/tables/report/provenance_file.h"
 #include "modules/tables/sources/sql_text.h"
 #include "server/store/run_store.h"
-#include "tools/cli/command.h"
-#include "tools/cli/study_command.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {
@@ -110,12 +110,10 @@ int PlanCommand(int argc, const char* const* argv) {
        "  1  a run cannot be read, or no plan covers it\n"
        "  2  invalid command line\n",
        1, 1000});
-  std::vector<std::string> sets, queries, for_sqlite;
+  std::vector<std::string> sets, queries;
   flags.Add("duckdb", &queries, "FILE",
             "Propose the SELECT in this file as a data set with the\n"
             "file's name; may be repeated.");
-  flags.Add("sql", &for_sqlite, "FILE",
-            "The same for SQLite, which has no types; prefer --duckdb.");
   flags.Add("set", &sets, "FIELD=VALUE",
             "Set a field of the plan; may be repeated.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
@@ -127,15 +125,12 @@ int PlanCommand(int argc, const char* const* argv) {
   }
   absl::StatusOr<v1::StudyPlan> plan = DraftPlan(runs);
   if (!plan.ok()) return Complain(plan.status());
-  if (!for_sqlite.empty()) LogWarning(kSqliteWarning);
-  for (const bool duckdb : {true, false}) {
-    for (const std::string& file : duckdb ? queries : for_sqlite) {
-      const absl::StatusOr<std::string> sql = ReadSqlFile(file);
-      if (!sql.ok()) return Complain(sql.status());
-      v1::PlannedQuery& query = *plan->add_query();
-      query.set_name(std::filesystem::path(file).stem().string());
-      SqlFieldOf(query, duckdb) = *sql;
-    }
+  for (const std::string& file : queries) {
+    const absl::StatusOr<std::string> sql = ReadSqlFile(file);
+    if (!sql.ok()) return Complain(sql.status());
+    v1::PlannedQuery& query = *plan->add_query();
+    query.set_name(std::filesystem::path(file).stem().string());
+    query.set_duckdb(*sql);
   }
   for (const std::string& set : sets) {
     const absl::Status applied = ApplyOverride(set, &*plan).status();

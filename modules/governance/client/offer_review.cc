@@ -25,7 +25,7 @@
 #include "common/config/workload.h"
 #include "common/features/client_features.h"
 #include "common/features/rules/validate.h"
-#include "common/wire/declined.h"
+#include "common/wire/failure.h"
 #include "common/wire/spec.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/plan_review.h"
@@ -382,8 +382,10 @@ absl::StatusOr<std::string> OfferReview::Answer(
   }
   if (*decision == Decision::kRejected) {
     return Marked(
-        absl::FailedPreconditionError(absl::StrCat(
-            kRejectedPrefix, rejection_->of_plan() ? "study's plan" : "run")),
+        WithCause(absl::FailedPreconditionError(absl::StrCat(
+                      "the site's administrator has rejected the ",
+                      rejection_->of_plan() ? "study's plan" : "run")),
+                  v1::Cause::DECLINED),
         kPublicMark);
   }
   return *decision == Decision::kPending ? reason : "";

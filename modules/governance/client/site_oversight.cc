@@ -172,8 +172,8 @@ class SiteOversight final : public Oversight {
       return answer;
     }
 
-    std::vector<std::string> Warnings(const SessionDriverOptions& options,
-                                      const v1::RunConfig& config) override {
+    Warnings TableWarnings(const SessionDriverOptions& options,
+                           const v1::RunConfig& config) override {
       if (site_.has_sent_warnings_) return {};
       const TableSnapshot::Scope scope(site_.gate_.snapshot());
       return WarningsForAnalyst(config, options);

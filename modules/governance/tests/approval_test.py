@@ -62,7 +62,7 @@ class ApprovalTest(unittest.TestCase):
         data = ("--data", f"csv:{name}.csv,target=sick") if own_data else ()
         process = subprocess.Popen(
             [BIN / "parley-client", "--server", self.address, "--name", name, "--state", name,
-             "--log", f"{name}.log", *(("--site", site) if site else ()), *data, *flags],
+             "--log", f"{name}.log", *(("--site-file", site) if site else ()), *data, *flags],
             cwd=self.folder)
         self.addCleanup(lambda: (process.kill(), process.wait()))
         return process
@@ -74,7 +74,7 @@ class ApprovalTest(unittest.TestCase):
         return done.stdout if code == 0 else done.stderr
 
     def submit(self, name, text, *flags):
-        return self.parley("submit", self.write(name, text), "--to", self.address,
+        return self.parley("submit", self.write(name, text), self.address,
                            *(flags or self.credentials)).strip()
 
     def status(self, run):
@@ -90,13 +90,13 @@ class ApprovalTest(unittest.TestCase):
     def requests(self, site, *flags):
         if not (self.folder / site / "approvals").exists():
             return {}
-        lines = self.parley("approve", "--state", site, "--json", *flags).splitlines()
+        lines = self.parley("approve", "--dir", site, "--json", *flags).splitlines()
         return {request["id"]: request["run"] for request in map(json.loads, lines)}
 
     def decide(self, site, run, flag="--yes"):
         """Returns what the command shows, on one line."""
         wait_until(lambda: run in self.requests(site, "--all").values())
-        return " ".join(self.parley("approve", "--state", site, run, flag).split())
+        return " ".join(self.parley("approve", "--dir", site, run, flag).split())
 
     def test_a_held_run_sends_nothing_and_blocks_nothing(self):
         self.serve()
@@ -126,7 +126,7 @@ class ApprovalTest(unittest.TestCase):
         self.write("south.csv", rows)
         terminal, typed = pty.openpty()
         os.write(terminal, b"y\n")
-        self.parley("approve", "--state", "south", held, stdin=typed)
+        self.parley("approve", "--dir", "south", held, stdin=typed)
         self.finish(held)
         self.assertEqual(list(self.requests("south", "--all").values()), [held])
 
@@ -163,7 +163,7 @@ class ApprovalTest(unittest.TestCase):
         server.__exit__()
         self.serve(None, "--resume", "--set", "stop.rounds=20000000")
         self.await_detail("trial", "waiting for approval (north, south)")
-        self.parley("approve", "--state", "north", *self.requests("north"), "--reject")
+        self.parley("approve", "--dir", "north", *self.requests("north"), "--reject")
         self.assertEqual(north.wait(PATIENCE), 1)
         self.await_detail("trial", "north: the site's administrator has rejected the run")
 
@@ -226,7 +226,7 @@ class ApprovalTest(unittest.TestCase):
         self.await_detail(run, "waiting for approval")
         asked = re.search(r"About (\d+) % of the site's", self.decide("north", run))[1]
         self.finish(run)
-        receipt = self.parley("privacy", "ledger", "--site", "site", "--state", "north")
+        receipt = self.parley("privacy", "ledger", "--site-file", "site", "--dir", "north")
         used = re.search(r"([\d.]+) % of the budget", receipt)[1]
         self.assertAlmostEqual(float(asked), float(used), delta=1)
 
@@ -237,7 +237,7 @@ class ApprovalTest(unittest.TestCase):
         self.write("peers", "".join(
             f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}' for name in "ab"))
         done = subprocess.run(
-            [BIN / "parley-client", "--gossip", "ring", "--peers", "peers", "--name", "a", "--dir",
+            [BIN / "parley-client", "--gossip", "ring", "--peers-file", "peers", "--name", "a", "--dir",
              "out", "--data", "csv:north.csv,target=sick"],
             cwd=self.folder, text=True, capture_output=True, timeout=PATIENCE, check=False)
         self.assertIn("fewer than 10 rows", done.stderr)
@@ -263,9 +263,9 @@ class ApprovalTest(unittest.TestCase):
                      "Columns height, sick, age, id", "by 3 rows"):
             self.assertIn(fact, shown)
         self.finish(second)
-        listed = json.loads(self.parley("approve", "--state", "north", "--similar", "--json"))
+        listed = json.loads(self.parley("approve", "--dir", "north", "--similar", "--json"))
         self.assertEqual((listed["run"], listed["dataset"]), (second, "cohort"))
-        self.assertRegex(self.parley("approve", "--state", "north", "--similar"), "first.* 3 rows")
+        self.assertRegex(self.parley("approve", "--dir", "north", "--similar"), "first.* 3 rows")
         self.assertIn("by 3 rows", (self.folder / "north.log").read_text())
         for path in (self.folder / "runs").rglob("*"):
             with contextlib.suppress(FileNotFoundError):  # The coordinator is still running.
@@ -333,7 +333,7 @@ class ApprovalTest(unittest.TestCase):
         self.await_detail(self.submit("theirs", text, *tls("bob")), "not accept runs from bob")
         run = self.submit("ours", text)
         self.await_detail(run, "waiting for approval")
-        self.assertIn("ann.lab", self.parley("approve", "--site", "site", run, "--yes"))
+        self.assertIn("ann.lab", self.parley("approve", "--site-file", "site", run, "--yes"))
         self.finish(run)
 
     def test_the_coordinators_text_is_inert(self):
@@ -342,7 +342,7 @@ class ApprovalTest(unittest.TestCase):
                    "cohort { min: 1 } stop { rounds: 1 }")
         self.client("north")
         wait_until(lambda: self.requests("north"))
-        shown = self.parley("approve", "--state", "north", "trial", "--settings")
+        shown = self.parley("approve", "--dir", "north", "trial", "--settings")
         self.assertIn("Privacy on", shown)
         self.assertNotRegex(shown, "\033|\nPrivacy")
         self.assertTrue(self.requests("north"))
@@ -371,13 +371,13 @@ class ApprovalTest(unittest.TestCase):
 
     def test_settings_that_cannot_work_are_refused(self):
         for flags, reason in ((("--server", "localhost:1"), "--state DIR"),
-                              (("--gossip", "ring", "--peers", "peers"), "without a coordinator")):
-            done = subprocess.run([BIN / "parley-client", "--site", "site", *flags], text=True,
+                              (("--gossip", "ring", "--peers-file", "peers"), "without a coordinator")):
+            done = subprocess.run([BIN / "parley-client", "--site-file", "site", *flags], text=True,
                                   cwd=self.folder, capture_output=True, check=False)
             self.assertEqual(done.returncode, 2)
             self.assertIn(reason, done.stderr)
-        self.assertIn("site file", self.parley("approve", "--state", "nowhere", code=1))
-        self.assertIn("name of a run", self.parley("approve", "--state", ".", "--yes", code=2))
+        self.assertIn("site file", self.parley("approve", "--dir", "nowhere", code=1))
+        self.assertIn("name of a run", self.parley("approve", "--dir", ".", "--yes", code=2))
 
 
 if __name__ == "__main__":

@@ -59,7 +59,7 @@ v1::RunConfig RunOnSql(const std::string& sql, const std::string& name = "q") {
   v1::RunConfig config = RunOn(name);
   v1::PlannedQuery& query = *config.mutable_study()->add_query();
   query.set_name(name);
-  query.set_sql(sql);
+  query.set_duckdb(sql);
   return config;
 }
 
@@ -70,7 +70,7 @@ TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
                    "hidden: true limits { min_rows: 30 submitters: 'alice' "
                    "unit_column: 'id' models: ['cox', 'mlp'] }") +
            Dataset("b", "limits { min_rows: 3 models: ['logistic', 'cox'] }") +
-           Dataset("c") + "dataset { name: 'v' sql: 'SELECT id FROM a' }")
+           Dataset("c") + "dataset { name: 'v' duckdb: 'SELECT id FROM a' }")
           .value();
   const RunData data =
       DataForRun(site, "", RunOnSql("SELECT * FROM v JOIN b USING (id)"))
@@ -84,15 +84,6 @@ TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
       DataForRun(site, "", RunOnSql("SELECT 1 FROM b, c"))->site.min_rows(),
       10);
 
-  const auto error_of = [&](const char* sql) {
-    return std::string(DatasetCopy(DataForRun(site, "", RunOnSql(sql)).value())
-                           .Make()
-                           .message());
-  };
-  EXPECT_EQ(error_of("SELECT id FROM v"), "");
-  EXPECT_THAT(error_of("SELECT a.* FROM v, a"),
-              testing::HasSubstr("no such table: a"));
-  EXPECT_THAT(error_of("SELECT 1 x FROM v"), testing::HasSubstr("unit_column"));
   EXPECT_THAT(DataForRun(site, "", RunOn("a")).status(),
               IsRefused("does not offer"));
   EXPECT_THAT(
@@ -103,7 +94,7 @@ TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
 
 TEST_F(DatasetsTest, OneInputDoesNotLoosenAnother) {
   const std::string join =
-      "copies: 'c' dataset { name: 'v' sql: 'SELECT a.* FROM a, b' }";
+      "copies: 'c' dataset { name: 'v' duckdb: 'SELECT a.* FROM a, b' }";
   const v1::Site site =
       Open(Dataset("a") + Dataset("b", "limits { min_rows: 1 }") + join)
           .value();
@@ -117,7 +108,7 @@ TEST_F(DatasetsTest, OneInputDoesNotLoosenAnother) {
 
 TEST_F(DatasetsTest, SqlPoolsSmallCountsOnlyIfAllItsInputsDo) {
   v1::Site site = Open("copies: 'c' " + Dataset("a") + Dataset("b") +
-                       "dataset { name: 'v' sql: 'SELECT a.* FROM a, b' }")
+                       "dataset { name: 'v' duckdb: 'SELECT a.* FROM a, b' }")
                       .value();
   for (const int input : {0, 1}) {
     site.mutable_dataset(input)
@@ -196,7 +187,8 @@ TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
       {Dataset("a", "command: 'true'"), "must be omitted beside"},
       {Dataset("a", "resolved {}"), "cannot be set in a file"},
       {"max_query_rows: 0", "must be > 0"},
-      {"dataset { name: 'a' command: 'true' sql: 'SELECT 1' }", "only one of"},
+      {"dataset { name: 'a' command: 'true' duckdb: 'SELECT 1' }",
+       "only one of"},
       {"dataset { name: 'a' command: 'true' }", "use --state"},
       {"copies: 'c' dataset { name: 'a' command: 'true' }", "printed nothing"},
       {"copies: 'c' dataset { name: 'a' command: 'no-such' }",
@@ -204,10 +196,10 @@ TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
       {"copies: 'c' max_query_minutes: 0.001 dataset { name: 'a' command: "
        "['sleep', '999'] }",
        "max_query_minutes"},
-      {"copies: 'c' dataset { name: 'a' sql: 'SELECT * FROM a' }",
+      {"copies: 'c' dataset { name: 'a' duckdb: 'SELECT * FROM a' }",
        "no such table"},
       {Dataset("a", budget + "1 }") +
-           "copies: 'c' dataset { name: 'b' sql: 'SELECT * FROM a' }",
+           "copies: 'c' dataset { name: 'b' duckdb: 'SELECT * FROM a' }",
        "budget of its own"},
       {"dataset { name: 'a' }", "dataset[0].data is invalid"},
       {"dataset { name: 'a' data: 'csv:b.csv' }", "b.csv"},

@@ -118,31 +118,5 @@ TEST(SumsTest, MinRowsAppliesToFitsAndTrees) {
   }
 }
 
-// A user's wrapper, as it was written for Parley 0.4.
-class ReleasedWrapper final : public Trainer {
- public:
-  explicit ReleasedWrapper(std::unique_ptr<Trainer> inner)
-      : inner_(std::move(inner)) {}
-  absl::StatusOr<TrainResult> Train(const TrainTask& task,
-                                    ParameterVector& w) override {
-    return inner_->Train(task, w);
-  }
-  absl::StatusOr<TrainResult> Evaluate(const TrainTask& task,
-                                       const ParameterVector& w) override {
-    return inner_->Evaluate(task, w);
-  }
-  LikelihoodTrainer* AsLikelihood() override { return inner_->AsLikelihood(); }
-  TreeTrainer* AsTrees() override { return inner_->AsTrees(); }
-
- private:
-  const std::unique_ptr<Trainer> inner_;
-};
-
-TEST(SumsTest, ReleasedHooksReachTheSums) {
-  EXPECT_OK(Ask(std::make_unique<ReleasedWrapper>(TrainerOf(FitWith(""))), {})
-                .status());
-  EXPECT_NE(ReleasedWrapper(TrainerOf(kTrees)).AsSums(), nullptr);
-}
-
 }  // namespace
 }  // namespace parley

@@ -30,7 +30,7 @@ WEIGHTS = 'weights: "w" derive { name: "w" expression: "age / 60" }'
 class PlanRequestTest(SiteCase):
     def start_site(self, rules: str = "") -> None:
         self.write("site", "approval {} " + rules)
-        self.north = self.client("north", "--site", "site")
+        self.north = self.client("north", "--site-file", "site")
 
     def propose(self, terms: str = "", rules: str = "") -> str:
         self.serve()

@@ -42,7 +42,7 @@ class RecordTest(SiteCase):
         self.credentials = tls["ann"]
         self.write("site", 'submitters: "ann"')  # This site receives offers.
         self.client("north", *tls["north"])
-        self.client("south", *tls["south"], "--site", "site")
+        self.client("south", *tls["south"], "--site-file", "site")
         self.client("west", *tls["west"])
         three = "cohort { min: 3 }"
         runs = {
@@ -69,19 +69,19 @@ class RecordTest(SiteCase):
                     self.assertGreater(entry["bytes"], entry["answers"])
                     self.assertGreater(entry["answers"], 0)
                     self.assertIn(run, (self.folder / f"{site}.log").read_text())
-        self.assertRegex(self.parley("record", "--state", "north"), r"table-1 +ann")
+        self.assertRegex(self.parley("record", "--dir", "north"), r"table-1 +ann")
 
     def test_the_record_has_the_approved_text_and_outlasts_crashes(self) -> None:
         self.write("site", "approval {}")
         server = self.serve()
-        north = self.client("north", "--site", "site")
+        north = self.client("north", "--site-file", "site")
         self.assertEqual(self.objects("record", "north"), [])
-        header = self.parley("record", "--state", "north", "--csv")
+        header = self.parley("record", "--dir", "north", "--csv")
         run = self.submit("long", TRAIN.replace("held_out", 'where: "-age < -30" held_out')
                           + "cohort { min: 1 } stop { rounds: 10000000 } checkpoints { every: 20 }")
         self.await_request("north", run)
         self.assertEqual([entry["bytes"] for entry in self.objects("record", "north")], [0])
-        shown = self.parley("approve", "--state", "north", run, "--yes")
+        shown = self.parley("approve", "--dir", "north", run, "--yes")
         wait_until(lambda: any(entry["answers"] > 30 for entry in self.entries("north", run)))
         north.kill()
         north.wait()
@@ -91,14 +91,14 @@ class RecordTest(SiteCase):
         self.assertGreater(before["answers"], len(metrics))
         self.assertGreater(before["bytes"], sum(json.loads(line)["bytes_up"] for line in metrics))
         self.serve()
-        north = self.client("north", "--site", "site")
+        north = self.client("north", "--site-file", "site")
         wait_until(lambda: self.entries("north", run)[0]["answers"] > before["answers"])
         north.kill()
 
-        full = self.parley("record", "--state", "north", run)
+        full = self.parley("record", "--dir", "north", run)
         for paragraphs in shown.split("What would leave this site:"):
             self.assertIn(paragraphs.split("\n\n")[0], full)
-        exported = self.parley("record", "--state", "north", "--csv")
+        exported = self.parley("record", "--dir", "north", "--csv")
         self.assertTrue(exported.startswith(header))
         _, row = csv.DictReader(io.StringIO(exported))
         self.assertEqual(row["filter"], "'-age < -30")  # A spreadsheet must not evaluate it.
@@ -108,10 +108,10 @@ class RecordTest(SiteCase):
         self.assertLess(abs(age.total_seconds()), 600)
 
         self.write("north/record/other.run", "PRLYREC1")
-        listed = self.parley("record", "--state", "north", code=1)
+        listed = self.parley("record", "--dir", "north", code=1)
         self.assertRegex(listed, f"(?s){run}.*other.run is damaged")
-        self.assertIn("runs/record", self.parley("record", "--state", "runs", code=1))
-        self.assertIn("nameless", self.parley("record", "--state", "north", "nameless", code=1))
+        self.assertIn("runs/record", self.parley("record", "--dir", "runs", code=1))
+        self.assertIn("nameless", self.parley("record", "--dir", "north", "nameless", code=1))
 
     def test_a_site_that_cannot_record_sends_no_statistics(self) -> None:
         self.serve()
@@ -130,9 +130,9 @@ class RecordTest(SiteCase):
         self.write("site", f"""max_epsilon: 8 {allows} dataset {{ name: "cohort"
             data: "csv:north.csv,target=sick" limits {{ max_epsilon: 4 {allows} }} }}""")
         self.serve()
-        self.assertIn("--state", self.parley("--server", self.address, "--site", "site",
+        self.assertIn("--state", self.parley("--server", self.address, "--site-file", "site",
                                              program="parley-client", code=2))
-        self.client("north", "--site", "site", own_data=False)
+        self.client("north", "--site-file", "site", own_data=False)
         one = "cohort { min: 1 }"
         train = TRAIN.replace("held_out", 'dataset: "cohort" held_out') + TWO + one
         self.finish(self.submit("private", train + "privacy { dp { epsilon: 3 } }"))
@@ -143,7 +143,7 @@ class RecordTest(SiteCase):
         self.assertIn("requires differential privacy", refused["errors"])
 
         def receipts() -> list[dict[str, list[dict[str, str]]]]:
-            lines = self.parley("privacy", "ledger", "--site", "site", "--json").splitlines()
+            lines = self.parley("privacy", "ledger", "--site-file", "site", "--json").splitlines()
             return list(map(json.loads, lines))
 
         before, runs = receipts(), []
@@ -151,7 +151,7 @@ class RecordTest(SiteCase):
                            ("odds", FIT + 'data { dataset: "cohort" formula: "sick ~ ward" }')):
             run = self.submit(name, text + one)
             self.await_request("north", run)
-            approve = ("approve", "--state", "north", run, "--yes")
+            approve = ("approve", "--dir", "north", run, "--yes")
             self.assertRegex(self.parley(*approve, code=1), "(?s)OUTSIDE THE.*--outside-budget")
             self.parley(*approve, "--outside-budget")
             self.finish(run)
@@ -161,7 +161,7 @@ class RecordTest(SiteCase):
         for then, now in zip(before, receipts()):
             self.assertEqual([run["name"] for run in now["outside_budget"]], runs)
             self.assertEqual({**now, "outside_budget": []}, then)
-        self.assertRegex(self.parley("privacy", "ledger", "--site", "site"),
+        self.assertRegex(self.parley("privacy", "ledger", "--site-file", "site"),
                          "(?s)Exact analysis table-1.*approved by.*outside the budget")
 
     def test_a_command_hears_of_each_request_once(self) -> None:
@@ -170,8 +170,8 @@ class RecordTest(SiteCase):
         self.write("site", 'approval {} notify: ["./tell", "a b"]')
         self.write("lacking", 'approval {} notify: "./missing"')
         self.serve()
-        self.client("north", "--site", "site")
-        self.client("south", "--site", "lacking")
+        self.client("north", "--site-file", "site")
+        self.client("south", "--site-file", "lacking")
         run = self.submit("table", 'describe {} cohort { min: 2 }'
                           """data { where: 'ward != "$(touch pwned)"' }""")
         wait_for_text(self.folder / "north.log", "exited with code 3: no mail server")
@@ -180,7 +180,7 @@ class RecordTest(SiteCase):
         self.assertTrue(told.startswith(f"1 a b {run}\n"), told)
         self.assertIn("$(touch pwned)", told)
         self.parley(*told.splitlines()[-1].split()[1:], "--yes")
-        self.parley("approve", "--state", "south", run, "--yes")
+        self.parley("approve", "--dir", "south", run, "--yes")
         self.finish(run)
         self.assertEqual((self.folder / "told").read_text(), told)
         self.assertFalse((self.folder / "pwned").exists())
@@ -191,7 +191,7 @@ class RecordTest(SiteCase):
         self.write("peers", "".join(
             f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}'
             for name in ("north", "south")))
-        peers = [self.start(self.bin / "parley-client", "--gossip", "ring", "--peers", "peers",
+        peers = [self.start(self.bin / "parley-client", "--gossip", "ring", "--peers-file", "peers",
                             "--name", name, "--dir", f"{name}.out", "--state", name,
                             "--data", f"csv:{name}.csv,target=sick") for name in ("north", "south")]
         self.assertEqual([peer.wait(100) for peer in peers], [0, 0])

@@ -228,7 +228,7 @@ TEST_F(PlanReviewTest, SqlRunsOnlyForThePlansAnalystsUntilItsEnd) {
   options_.site.add_dataset()->set_name("visits");
   v1::Registered offer;
   *offer.mutable_config() =
-      Fit({"study.query[0]={name: 'q' sql: 'SELECT * FROM visits'}",
+      Fit({"study.query[0]={name: 'q' duckdb: 'SELECT * FROM visits'}",
            "data.dataset=q"});
   const auto check = [&](const char* submitter) {
     offer.set_submitted_by(submitter);

@@ -206,23 +206,7 @@ absl::Status CheckExportedLayout(const std::string& path,
   return check(shapes.targets, file->targets());
 }
 
-absl::StatusOr<bool> NeedsLossFacts(const v1::RunConfig& config) {
-  PARLEY_ASSIGN_OR_RETURN(const auto file,
-                          ExportedFile::Read(config.model().exported().path()));
-  // Clients of Parley 0.2 report all measures and count every target.
-  const LossFacts& loss = file->loss();
-  const bool ignores_a_class = absl::c_any_of(loss.ignored, [&](double target) {
-    return target >= 0 && target < static_cast<double>(file->classes());
-  });
-  return file->targets().elements > 1 || ignores_a_class ||
-         loss.measures != LossFacts::Measures::kAll;
-}
-
 }  // namespace
-
-void OnnxModule::AddTo(RunHooks& hooks) {
-  hooks.needs_loss_facts = NeedsLossFacts;
-}
 
 void OnnxModule::AddTo(SetupHooks& hooks) {
   hooks.exported.complete = TakeExported;

@@ -118,7 +118,7 @@ class ExportedDataTest(unittest.TestCase):
             subprocess.run([BIN / "parley-client", "--server", server.address, "--data",
                             "csv:rows.csv,target=y"], cwd=self.folder, check=True, timeout=200)
             self.assertEqual(server.wait(), 0)
-        self.assertIn("accuracy", rounds_of(self.folder / "run")[-1]["federated"])
+        self.assertIn("accuracy", rounds_of(self.folder / "run")[-1]["held_out"])
 
     def test_a_sites_columns_keep_their_order(self):
         (self.folder / "rows.csv").write_text("b,a,y\n1,2,0\n3,4,1\n")

@@ -78,7 +78,7 @@ class ExportedTest(unittest.TestCase):
 
     def test_a_run_has_all_that_it_needs(self):
         self.parley("run", "run.textproto", "--dir", "run", "--set", "stop.rounds=30")
-        self.assertGreater(rounds_of(self.folder / "run")[-1]["federated"]["accuracy"], 0.8)
+        self.assertGreater(rounds_of(self.folder / "run")[-1]["held_out"]["accuracy"], 0.8)
         # The model is used and trained on without the file that it came from.
         (self.folder / "picture.onnx").unlink()
         out = self.parley("evaluate", "run", "arrays:pictures")
@@ -101,7 +101,7 @@ class ExportedTest(unittest.TestCase):
             + "cohort { min: 2 }")
         self.parley("run", "own.textproto", "--dir", "run", "--clients", "2", "--set",
                     "stop.rounds=20", "--", str(BIN / "rows-client"))
-        self.assertGreater(rounds_of(self.folder / "run")[-1]["federated"]["accuracy"], 0.8)
+        self.assertGreater(rounds_of(self.folder / "run")[-1]["held_out"]["accuracy"], 0.8)
 
     def test_peers_gossip_and_running_variances_are_only_mixed(self):
         gossip = ["--set", "gossip={}"]
@@ -117,11 +117,11 @@ class ExportedTest(unittest.TestCase):
         state = self.folder / "state"
         with Server(BIN, self.folder / "run.textproto", self.folder / "run",
                     "--set", "cohort.min=1") as server:
-            client = self.client(server, "--state", state, "--site", self.folder / "site",
+            client = self.client(server, "--state", state, "--site-file", self.folder / "site",
                                  stderr=subprocess.PIPE, text=True)
             self.assertTrue(any("waiting for approval" in line for line in client.stderr))
             self.assertFalse((state / "models").exists())
-            self.assertIn("ONNX file", self.parley("approve", "--state", state, "run", "--yes"))
+            self.assertIn("ONNX file", self.parley("approve", "--dir", state, "run", "--yes"))
             client.communicate(timeout=60)
             self.assertEqual(server.wait(), 0)
         self.assertTrue(any((state / "models").iterdir()))

@@ -16,9 +16,9 @@
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "modules/statistics/cli/ask_sites.h"
-#include "tools/cli/coordinator/await_run.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/await_run.h"
+#include "tools/shared/coordinator_connection.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 namespace {

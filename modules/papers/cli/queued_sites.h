@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "modules/papers/study/cross_site/site_runner.h"
-#include "tools/cli/coordinator/admin_target.h"
+#include "tools/shared/admin_target.h"
 
 namespace parley {
 

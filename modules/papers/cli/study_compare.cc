@@ -11,7 +11,6 @@
 #include "modules/papers/study/compare/report.h"
 #include "modules/papers/study/compare/stages.h"
 #include "modules/statistics/report/text_table.h"
-#include "tools/cli/study_command.h"
 
 namespace parley {
 namespace {

@@ -13,15 +13,15 @@
 #include "common/base/status_macros.h"
 #include "common/report/csv_writer.h"
 #include "common/setup/load.h"
+#include "modules/papers/cli/commands.h"
 #include "modules/papers/cli/queued_sites.h"
 #include "modules/papers/study/cross_site/findings.h"
 #include "modules/papers/study/cross_site/simulated_sites.h"
 #include "modules/statistics/cli/study_flag.h"
 #include "modules/statistics/report/text_table.h"
 #include "modules/tables/cli/csv_argument.h"
-#include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/study_command.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {
@@ -112,7 +112,6 @@ int CrossSiteCommand(int argc, const char* const* argv) {
        "  2  invalid command line or run file\n"
        "  3  a run was stopped\n",
        1, 101});
-  flags.Add("to", &to, "HOST:PORT", /*help=*/"");
   flags.Add("target", &target, "COLUMN",
             "The outcome in the CSV files. A file may also be given\n"
             "as for parley-client: csv:FILE,target=y,ignore=id.");
@@ -134,7 +133,7 @@ int CrossSiteCommand(int argc, const char* const* argv) {
     return Complain(s, kExitUsage);
   }
   auto files = absl::MakeConstSpan(flags.arguments()).subspan(1);
-  if (to.empty() && files.size() == 1 && NamesQueue(files[0])) {
+  if (files.size() == 1 && NamesQueue(files[0])) {
     to = files[0];
     files = {};
   }

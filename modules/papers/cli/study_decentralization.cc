@@ -10,7 +10,6 @@
 #include "modules/papers/study/decentralization/report.h"
 #include "modules/papers/study/decentralization/stages.h"
 #include "modules/papers/study/decentralization/surfaces.h"
-#include "tools/cli/study_command.h"
 
 namespace parley {
 namespace {

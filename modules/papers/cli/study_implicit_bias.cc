@@ -6,11 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/status_macros.h"
+#include "modules/papers/cli/commands.h"
 #include "modules/papers/cli/study_pipeline.h"
 #include "modules/papers/study/implicit_bias/paper_report.h"
 #include "modules/papers/study/implicit_bias/report.h"
-#include "tools/cli/command.h"
-#include "tools/cli/study_command.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {

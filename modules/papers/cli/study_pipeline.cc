@@ -9,7 +9,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "modules/statistics/report/text_table.h"
-#include "tools/cli/command.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {

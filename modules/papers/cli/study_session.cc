@@ -25,11 +25,11 @@
 #include "modules/papers/study/pipeline/study_progress.h"
 #include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
-#include "tools/cli/command.h"
-#include "tools/cli/local/fellow.h"
-#include "tools/cli/local/local_run.h"
-#include "tools/cli/local/pipes.h"
-#include "tools/cli/local/run_folder.h"
+#include "tools/shared/command.h"
+#include "tools/shared/fellow.h"
+#include "tools/shared/local_run.h"
+#include "tools/shared/pipes.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {

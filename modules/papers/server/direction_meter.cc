@@ -250,7 +250,7 @@ absl::Status DirectionMeter::BeginCentralized() {
   }
   facts_.centralized = true;
   facts_.local_steps = local_steps_;
-  if (targets_.empty() && options_.config.evaluation().central()) {
+  if (targets_.empty() && options_.config.evaluation().test_set()) {
     PARLEY_ASSIGN_OR_RETURN(Dataset<double> test,
                             LoadTest<double>(options_.config));
     PARLEY_ASSIGN_OR_RETURN(test_, SignedRows::Create(std::move(test)));

@@ -138,7 +138,7 @@ class GossipDiagnosticsTest(PeersTest):
         site = self.folder / "site.textproto"
         site.write_text("max_task_minutes: 0.02")
         for options, flags, limit in ((" wait_seconds: 0.2", (), "wait_seconds"),
-                                      ("", ("--site", site), "max_task_minutes")):
+                                      ("", ("--site-file", site), "max_task_minutes")):
             self.write(2, rounds=1, steps=1, extra=asking(ENDLESS + options))
             self.start_list(2, lambda i: flags)
             self.ends_well(0, 1)

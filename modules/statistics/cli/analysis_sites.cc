@@ -16,7 +16,7 @@
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/statistics/cli/file_sites.h"
 #include "modules/tables/cli/csv_argument.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 
@@ -32,7 +32,6 @@ void AnalysisSites::AddTo(Flags& flags) {
             "connected sites that offer the data.");
   flags.Add("min-sites", &clients_, "N",
             "Wait until at least N sites of the queue take part.");
-  flags.Add("clients", &clients_, "N", /*help=*/"");
   flags.Add("dir", &folder_, "DIR",
             "With files, keep the run and its report.html in DIR.");
   events_.AddTo(flags);
@@ -106,9 +105,9 @@ absl::StatusOr<std::vector<std::string>> AnalysisSites::Names(
   PARLEY_ASSIGN_OR_RETURN(
       const v1::ListSitesReply known,
       CoordinatorConnection(queue_).Call(&AdminClient::ListSites));
-  std::vector<std::string> warnings;
+  Warnings warnings;
   PARLEY_RETURN_IF_ERROR(ChooseSites(known, config, warnings).status());
-  for (const std::string& line : warnings) events_.Warning(line);
+  for (const Warning& warning : warnings) events_.Warn(warning);
   names.assign(config.cohort().clients().begin(),
                config.cohort().clients().end());
   if (std::ssize(names) >= needed) return names;

@@ -26,9 +26,9 @@
 #include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/rules/workloads.h"
 #include "modules/tables/cli/check_queries.h"
-#include "tools/cli/command.h"
-#include "tools/cli/coordinator/await_run.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/shared/await_run.h"
+#include "tools/shared/command.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 namespace {
@@ -103,13 +103,6 @@ std::string WhoIsGone(CoordinatorConnection& coordinator,
   return "";
 }
 
-// Coordinators report an invalid run file only as text, and released ones
-// cannot be given a code for this error.
-bool RejectsUnknownField(const absl::Status& error) {
-  return absl::IsInvalidArgument(error) &&
-         absl::StrContains(error.message(), "has no field");
-}
-
 // The user has never seen the run file, so its errors should name the flags.
 std::string InTermsOfFlags(absl::string_view errors) {
   std::vector<std::string> lines = absl::StrSplit(errors, '\n');
@@ -179,8 +172,7 @@ absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
 }  // namespace
 
 absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
-                                    v1::RunConfig& config,
-                                    std::vector<std::string>& warnings) {
+                                    v1::RunConfig& config, Warnings& warnings) {
   const std::string dataset = WantedOffer(config);
   v1::Cohort& cohort = *config.mutable_cohort();
   const std::set<std::string> named(cohort.clients().begin(),
@@ -192,14 +184,15 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
     if (IsAvailable(site)) {
       chosen.insert(site.name());
     } else if (!cohort.has_min()) {
-      warnings.push_back(absl::StrCat("site ", site.name(),
-                                      " is left out, because it is not "
-                                      "connected (its state is \"",
-                                      site.state(), "\")"));
+      warnings.push_back(PrivateWarning("site_left_out", site.name(), "site ",
+                                        site.name(),
+                                        " is left out, because it is not "
+                                        "connected (its state is \"",
+                                        site.state(), "\")"));
     }
   }
   const auto count = static_cast<int32_t>(chosen.size());
-  // If it names no data set, it also waits for a first site, as in Parley 0.3.
+  // If it names no data set, it also waits for a first site.
   if (OmitsRefusingSites(config) && !cohort.has_min() && named.empty() &&
       (count > 0 ||
        (dataset.empty() && std::ranges::none_of(known.site(), IsAvailable)))) {
@@ -272,7 +265,7 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
   if (!had_min) config.mutable_cohort()->clear_min();
   const auto known = coordinator.Call(&AdminClient::ListSites);
   int64_t spare = 0;
-  if (absl::IsUnimplemented(known.status()) || !cohort.label().empty() ||
+  if (!cohort.label().empty() ||
       !std::ranges::all_of(cohort.clients(), IsClientName)) {
     // Only the coordinator can tell which sites match.
     if (OmitsRefusingSites(config)) spare = kMaxNamedSites;
@@ -282,9 +275,9 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
     }
   } else {
     PARLEY_RETURN_IF_ERROR(known.status());
-    std::vector<std::string> warnings;
+    Warnings warnings;
     PARLEY_ASSIGN_OR_RETURN(spare, ChooseSites(*known, config, warnings));
-    for (const std::string& line : warnings) events.Warning(line);
+    for (const Warning& warning : warnings) events.Warn(warning);
   }
   if (known.ok())
     PARLEY_RETURN_IF_ERROR(CheckPlannedQueries(config, *known, events));
@@ -293,25 +286,8 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
   request.set_path(Describes(config) ? "/describe" : "/fit");
   request.set_folder("/");
   request.mutable_sets()->Assign(sets.begin(), sets.end());
-  absl::StatusOr<v1::SubmitReply> submitted =
-      coordinator.Call(&AdminClient::Submit, request);
-  if (absl::IsInvalidArgument(submitted.status()) && cohort.expected() > 0) {
-    // A coordinator of Parley 0.3 does not know that field.
-    if (!had_min) {
-      config.mutable_cohort()->set_min(cohort.expected());
-      spare = 0;
-    }
-    config.mutable_cohort()->clear_expected();
-    request.set_text(PrintRun(config));
-    submitted = coordinator.Call(&AdminClient::Submit, request);
-  }
-  // A coordinator of this version knows every field that the flags can set.
-  if (sets.empty() && RejectsUnknownField(submitted.status())) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "the coordinator is too old for this request; upgrade parley-server (",
-        submitted.status().message(), ")"));
-  }
-  PARLEY_ASSIGN_OR_RETURN(const v1::SubmitReply reply, std::move(submitted));
+  PARLEY_ASSIGN_OR_RETURN(const v1::SubmitReply reply,
+                          coordinator.Call(&AdminClient::Submit, request));
   events.Submitted(reply.run());
   PARLEY_RETURN_IF_ERROR(
       AwaitAnswer(coordinator, reply, cohort, spare, events));
@@ -322,16 +298,8 @@ int ComplainOfRun(const absl::Status& status, const v1::StudyPlan& plan) {
   const bool invalid = absl::IsInvalidArgument(status);
   std::string text = invalid ? InTermsOfFlags(status.message())
                              : std::string(status.message());
-  if (const std::string advice = AdviceOutsidePlan(
-          plan, absl::StrReplaceAll(status.message(),
-                                    {{"local.newton.by_site", "--by-site"}}));
-      !advice.empty())
-    absl::StrAppend(&text, "\n", advice);
-  if (absl::StrContains(text, "the run has no privacy.secure_sum")) {
-    absl::StrAppend(&text,
-                    "\nadd --secure-sum. For fits or validations by site, a "
-                    "site with pins must approve a plan, or an amendment, that "
-                    "lists FIT_BY_SITE or EVALUATION");
+  if (!plan.name().empty() && !absl::IsCancelled(status)) {
+    absl::StrAppend(&text, "\n", AdviceOutsidePlan(plan));
   }
   return Complain(absl::Status(status.code(), text), invalid ? kExitUsage
                                                      : absl::IsCancelled(status)

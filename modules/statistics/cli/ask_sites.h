@@ -10,8 +10,8 @@
 #include "absl/status/statusor.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 
@@ -40,8 +40,7 @@ int ComplainOfRun(const absl::Status& status, const v1::StudyPlan& plan = {});
 // offers the data. Returns the number of sites that the run can do without, or
 // FailedPrecondition if it needs a site that is not there.
 absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
-                                    v1::RunConfig& config,
-                                    std::vector<std::string>& warnings);
+                                    v1::RunConfig& config, Warnings& warnings);
 
 // Returns whether a site holds the run, for example for approval.
 bool IsHeld(const v1::RunStatus& status);

@@ -2,7 +2,7 @@
 #ifndef PARLEY_MODULES_STATISTICS_CLI_COMMANDS_H_
 #define PARLEY_MODULES_STATISTICS_CLI_COMMANDS_H_
 
-#include "tools/cli/command.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 

@@ -29,12 +29,13 @@
 #include "modules/statistics/cli/same_rows.h"
 #include "modules/statistics/cli/validation_run.h"
 #include "modules/statistics/fit/baselines.h"
+#include "modules/statistics/fit/result_notes.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/statistics/validation/validation_result.h"
 #include "modules/tables/expressions/expression.h"
 #include "modules/tables/rules/formula_rules.h"
 #include "modules/tables/survey/message_json.h"
-#include "tools/cli/queue/run_files.h"
+#include "tools/shared/run_files.h"
 
 namespace parley {
 namespace {
@@ -275,7 +276,7 @@ class FoldRunner {
 
 // Returns whether the settings themselves have failed, and would do so again.
 bool BlamesSettings(const absl::Status& failure) {
-  const v1::Cause::Code cause = StatedCauseOf(failure).code();
+  const v1::Cause::Code cause = CauseOf(failure).code();
   return cause == v1::Cause::NO_SOLUTION || cause == v1::Cause::DIVERGED;
 }
 
@@ -283,29 +284,31 @@ Json CrossValidationResult(const CrossValidationOptions& options,
                            const std::vector<GridPoint>& points,
                            const GridPoint& best,
                            const std::string& criterion) {
-  std::vector<std::string> notes = {
+  ResultNotes notes;
+  notes.Add(
       "The numbers are means and standard deviations over the folds that have "
       "the measure. They do not use any weights. The final model is trained on "
-      "all folds."};
+      "all folds.");
   if (best.incomplete > 0) {
-    notes.push_back(absl::StrCat(
+    notes.Add(
         "Rows that were not scored, because they lack a value or have a "
         "category that their fold's model has not seen: ",
-        best.incomplete, "."));
+        best.incomplete, ".");
   }
   if (options.folds == "site" &&
       best.config.local().newton().intercept_per_site()) {
-    notes.emplace_back(
-        "Caution: a site that is left out is scored with the other sites' mean "
+    notes.Caution(
+        "mean_intercept", "",
+        "a site that is left out is scored with the other sites' mean "
         "intercept, as a new site would be.");
   }
   if (best.config.local().newton().horizons().empty() &&
       !StrataWithinSites(best.config.data().formula()).empty())
-    notes.push_back(absl::StrCat("Caution: ", kStrataIgnored, "."));
+    notes.Caution("strata_ignored", "", kStrataIgnored, ".");
   if (points.size() > 1) {
-    notes.push_back(absl::StrCat("Chosen by ", criterion, ": ", best.label(),
-                                 ". Its measures are slightly optimistic, "
-                                 "because they made the choice."));
+    notes.Add("Chosen by ", criterion, ": ", best.label(),
+              ". Its measures are slightly optimistic, "
+              "because they made the choice.");
   }
   std::vector<std::string> shown = {
       "concordance", "auc", "log_loss", "brier", "rmse", "r_squared", "slope"};
@@ -321,7 +324,7 @@ Json CrossValidationResult(const CrossValidationOptions& options,
         .Set("chosen", &point == &best)
         .Set("failure", point.status.message());
     if (!point.status.ok())
-      notes.push_back(absl::StrCat("Caution: ", point.status.message()));
+      notes.Caution("no_estimate", point.label(), point.status.message());
     table.push_back({point.label()});
     for (const std::string& name : shown) {
       const auto [mean, deviation] = point.Summary(name);
@@ -342,7 +345,8 @@ Json CrossValidationResult(const CrossValidationOptions& options,
   result.Set("criterion", criterion).Set("grid", std::move(records));
   AddMeasuresBy(by_site ? "site" : "fold", best.by_fold, result, sections);
   if (by_site) AddMetaAnalyses(best.by_fold, result, sections);
-  result.Set("sections", std::move(sections)).Set("notes", Json::Array(notes));
+  result.Set("sections", std::move(sections));
+  notes.WriteTo(result);
   return result;
 }
 

@@ -31,8 +31,8 @@
 #include "modules/tables/rules/formula_rules.h"
 #include "modules/tables/sources/table_file.h"
 #include "server/store/run_store.h"
-#include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {
@@ -192,7 +192,6 @@ int DescribeCommand(int argc, const char* const* argv) {
   flags.Add("min-sites", &what.clients, "N",
             "Wait for at least N sites. Default: all connected sites\n"
             "that can take part.");
-  flags.Add("clients", &what.clients, "N", /*help=*/"");
   flags.Add("secure-sum", &what.secure_sum, "",
             "Let the coordinator see only the sites' sums, and apply\n"
             "--min-rows to those. There is then no table by site.");
@@ -298,7 +297,8 @@ int DescribeCommand(int argc, const char* const* argv) {
   if (!name.ok()) return ComplainOfRun(name.status(), written->study());
   const auto result = FetchDescription({*found, *name});
   const int code = print(result);
-  if (result.ok()) WarnOfAdvice(written->study(), result->ToString(), events);
+  if (result.ok())
+    WarnOfAdvice(written->study(), WarningsOfResult(*result), events);
   return code;
 }
 

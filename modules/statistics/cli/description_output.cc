@@ -5,49 +5,48 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/report/description_file.h"
 #include "modules/statistics/report/description_text.h"
 #include "modules/statistics/report/sections.h"
-#include "tools/cli/command.h"
-#include "tools/cli/queue/run_files.h"
+#include "modules/tables/survey/provenance.h"
+#include "tools/shared/command.h"
+#include "tools/shared/run_files.h"
 
 namespace parley {
 namespace {
 
-void AddCautionsInNotes(const Json& part, bool is_note,
-                        std::vector<std::string>& warnings) {
-  if (is_note && part.AsString() != nullptr) {
-    absl::string_view note = *part.AsString();
-    if (absl::ConsumePrefix(&note, "Caution: ")) warnings.emplace_back(note);
+void AddWarningsOfParts(const Json& part, Warnings& warnings) {
+  for (const auto& [key, value] : part.members()) {
+    if (key == "warnings") {
+      for (Warning& one : WarningsOfJson(value))
+        warnings.push_back(std::move(one));
+    } else if (key != "provenance") {
+      AddWarningsOfParts(value, warnings);
+    }
   }
-  for (const Json& item : part.items())
-    AddCautionsInNotes(item, is_note, warnings);
-  for (const auto& [key, value] : part.members())
-    AddCautionsInNotes(value, key == "note" || key == "notes", warnings);
 }
 
 }  // namespace
 
-std::vector<std::string> WarningsOfResult(const Json& result) {
-  std::vector<std::string> warnings;
+Warnings WarningsOfResult(const Json& result) {
+  const auto provenance =
+      ProvenanceFromJson(MemberOrNull(result, "provenance"));
+  Warnings warnings = ProvenanceWarnings(provenance.value_or(v1::Provenance()));
   // Table 1 itself shows which columns it has, and what it withholds.
-  const bool is_table = result.Find("variables") != nullptr;
-  for (const std::string& line :
-       TextsInList(MemberOrNull(MemberOrNull(result, "provenance"), "text"))) {
-    if (line.starts_with("Warning: ") || line.starts_with("Left out: ") ||
-        (!is_table &&
-         (line.starts_with("Dropped: ") || line.starts_with("Merged: "))))
-      warnings.emplace_back(absl::StripPrefix(line, "Warning: "));
+  if (result.Find("variables") != nullptr) {
+    std::erase_if(warnings, [](const Warning& warning) {
+      return warning.code == kColumnDropped ||
+             warning.code == kCategoriesMerged;
+    });
   }
-  AddCautionsInNotes(result, false, warnings);
+  AddWarningsOfParts(result, warnings);
   return warnings;
 }
 
 void SendCautions(const Json& result, const EventPrinter& events) {
   if (!events.json) return;
-  for (const std::string& line : WarningsOfResult(result)) events.Warning(line);
+  for (const Warning& warning : WarningsOfResult(result)) events.Warn(warning);
 }
 
 // A coordinator serves the description as a part of the run's report.

@@ -7,8 +7,9 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
+#include "common/base/warning.h"
 #include "modules/statistics/cli/run_place.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 
@@ -19,9 +20,9 @@ absl::StatusOr<Json> FetchDescription(const RunPlace& place);
 int PrintDescription(const absl::StatusOr<Json>& description, bool json,
                      bool csv, bool curves = false);
 
-// Returns each warning and caution in the JSON of a description, a validation
-// or a fit, which an earlier release may have written.
-std::vector<std::string> WarningsOfResult(const Json& result);
+// Returns the warnings in the JSON of a description, a validation or a fit:
+// those of its provenance, and those of each of its parts.
+Warnings WarningsOfResult(const Json& result);
 
 // With --events, sends those as events. Users of Python and R may never print
 // the result.

@@ -28,10 +28,10 @@
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/sources/table_file.h"
 #include "server/run/farewell.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
-#include "tools/cli/local/fellow.h"
-#include "tools/cli/local/run_folder.h"
-#include "tools/cli/local/supervisor.h"
+#include "tools/shared/coordinator_connection.h"
+#include "tools/shared/fellow.h"
+#include "tools/shared/run_folder.h"
+#include "tools/shared/supervisor.h"
 
 namespace parley {
 namespace {
@@ -106,9 +106,9 @@ class FileFederation {
     const std::string run_file = scratch_ + "/run.textproto";
     PARLEY_RETURN_IF_ERROR(ReplaceFile(run_file, text));
     PARLEY_ASSIGN_OR_RETURN(children_, Supervisor::Create());
-    PARLEY_RETURN_IF_ERROR(
-        Start("the coordinator", "parley-server",
-              {"--run", run_file, "--dir", folder_, "--listen", address_}));
+    PARLEY_RETURN_IF_ERROR(Start(
+        "the coordinator", "parley-server",
+        {"--run-file", run_file, "--dir", folder_, "--listen", address_}));
     std::error_code ignored;
     while (!std::filesystem::exists(scratch_ + "/socket", ignored)) {
       const Supervisor::Event event = children_->Wait(absl::Milliseconds(2));

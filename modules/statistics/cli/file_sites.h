@@ -10,7 +10,7 @@
 #include "absl/status/statusor.h"
 #include "modules/statistics/cli/run_place.h"
 #include "parley/v1/run.pb.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 

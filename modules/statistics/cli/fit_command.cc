@@ -17,7 +17,7 @@
 #include "modules/statistics/cli/fit_flags.h"
 #include "modules/statistics/cli/fit_output.h"
 #include "modules/statistics/cli/saved_model.h"
-#include "tools/cli/command.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {
@@ -103,8 +103,8 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
   } else {
     PARLEY_RETURN_IF_ERROR(PrintTrainedModel(place, output, cross_validation));
     if (!sites.keeps_result())
-      sites.events().Warning(
-          "the model is not kept; add --dir FOLDER to use it");
+      sites.events().Warn(PrivateWarning(
+          "setting", "", "the model is not kept; add --dir FOLDER to use it"));
   }
   return absl::OkStatus();
 }

@@ -17,8 +17,8 @@
 #include "modules/statistics/report/text_table.h"
 #include "modules/tables/survey/provenance.h"
 #include "server/store/run_store.h"
-#include "tools/cli/local/run_folder.h"
-#include "tools/cli/queue/run_files.h"
+#include "tools/shared/run_files.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {
@@ -43,9 +43,9 @@ void PrintModel(PrintedModel model, const FitOutput& output,
   const std::string folds = SectionsText(cross_validation);
   if (!cross_validation.is_null())
     model.json.Set("cross_validation", cross_validation);
-  const std::vector<std::string> warnings = WarningsOfResult(model.json);
+  const Warnings warnings = WarningsOfResult(model.json);
   if (output.json) {
-    model.json.Set("warnings", Json::Array(warnings));
+    model.json.Replace("warnings", WarningsToJson(warnings));
     model.json.Set("text", model.text + folds);
     absl::PrintF("%s\n", model.json.ToString());
   } else if (output.csv) {
@@ -56,12 +56,12 @@ void PrintModel(PrintedModel model, const FitOutput& output,
     absl::PrintF("%s%s", model.text, folds);
   }
   if (!output.events) return;
-  for (const std::string& line : warnings) {
+  for (const Warning& warning : warnings) {
     // The text has them all, but merged categories are easy to overlook.
-    if (output.json || output.events->json || line.starts_with("Merged: "))
-      output.events->Warning(line);
+    if (output.json || output.events->json || warning.code == kCategoriesMerged)
+      output.events->Warn(warning);
   }
-  WarnOfAdvice(output.plan, model.text + folds, *output.events);
+  WarnOfAdvice(output.plan, warnings, *output.events);
 }
 
 }  // namespace

@@ -11,8 +11,8 @@
 #include "modules/statistics/cli/run_place.h"
 #include "modules/statistics/fit/fit_summary.h"
 #include "parley/v1/run.pb.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 

@@ -129,8 +129,9 @@ absl::Status FrameFactors::Declare(const std::string& formula,
       uses.compared.clear();
     for (const std::string& level : uses.compared) {
       if (std::ranges::count(levels, level) > 0) continue;
-      events.Warning(
-          absl::StrCat("no site has the level ", level, " of ", name));
+      events.Warn(PrivateWarning(
+          "column_type", "",
+          absl::StrCat("no site has the level ", level, " of ", name)));
       levels.push_back(level);
     }
     if (!MemberOrNull(one, "declare")

@@ -8,7 +8,7 @@
 #include "absl/status/status.h"
 #include "common/base/flags.h"
 #include "parley/v1/run.pb.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 

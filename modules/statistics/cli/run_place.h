@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/strings/match.h"
-#include "tools/cli/coordinator/admin_target.h"
+#include "tools/shared/admin_target.h"
 
 namespace parley {
 

@@ -29,8 +29,10 @@ absl::StatusOr<v1::RowFlow> RowCountCheck::Add(const Json& result,
       ProvenanceFromJson(MemberOrNull(result, "provenance")));
   if (!provenance.omitted_sites().empty())
     return absl::FailedPreconditionError(
-        "a cross-validation needs every site in each of its runs. " +
-        ProvenanceCautions(provenance)[0]);
+        absl::StrCat("a cross-validation needs every site in each of its runs, "
+                     "but left out site ",
+                     provenance.omitted_sites(0).name(), ", because ",
+                     provenance.omitted_sites(0).reason()));
 
   std::map<std::string, int64_t> counts;
   std::vector<std::string> summed;  // A secure sum has only their total.

@@ -34,7 +34,7 @@
 #include "modules/tables/question/column_predictor.h"
 #include "modules/tables/rules/formula_rules.h"
 #include "server/store/run_store.h"
-#include "tools/cli/queue/run_files.h"
+#include "tools/shared/run_files.h"
 
 namespace parley {
 namespace {
@@ -93,8 +93,7 @@ absl::StatusOr<v1::DerivedColumn> PredictionOfCall(const Syntax& call,
     return BadExpression(
         call, absl::StrCat(
                   kMeanIntercept,
-                  "; name its run instead of a model's file, or fit it again "
-                  "when no site or coordinator runs Parley 0.5 or earlier"));
+                  "; name its run instead of a model's file, or fit it again"));
   }
   return model.Prediction(kind, config);
 }
@@ -292,7 +291,7 @@ absl::Status SavedModel::AddBaselines(double horizon, v1::ColumnModel& model,
   if (baseline->strata().empty()) {
     return absl::FailedPreconditionError(
         "the model has one baseline hazard for all strata, which gives wrong "
-        "risks; fit it again when no site or coordinator runs Parley 0.5");
+        "risks, because Parley 0.5 fitted it; fit it again");
   }
   for (const v1::BaselineHazard& one : baseline->strata()) {
     model.add_stratum_keys(

@@ -15,7 +15,7 @@
 #include "parley/v1/fit.pb.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/validation.pb.h"
-#include "tools/cli/models/model_source.h"
+#include "tools/shared/model_source.h"
 
 namespace parley {
 

@@ -4,8 +4,8 @@
 #include "common/base/flags.h"
 #include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/fit_output.h"
-#include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 

@@ -15,7 +15,7 @@
 #include "modules/statistics/cli/validation_run.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/survey/provenance.h"
-#include "tools/cli/command.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {
@@ -62,12 +62,6 @@ absl::StatusOr<Json> Validate(const std::string& model,
   sites.factors().AddLevelsOfModels(asked, config);
   PARLEY_ASSIGN_OR_RETURN(const RunPlace place, sites.Run(config));
   PARLEY_ASSIGN_OR_RETURN(Json result, FetchDescription(place));
-  // A coordinator of Parley 0.5 leaves the model's warnings out of the result.
-  if (MemberOrNull(result, "provenance").Find("intercept_sites") == nullptr) {
-    const v1::Provenance own = ProvenanceOf(config);
-    for (const std::string& warning : own.warnings())
-      sites.events().Warning(warning);
-  }
   SendCautions(result, sites.events());
   return result;
 }
@@ -133,7 +127,7 @@ int ValidateCommand(int argc, const char* const* argv) {
   const auto result = Validate(flags.arguments()[0], what, sites, config);
   if (!result.ok()) return ComplainOfRun(result.status(), config.study());
   const int code = PrintDescription(result, json, csv);
-  WarnOfAdvice(config.study(), result->ToString(), sites.events());
+  WarnOfAdvice(config.study(), WarningsOfResult(*result), sites.events());
   return code;
 }
 

@@ -261,7 +261,7 @@ class FitSumTrainer final : public SumTrainer {
       if (request.kind() != v1::FitRequest::BASELINES) continue;
       BaselineSums total;
       for (const auto& [label, sums] : baselines) total.Add(sums[k].sums);
-      append(total, BaselineSums::kSumsOfOlderClients);
+      append(total, BaselineSums::kUncheckedSums);
     }
     return extras;
   }

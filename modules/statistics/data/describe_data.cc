@@ -256,7 +256,7 @@ absl::StatusOr<v1::UpdateReady> DescribeOwn(
         "asks for a description, but the run file does not");
   }
   DescriptionOptions options = DescriptionOptionsOf(config);
-  if (!threshold.pools || !IsPooled(options, question))
+  if (!threshold.pools || !options.secure)
     options.site_min_rows = threshold.min_rows;
   options.bin_means = threshold.bin_means;
   v1::UpdateReady answer;

@@ -144,7 +144,6 @@ absl::StatusOr<v1::UpdateReady> ValidateOwn(
   answer.set_weight(1);
   if (question.step() == 0) {
     (*answer.mutable_blobs())[kValidationBlob] = table.target_name;
-    if (settings.has_horizon()) (*answer.mutable_blobs())[kFollowUpBlob] = "";
     if (run.options().complete && min_rows < threshold.min_rows) {
       permits.totals.Covers(kBlockRowsBlob);
       (*answer.mutable_blobs())[kBlockRowsBlob] =

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/data/spelling.h"
+#include "common/wire/warnings.h"
 #include "modules/statistics/description/correlations.h"
 #include "modules/statistics/description/pooled_cells.h"
 #include "modules/statistics/description/quartiles.h"
@@ -17,6 +18,7 @@
 #include "modules/statistics/description/survival_result.h"
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/description/weighted_table.h"
+#include "modules/statistics/fit/result_notes.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/table_warnings.h"
 
@@ -86,11 +88,9 @@ absl::StatusOr<Describer> Describer::Create(
   Describer describer;
   v1::DescribeQuestion& question = describer.question_;
   question.set_step(v1::DescribeQuestion::KINDS);
-  question.set_revision(kDescriptionRevision);
   std::set<std::string> known;
   std::string target;
   for (const auto& [site, answer] : names) {
-    question.set_revision(std::min(question.revision(), answer.revision()));
     if (target.empty()) target = answer.target();
     for (const std::string& column : answer.columns()) {
       if (known.insert(column).second) question.add_columns(column);
@@ -215,7 +215,7 @@ absl::Status Describer::TakeKinds(const DescriptionCounts& sum) {
     if (sum.Get(Counted::kHasDecade, decade + kMaxDecade) == 0) continue;
     question_.set_decade(decade);
   }
-  if (IsPooled(options_, question_)) {
+  if (options_.secure) {
     question_.set_step(v1::DescribeQuestion::LEVELS);
     question_.set_chunks(std::min(
         kMaxSketchChunks,
@@ -244,7 +244,9 @@ std::vector<std::string> Describer::OrderLevels(
   }
   const std::string doubt =
       order.Sort("column " + columns_[column].name, names);
-  if (provenance != nullptr && !doubt.empty()) provenance->add_warnings(doubt);
+  if (provenance != nullptr && !doubt.empty())
+    AddPublicWarnings({PublicWarning("column_values", "", doubt)},
+                      provenance->mutable_warnings());
   return names;
 }
 
@@ -284,7 +286,7 @@ void Describer::TakeSize(const DescriptionCounts& sum, int64_t sites) {
 
 absl::Status Describer::TakeTable(DescriptionCounts sum) {
   sum_ = std::move(sum);
-  if (IsPooled(options_, question_)) {
+  if (options_.secure) {
     if (sum_.Get(Counted::kRows) < options_.min_rows) {
       return absl::InvalidArgumentError(absl::StrCat(
           "the sites together have fewer rows to describe than min_rows, which "
@@ -329,7 +331,7 @@ absl::Status Describer::TakeCurves(const DescriptionCounts& sum) {
 }
 
 absl::Status Describer::AskAfterTable() {
-  if (IsPooled(options_, question_) && refinements_ < kMostRefinements) {
+  if (options_.secure && refinements_ < kMostRefinements) {
     const v1::DescribeQuestion before = question_;
     question_.set_step(v1::DescribeQuestion::QUARTILES);
     AskForQuartiles(sum_, question_);
@@ -384,8 +386,8 @@ absl::Status Describer::AskForProducts() {
         " numeric columns, but the data has ", found,
         ": list them with --column or data.columns"));
   }
-  question_.set_contrasts(!pairs && question_.revision() >= 2 &&
-                          sites_.size() > 1 && question_.classes_size() > 1);
+  question_.set_contrasts(!pairs && sites_.size() > 1 &&
+                          question_.classes_size() > 1);
   if (NumberOfSums(question_) > kMaxProductSums) question_.clear_contrasts();
   if (NumberOfSums(question_) <= kMaxProductSums) return absl::OkStatus();
   return absl::InvalidArgumentError(
@@ -396,12 +398,12 @@ absl::Status Describer::AskForProducts() {
 
 void Describer::AskForCurves() {
   question_.set_step(v1::DescribeQuestion::CURVES);
-  done_ = question_.groups().empty() || question_.revision() == 0;
+  done_ = question_.groups().empty();
   if (!done_) question_.set_chunks(NumberOfTimeCells(options_, question_));
 }
 
 void Describer::NoteColumns(v1::Provenance& provenance,
-                            std::vector<std::string>& notes) const {
+                            ResultNotes& notes) const {
   if (!options_.time.empty()) {
     Omit(options_.time, "Table 1 does not show the time of follow-up",
          provenance.add_dropped_columns());
@@ -409,21 +411,25 @@ void Describer::NoteColumns(v1::Provenance& provenance,
   for (int i = 0; i < std::ssize(columns_); ++i) {
     const std::string& name = columns_[i].name;
     if (const int64_t texts = sum_.Get(Counted::kNotNumbers, i); texts > 0) {
-      provenance.add_warnings(absl::StrCat(
-          "column ", name, " has text instead of a number in ", texts,
-          texts == 1 ? " row" : " rows",
-          ", which its statistics leave out. A site can correct them, or read "
-          "its file as "
-          "csv:FILE,replace=COLUMN:OLD=NEW; if the numbers are codes, use "
-          "--categorical"));
+      AddPublicWarnings(
+          {PublicWarning(
+              "column_values", name, "column ", name,
+              " has text instead of a number in ", texts,
+              texts == 1 ? " row" : " rows",
+              ", which its statistics leave out. A site can correct them, or "
+              "read "
+              "its file as "
+              "csv:FILE,replace=COLUMN:OLD=NEW; if the numbers are codes, use "
+              "--categorical")},
+          provenance.mutable_warnings());
     }
     if (!question_.categorical(i)) continue;
     const StringCounts levels = sum_.Texts(Counted::kLevel, i);
     if (const std::string doubt =
             DoubtSpellings("the values", SortedLevels(levels));
         !doubt.empty()) {
-      notes.push_back(absl::StrCat("Caution: in ", name, ", ", doubt,
-                                   ", and are counted separately."));
+      notes.Caution("column_values", name, "in ", name, ", ", doubt,
+                    ", and are counted separately.");
     }
     int64_t withheld = sum_.Present(i, 0);
     for (const auto& [level, rows] : levels) withheld -= rows;
@@ -435,21 +441,23 @@ void Describer::NoteColumns(v1::Provenance& provenance,
     if (2 * withheld > sum_.Present(i, 0) &&
         kinds_.Get(Counted::kHasTexts, i) > 0 &&
         kinds_.Get(Counted::kHasManyValues, i) > 0) {
-      provenance.add_warnings(absl::StrCat(
-          "column ", name,
-          " has text, so each of its many values is a category, and most are "
-          "withheld. If it holds numbers or dates, the sites must replace the "
-          "text, or read their files as csv:FILE,dates=day_first or "
-          "month_first"));
+      AddPublicWarnings(
+          {PublicWarning(
+              "column_values", name, "column ", name,
+              " has text, so each of its many values is a category, and most "
+              "are "
+              "withheld. If it holds numbers or dates, the sites must replace "
+              "the "
+              "text, or read their files as csv:FILE,dates=day_first or "
+              "month_first")},
+          provenance.mutable_warnings());
     }
   }
 }
 
 void Describer::NoteSites(v1::Provenance& provenance,
-                          std::vector<std::string>& notes) const {
-  std::vector<std::string> older;
+                          ResultNotes& notes) const {
   for (const auto& [name, names] : names_) {
-    if (names.revision() == 0) older.push_back(name);
     if (!absl::c_linear_search(sites_, name)) continue;
     const auto counts = by_site_.find(name);
     const bool known = !options_.secure && counts != by_site_.end();
@@ -461,7 +469,7 @@ void Describer::NoteSites(v1::Provenance& provenance,
     v1::Provenance::Site& site = *provenance.add_sites();
     site.set_name(name);
     site.set_outcome(names.target());
-    if (known && question_.revision() > 0) {
+    if (known) {
       *site.mutable_flow() = FlowOfTable(counts->second);
     }
     std::vector<std::string> lacking;
@@ -474,38 +482,28 @@ void Describer::NoteSites(v1::Provenance& provenance,
       lacking.emplace_back("the outcome");
     }
     if (!lacking.empty()) {
-      notes.push_back(absl::StrCat(
-          "Caution: these columns count as missing at ", name,
-          ", which lacks them: ", absl::StrJoin(lacking, ", "), "."));
+      notes.Caution("columns_lacking", name,
+                    "these columns count as missing at ", name,
+                    ", which lacks them: ", absl::StrJoin(lacking, ", "), ".");
     }
   }
-  std::map<std::string, std::vector<std::string>> warnings;
+  std::map<std::string, Warnings> warnings;
   for (const auto& [name, names] : names_)
-    warnings[name].assign(names.warnings().begin(), names.warnings().end());
-  for (const std::string& warning : WarningsOfSites(warnings))
-    provenance.add_warnings(warning);
+    warnings[name] = WarningsOfSite(names.warnings());
+  AddPublicWarnings(WarningsOfSites(warnings), provenance.mutable_warnings());
   provenance.set_outcome(
       DifferentOutcomes(provenance).empty() ? columns_.back().name : "");
   if (const int64_t small = sum_.Get(Counted::kSmallSites); small > 0) {
-    notes.push_back(absl::StrCat(
-        "Caution: ", small, small == 1 ? " site is" : " sites are",
-        " left out of all numbers for having fewer rows than min_rows."));
+    notes.Caution(
+        kSiteLeftOut, "", small, small == 1 ? " site is" : " sites are",
+        " left out of all numbers for having fewer rows than min_rows.");
   }
   if (sum_.Get(Counted::kRows) == 0) {
     provenance.clear_flow();
     provenance.set_flow_unknown("every site has fewer than min_rows");
     return;
   }
-  if (older.empty()) {
-    AddFlow(FlowOfTable(sum_), provenance.mutable_flow());
-    return;
-  }
-  provenance.set_flow_unknown(
-      "Parley 0.3 does not report the rows that skip_missing leaves out");
-  provenance.add_warnings(absl::StrCat(
-      "Parley 0.3 runs at ", absl::StrJoin(older, ", "),
-      ", so each site withholds its own small cells, even in a secure sum, and "
-      "counts survival only at the listed times"));
+  AddFlow(FlowOfTable(sum_), provenance.mutable_flow());
 }
 
 Json Describer::Result(const std::map<std::string, std::string>& absent) const {
@@ -513,7 +511,7 @@ Json Describer::Result(const std::map<std::string, std::string>& absent) const {
   for (const auto& [name, reason] : absent) {
     Omit(name, reason, provenance.add_omitted_sites());
   }
-  std::vector<std::string> notes;
+  ResultNotes notes;
   NoteSites(provenance, notes);
   NoteColumns(provenance, notes);
   std::vector<DescribedColumn> columns = columns_;
@@ -529,7 +527,7 @@ Json Describer::Result(const std::map<std::string, std::string>& absent) const {
       .Set("provenance", ProvenanceToJson(provenance));
   AddTableOne(options_, question_, columns, sum_, by_site_, result, notes);
   if (!options_.weights.empty()) {
-    notes.emplace_back("This table and its tests are not weighted.");
+    notes.Add("This table and its tests are not weighted.");
     result.Set("weighted", WeightedTableResult(options_, question_, columns,
                                                sum_, std::ssize(sites_)));
   } else if (options_.correlations) {
@@ -542,7 +540,7 @@ Json Describer::Result(const std::map<std::string, std::string>& absent) const {
         SurvivalResult(options_, question_,
                        columns_[IndexOfColumn(question_, options_.by)], sum_));
   }
-  result.Set("notes", Json::Array(notes));
+  notes.WriteTo(result);
   return result;
 }
 

@@ -13,6 +13,7 @@
 #include "modules/statistics/description/description_counts.h"
 #include "modules/statistics/description/description_result.h"
 #include "modules/statistics/description/site_table.h"
+#include "modules/statistics/fit/result_notes.h"
 
 namespace parley {
 
@@ -62,10 +63,8 @@ class Describer {
   std::vector<std::string> OrderLevels(
       int column, const StringCounts& levels,
       v1::Provenance* provenance = nullptr) const;
-  void NoteColumns(v1::Provenance& provenance,
-                   std::vector<std::string>& notes) const;
-  void NoteSites(v1::Provenance& provenance,
-                 std::vector<std::string>& notes) const;
+  void NoteColumns(v1::Provenance& provenance, ResultNotes& notes) const;
+  void NoteSites(v1::Provenance& provenance, ResultNotes& notes) const;
 
   DescriptionOptions options_;
   std::map<std::string, v1::DescribeAnswer> names_;

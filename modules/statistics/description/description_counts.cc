@@ -16,7 +16,6 @@
 #include "modules/statistics/description/site_rates.h"
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/tables/prepare/declared_order.h"
-#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -287,8 +286,7 @@ absl::StatusOr<v1::DescribeAnswer> DecodeColumnNames(
   PARLEY_ASSIGN_OR_RETURN(v1::DescribeAnswer names, DescriptionBlobOf(answer));
   if (names.columns_size() > kMaxDescribedColumns)
     return MalformedDescription();
-  for (const std::string& warning : TableWarningsIn(answer))
-    names.add_warnings(warning);
+  *names.mutable_warnings() = answer.warnings();
   return names;
 }
 

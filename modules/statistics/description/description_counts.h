@@ -38,8 +38,6 @@ inline constexpr int kMaxSurvivalTimes = 1000;
 inline constexpr size_t kMaxLevelBytes = 200;
 inline constexpr int kMaxDescribedCells = 400'000;  // They take 3.2 MB.
 inline constexpr size_t kMaxProductSums = 11'000;   // They take 3.1 MB.
-// The latest DescribeAnswer.revision.
-inline constexpr uint32_t kDescriptionRevision = 2;
 
 // The settings of v1::Describe, and what else of the run matters.
 struct DescriptionOptions {
@@ -65,13 +63,6 @@ struct DescriptionOptions {
   std::string weights = {};
   bool correlations = false;
 };
-
-// Returns whether the coordinator applies the run's min_rows to the sum of all
-// sites. Otherwise each site applies it to its own counts.
-inline bool IsPooled(const DescriptionOptions& options,
-                     const v1::DescribeQuestion& question) {
-  return options.secure && question.revision() > 0;
-}
 
 // Returns the index of a column, or that of the target if there is none.
 int IndexOfColumn(const v1::DescribeQuestion& question, absl::string_view name);
@@ -111,10 +102,7 @@ enum class Counted : char {
   kDespite = 'd',      // and those of them that release the text's.
   kSummed = 'x',       // Rows in `sums`. Not for stratum 0.
   kBin = 'b',  // The text is low, high and any mean, as doubles. Likewise.
-  // In revision 0, the index is that of an interval of `times`. The stratum is
-  // a group's index.
-  kEvents = 'e',
-  kCensored = 'c',
+  // For the next two, the stratum is a group's index.
   // Rows whose follow-up is withheld from the interval on. With index 0, they
   // are not among kFollowed, and may belong to another group.
   kCutShort = 'u',

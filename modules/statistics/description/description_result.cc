@@ -17,6 +17,7 @@
 #include "modules/statistics/description/group_tests.h"
 #include "modules/statistics/description/moment_bounds.h"
 #include "modules/statistics/description/quartiles.h"
+#include "modules/statistics/fit/result_notes.h"
 
 namespace parley {
 namespace {
@@ -107,7 +108,7 @@ class TableOne {
     for (int i = 0; i < question.columns_size(); ++i) AddVariable(i);
   }
 
-  void WriteTo(Json& result, std::vector<std::string>& notes) && {
+  void WriteTo(Json& result, ResultNotes& notes) && {
     Json strata = Json::Array();
     for (const TableStratum& stratum : strata_) {
       Json one = Json::Object();
@@ -124,33 +125,33 @@ class TableOne {
         .Set("variables", std::move(variables_))
         .Set("table", std::move(table_));
     if (withheld_) {
-      notes.emplace_back(
+      notes.Add(
           "\"withheld\" counts the rows whose value is not released. A count "
           "with ≥ may lack withheld rows, so its share is given as bounds. "
           "Shares are of all rows with a value.");
     }
     if (inexact_) {
-      notes.emplace_back(
+      notes.Add(
           "A number with ~ is approximate, to within 0.05 SD. If a number is "
           "known less precisely, \"a to b\" gives its bounds, which are not a "
           "confidence interval. A dash marks a number that is withheld or has "
           "no bounds.");
     }
     if (uncertain_) {
-      notes.emplace_back(
+      notes.Add(
           "A quartile with * is uncertain. The next line has the bounds within "
           "which that of the pooled rows lies.");
     }
     if (tested_) {
-      notes.emplace_back(
+      notes.Add(
           "p is from a chi-squared test (with continuity correction for 2 × 2) "
           "or an analysis of variance. SMD is the standardized mean "
           "difference, averaged over the pairs of groups.");
     }
     if (!untested_.empty() || (ungrouped_ > 0 && !groups_.empty())) {
-      notes.push_back(absl::StrCat(
-          "There is no test, because withheld rows would bias it, for ",
-          ungrouped_ > 0 ? "any column" : absl::StrJoin(untested_, ", "), "."));
+      notes.Add("There is no test, because withheld rows would bias it, for ",
+                ungrouped_ > 0 ? "any column" : absl::StrJoin(untested_, ", "),
+                ".");
     }
   }
 
@@ -456,7 +457,7 @@ void AddTableOne(const DescriptionOptions& options,
                  const std::vector<DescribedColumn>& columns,
                  const DescriptionCounts& sum,
                  const std::map<std::string, DescriptionCounts>& by_site,
-                 Json& result, std::vector<std::string>& notes) {
+                 Json& result, ResultNotes& notes) {
   const int by = IndexOfColumn(question, options.table_by);
   std::vector<TableStratum> strata = {{"overall", "Overall", sum, 0}};
   int64_t unclassed = sum.Get(Counted::kRows);
@@ -476,27 +477,27 @@ void AddTableOne(const DescriptionOptions& options,
   }
   if (unclassed > 0 &&
       (!question.classes().empty() || !options.table_by.empty())) {
-    notes.push_back(absl::StrCat(
+    notes.Add(
         "Rows in no column by ", columns[by].name,
         ", because it is missing or withheld: ", unclassed, ".",
         unclassed < options.min_rows
             ? " Leave them out with a filter, so that less is withheld to "
               "protect them."
-            : ""));
+            : "");
   }
   if (options.secure) {
-    notes.emplace_back("With privacy.secure_sum, there is no table by site.");
+    notes.Add("With privacy.secure_sum, there is no table by site.");
   } else if (by_site.size() > kMostShownSites) {
-    notes.push_back(absl::StrCat("There is no table by site for more than ",
-                                 kMostShownSites, " sites."));
+    notes.Add("There is no table by site for more than ", kMostShownSites,
+              " sites.");
   } else {
     for (const auto& [site, counts] : by_site) {
       strata.push_back({"site", site, counts, 0});
     }
   }
-  const bool pooled = IsPooled(options, question);
+  const bool pooled = options.secure;
   if (options.min_rows > 1) {
-    notes.push_back(absl::StrCat(
+    notes.Add(
         pooled ? "The table withholds" : "Each site withholds",
         " categories and statistics of fewer than ", options.min_rows,
         pooled ? " rows at all sites together (or fewer at one site than its "
@@ -507,10 +508,10 @@ void AddTableOne(const DescriptionOptions& options,
         options.secure || by_site.size() < 3
             ? ""
             : " With --secure-sum, less is withheld and more numbers are "
-              "exact."));
+              "exact.");
   }
   if (question.bins() == 0 && !pooled) {
-    notes.emplace_back(
+    notes.Add(
         "There are no quartiles, because the histograms of so many columns "
         "and sites do not fit into one message.");
   }

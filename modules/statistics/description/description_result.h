@@ -8,6 +8,7 @@
 
 #include "common/base/json.h"
 #include "modules/statistics/description/description_counts.h"
+#include "modules/statistics/fit/result_notes.h"
 
 namespace parley {
 
@@ -39,7 +40,7 @@ void AddTableOne(const DescriptionOptions& options,
                  const std::vector<DescribedColumn>& columns,
                  const DescriptionCounts& sum,
                  const std::map<std::string, DescriptionCounts>& by_site,
-                 Json& result, std::vector<std::string>& notes);
+                 Json& result, ResultNotes& notes);
 
 }  // namespace parley
 

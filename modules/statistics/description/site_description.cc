@@ -191,7 +191,7 @@ class SiteDescriber {
         target_(question.columns_size()),
         classes_(question.classes_size()),
         by_(IndexOfColumn(question, options.table_by)),
-        pooled_(IsPooled(options, question)),
+        pooled_(options.secure),
         min_rows_(std::max(options.site_min_rows,
                            pooled_ ? int64_t{1} : options.min_rows)),
         exact_(pooled_ && min_rows_ == 1) {}
@@ -297,14 +297,13 @@ class SiteDescriber {
   }
 
   void AddKinds() {
-    const bool revised = question_.revision() > 0;
     for (int i = 0; i <= target_; ++i) {
       const SiteColumn* const column = ColumnAt(i);
       if (column == nullptr) continue;
       if (!column->dictionary().empty()) {
         out_.Add(Counted::kHasTexts, i, 0, 1);
       } else if (column->has_texts()) {
-        const bool stray = revised && column->IsMostlyNumbers(kMostCodes);
+        const bool stray = column->IsMostlyNumbers(kMostCodes);
         out_.Add(stray ? Counted::kHasStrayTexts : Counted::kHasTexts, i, 0, 1);
       }
       out_.Add(Counted::kHasDates, i, 0, column->has_dates());
@@ -315,7 +314,7 @@ class SiteDescriber {
     if (!options_.by.empty()) {
       NameLevels(Counted::kHasGroup, 0, IndexOfColumn(question_, options_.by));
     }
-    if (!revised || !options_.curves) return;
+    if (!options_.curves) return;
     double longest = 0;
     const SiteColumn& time = table_.columns.at(options_.time);
     for (int64_t row = 0; row < table_.rows; ++row) {
@@ -327,10 +326,8 @@ class SiteDescriber {
   void AddTable() {
     FindClasses();
     CountRows(Counted::kRows, 0, [](int64_t) { return true; });
-    if (question_.revision() > 0) {
-      out_.Add(Counted::kFilteredOut, 0, 0, table_.filtered_out);
-      out_.Add(Counted::kSkipped, 0, 0, table_.incomplete);
-    }
+    out_.Add(Counted::kFilteredOut, 0, 0, table_.filtered_out);
+    out_.Add(Counted::kSkipped, 0, 0, table_.incomplete);
     for (int i = 0; i <= target_; ++i) {
       const SiteColumn* const column = ColumnAt(i);
       CountRows(Counted::kMissing, i, [column](int64_t row) {
@@ -499,7 +496,7 @@ class SiteDescriber {
     }
     const ColumnGroups groups = DeclareColumn(index, column.numbers());
     const int64_t held_out = std::llround(options_.held_out * table_.rows);
-    const bool shares = question_.revision() > 0 && classes_ > 0;
+    const bool shares = classes_ > 0;
     std::vector<double> shared;
     for (int i = 0; i <= classes_; ++i) {
       std::vector<double> values;
@@ -597,9 +594,7 @@ class SiteDescriber {
     out_.Add(Counted::kUngrouped, 0, 0, ungrouped);
     for (int i = 0; i < std::ssize(groups); ++i) {
       out_.Add(Counted::kFollowed, 0, i, std::ssize(groups[i]));
-      if (question_.revision() == 0) {
-        CountIntervals(options_.times, min_rows_, i, groups[i], out_);
-      } else if (groups[i].empty() && !exact_) {
+      if (groups[i].empty() && !exact_) {
         out_.Add(Counted::kCutShort, 0, i, ungrouped);
       }
     }
@@ -637,7 +632,7 @@ bool IsWellFormed(const DescriptionOptions& options,
        question.categorical_size() != columns)) {
     return false;
   }
-  const bool pooled = IsPooled(options, question);
+  const bool pooled = options.secure;
   const bool fits = question.chunks() <= kMaxSketchChunks;
   int64_t cells = 0;
   switch (question.step()) {
@@ -670,8 +665,7 @@ bool IsWellFormed(const DescriptionOptions& options,
            question.weight_totals_size() != 2 * question.groups_size())) {
         return false;
       }
-      return options.curves && question.revision() > 0 &&
-             question.decade() >= -kMaxDecade &&
+      return options.curves && question.decade() >= -kMaxDecade &&
              question.decade() <= kMaxDecade &&
              question.chunks() <= kMaxDescribedCells;
     default:
@@ -690,7 +684,6 @@ absl::StatusOr<v1::DescribeAnswer> NameSiteColumns(
         "takes at most ", kMaxDescribedColumns, ": list them in data.columns"));
   }
   v1::DescribeAnswer names;
-  names.set_revision(kDescriptionRevision);
   names.set_target(table.target_name);
   for (const std::string& name : table.names) {
     if (name != options.time) names.add_columns(name);

@@ -16,9 +16,9 @@ absl::StatusOr<v1::DescribeAnswer> NameSiteColumns(
     const DescriptionOptions& options, const SiteTable& table);
 
 // Answers any other question, without the cells (small_cells.h) that are small
-// by the site's own min_rows or, unless IsPooled, by the run's. Numeric columns
-// are summed only for strata that do not overlap, so there is no difference
-// to take. Counts of missing values are not withheld. Fails like
+// by the site's own min_rows or, without a secure sum, by the run's. Numeric
+// columns are summed only for strata that do not overlap, so there is no
+// difference to take. Counts of missing values are not withheld. Fails like
 // NameSiteColumns, or with InvalidArgument if the question is malformed. If
 // `site` is null, the site has no gate.
 absl::StatusOr<DescriptionCounts> DescribeSite(

@@ -28,7 +28,7 @@ bool RatesDiffer(double statistic, double count, double degrees) {
 }
 
 size_t NumberOfRateSums(const v1::DescribeQuestion& question) {
-  return question.revision() >= 2 && !question.groups().empty() ? kRateSums : 0;
+  return question.groups().empty() ? 0 : kRateSums;
 }
 
 void SumSiteRates(const std::vector<std::vector<FollowUp>>& groups,
@@ -68,7 +68,7 @@ std::string SiteRatesCaution(const std::vector<ExactSum>& sums, bool weighted) {
   const bool follow_up = differs(kCensoringRate);
   if (!follow_up && (weighted || !differs(kFirstGroupRate))) return "";
   return absl::StrCat(
-      "Caution: the sites differ in their rates of events and in their ",
+      "the sites differ in their rates of events and in their ",
       follow_up ? "rates of censoring" : "shares of the groups",
       ", which can bias curves of the pooled rows. A Cox model compares the "
       "rows within each site.");

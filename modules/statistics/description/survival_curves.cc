@@ -35,16 +35,12 @@ struct GridTime {
 std::vector<GridTime> TimeGrid(const DescriptionOptions& options,
                                const v1::DescribeQuestion& question) {
   std::map<double, bool> times;
-  for (const double time : options.times) {
-    times[time] = question.revision() == 0;
-  }
-  if (question.revision() > 0) {
-    times[0] = true;
-    for (int power = question.decade() - 8; power < question.decade() - 2;
-         ++power) {
-      for (int digits = 101; digits <= 1000; ++digits) {
-        times[DecimalNumber(digits, power)] = true;
-      }
+  for (const double time : options.times) times[time] = false;
+  times[0] = true;
+  for (int power = question.decade() - 8; power < question.decade() - 2;
+       ++power) {
+    for (int digits = 101; digits <= 1000; ++digits) {
+      times[DecimalNumber(digits, power)] = true;
     }
   }
   std::vector<GridTime> grid;
@@ -310,24 +306,6 @@ void CountFollowUp(const DescriptionOptions& options,
   }
 }
 
-void CountIntervals(const std::vector<double>& times, int64_t min_rows,
-                    int group, std::vector<FollowUp> rows,
-                    DescriptionCounts& out) {
-  std::ranges::sort(rows, {}, &FollowUp::time);
-  auto next = rows.begin();
-  for (int i = 0; i < std::ssize(times); ++i) {
-    if (rows.end() - next < min_rows) {
-      return out.Add(Counted::kCutShort, i, group, rows.end() - next);
-    }
-    int64_t events = 0, censored = 0;
-    for (; next != rows.end() && next->time <= times[i]; ++next) {
-      ++(next->event ? events : censored);
-    }
-    out.Add(Counted::kEvents, i, group, events);
-    out.Add(Counted::kCensored, i, group, censored);
-  }
-}
-
 // At each time, the groups' events are hypergeometric (Mantel 1966).
 void SumLogRank(const std::vector<std::vector<FollowUp>>& groups,
                 ExactSum* sums) {
@@ -393,24 +371,13 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
     for (const RiskMass& mass : masses) all += mass;
   }
   // The state at the last time of the grid, and the rows that have left since.
-  ProductLimit last(all,
-                    question.revision() == 0
-                        ? counts.Get(Counted::kUngrouped)
-                        : counts.Get(Counted::kCutShort, 0, group),
-                    square_unit);
+  ProductLimit last(all, counts.Get(Counted::kCutShort, 0, group), square_unit);
   RiskMass events, censored;
   SurvivalPoint point = {};
   std::vector<SurvivalPoint> curve;
   for (int i = 0; i < size; ++i) {
     std::array<RiskMass, kTimeCells> cells = {};
-    if (question.revision() == 0) {
-      cells[kEventsBefore] = plain(Counted::kEvents, i);
-      cells[kCensoredBefore] = plain(Counted::kCensored, i);
-      cells[kCutShortAfter] = plain(Counted::kCutShort, i + 1);
-    } else {
-      for (int j = 0; j < kTimeCells; ++j)
-        cells[j] = masses[i * kTimeCells + j];
-    }
+    for (int j = 0; j < kTimeCells; ++j) cells[j] = masses[i * kTimeCells + j];
     ProductLimit now = last;
     now.Pass(events += cells[kEventsBefore],
              censored += cells[kCensoredBefore]);

@@ -41,12 +41,6 @@ void CountFollowUp(const DescriptionOptions& options,
                    std::vector<std::vector<FollowUp>> groups,
                    DescriptionCounts& out);
 
-// Counts a group's rows as revision 0 does: in the intervals that end at
-// `times`, while at least `min_rows` are at risk at the interval's start.
-void CountIntervals(const std::vector<double>& times, int64_t min_rows,
-                    int group, std::vector<FollowUp> rows,
-                    DescriptionCounts& out);
-
 // Adds a site's terms of the log-rank test, from the exact times, to the sums
 // at PlaceOfLogRank.
 void SumLogRank(const std::vector<std::vector<FollowUp>>& groups,
@@ -68,12 +62,11 @@ struct SurvivalPoint {
   double least, most;
 };
 
-// Returns a group's curve, from the sums of the answers to TABLE and CURVES. In
-// revision 0 the grid is options.times, and a row whose time is exactly on it
-// does not count as at risk there. With weights, `counts` has the cells of the
-// three powers one after the other. The estimates are then weighted, and need
-// min_rows effective rows at risk, while the counts remain those of rows. Each
-// row has the mean weight of a block of min_rows effective rows.
+// Returns a group's curve, from the sums of the answers to TABLE and CURVES.
+// With weights, `counts` has the cells of the three powers one after the other.
+// The estimates are then weighted, and need min_rows effective rows at risk,
+// while the counts remain those of rows. Each row has the mean weight of a
+// block of min_rows effective rows.
 std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
                                        const v1::DescribeQuestion& question,
                                        const DescriptionCounts& counts,

@@ -13,6 +13,7 @@
 #include "common/data/csv/csv_number.h"
 #include "modules/statistics/description/site_rates.h"
 #include "modules/statistics/description/survival_curves.h"
+#include "modules/statistics/fit/result_notes.h"
 
 namespace parley {
 namespace {
@@ -60,7 +61,7 @@ class SurvivalWriter {
       const std::string& name = question.groups(i);
       const int64_t rows = sum.Get(Counted::kFollowed, 0, i);
       // A curve must not give away a count that Table 1 withholds.
-      if (IsPooled(options, question) &&
+      if (options.secure &&
           (rows < options.min_rows ||
            (!options.by.empty() &&
             sum.Get(Counted::kLevel, column, 0, name) == 0))) {
@@ -91,9 +92,7 @@ class SurvivalWriter {
           .Set("rows", group.rows)
           .Set("exact", group.exact())
           .Set("steps", Steps(group, times));
-      if (question_.revision() > 0) {
-        curve.Set("median", Median(group)).Set("points", Points(group));
-      }
+      curve.Set("median", Median(group)).Set("points", Points(group));
       curves.Add(std::move(curve));
     }
     survival_.Set("time", options_.time)
@@ -101,16 +100,16 @@ class SurvivalWriter {
         .Set("until", options_.times.empty() ? end : times.back())
         .Set("curves", std::move(curves))
         .Set("table", std::move(table_));
-    if (question_.revision() > 0) survival_.Set("medians", std::move(medians_));
+    survival_.Set("medians", std::move(medians_));
     if (!options_.weights.empty()) {
       survival_.Set("weights", options_.weights);
-      notes_.push_back(absl::StrCat(
+      notes_.Add(
           "Survival and its medians are weighted by ", options_.weights,
           ", with robust intervals; the counts are not. An estimate needs ",
           options_.min_rows,
           " effective rows at risk, and all rows of its group. There is no "
           "log-rank test: for a weighted test, fit a Cox model with parley fit "
-          "--weights --robust."));
+          "--weights --robust.");
     } else if (!options_.by.empty()) {
       AddLogRank();
     }
@@ -163,11 +162,10 @@ class SurvivalWriter {
       for (SurvivalPoint& point : group.points)
         point.survival = point.low = point.high = point.least = point.most =
             NAN;
-      notes_.push_back(
-          absl::StrCat("Caution: ", curve,
-                       " is withheld, because it would reveal the weights of a "
-                       "few rows that lack a time, an event or a group. Leave "
-                       "them out with a filter."));
+      notes_.Caution("withheld", options_.weights, curve,
+                     " is withheld, because it would reveal the weights of a "
+                     "few rows that lack a time, an event or a group. Leave "
+                     "them out with a filter.");
       return;
     }
     DescriptionOptions own_weights = options_;
@@ -184,11 +182,15 @@ class SurvivalWriter {
     // A precise distance would say something about single weights.
     double bound = 0.01;
     while (bound < distance) bound *= 2;
-    notes_.push_back(
-        absl::StrCat(distance > fall / 10 ? "Caution: weights" : "Weights",
-                     " are averaged over at least ", options_.min_rows,
+    const std::string averaged =
+        absl::StrCat(" are averaged over at least ", options_.min_rows,
                      " effective rows with similar times, which moves ", curve,
-                     " by less than ", bound, "."));
+                     " by less than ", bound, ".");
+    if (distance > fall / 10) {
+      notes_.Caution("approximate", options_.weights, "weights", averaged);
+    } else {
+      notes_.Add("Weights", averaged);
+    }
   }
 
   double EndOfCurves() const {
@@ -221,8 +223,7 @@ class SurvivalWriter {
       Json step = Json::Object();
       step.Set("time", point.time)
           .Set("at_risk", count(group.rows - left))
-          .Set("at_risk_at_time",
-               question_.revision() > 0 ? count(point.at_risk) : std::nullopt)
+          .Set("at_risk_at_time", count(point.at_risk))
           .Set("events", events)
           .Set("censored", censored)
           .Set("cut_short", point.cut_short - before.cut_short)
@@ -240,7 +241,7 @@ class SurvivalWriter {
       const auto add = [&line](std::optional<int64_t> rows, bool all) {
         line.push_back(rows ? absl::StrCat(all ? "" : "≥", *rows) : "-");
       };
-      add(count(point.at_risk), exact && question_.revision() > 0);
+      add(count(point.at_risk), exact);
       add(events, exact);
       add(censored, exact);
       line.push_back(bounded ? SurvivalText(point) : "-");
@@ -299,10 +300,10 @@ class SurvivalWriter {
   void AddLogRank() {
     const std::optional<LogRankTest> test = TestLogRank(question_, sum_);
     if (!test || withheld_ > 0) {
-      notes_.push_back(absl::StrCat(
-          "There is no log-rank test, because ",
-          withheld_ > 0 ? "it would lack the rows whose group is withheld."
-                        : "no site had two groups at risk at an event."));
+      notes_.Add("There is no log-rank test, because ",
+                 withheld_ > 0
+                     ? "it would lack the rows whose group is withheld."
+                     : "no site had two groups at risk at an event.");
       return;
     }
     Json json = Json::Object();
@@ -312,34 +313,30 @@ class SurvivalWriter {
         .Set("observed", Json::Array(test->observed))
         .Set("expected", Json::Array(test->expected));
     survival_.Set("log_rank", std::move(json));
-    notes_.push_back(absl::StrFormat(
+    notes_.Add(absl::StrFormat(
         "Log-rank test, stratified by site: chi-squared = %.2f on %d df, p = "
         "%.3g.",
         test->chi_squared, test->degrees, test->p_value));
   }
 
   void AddNotes() {
-    notes_.emplace_back(
-        question_.revision() > 0
-            ? "The rows at risk are those at the time, and the events and "
-              "censorings those since the line before. A median is rounded up "
-              "to three significant digits."
-            : "Caution: a site runs Parley 0.3, so the order of the events and "
-              "censorings between two listed times is unknown. For narrower "
-              "bounds, list more times or upgrade the site.");
+    notes_.Add(
+        "The rows at risk are those at the time, and the events and "
+        "censorings those since the line before. A median is rounded up "
+        "to three significant digits.");
     if (NumberOfRateSums(question_) > 0) {
-      std::string caution =
+      const std::string caution =
           SiteRatesCaution(sum_.sums, !options_.weights.empty());
-      if (!caution.empty()) notes_.push_back(std::move(caution));
+      if (!caution.empty()) notes_.Caution("sites_differ", "", caution);
     }
     if (gaps_) {
-      notes_.push_back(absl::StrCat(
+      notes_.Add(
           "If the released counts do not fix an estimate to within ",
           kSurvivalTolerance,
           ", \"a to b\" gives its bounds. A count with ≥ may lack withheld "
           "rows. A - stands for what is not known closely enough, for a median "
           "that is not reached, or for fewer than ",
-          options_.min_rows, " rows at risk."));
+          options_.min_rows, " rows at risk.");
     }
     int64_t cut_short = 0;
     for (const Group& group : groups_) {
@@ -348,7 +345,7 @@ class SurvivalWriter {
     }
     const auto note = [&](const char* key, int64_t rows, const char* text) {
       survival_.Set(key, rows);
-      if (rows > 0) notes_.push_back(absl::StrCat(text, ": ", rows, "."));
+      if (rows > 0) notes_.Add(text, ": ", rows, ".");
     };
     note("incomplete", sum_.Get(Counted::kIncomplete),
          "Rows left out because their time, event or group is missing");
@@ -359,7 +356,7 @@ class SurvivalWriter {
     note("cut_short", cut_short,
          "Rows whose late follow-up their site withholds, because fewer than "
          "its min_rows remained at risk in their group");
-    survival_.Set("notes", Json::Array(notes_));
+    notes_.WriteTo(survival_);
   }
 
   const DescriptionOptions& options_;
@@ -371,7 +368,7 @@ class SurvivalWriter {
   Json survival_ = Json::Object();
   Json table_ = Json::Array();
   Json medians_ = Json::Array();
-  std::vector<std::string> notes_;
+  ResultNotes notes_;
 };
 
 }  // namespace

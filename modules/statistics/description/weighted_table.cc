@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "modules/statistics/description/pooled_cells.h"
 #include "modules/statistics/description/weighted_sums.h"
+#include "modules/statistics/fit/result_notes.h"
 #include "modules/statistics/fit/site_effects.h"
 #include "modules/statistics/math/distributions.h"
 #include "modules/tables/survey/provenance.h"
@@ -118,8 +119,8 @@ class WeightedTableWriter {
         .Set("strata", std::move(strata_))
         .Set("variables", std::move(variables_))
         .Set("balance", std::move(balance_))
-        .Set("table", std::move(table))
-        .Set("notes", Json::Array(Notes(zeros)));
+        .Set("table", std::move(table));
+    Notes(zeros).WriteTo(result);
     return result;
   }
 
@@ -384,65 +385,65 @@ class WeightedTableWriter {
     balance_.Add(std::move(named));
   }
 
-  void AddSiteNotes(std::vector<std::string>& notes) const {
+  void AddSiteNotes(ResultNotes& notes) const {
     if (!question_.contrasts()) {
-      notes.push_back(absl::StrCat(
-          "Caution: the balance within the sites is not checked, because ",
-          question_.revision() < 2 ? "a site runs Parley 0.5."
-                                   : "the table has too many cells."));
+      notes.Caution("unbalanced", "",
+                    "the balance within the sites is not checked, because the "
+                    "table has too many cells.");
       return;
     }
-    notes.emplace_back(
+    notes.Add(
         "The last column is the SMD after weighting among the rows of the same "
         "site, which a Cox model compares.");
     // Nobody balances the rows with an event against those without.
     if (by_ == question_.columns_size() && !options_.time.empty()) return;
     if (SharesDifferBetweenSites()) {
-      notes.push_back(absl::StrCat(
-          "Caution: after weighting, the share of ", columns_[by_].name,
-          " still differs between the sites. ", kUnbalancedSites, "."));
+      notes.Caution("unbalanced", columns_[by_].name,
+                    "after weighting, the share of ", columns_[by_].name,
+                    " still differs between the sites. ", kUnbalancedSites,
+                    ".");
     }
     if (!unchecked_.empty()) {
-      notes.push_back(
-          absl::StrCat("Caution: the balance of ", ListNames(unchecked_),
-                       " within the sites is not fully checked, because "
-                       "numbers are withheld or no site has two groups."));
+      notes.Caution("unbalanced", ListNames(unchecked_), "the balance of ",
+                    ListNames(unchecked_),
+                    " within the sites is not fully checked, because "
+                    "numbers are withheld or no site has two groups.");
     }
     if (unbalanced_.empty()) return;
-    notes.push_back(absl::StrCat(
-        "Caution: within the sites, the weights do not balance ",
-        ListNames(unbalanced_), " (SMD above ", kBalanced,
+    notes.Caution(
+        "unbalanced", ListNames(unbalanced_),
+        "within the sites, the weights do not balance ", ListNames(unbalanced_),
+        " (SMD above ", kBalanced,
         " on average, or at single sites). Adjust the outcome model for these "
         "columns, or improve the propensity model; if no step has a secure "
-        "sum, it can have terms such as x + x:site()."));
+        "sum, it can have terms such as x + x:site().");
   }
 
-  std::vector<std::string> Notes(int64_t zeros) const {
-    std::vector<std::string> notes = {
-        absl::StrCat("Means, SDs and shares are weighted by ", options_.weights,
-                     ", and are of the rows with a value. For a weighted test, "
-                     "use parley fit --weights --robust.")};
+  ResultNotes Notes(int64_t zeros) const {
+    ResultNotes notes;
+    notes.Add("Means, SDs and shares are weighted by ", options_.weights,
+              ", and are of the rows with a value. For a weighted test, "
+              "use parley fit --weights --robust.");
     if (groups_.size() > 1) {
-      notes.push_back(
-          absl::StrCat("SMD is ",
-                       groups_.size() == 2
-                           ? "the second group's mean minus the first's"
-                           : "the largest difference between two groups' means",
-                       ", before and after weighting, divided by the "
-                       "unweighted pooled SD."));
+      notes.Add("SMD is ",
+                groups_.size() == 2
+                    ? "the second group's mean minus the first's"
+                    : "the largest difference between two groups' means",
+                ", before and after weighting, divided by the "
+                "unweighted pooled SD.");
     }
     if (groups_.size() > 1 && sites_ > 1) AddSiteNotes(notes);
     if (zeros > 0)
-      notes.push_back(absl::StrCat(
+      notes.Add(
           "Rows of weight 0, which count only in n and before weighting: ",
-          zeros, "."));
+          zeros, ".");
     if (absl::c_any_of(lines_, [](const auto& line) {
           return absl::c_linear_search(line, "-");
         })) {
-      notes.push_back(absl::StrCat(
+      notes.Add(
           "A - is undefined or withheld: it would lack withheld rows, reveal "
           "fewer than min_rows effective rows, or single out a person.",
-          options_.secure ? "" : " With --secure-sum, less is withheld."));
+          options_.secure ? "" : " With --secure-sum, less is withheld.");
     }
     return notes;
   }

@@ -76,7 +76,7 @@ class BaselineBuilder {
         !doubt.empty())
       Caution(doubt, ", and have separate baselines at time ", horizon_);
     if (!result_.has_at_risk()) {
-      Caution("a site runs Parley 0.5, so the baseline hazard at time ",
+      Caution("Parley 0.5 began this fit, so the baseline hazard at time ",
               horizon_,
               " is not checked for few rows at risk or for differences between "
               "the sites");
@@ -153,7 +153,7 @@ absl::Status SetBaselines(const FitDesign& design,
         "centre the offset and the features");
   };
   const size_t size =
-      strata.empty() ? BaselineSums::kSumsOfOlderClients : BaselineSums::kSums;
+      strata.empty() ? BaselineSums::kUncheckedSums : BaselineSums::kSums;
   const auto labels = strata.empty() ? std::vector<std::string>(1) : strata;
   absl::Span<const double> rest = at.extras;
   if (at.overflows > 0 ||

@@ -28,8 +28,9 @@ struct BaselineSums {
     kRows,
     kExposure,  // kRisk / H
     kRisk,      // The weighted sum of the rows' risks by the horizon.
-    kSumsOfOlderClients,
-    kRiskTimesHazard = kSumsOfOlderClients,
+    // A stored fit of Parley 0.5 may have asked for only the sums above.
+    kUncheckedSums,
+    kRiskTimesHazard = kUncheckedSums,
     kSites,
     kEvents,  // Their effective number: H² over its variance, rounded.
     kAtRisk,

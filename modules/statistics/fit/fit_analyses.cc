@@ -80,7 +80,7 @@ void MarkPenalized(const OriginalUnits& units,
 }  // namespace
 
 void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
-                        const NewtonSolution& solution, bool has_site_effects,
+                        const NewtonSolution& solution,
                         v1::NewtonState& state) const {
   const v1::Newton& newton = config_.local().newton();
   v1::FitProgress& progress = *state.mutable_progress();
@@ -97,26 +97,19 @@ void FitAnalyses::Start(v1::Fit fit, const Derivatives& at,
   if (RefitsNullModel(design_.shape)) add(v1::FitJob::NULL_MODEL, 1);
   if (design_.shape.robust) add(v1::FitJob::ROBUST, 0);
   if (!newton.horizons().empty()) {
-    const bool labels =
-        has_site_effects && !StrataWithinSites(fit.formula()).empty();
+    const bool labels = !StrataWithinSites(fit.formula()).empty();
     v1::FitJob* const job =
         add(labels ? v1::FitJob::STRATUM_LABELS : v1::FitJob::BASELINES, 0);
-    if (has_site_effects) job->add_strata("");
+    job->add_strata("");
   }
-  if (newton.intercept_per_site() && has_site_effects)
-    add(v1::FitJob::INTERCEPTS, 0);
-  if (newton.intercept_per_site() && !has_site_effects) {
-    fit.add_cautions(
-        "a site runs Parley 0.5 or earlier, so all sites will predict with "
-        "their mean intercept");
-  }
+  if (newton.intercept_per_site()) add(v1::FitJob::INTERCEPTS, 0);
   if (newton.ridge() > 0) {
     v1::NewtonState unpenalized = state;
     unpenalized.set_partial(true);
     DropAliases(design_, at, unpenalized);
     MarkPenalized(OriginalUnits(design_, solution.used), unpenalized.aliases(),
                   kCollinearTerm, fit);
-    if (design_.shape.family != Family::kLinear && has_site_effects)
+    if (design_.shape.family != Family::kLinear)
       add(v1::FitJob::WITHOUT_PENALTY, 1);
   }
   if (newton.hazards_test() != 0) {

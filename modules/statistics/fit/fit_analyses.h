@@ -27,10 +27,9 @@ class FitAnalyses {
     design_.ridge = 0;
   }
 
-  // Sets state.progress for a fit that has just converged. It leaves out the
-  // requests that Parley 0.5 lacks unless `has_site_effects`.
+  // Sets state.progress for a fit that has just converged.
   void Start(v1::Fit fit, const Derivatives& at, const NewtonSolution& solution,
-             bool has_site_effects, v1::NewtonState& state) const;
+             v1::NewtonState& state) const;
 
   // Returns whether the arrays of state.progress have the design's size. The
   // methods below require that.

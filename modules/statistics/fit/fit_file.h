@@ -8,11 +8,11 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "common/base/json.h"
+#include "common/report/description_file.h"
 #include "parley/v1/fit.pb.h"
 
 namespace parley {
 
-inline constexpr char kFitFile[] = "fit.json";
 inline constexpr int kFitFormat = 1;
 
 std::string FitToJson(const v1::Fit& fit);

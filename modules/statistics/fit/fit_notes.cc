@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "modules/statistics/fit/fit_file.h"
+#include "modules/statistics/fit/result_notes.h"
 #include "modules/tables/survey/fit_gaps.h"
 #include "modules/tables/survey/provenance.h"
 
@@ -18,10 +19,10 @@ namespace {
 constexpr uint32_t kFewClusters = 50;
 constexpr uint32_t kFewSites = 10;
 
-void AddClusterNotes(const v1::Fit& fit, std::vector<std::string>& notes) {
-  notes.push_back(absl::StrCat(
-      "Standard errors are robust (sandwich) estimates, with ", fit.clusters(),
-      " clusters of ", fit.cluster(), " within the sites."));
+void AddClusterNotes(const v1::Fit& fit, ResultNotes& notes) {
+  notes.Add("Standard errors are robust (sandwich) estimates, with ",
+            fit.clusters(), " clusters of ", fit.cluster(),
+            " within the sites.");
   std::set<std::string> sites;
   for (const v1::FitTerm& term : fit.terms()) {
     for (const v1::SiteEstimate& site : term.by_site()) {
@@ -30,33 +31,36 @@ void AddClusterNotes(const v1::Fit& fit, std::vector<std::string>& notes) {
     }
   }
   if (fit.clusters() >= kFewClusters && sites.empty()) return;
-  notes.push_back(absl::StrCat(
-      "Caution: with fewer than ", kFewClusters, " clusters, the intervals",
-      fit.clusters() < kFewClusters
-          ? ""
-          : " of " + ListNames({sites.begin(), sites.end()}),
-      " tend to be too narrow."));
+  notes.Caution("intervals", fit.cluster(), "with fewer than ", kFewClusters,
+                " clusters, the intervals",
+                fit.clusters() < kFewClusters
+                    ? ""
+                    : " of " + ListNames({sites.begin(), sites.end()}),
+                " tend to be too narrow.");
 }
 
-void AddGapNotes(const v1::Fit& fit, std::vector<std::string>& notes) {
+void AddGapNotes(const v1::Fit& fit, ResultNotes& notes) {
   if (!std::ranges::all_of(fit.lacking(), IsInPooledFit)) {
-    notes.push_back(
-        absl::StrCat("Caution: the pooled fit has only the rows of ",
-                     ListNames({fit.sites().begin(), fit.sites().end()}), "."));
+    notes.Caution("site_left_out", "", "the pooled fit has only the rows of ",
+                  ListNames({fit.sites().begin(), fit.sites().end()}), ".");
   }
   for (const v1::SiteGap& gap : fit.lacking()) {
     if (gap.left_out()) continue;  // The provenance names it.
-    notes.push_back(absl::StrCat("Site ", gap.site(), " ", GapText(gap), "."));
-    if (gap.terms().empty()) continue;
-    absl::StrAppend(&notes.back(),
-                    " Its estimates in the meta-analyses are not adjusted for ",
-                    absl::StrJoin(gap.terms(), ", "), ".");
+    notes.Add(
+        "Site ", gap.site(), " ", GapText(gap), ".",
+        gap.terms().empty()
+            ? ""
+            : absl::StrCat(
+                  " Its estimates in the meta-analyses are not adjusted for ",
+                  absl::StrJoin(gap.terms(), ", "), "."));
   }
 }
 
-std::vector<std::string> InferenceCautions(const v1::Fit& fit) {
-  std::vector<std::string> cautions(fit.cautions().begin(),
-                                    fit.cautions().end());
+void AddInferenceCautions(const v1::Fit& fit, ResultNotes& notes) {
+  const auto caution = [&notes](const char* code, const auto&... parts) {
+    notes.Caution(code, "", parts..., ".");
+  };
+  for (const std::string& text : fit.cautions()) caution("sites_differ", text);
   std::vector<std::string> heterogeneous;
   for (const v1::FitTerm& term : fit.terms()) {
     const v1::MetaAnalysis& meta = term.meta_analysis();
@@ -66,41 +70,42 @@ std::vector<std::string> InferenceCautions(const v1::Fit& fit) {
       heterogeneous.push_back(term.name());
   }
   if (const std::string terms = PenalizedTerms(fit); !terms.empty()) {
-    cautions.push_back(absl::StrCat(
-        "the data give no estimate for ", terms,
-        ". The model's coefficients for these come from the penalty"));
+    caution("no_estimate", "the data give no estimate for ", terms,
+            ". The model's coefficients for these come from the penalty");
   }
   if (!heterogeneous.empty()) {
-    cautions.push_back(absl::StrCat("the sites' estimates for ",
-                                    ListNames(heterogeneous),
-                                    " differ. With so few sites, the combined "
-                                    "intervals tend to be too narrow"));
+    caution("sites_differ", "the sites' estimates for ",
+            ListNames(heterogeneous),
+            " differ. With so few sites, the combined "
+            "intervals tend to be too narrow");
   }
   if (fit.sampling_weights() && !fit.robust()) {
-    cautions.emplace_back(
+    caution(
+        "intervals",
         "the weights are not frequencies, so the intervals and p-values are "
         "wrong without robust errors (--robust)");
   }
   if (!fit.term_tests().empty() && (fit.robust() || fit.sampling_weights())) {
-    cautions.emplace_back(
+    caution(
+        "intervals",
         "likelihood-ratio and F tests of the terms are not valid for this fit; "
         "use the coefficients' robust tests");
   }
   if (!fit.hazards_tests().empty() &&
       (fit.has_clusters() || fit.sampling_weights())) {
-    cautions.emplace_back(
+    caution(
+        "intervals",
         "the tests of proportional hazards take the rows to be independent and "
         "any weights to be frequencies, so their p-values are not valid");
   }
   if (!fit.baselines().empty() && !fit.baselines(0).has_at_risk() &&
       fit.baselines(0).cautions().empty())
-    cautions.emplace_back(
+    caution(
+        "baseline",
         "Parley 0.5 has computed the baseline hazard, without a check for few "
         "rows at risk or for sites that differ");
   for (const v1::BaselineHazard& one : fit.baselines())
-    cautions.insert(cautions.end(), one.cautions().begin(),
-                    one.cautions().end());
-  return cautions;
+    for (const std::string& text : one.cautions()) caution("baseline", text);
 }
 
 }  // namespace
@@ -117,23 +122,24 @@ std::string PenalizedTerms(const v1::Fit& fit) {
   return ListNames(names);
 }
 
-std::vector<std::string> FitNotes(const v1::Fit& fit) {
-  std::vector<std::string> notes = {
-      "Coefficients are per unit of the original columns."};
+ResultNotes FitNotes(const v1::Fit& fit) {
+  std::string units = "Coefficients are per unit of the original columns.";
   if (std::ranges::any_of(fit.terms(), [](const v1::FitTerm& term) {
         return absl::StrContains(term.name(), " (vs ");
       })) {
-    notes[0] += " A category's reference is named after \"vs\".";
+    units += " A category's reference is named after \"vs\".";
   }
   if (HasOnlyAnIntercept(fit)) {
-    notes[0] = fit.model() == "poisson"
-                   ? "The rate is per unit of exp(offset), or per row without "
-                     "an offset. "
-                   : "";
-    notes[0] += "The test is of a coefficient of 0.";
+    units = fit.model() == "poisson"
+                ? "The rate is per unit of exp(offset), or per row without "
+                  "an offset. "
+                : "";
+    units += "The test is of a coefficient of 0.";
   }
+  ResultNotes notes;
+  notes.Add(units);
   AddGapNotes(fit, notes);
-  notes.push_back(
+  notes.Add(
       std::isinf(TestDegrees(fit))
           ? "Intervals and two-sided p-values are Wald's."
           : absl::StrFormat("Intervals and two-sided p-values use Student's t "
@@ -144,39 +150,38 @@ std::vector<std::string> FitNotes(const v1::Fit& fit) {
   if (fit.has_clusters()) {
     AddClusterNotes(fit, notes);
   } else if (fit.robust()) {
-    notes.push_back("Standard errors are robust (sandwich) estimates.");
+    notes.Add("Standard errors are robust (sandwich) estimates.");
   }
   if (!fit.weights().empty()) {
-    notes.push_back(absl::StrCat("Rows are weighted by ", fit.weights(),
-                                 ", but are counted without their weights."));
+    notes.Add("Rows are weighted by ", fit.weights(),
+              ", but are counted without their weights.");
   }
   if (fit.model() == "cox") {
-    notes.push_back(
+    notes.Add(
         "The model is stratified by site. Each site has its own baseline "
         "hazard.");
   } else if (fit.intercept_per_site()) {
-    notes.push_back("Each site has its own intercept, which is not shown.");
+    notes.Add("Each site has its own intercept, which is not shown.");
   }
   if (fit.ridge() > 0) {
-    notes.push_back(absl::StrCat(
-        "Caution: a ridge penalty of ", fit.ridge(),
+    notes.Caution(
+        "intervals", "local.newton.ridge", "a ridge penalty of ", fit.ridge(),
         " shrinks the coefficients, so intervals and p-values are only "
-        "approximate."));
+        "approximate.");
   }
   if (!fit.aliased_terms().empty()) {
-    notes.push_back(absl::StrCat(
+    notes.Add(
         "Not estimated, because they have no rows or follow from other terms: ",
-        absl::StrJoin(fit.aliased_terms(), "; "), "."));
+        absl::StrJoin(fit.aliased_terms(), "; "), ".");
   }
   if (fit.imputed_rows() > 0) {
-    notes.push_back(absl::StrCat(
-        "Caution: missing values were filled in for ", fit.imputed_rows(),
+    notes.Caution(
+        "imputed", "", "missing values were filled in for ", fit.imputed_rows(),
         " of the ", fit.rows(),
         " rows. This can bias the coefficients, and the intervals do not "
-        "account for it; skip_missing uses only complete rows."));
+        "account for it; skip_missing uses only complete rows.");
   }
-  for (const std::string& caution : InferenceCautions(fit))
-    notes.push_back(absl::StrCat("Caution: ", caution, "."));
+  AddInferenceCautions(fit, notes);
   return notes;
 }
 

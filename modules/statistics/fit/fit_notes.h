@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "modules/statistics/fit/result_notes.h"
 #include "parley/v1/fit.pb.h"
 
 namespace parley {
@@ -14,8 +15,8 @@ bool HasOnlyAnIntercept(const v1::Fit& fit);
 // Returns a list of the terms that only the ridge penalty determines, or "".
 std::string PenalizedTerms(const v1::Fit& fit);
 
-// Returns sentences that are not escaped. A caution begins with "Caution: ".
-std::vector<std::string> FitNotes(const v1::Fit& fit);
+// Returns sentences that are not escaped.
+ResultNotes FitNotes(const v1::Fit& fit);
 
 }  // namespace parley
 

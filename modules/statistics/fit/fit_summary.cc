@@ -133,7 +133,8 @@ class SummaryBuilder {
     summary_.records = Json::Array();
     summary_.heading = FitHeading(fit_);
     summary_.provenance = ProvenanceText(provenance);
-    summary_.notes = FitNotes(fit_);
+    const ResultNotes notes = FitNotes(fit_);
+    summary_.notes = notes.lines();
     summary_.table = {Head("term", TestDegrees(fit_))};
     std::vector<Json> terms;
     Json covariance = Json::Array();
@@ -182,8 +183,8 @@ class SummaryBuilder {
         .Set("provenance", ProvenanceToJson(provenance))
         .Set("heading", Json::Array(summary_.heading))
         .Set("table", JsonOfTable(summary_.table))
-        .Set("sections", std::move(sections))
-        .Set("notes", Json::Array(summary_.notes));
+        .Set("sections", std::move(sections));
+    notes.WriteTo(summary_.json);
     return std::move(summary_);
   }
 

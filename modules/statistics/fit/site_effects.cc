@@ -192,11 +192,6 @@ void CheckSiteEffects(const v1::RunConfig& config, const FitDesign& design,
                                   " still differs between the sites",
                                   design.shape.stratum ? " or strata. " : ". ",
                                   kUnbalancedSites));
-  } else if (at.treatment.empty() && origin.predicted && fit.sites_size() > 1) {
-    fit.add_cautions(
-        absl::StrCat("a site runs Parley 0.5, so it is not checked whether the "
-                     "weights balance ",
-                     treatment, " within the sites"));
   }
 }
 

@@ -48,7 +48,7 @@ std::string SectionsText(const Json& result) {
 std::string RecordsCsv(const Json& result) {
   Json records = Json::Array();
   for (const auto& [name, list] : result.members()) {
-    if (name == "sections" || name == "notes") continue;
+    if (name == "sections" || name == "notes" || name == "warnings") continue;
     for (const Json& item : list.items()) {
       Json record = Json::Object();
       record.Set("analysis", name);

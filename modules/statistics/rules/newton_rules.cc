@@ -150,7 +150,7 @@ class NewtonRules {
     for (const auto& [other, set] :
          {std::pair("data.train", data.has_train()),
           std::pair("data.test", data.has_test()),
-          std::pair("evaluation.federated", config_.evaluation().federated()),
+          std::pair("evaluation.held_out", config_.evaluation().held_out()),
           std::pair("data.held_out", data.held_out() > 0),
           std::pair("describe", config_.has_describe())}) {
       if (!set) continue;

@@ -60,10 +60,8 @@ class FitProtocol final : public ModelProtocol {
 
   SumQuestion Question() const override {
     v1::FitQuestion common = analyses_.Question(state_, /*site=*/0);
-    // The answers in a secure sum must all have the same entries.
-    common.set_saturated(design_.shape.family == Family::kPoisson &&
-                         host_.AllHave(&Client::sends_deviance));
-    if (common.requests().empty() && AllSendSiteEffects()) {
+    common.set_saturated(design_.shape.family == Family::kPoisson);
+    if (common.requests().empty()) {
       common.set_site_effects(true);
       if (const auto feature = WeightsOriginOf(config_, design_).treatment)
         common.set_treatment(*feature);
@@ -99,10 +97,6 @@ class FitProtocol final : public ModelProtocol {
   }
 
  private:
-  bool AllSendSiteEffects() const {
-    return host_.AllHave(&Client::sends_site_effects);
-  }
-
   // Returns the answer to each request, or else the derivatives.
   absl::StatusOr<std::vector<Derivatives>> PartsOf(const Tally& tally) const {
     std::vector<Derivatives> parts;
@@ -199,7 +193,7 @@ class FitProtocol final : public ModelProtocol {
     }
     PARLEY_ASSIGN_OR_RETURN(v1::Fit fit, FitOf(config_, state, at, *solution));
     fit.set_rounds(static_cast<uint32_t>(round));
-    analyses_.Start(std::move(fit), at, *solution, AllSendSiteEffects(), state);
+    analyses_.Start(std::move(fit), at, *solution, state);
     return absl::OkStatus();
   }
 

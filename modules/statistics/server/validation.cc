@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/wire/warnings.h"
 #include "modules/statistics/description/description_counts.h"
 #include "modules/statistics/rules/workloads.h"
 #include "modules/statistics/server/inquiries.h"
@@ -28,7 +29,7 @@ namespace {
 class ValidationInquiry final : public Inquiry {
  public:
   ValidationInquiry(const v1::RunConfig& config, Outbox* out)
-      : config_(config), out_(*out), validator_(NewValidator({})) {}
+      : config_(config), out_(*out), validator_(NewValidator()) {}
 
   Terms terms() const override {
     return {.title = "validation",
@@ -51,7 +52,7 @@ class ValidationInquiry final : public Inquiry {
   }
 
   absl::Status Start(const RollCall::Answers& answers) override {
-    validator_ = NewValidator(answers);
+    validator_ = NewValidator();
     by_site_.clear();
     site_warnings_.clear();
     for (const auto& [name, answer] : answers) {
@@ -60,7 +61,7 @@ class ValidationInquiry final : public Inquiry {
           answer.blobs().contains(kBlockRowsBlob) &&
           absl::SimpleAtoi(answer.blobs().at(kBlockRowsBlob), &rows))
         validator_.FixBlocks(rows);
-      site_warnings_[name] = TableWarningsIn(answer);
+      site_warnings_[name] = WarningsOfSite(answer.warnings());
       sites_[name].set_name(name);
       sites_[name].set_outcome(Printable(answer.blobs().at(kValidationBlob)));
     }
@@ -116,8 +117,8 @@ class ValidationInquiry final : public Inquiry {
     }
     CombineSites(&provenance);
     WarnOfIncompleteRows(provenance);
-    for (const std::string& warning : WarningsOfSites(site_warnings_))
-      provenance.add_warnings(warning);
+    AddPublicWarnings(WarningsOfSites(site_warnings_),
+                      provenance.mutable_warnings());
     Json result = Json::Object();
     result.Set("version", 1)
         .Set("sites", Json::Array(sites))
@@ -150,10 +151,13 @@ class ValidationInquiry final : public Inquiry {
     const auto warn = [&](const v1::RowFlow& flow, const std::string& where) {
       const int64_t selected = flow.used() + flow.incomplete();
       if (20 * flow.incomplete() <= selected) return;
-      provenance.add_warnings(
-          absl::StrCat(flow.incomplete(), " of the ", selected, " rows", where,
-                       " are not validated, because they lack a value or have "
-                       "a category or stratum that the model does not know"));
+      AddPublicWarnings(
+          {PublicWarning(
+              "incomplete_rows", "", flow.incomplete(), " of the ", selected,
+              " rows", where,
+              " are not validated, because they lack a value or have "
+              "a category or stratum that the model does not know")},
+          provenance.mutable_warnings());
     };
     for (const auto& site : provenance.sites())
       warn(site.flow(), " at " + site.name());
@@ -162,11 +166,8 @@ class ValidationInquiry final : public Inquiry {
       warn(provenance.flow(), "");
   }
 
-  Validator NewValidator(const RollCall::Answers& answers) const {
-    return {config_.describe().validation(), config_.describe().min_rows(),
-            std::ranges::all_of(answers, [](const auto& one) {
-              return one.second.blobs().contains(kFollowUpBlob);
-            })};
+  Validator NewValidator() const {
+    return {config_.describe().validation(), config_.describe().min_rows()};
   }
   uint32_t step() const { return validator_.question().step(); }
   bool HasSiteMeasures() const {
@@ -183,7 +184,7 @@ class ValidationInquiry final : public Inquiry {
   const v1::RunConfig& config_;
   Outbox& out_;
   Validator validator_;
-  std::map<std::string, std::vector<std::string>> site_warnings_;
+  std::map<std::string, Warnings> site_warnings_;
   MeasuresBySite by_site_;
   std::map<std::string, v1::Provenance::Site> sites_;
   v1::RowFlow flow_;

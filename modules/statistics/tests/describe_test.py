@@ -303,11 +303,11 @@ class DescribeTest(unittest.TestCase):
         self.write("mlp.site", 'models: "mlp"')
         self.write("strict.site", "min_rows: 1000")
         self.assertNotEqual(self.client(server, "svm", data="libsvm:other.svm").wait(PATIENCE), 0)
-        self.assertNotEqual(self.client(server, "picky", "--site", "mlp.site",
+        self.assertNotEqual(self.client(server, "picky", "--site-file", "mlp.site",
                                         data="csv:east.csv,target=died").wait(PATIENCE), 0)
         self.assertIn("requires CSV data", (self.folder / "svm.log").read_text())
         self.assertIn("not allowed", (self.folder / "picky.log").read_text())
-        self.client(server, "east", "--site", "strict.site")
+        self.client(server, "east", "--site-file", "strict.site")
         description = self.finish(server, SITES[1:])
         self.assertEqual(description["strata"][0]["rows"], (self.table.site != "east").sum())
         self.assertEqual([v["name"] for v in description["variables"]],
@@ -333,8 +333,8 @@ class DescribeTest(unittest.TestCase):
         server = self.serve(None)
         self.write("mlp.site", 'models: "mlp"')  # It limits training, not descriptions.
         for site in SITES:
-            self.client(server, site, "--site", "mlp.site")
-        description = self.describe(server.address, "--clients", "3", *CURVE_FLAGS)
+            self.client(server, site, "--site-file", "mlp.site")
+        description = self.describe(server.address, "--min-sites", "3", *CURVE_FLAGS)
         self.assertEqual(description, self.local(*CURVE_FLAGS))
         self.assertEqual(self.describe(server.address, "--run", "describe-1"), description)
         self.assertEqual(self.describe("run", "--secure-sum"), self.local("--secure-sum"))
@@ -348,7 +348,7 @@ class DescribeTest(unittest.TestCase):
             path = "east" if name == "picky" else name
             self.write(f"{name}.site", f"""{limits.get(name, "")} dataset {{ name: "cohort"
                 data: "csv:{path}.csv" columns: ["arm", "age", "died", "days"] }}""")
-            self.client(server, name, "--site", f"{name}.site", "--state", name)
+            self.client(server, name, "--site-file", f"{name}.site", "--state", name)
         wait_until(lambda: self.parley("sites", server.address).count("idle") == 4)
         asked = subprocess.Popen(
             [BIN / "parley", "describe", server.address, "--dataset", "cohort", "--json",
@@ -359,7 +359,7 @@ class DescribeTest(unittest.TestCase):
         wait_until(lambda: "waiting for approval (south); describing the data;"
                    in self.parley("ls", server.address, "--json"))
         self.assertIn("three significant", " ".join(
-            self.parley("approve", "--state", "south", "describe-1", "--yes").split()))
+            self.parley("approve", "--dir", "south", "describe-1", "--yes").split()))
         description = json.loads(asked.communicate(timeout=PATIENCE)[0])
         self.assertEqual((description["sites"], omitted(description)), (SITES, ["picky"]))
         self.assertEqual([v["name"] for v in description["variables"]],
@@ -374,7 +374,7 @@ class DescribeTest(unittest.TestCase):
             self.client(server, site)
         for flags, head in (([*WEIGHTS, *CURVE_FLAGS], "SMD after"), (["--correlations"], "95%")):
             for way in ([], ["--secure-sum"]):
-                self.assertEqual(self.describe(server.address, "--clients", "3", *flags, *way),
+                self.assertEqual(self.describe(server.address, "--min-sites", "3", *flags, *way),
                                  self.local(*flags, *way))
             for form in ([], ["--csv"]):
                 self.assertIn(head, self.parley("describe", *FILES, "--target=died", *flags, *form))
@@ -461,8 +461,8 @@ class DescribeTest(unittest.TestCase):
             f"{i // 3},{i % 13},{1 + i % 7},{1 + (i < 3)},{i},1\n" for i in range(150)))
         self.write("a.site", "min_rows: 10 disclosure {} unit_column: 'id'")
         server = self.serve(None)
-        self.client(server, "a", "--site", "a.site")
-        words = [server.address, "--clients", "1", "--column", "x", "--weights"]
+        self.client(server, "a", "--site-file", "a.site")
+        words = [server.address, "--min-sites", "1", "--column", "x", "--weights"]
         for weights, total in (("fair", 594), ("odd", None)):
             found = self.describe(*words, weights)["weighted"]
             self.assertEqual(found["strata"][0]["sum_of_weights"], total)

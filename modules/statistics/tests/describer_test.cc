@@ -212,20 +212,6 @@ class FollowedSitesTest : public testing::Test {
       .min_rows = 10, .curves = true, .time = "days", .times = {5}};
 };
 
-TEST_F(FollowedSitesTest, AnOlderSiteGetsTheOldStepsAndIsNamed) {
-  sites_["b"].released_03 = true;
-  for (const bool secure : {false, true}) {
-    options_.secure = secure;
-    const Json description = DescribeTestSites(options_, sites_);
-    const Json& step = FirstCurve(description).Find("steps")->items()[0];
-    EXPECT_FALSE(step.Find("survival")->AsDouble());  // It is one half.
-    for (const char* fact :
-         {"0.3 runs at b,", "0.500 to 0.667", "not counted"}) {
-      EXPECT_THAT(description.ToString(), HasSubstr(fact));
-    }
-  }
-}
-
 TEST_F(FollowedSitesTest, ASiteThatLeavesAfterTheTableIsInNeitherPart) {
   sites_["b"].leaves_after_table = true;
   const Json description = DescribeTestSites(options_, sites_);

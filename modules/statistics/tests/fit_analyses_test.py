@@ -416,7 +416,7 @@ class FitAnalysesTest(unittest.TestCase):
         for limits, reason in (("", "10 effective rows"),
                                ("min_rows: 1 min_rows_per_term: 5", "requires 5 for each")):
             (self.folder / "site.textproto").write_text(limits)
-            east = self.client(server, "east", "--site", "site.textproto")
+            east = self.client(server, "east", "--site-file", "site.textproto")
             self.assertNotEqual(east.wait(PATIENCE), 0)
             self.assertIn(reason, (self.folder / "east.log").read_text())
         self.assertEqual(server.rounds(), [])

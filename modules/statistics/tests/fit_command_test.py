@@ -338,7 +338,7 @@ class QueueTest(FitTest):
                     for data, path in datasets.items()))
                 self.clients[site] = stack.enter_context(subprocess.Popen(
                     [BIN / "parley-client", "--server", server.address, "--name", site,
-                     "--site", file, "--log", file.with_suffix(".log")]))
+                     "--site-file", file, "--log", file.with_suffix(".log")]))
                 stack.callback(self.clients[site].kill)
             wait_until(lambda: self.parley("sites", server.address).count("idle") == 5,
                        "five sites", logs=FOLDER)
@@ -392,7 +392,7 @@ class QueueTest(FitTest):
                     if code:
                         self.parley("stop", address, "--run", run)
                     else:
-                        self.parley("approve", "--site", "wary-north.textproto", run, "--yes")
+                        self.parley("approve", "--site-file", "wary-north.textproto", run, "--yes")
                     output, _ = fit.communicate(timeout=PATIENCE)
                 self.assertEqual(fit.returncode, code, notes.read_text())
             self.assertIn("2 sites: east, north", output)

@@ -271,12 +271,12 @@ class NewtonTest(unittest.TestCase):
         for site in SITES[1:]:
             self.client(server, site)
         (self.folder / "site.textproto").write_text("min_rows_per_term: 50")
-        east = self.client(server, "east", "--site", "site.textproto")
+        east = self.client(server, "east", "--site-file", "site.textproto")
         self.assertNotEqual(east.wait(PATIENCE), 0)
         self.assertIn("min_rows_per_term", (self.folder / "east.log").read_text())
         self.assertEqual(server.rounds(), [])
         (self.folder / "site.textproto").write_text("min_rows_per_term: 10")
-        self.client(server, "east", "--site", "site.textproto")
+        self.client(server, "east", "--site-file", "site.textproto")
         self.assertEqual(server.wait(), 0)
         self.assert_fit(self.fit(), "cox")
 

@@ -66,7 +66,7 @@ class PinnedStudyTest(ConsortiumCase):
         self.assertNotIn(WAIVER,
                          self.approved(f"{FIT} --study plan --secure-sum", ["south", "north"]))
         for site in ("north", "west"):
-            self.assertIn(REFUSAL, self.call(f"{FIT} --study plan --site {site}", code=1))
+            self.assertIn(REFUSAL, self.call(f"{FIT} --study plan --site-file {site}", code=1))
         self.stop(north)
         rules = self.folder / "north/site.textproto"
         rules.write_text(rules.read_text().replace("min_other_sites: 2", ""))

@@ -324,7 +324,6 @@ TEST_P(PooledRowsTest, EveryNumberIsCloseOrBoundedOrAbsent) {
                       died);
     }
     if (seed % 4 == 1) sites["site1"].min_rows = 10;
-    sites["site0"].released_03 = seed % 7 == 2;
     const DescriptionOptions options = {.min_rows = 10,
                                         .secure = GetParam(),
                                         .table_by = "arm",

@@ -246,12 +246,12 @@ class CrossSiteTest(Base):
                    "--log", self.folder / "server.log"))
         for site in SITES:
             self.client(server, site)
-        first = self.start(BIN / "parley", "study", "cross-site", "x.textproto", "--to",
+        first = self.start(BIN / "parley", "study", "cross-site", "x.textproto",
                            server.address, stderr=subprocess.PIPE)
         self.assertIn("training: only north\n", first.stderr)
         first.send_signal(signal.SIGINT)
         first.wait(PATIENCE)
-        self.assertEqual(self.study("--to", server.address), local)
+        self.assertEqual(self.study(server.address), local)
         self.assertEqual(len(list(self.folder.glob("queue/*/run.textproto"))), 2 * 7)
         remote = self.parley("summary", server.address, "--run", "x-federated-1")
         self.assertEqual(remote, self.parley("summary", "queue/x-federated-1"))
@@ -264,7 +264,7 @@ class CrossSiteTest(Base):
             Server(BIN, None, self.folder / "queue", "--log", self.folder / "server.log"))
         for site in ("east", "north"):
             self.client(server, site)
-        scores = self.study("--to", server.address)
+        scores = self.study(server.address)
         self.assertEqual(self.verdicts["east"], "no_own_model")
         self.assertTrue(scores["own", "east", "east", "accuracy"]["reason"])
         self.assertIsNotNone(scores["own", "north", "east", "accuracy"]["value"])

@@ -29,7 +29,6 @@ struct TestSite {
 
   SiteTable table;
   int64_t min_rows = 0;
-  bool released_03 = false;
   bool leaves_after_table = false;
   std::vector<DescriptionCounts> sent;
 };
@@ -41,7 +40,6 @@ inline Json DescribeTestSites(DescriptionOptions options,
   std::map<std::string, v1::DescribeAnswer> names;
   for (const auto& [name, site] : sites) {
     names[name] = NameSiteColumns(options, site.table).value();
-    if (site.released_03) names[name].clear_revision();
   }
   Describer describer = Describer::Create(options, names).value();
   for (bool tabled = false; !describer.done();) {
@@ -50,10 +48,6 @@ inline Json DescribeTestSites(DescriptionOptions options,
     std::vector<std::string> present;
     for (auto& [name, site] : sites) {
       if (tabled && site.leaves_after_table) continue;
-      if (site.released_03) {
-        EXPECT_EQ(question.revision(), 0);
-        EXPECT_LE(question.step(), v1::DescribeQuestion::TABLE);
-      }
       options.site_min_rows = site.min_rows;
       site.sent.push_back(DescribeSite(options, question, site.table).value());
       answers[name] =

@@ -287,7 +287,7 @@ class Validation(QuerySitesCase):
         self.write("run.textproto", """model { logistic {} } local { newton {} }
             data { formula: "ill ~ age" derive { name: "ps" expression: "predict('./m')" } }""")
         self.parley("fit exang~chol --family binomial va.csv --dir m")
-        held = self.parley(f"submit run.textproto --to {at}").strip()
+        held = self.parley(f"submit run.textproto {at}").strip()
         request = " ".join(self.approve("va", held).split())
         self.assertIn("does not derive ps = predict(chol)", request)
         self.assertIn("logistic model m, exang~chol", request)

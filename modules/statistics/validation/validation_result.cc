@@ -11,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
 #include "modules/statistics/fit/baselines.h"
+#include "modules/statistics/fit/result_notes.h"
 #include "modules/statistics/math/distributions.h"
 #include "modules/statistics/math/meta_analysis.h"
 
@@ -138,11 +139,7 @@ Json MetaAnalysisRecord(const MeasureKind& kind,
 
 // Returns what is wrong with the follow-up at the horizon, or an empty string.
 std::string FollowUpCaution(const ValidationSums& sums) {
-  if (sums.follow_up.empty()) {
-    return "a site runs Parley 0.5, so the rows at risk at the horizon are not "
-           "counted. If they are few, the measures and the calibration groups "
-           "are unreliable.";
-  }
+  if (sums.follow_up.empty()) return "";  // There is no horizon.
   const double rows = sums.totals[ValidationSums::kRows];
   const double at_risk = sums.follow_up[0].at_risk;
   const double thinly_followed = sums.follow_up[0].thinly_followed;
@@ -183,14 +180,19 @@ std::string FollowUpCaution(const ValidationSums& sums) {
       "be too low; choose an earlier horizon.");
 }
 
-std::vector<std::string> ValidationNotes(const Validator& validator,
-                                         const v1::SiteValidation& measures) {
+ResultNotes ValidationNotes(const Validator& validator,
+                            const v1::SiteValidation& measures) {
   const v1::Validation& settings = validator.settings();
-  std::vector<std::string> notes = {
-      "If the model was trained on these rows, the measures are too good.",
-      "The intervals take the rows to be independent."};
+  ResultNotes notes;
+  notes.Add(
+      "If the model was trained on these rows, the measures are too good.");
+  notes.Add("The intervals take the rows to be independent.");
   const auto note = [&notes](bool applies, const auto&... parts) {
-    if (applies) notes.push_back(absl::StrCat(parts...));
+    if (applies) notes.Add(parts...);
+  };
+  const auto caution = [&notes](bool applies, const char* code,
+                                const auto&... parts) {
+    if (applies) notes.Caution(code, "", parts...);
   };
   if (!settings.classes().empty())
     note(true, "The event is ", *settings.classes().rbegin(), ".");
@@ -204,52 +206,54 @@ std::vector<std::string> ValidationNotes(const Validator& validator,
        ", and later follow-up is ignored. Weights make up for earlier "
        "censoring, which must be independent of the risk at each site.");
   const std::string follow_up = FollowUpCaution(validator.sums());
-  note(settings.has_horizon() && !follow_up.empty(), "Caution: ", follow_up);
+  caution(!follow_up.empty(), "few_at_risk", follow_up);
   note(!validator.histogram(),
        "Calibration, ROC and decision curves need absolute risks; see "
        "--horizon.");
-  note(FindMeasure(measures, "slope") == nullptr,
-       "Caution: the calibration slope has no finite estimate. The predictions "
-       "or the outcomes are constant, or the predictions separate the "
-       "outcomes.");
+  caution(FindMeasure(measures, "slope") == nullptr, "no_estimate",
+          "the calibration slope has no finite estimate. The predictions "
+          "or the outcomes are constant, or the predictions separate the "
+          "outcomes.");
   const double certain = validator.total(ValidationSums::kCertainRows);
-  note(certain > 0, "Caution: ", certain,
-       " rows have a risk of exactly 0 or 1. The slope, the intercepts and the "
-       "log loss take it to be 1e-16 away.");
+  caution(
+      certain > 0, "approximate", certain,
+      " rows have a risk of exactly 0 or 1. The slope, the intercepts and the "
+      "log loss take it to be 1e-16 away.");
   const double merging = validator.total(ValidationSums::kMergingSites);
-  note(merging > 0 && validator.histogram(), "Caution: ", merging,
-       " of the sites merged rows with similar predictions into groups of "
-       "min_rows. The curves, and any pooled AUC and measures at thresholds, "
-       "are therefore approximate.");
-  note(validator.has_moved_groups(),
-       "Caution: sites merged some calibration groups that were nearly those "
-       "of their other results. These groups overlap, and may hide poor "
-       "calibration; the slope and the intercept are exact.");
+  caution(
+      merging > 0 && validator.histogram(), "approximate", merging,
+      " of the sites merged rows with similar predictions into groups of "
+      "min_rows. The curves, and any pooled AUC and measures at thresholds, "
+      "are therefore approximate.");
+  caution(validator.has_moved_groups(), "approximate",
+          "sites merged some calibration groups that were nearly those "
+          "of their other results. These groups overlap, and may hide poor "
+          "calibration; the slope and the intercept are exact.");
   return notes;
 }
 
 // Adds the table of the thresholds to `sections`, and returns its records.
 Json ThresholdRecords(const v1::Validation& settings,
                       const PredictionHistogram& histogram, Json& sections,
-                      std::vector<std::string>& notes) {
+                      ResultNotes& notes) {
   Json records = Json::Array();
   ValidationTable table = {
       {"risk from", "sensitivity", "specificity", "PPV", "NPV", "net benefit"}};
   for (const double threshold : settings.thresholds()) {
     const Json record = histogram.AtThreshold(threshold);
     if (record.is_null()) {
-      notes.push_back(absl::StrCat("The threshold ", threshold,
-                                   " is withheld, because it would set fewer "
-                                   "than min_rows rows apart."));
+      notes.Add("The threshold ", threshold,
+                " is withheld, because it would set fewer "
+                "than min_rows rows apart.");
       continue;
     }
     records.Add(record);
     const double used = *record.Find("threshold")->AsDouble();
     if (used != threshold) {
-      notes.push_back(absl::StrCat("Caution: the threshold ", threshold,
-                                   " was moved to ", used,
-                                   ", because the sites allow only thresholds "
-                                   "that are min_rows rows apart."));
+      notes.Caution("approximate", "", "the threshold ", threshold,
+                    " was moved to ", used,
+                    ", because the sites allow only thresholds "
+                    "that are min_rows rows apart.");
     }
     table.push_back({absl::StrCat(used)});
     for (const std::string name :
@@ -335,9 +339,8 @@ Json ValidationResult(const Validator& validator,
                       const MeasuresBySite& by_site) {
   const v1::Validation& settings = validator.settings();
   const v1::SiteValidation measures = validator.Measures();
-  std::vector<std::string> notes = ValidationNotes(validator, measures);
-  if (by_site.empty())
-    notes.emplace_back("A secure sum gives no measures by site.");
+  ResultNotes notes = ValidationNotes(validator, measures);
+  if (by_site.empty()) notes.Add("A secure sum gives no measures by site.");
 
   Json records = Json::Array();
   ValidationTable table = {{"measure", "estimate", "95 % interval"}};
@@ -368,7 +371,8 @@ Json ValidationResult(const Validator& validator,
   }
   AddMeasuresBy("site", by_site, result, sections);
   AddMetaAnalyses(by_site, result, sections);
-  result.Set("sections", std::move(sections)).Set("notes", Json::Array(notes));
+  result.Set("sections", std::move(sections));
+  notes.WriteTo(result);
   return result;
 }
 

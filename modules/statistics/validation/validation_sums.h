@@ -17,7 +17,6 @@
 namespace parley {
 
 inline constexpr char kValidationBlob[] = "validation";
-inline constexpr char kFollowUpBlob[] = "validation.follow_up";
 // In the answer to step 0: the min_rows of a site that pools its bins.
 inline constexpr char kBlockRowsBlob[] = "validation.block_rows";
 inline constexpr char kValidationReals[] = "validation:reals";

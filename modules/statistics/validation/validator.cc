@@ -12,11 +12,10 @@
 
 namespace parley {
 
-Validator::Validator(const v1::Validation& settings, int64_t min_rows,
-                     bool follow_up)
+Validator::Validator(const v1::Validation& settings, int64_t min_rows)
     : settings_(settings), min_rows_(min_rows) {
   question_.set_step(1);
-  question_.set_follow_up(follow_up && settings.has_horizon());
+  question_.set_follow_up(settings.has_horizon());
   question_.add_slope_model(0);
   if (!settings.time().empty()) return;
   question_.add_slope_model(0);

@@ -20,9 +20,7 @@ namespace parley {
 class Validator {
  public:
   // `settings` must be valid. See PredictionHistogram for `min_rows`.
-  // `follow_up` says whether the sites know ValidationQuestion.follow_up.
-  Validator(const v1::Validation& settings, int64_t min_rows,
-            bool follow_up = true);
+  Validator(const v1::Validation& settings, int64_t min_rows);
 
   // See PredictionHistogram for `block_rows`. The largest number counts.
   void FixBlocks(int64_t block_rows) {

@@ -19,7 +19,10 @@ absl::Status CheckPlannedQueries(const v1::RunConfig& config,
                           ? config.study().sites()
                           : config.cohort().clients();
   for (const v1::PlannedQuery& query : config.study().query()) {
-    if (query.duckdb().empty()) continue;
+    if (query.duckdb().empty()) {
+      if (query.name() != config.data().dataset()) continue;
+      return absl::InvalidArgumentError(kSqliteIsGone);
+    }
     const SqlText text(query.duckdb());
     std::set<std::string> checked;  // Most sites offer the same.
     for (const v1::SiteStatus& site : known.site()) {
@@ -37,15 +40,16 @@ absl::Status CheckPlannedQueries(const v1::RunConfig& config,
       if (status.ok()) continue;
       const std::string what = "the query " + Printable(query.name());
       if (!absl::IsInvalidArgument(status)) {
-        events.Warning(
-            absl::StrCat(what, " is submitted unchecked: ", status.message()));
+        events.Warn(
+            PrivateWarning("query", query.name(), what,
+                           " is submitted unchecked: ", status.message()));
         break;
       }
       const std::string message = absl::StrCat(
           what, " would fail at site ", site.name(), ": ", status.message());
       if (query.name() == config.data().dataset())
         return absl::InvalidArgumentError(message);
-      events.Warning(message);
+      events.Warn(PrivateWarning("query", query.name(), message));
     }
   }
   return absl::OkStatus();

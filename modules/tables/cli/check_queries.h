@@ -5,7 +5,7 @@
 #include "absl/status/status.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"
-#include "tools/cli/coordinator/event_printer.h"
+#include "tools/shared/event_printer.h"
 
 namespace parley {
 

@@ -24,10 +24,12 @@
 #include "common/setup/own_data.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
+#include "modules/tables/cli/commands.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/cli/data_profile.h"
 #include "modules/tables/cli/picture_summary.h"
 #include "modules/tables/cli/starter_run.h"
+#include "modules/tables/cli/unlabelled_rows.h"
 #include "modules/tables/sources/duckdb_query.h"
 #include "modules/tables/sources/sql_query.h"
 #include "modules/tables/sources/sql_text.h"
@@ -36,8 +38,7 @@
 #include "modules/tables/survey/survey.h"
 #include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
-#include "tools/cli/command.h"
-#include "tools/cli/models/unlabelled_rows.h"
+#include "tools/shared/command.h"
 
 namespace parley {
 namespace {
@@ -111,7 +112,7 @@ void AddRows(const std::string& suffix, const Dataset<double>& rows,
 }
 
 // Each argument is [NAME=]FILE. Nothing is printed unless the query succeeds.
-absl::Status PrintQueryResult(const std::string& sql_file, bool duckdb,
+absl::Status PrintQueryResult(const std::string& sql_file,
                               const std::vector<std::string>& arguments) {
   PARLEY_ASSIGN_OR_RETURN(const std::string sql, ReadSqlFile(sql_file));
   const SqlText text(sql);
@@ -130,11 +131,10 @@ absl::Status PrintQueryResult(const std::string& sql_file, bool duckdb,
   std::string result;
   PARLEY_ASSIGN_OR_RETURN(
       const int64_t rows,
-      (duckdb ? RunDuckDbQuery : RunSqlQuery)(
-          sql, tables, {}, [&result](absl::string_view bytes) {
-            absl::StrAppend(&result, bytes);
-            return absl::OkStatus();
-          }));
+      RunDuckDbQuery(sql, tables, {}, [&result](absl::string_view bytes) {
+        absl::StrAppend(&result, bytes);
+        return absl::OkStatus();
+      }));
   // They have been logged, and a saved file must not pass them on to analysts.
   while (absl::StrContains(result.substr(0, kNoteLine.size() + 1), kNoteLine))
     result.erase(0, result.find('\n') + 1);
@@ -147,8 +147,8 @@ absl::Status WriteRows(const std::string& data, const std::string& run,
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config, LoadWithSplit(run));
   PARLEY_ASSIGN_OR_RETURN(const PartData<double> rows,
                           LoadOwn<double>(data, config));
-  for (const std::string& warning : OwnDataWarnings(data, config))
-    LogWarning(warning);
+  for (const Warning& warning : OwnDataWarnings(data, config))
+    LogWarning(warning.text);
   PARLEY_RETURN_IF_ERROR(
       CheckDenseRoom(rows.train.rows() + rows.held_out.rows(),
                      rows.train.features(), 2 * sizeof(double)));
@@ -167,7 +167,7 @@ absl::Status WriteRows(const std::string& data, const std::string& run,
 }  // namespace
 
 int DataCommand(int argc, const char* const* argv) {
-  std::string duckdb, sql, target, told, rows, out;
+  std::string duckdb, target, told, rows, out;
   Flags flags(
       {"parley data", "FILE...",
        "Summarizes tables: the detected format, and each column's type,\n"
@@ -196,8 +196,6 @@ int DataCommand(int argc, const char* const* argv) {
             "Run the SELECT in this file as a site would, and print\n"
             "its result as CSV. Each table has the name of its file,\n"
             "or is given as NAME=FILE.");
-  flags.Add("sql", &sql, "FILE",
-            "The same for SQLite, which has no types; prefer --duckdb.");
   flags.Add("told", &told, "RUN",
             "Print only the column names and statistics that a client\n"
             "with this data would send to the coordinator before the\n"
@@ -210,14 +208,12 @@ int DataCommand(int argc, const char* const* argv) {
             "Output file for --rows (.npz or .safetensors), with the\n"
             "tensors x, y, x_held_out and y_held_out.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  if (!sql.empty() || !duckdb.empty()) {
-    if (!(target + told + rows + out).empty() ||
-        sql.empty() == duckdb.empty()) {
+  if (!duckdb.empty()) {
+    if (!(target + told + rows + out).empty()) {
       return flags.UsageError(absl::InvalidArgumentError(
-          "--duckdb and --sql cannot be combined with other flags"));
+          "--duckdb cannot be combined with other flags"));
     }
-    const absl::Status printed =
-        PrintQueryResult(duckdb + sql, sql.empty(), flags.arguments());
+    const absl::Status printed = PrintQueryResult(duckdb, flags.arguments());
     return printed.ok() ? kExitOk : Complain(printed);
   }
   if (rows.empty() != out.empty() || (!told.empty() && !rows.empty())) {

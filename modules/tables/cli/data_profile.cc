@@ -21,7 +21,7 @@
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/site_checks.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {

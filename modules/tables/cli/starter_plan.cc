@@ -15,7 +15,7 @@
 #include "modules/tables/prepare/fit.h"
 #include "modules/tables/prepare/preparer.h"
 #include "modules/tables/prepare/reference.h"
-#include "tools/cli/local/pipes.h"
+#include "tools/shared/pipes.h"
 
 namespace parley {
 namespace {

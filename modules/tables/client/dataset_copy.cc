@@ -26,6 +26,7 @@
 #include "common/config/run_queries.h"
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
+#include "common/wire/failure.h"
 #include "modules/tables/client/load_datasets.h"
 #include "modules/tables/sources/duckdb_query.h"
 #include "modules/tables/sources/sql_query.h"
@@ -59,26 +60,19 @@ absl::StatusOr<CsvOptions> TableOfDataset(const v1::SiteDataset& dataset) {
 absl::Status RunDatasetSql(const RunData& data, int index,
                            const SqlLimits& limits, ByteSink output) {
   const auto [sql, duckdb] = SqlOf(data.site.dataset(index));
+  if (!duckdb)
+    return Marked(absl::InvalidArgumentError(kSqliteIsGone), kPublicMark);
   const bool planned = data.planned && index == 0;
   const SqlText text(sql);
-  // The site's own SQL confirms a header by naming each column that it reads.
-  // DuckDB has too many ways to select columns without their names.
-  const bool names_columns =
-      !planned &&
-      absl::StrReplaceAll(sql, {{"(*)", ""}}).find('*') == sql.npos && !duckdb;
   std::vector<SqlTable> tables;
   for (int i = index + 1; i < data.site.dataset_size(); ++i) {
     const v1::SiteDataset& input = data.site.dataset(i);
     if (!text.Reads(input.name()) || (planned && input.hidden())) continue;
     PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, TableOfDataset(input));
-    if (names_columns && !csv.header.has_value()) csv.header = true;
     tables.push_back({input.name(), std::move(csv), input.hidden()});
   }
-  const absl::Status ran =
-      (duckdb ? RunDuckDbQuery : RunSqlQuery)(sql, tables, limits, output)
-          .status();
-  if (absl::IsFailedPrecondition(ran) &&
-      absl::StrContains(ran.message(), "package duckdb") && planned) {
+  const absl::Status ran = RunDuckDbQuery(sql, tables, limits, output).status();
+  if (CauseOf(ran).code() == v1::Cause::NOT_INSTALLED && planned) {
     LogError(ran.message());
     return Marked(absl::FailedPreconditionError(
                       "this site must install the Python package duckdb"),

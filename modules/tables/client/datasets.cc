@@ -196,16 +196,13 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
         "them one name with rename=");
   if (!units.empty() && *units.begin() != site.unit_column())
     own.mutable_limits()->set_unit_column(*units.begin());
-  const bool has_sqlite = std::ranges::any_of(
-      data.site.dataset(), [](const auto& one) { return !one.sql().empty(); });
   for (v1::SiteDataset& each : *data.site.mutable_dataset()) {
     if (!IsQuery(each)) continue;
     each.mutable_data()->replace(
         0, std::strlen(kOutputSpec),
-        absl::StrCat(
-            "csv:", data.copy_folder, &each == &own ? "/" : "/inputs/",
-            each.name(), ".csv",
-            !has_sqlite && PrintsEmptyNulls(each) ? ",missing=empty" : ""));
+        absl::StrCat("csv:", data.copy_folder, &each == &own ? "/" : "/inputs/",
+                     each.name(), ".csv",
+                     PrintsEmptyNulls(each) ? ",missing=empty" : ""));
   }
   data.spec = SpecOf(own);
   return absl::OkStatus();
@@ -349,8 +346,10 @@ void TablesModule::AddTo(SessionHooks& hooks) {
                              const v1::RunConfig& config) {
     // Only a warning: a run that Parley 0.2 began must continue in this order.
     const absl::Status order = CheckOwnColumnOrder(config, spec);
-    std::vector<std::string> warnings = OwnDataWarnings(spec, config);
-    if (!order.ok()) warnings.emplace(warnings.begin(), order.message());
+    Warnings warnings = OwnDataWarnings(spec, config);
+    if (!order.ok())
+      warnings.insert(warnings.begin(),
+                      PrivateWarning("column_order", "", order.message()));
     return warnings;
   };
   hooks.tables.check_evaluable = CheckEvaluable;

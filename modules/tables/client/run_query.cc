@@ -53,10 +53,7 @@ void RunQuery::End(bool keeps_copy) {
 void RemoveCopiesIfIdle(const v1::Site& site,
                         const v1::ServerMessage& message) {
   const v1::Goodbye& goodbye = message.goodbye();
-  // Released coordinators say only in words that no run waits to be resumed.
-  if (message.notice().text().starts_with(
-          "waiting for a run: 0 active, 0 queued") ||
-      (goodbye.run_over() && !goodbye.more_runs()))
+  if (message.notice().idle() || (goodbye.run_over() && !goodbye.more_runs()))
     RemoveUnusedCopies(site);
 }
 

@@ -17,7 +17,7 @@
 #include "common/config/workload.h"
 #include "common/features/client_features.h"
 #include "common/wire/failure.h"
-#include "modules/tables/sources/sql_text.h"
+#include "common/wire/warnings.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/rare_categories.h"
 #include "modules/tables/survey/secure_survey.h"
@@ -124,22 +124,17 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
 
 }  // namespace
 
-std::vector<std::string> WarningsForAnalyst(
-    const v1::RunConfig& config, const SessionDriverOptions& options) {
+Warnings WarningsForAnalyst(const v1::RunConfig& config,
+                            const SessionDriverOptions& options) {
   const auto& datasets = options.site.dataset();
-  std::vector<std::string> warnings, persons;
+  std::vector<std::string> persons;
   if (!UnitColumnOf(options.site).empty()) {
     persons = {UnitColumnOf(options.site)};
   } else if (!datasets.empty() && IsQuery(datasets[0])) {
     persons = {"person_id", "patient_id", "subject_id"};
   }
-  if (options.table != nullptr && !config.privacy().has_dp())
-    warnings =
-        TableWarnings(options.table(config).value_or(""), config, persons);
-  if (std::ranges::any_of(datasets,
-                          [](const auto& one) { return !one.sql().empty(); }))
-    warnings.emplace_back(kSqliteWarning);
-  return warnings;
+  if (options.table == nullptr || config.privacy().has_dp()) return {};
+  return TableWarnings(options.table(config).value_or(""), config, persons);
 }
 
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
@@ -213,8 +208,8 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
         summary, pools ? DeclaredSummary(WithRareValues(config), options, table)
                        : SummaryOf(config, options, table));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
-    for (const std::string& warning : WarningsForAnalyst(config, options))
-      summary.add_warnings(warning);
+    AddPublicWarnings(WarningsForAnalyst(config, options),
+                      summary.mutable_warnings());
     if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;
   }
@@ -242,10 +237,8 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
     *answer.mutable_task() = survey.task().task();
     answer.set_contributors(1);
     if (own && !own->is_summed) {
-      if (const auto warnings = WarningsForAnalyst(config, options);
-          !warnings.empty())
-        (*answer.mutable_blobs())[kTableWarningsBlob] =
-            absl::StrJoin(warnings, "\n");
+      AddPublicWarnings(WarningsForAnalyst(config, options),
+                        answer.mutable_warnings());
     }
   } else {
     v1::TaskFailed& failed = *surveyed.mutable_failed();

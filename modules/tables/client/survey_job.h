@@ -8,6 +8,7 @@
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
+#include "common/base/warning.h"
 #include "modules/tables/answers/declared_table.h"
 #include "parley/v1/coordinator.pb.h"
 
@@ -19,8 +20,8 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 
 // Returns the warnings about the site's table. With privacy.dp, those that one
 // row can cause stay in the site's log.
-std::vector<std::string> WarningsForAnalyst(
-    const v1::RunConfig& config, const SessionDriverOptions& options);
+Warnings WarningsForAnalyst(const v1::RunConfig& config,
+                            const SessionDriverOptions& options);
 
 // Returns a summary, an answer, or a failure that the coordinator may retry.
 // After an error, the client leaves the run.

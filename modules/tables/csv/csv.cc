@@ -18,6 +18,7 @@
 #include "common/data/hooks.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
+#include "common/wire/failure.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/csv/csv_troubles.h"
 #include "modules/tables/csv/row_keys.h"
@@ -396,17 +397,20 @@ class Parser {
   absl::StatusOr<Parsed<T>> Finish() {
     const RowCounts& counts = rows_.counts();
     if (targets_.rows() == 0 && !options_.lenient) {
-      return absl::InvalidArgumentError(absl::StrCat(
+      const absl::Status error = absl::InvalidArgumentError(absl::StrCat(
           options_.path, ": the file has no rows",
           counts.filtered_out > 0 ? " that pass data.where" : "",
           counts.incomplete > 0 ? " without a missing value" : ""));
+      const bool is_empty = counts.filtered_out + counts.incomplete == 0;
+      return is_empty ? WithCause(error, v1::Cause::NO_ROWS) : error;
     }
     PARLEY_RETURN_IF_ERROR(filter_.Check(targets_.rows()));
     Examples<T>& kept = parsed_.kept;
     SourceTargets& all = parsed_.targets;
     all.columns = rows_.FeatureColumns();
     all.notes = layout_.notes;
-    all.doubts = layout_.doubts;
+    for (const Warning& doubt : layout_.doubts)
+      all.doubts.push_back(doubt.text);
     std::move(targets_).Finish(all);
     const auto doubt_ids = [&](size_t column,
                                const std::vector<std::string>& ids) {
@@ -419,8 +423,8 @@ class Parser {
       all.groups = groups_.ranks();
     }
     if (layout_.unit) doubt_ids(*layout_.unit, {units_.begin(), units_.end()});
-    for (std::string& unused : rows_.UnusedEdits()) {
-      all.doubts.push_back(std::move(unused));
+    for (const Warning& unused : rows_.UnusedEdits()) {
+      all.doubts.push_back(unused.text);
     }
     DoubtValues("the labels", all.labels, "class", all);
     all.counts = counts;

@@ -114,15 +114,17 @@ class Finder {
     if (layout_.duration) used.insert(*layout_.duration);
     for (const size_t i : used) {
       if (i >= layout_.declared.size()) continue;
-      std::string warning = layout_.declared[i].warning;
-      if (warning.empty() && HasNumbersAsText(i)) {
-        warning =
-            "has numbers that are stored as text, so they are read as "
-            "categories; use as.numeric() if they are quantities";
+      const std::string& name = layout_.names[i];
+      if (const std::string& text = layout_.declared[i].warning;
+          !text.empty()) {
+        layout_.doubts.push_back(
+            PublicWarning("column_type", name, "column ", name, " ", text));
+      } else if (HasNumbersAsText(i)) {
+        layout_.doubts.push_back(PublicWarning(
+            kNumbersAsText, name, "column ", name,
+            " has numbers that are stored as text, so they are read as "
+            "categories; use as.numeric() if they are quantities"));
       }
-      if (warning.empty()) continue;
-      layout_.doubts.push_back(absl::StrCat("column ", layout_.names[i], " ",
-                                            warning, kDeclaredWarningEnd));
     }
   }
 
@@ -166,7 +168,7 @@ class Finder {
       layout_.declared = std::move(sample_.declared);
       for (absl::string_view note : sample_.notes) {
         if (absl::ConsumePrefix(&note, kWarningNote)) {
-          layout_.doubts.push_back(absl::StrCat(note, kDeclaredWarningEnd));
+          layout_.doubts.push_back(PublicWarning("table_format", "", note));
         } else {
           Note(note);
         }
@@ -199,8 +201,12 @@ class Finder {
           options_, absl::MakeConstSpan(sample_.rows).subspan(at)));
     }
     if (seems == CsvRowSeems::kPerhaps) {
-      layout_.doubts.push_back(absl::StrCat(
-          "using line ", header.line, " (", First(header),
+      layout_.doubts.push_back(
+          PublicWarning("header", "",
+                        "the line that is used as the header could be data; "
+                        "the site can set the header option"));
+      layout_.doubts.push_back(PrivateWarning(
+          "header", "", "using line ", header.line, " (", First(header),
           ") as the header, but it could be data; set the header option to "
           "true if it holds column names, or to false if not"));
     }
@@ -360,9 +366,9 @@ class Finder {
       }
       if (absl::StartsWith(name, "Unnamed: ")) {
         layout_.doubts.push_back(
-            absl::StrCat("column ", name,
-                         " is used as a feature, but looks like a pandas "
-                         "index; add it to the ignore option to exclude it"));
+            PrivateWarning("index_column", name, "column ", name,
+                           " is used as a feature, but looks like a pandas "
+                           "index; add it to the ignore option to exclude it"));
       }
     }
   }
@@ -485,8 +491,8 @@ class Finder {
           })) {
         continue;
       }
-      layout_.doubts.push_back(absl::StrCat(
-          "column ", name, ": ", *none,
+      layout_.doubts.push_back(PrivateWarning(
+          "missing_values", name, "column ", name, ": ", *none,
           " counts as a missing value; if it is a category, rename it in the "
           "file or with csv:FILE,replace=",
           name, ":", *none, "=absent"));
@@ -501,15 +507,6 @@ class Finder {
 };
 
 }  // namespace
-
-std::string PublicWarning(absl::string_view warning) {
-  if (absl::StartsWith(warning, "using line "))
-    return "the line that is used as the header could be data; the site can "
-           "set the header option";
-  return absl::ConsumeSuffix(&warning, kDeclaredWarningEnd)
-             ? std::string(warning)
-             : "";
-}
 
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options) {
   return Finder(options).Find();

@@ -8,12 +8,16 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/base/warning.h"
 #include "common/data/csv/csv_number.h"
 #include "modules/tables/csv/csv.h"
 #include "modules/tables/csv/typed_csv.h"
 #include "modules/tables/expressions/expression.h"
 
 namespace parley {
+
+// The code of a warning that concerns formulas, but not SQL.
+inline constexpr char kNumbersAsText[] = "numbers_as_text";
 
 struct CsvLayout {
   char separator = ',';
@@ -57,7 +61,7 @@ struct CsvLayout {
   }
   // Messages for the caller to log: what was detected, and warnings.
   std::vector<std::string> notes = {};
-  std::vector<std::string> doubts = {};
+  Warnings doubts = {};
 };
 
 // The header is the first row that contains the target's name and has more
@@ -67,10 +71,6 @@ struct CsvLayout {
 // missing or looks like data, a column is missing or duplicated, or the decimal
 // separator is ambiguous. Passes on InputFile's errors.
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options);
-
-// Returns what the analyst may learn of a reader's warning, which may be
-// nothing.
-std::string PublicWarning(absl::string_view warning);
 
 }  // namespace parley
 

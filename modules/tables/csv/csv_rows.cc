@@ -157,14 +157,17 @@ bool CsvRows::SuitsAsTarget(absl::string_view& field) {
   return true;
 }
 
-std::vector<std::string> CsvRows::UnusedEdits() const {
-  std::vector<std::string> warnings = edits_.Unused();
-  warnings.insert(warnings.end(), warnings_.begin(), warnings_.end());
+Warnings CsvRows::UnusedEdits() const {
+  Warnings warnings;
+  for (const std::string& text : edits_.Unused())
+    warnings.push_back(PrivateWarning("edit", "", text));
+  for (const std::string& text : warnings_)
+    warnings.push_back(PrivateWarning("expression", "", text));
   if (totals_.found()) {
     warnings.push_back(
-        absl::StrCat("a row looks like the totals of the others, but is read "
-                     "as data; delete it from the table",
-                     kDeclaredWarningEnd));
+        PublicWarning("totals_row", "",
+                      "a row looks like the totals of the others, but is read "
+                      "as data; delete it from the table"));
   }
   return warnings;
 }

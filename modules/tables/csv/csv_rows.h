@@ -51,7 +51,7 @@ class CsvRows {
   }
   // Returns a warning for each replace or scale option that has changed no row,
   // for each text in an expression that seems misspelled, and for totals.
-  std::vector<std::string> UnusedEdits() const;
+  Warnings UnusedEdits() const;
   int64_t line() const { return records_.line(); }
   double share() const { return records_.share(); }  // See LineReader.
   // Returns InvalidArgument with the message "path:line: what".

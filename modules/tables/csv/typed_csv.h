@@ -22,11 +22,8 @@ namespace parley {
 inline constexpr absl::string_view kColumnLine = "#parley-column";
 inline constexpr absl::string_view kWarningLine = "#parley-warning";
 inline constexpr absl::string_view kNoteLine = "#parley-note";
-// Begins a note that is a warning without values.
+// In this format, it begins a note that is a warning without values.
 inline constexpr absl::string_view kWarningNote = "warning: ";
-// Ends each logged warning that has no values, and so may leave the site.
-inline constexpr absl::string_view kDeclaredWarningEnd =
-    " (see docs/table-files.md)";
 
 enum class ColumnType { kUnknown, kNumber, kBoolean, kDate, kText, kCategory };
 

@@ -92,9 +92,9 @@ absl::StatusOr<std::optional<DataFacts>> FitPreparation(
   if (stated.has_train() && stated.has_prepare() &&
       stated.prepare().prepared().empty()) {
     v1::RunConfig config = given;
-    PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> notes,
-                            PrepareTrain(&config));
-    for (const std::string& note : notes) LogWarning("data.train: ", note);
+    PARLEY_ASSIGN_OR_RETURN(const SurveyNotes notes, PrepareTrain(&config));
+    for (const Warning& note : notes.warnings)
+      LogWarning("data.train: ", note.text);
     PARLEY_ASSIGN_OR_RETURN(DataFacts facts, ProbeData(config));
     const auto& prepared = config.data().prepare().prepared();
     facts.prepared = {prepared.begin(), prepared.end()};
@@ -123,7 +123,6 @@ void TablesModule::AddTo(SetupHooks& hooks) {
   hooks.tables.sort_classes = SortClassesAsDeclared;
   hooks.tables.put_reference_first = PutOutcomeReferenceFirst;
   hooks.tables.train_warnings = TrainWarnings;
-  hooks.tables.read_warnings = ReadDataWarnings;
 }
 
 }  // namespace parley

@@ -138,10 +138,9 @@ absl::StatusOr<FittedColumn> FitNumber(
   const bool quantiles =
       number.scale() == Number::ROBUST || number.missing() == Number::MEDIAN;
   if (numbers.rows == 0 || (quantiles && numbers.quantiles.rows() == 0)) {
-    fitted.note =
-        absl::StrCat("column ", as.name(),
-                     " is dropped: no client has enough numeric values to "
-                     "report statistics (see data.prepare.min_rows)");
+    fitted.Drop(as.name(),
+                "no client has enough numeric values to "
+                "report statistics (see data.prepare.min_rows)");
     return fitted;
   }
   v1::PreparedNumber& out = *fitted.prepared.mutable_number();
@@ -212,19 +211,18 @@ std::string FindTwoSpellings(const std::vector<ClientColumn>& reports,
 std::string DoubtCodes(const std::string& name,
                        const std::vector<ClientColumn>& reports,
                        bool as_written) {
+  if (!as_written) return "";
   // CheckSites compares the sites' spellings, unless they are added up.
   const std::string two = FindTwoSpellings(reports, [&](const auto& a,
                                                         const auto& b) {
-    return ValueOfCode(a) && (!as_written || reports[0].client.empty() ||
+    return ValueOfCode(a) && (reports[0].client.empty() ||
                               WithoutZeroFraction(a) == WithoutZeroFraction(b));
   });
   if (two.empty()) return "";
   return absl::StrCat(
       "column ", name, " has both ", two,
-      as_written ? ", which are different categories; if they are one, correct "
-                   "the file or read it as csv:FILE,replace=COLUMN:OLD=NEW"
-                 : ", which are one category because a client of an earlier "
-                   "release takes part; update it to keep them apart");
+      ", which are different categories; if they are one, correct "
+      "the file or read it as csv:FILE,replace=COLUMN:OLD=NEW");
 }
 
 FittedColumn FitText(const v1::PrepareColumn& as,
@@ -232,12 +230,8 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   FittedColumn fitted = {.is_text = true};
   std::map<std::string, int64_t> rows;
   int64_t others = 0;
-  // Clients before Parley 0.4 can match numbers only by value.
-  const bool as_written =
-      std::ranges::all_of(reports, &v1::ColumnSummary::has_as_written,
-                          &ClientColumn::summary) &&
-      std::ranges::any_of(reports, &v1::ColumnSummary::as_written,
-                          &ClientColumn::summary);
+  const bool as_written = std::ranges::any_of(
+      reports, &v1::ColumnSummary::as_written, &ClientColumn::summary);
   for (const ClientColumn& column : reports) {
     others += column.summary->other_texts();
     fitted.has_missing = fitted.has_missing || column.summary->missing() > 0;
@@ -252,10 +246,9 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   for (size_t i = most; i < order.size(); ++i) others -= order[i].first;
   order.resize(std::min(order.size(), most));
   if (order.empty()) {
-    fitted.note =
-        absl::StrCat("column ", as.name(),
-                     " is dropped: no client has a value that occurs in enough "
-                     "rows to be reported (see data.prepare.min_rows)");
+    fitted.Drop(as.name(),
+                "no client has a value that occurs in enough "
+                "rows to be reported (see data.prepare.min_rows)");
     return fitted;
   }
   fitted.most_frequent = order[0].second;

@@ -26,7 +26,8 @@ inline constexpr int kMostTexts = 50;
 struct FittedColumn {
   // Has neither `number` nor `text` if the column is dropped.
   v1::PreparedColumn prepared;
-  std::string note;  // a warning for the user, or empty
+  std::string note;          // a warning for the user, or empty
+  std::string dropped = {};  // Why the column has no features, as a clause.
   // Set only for a text column that was measured.
   std::string most_frequent = {};
   bool has_missing = false;
@@ -39,6 +40,11 @@ struct FittedColumn {
   std::string truth = {};
   DeclaredOrder order = {};
 
+  // Leaves the column without features, and says so in `note`.
+  void Drop(const std::string& column, const std::string& reason) {
+    dropped = reason;
+    note = "column " + column + " is dropped: " + reason;
+  }
   // Sorts `levels` by `order`, and adds any warning to `note`.
   void SortAsDeclared(std::vector<std::string>& levels);
 };

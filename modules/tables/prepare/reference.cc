@@ -46,8 +46,7 @@ absl::Status UseReference(const v1::PrepareColumn& as, FittedColumn& fitted) {
   out.mutable_text()->Assign(texts.begin(), texts.end());
   if (texts.empty() && !out.others()) {
     fitted.prepared.clear_text();
-    fitted.note = absl::StrCat(
-        "column ", as.name(), " is dropped: it has the same value in all rows");
+    fitted.Drop(as.name(), "it has the same value in all rows");
   }
   return absl::OkStatus();
 }

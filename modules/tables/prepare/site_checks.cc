@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <deque>
 #include <map>
 
 #include "absl/strings/match.h"
@@ -198,18 +197,8 @@ std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
 }
 
 std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
-                                    const std::vector<ClientColumn>& reports,
+                                    const std::vector<ClientColumn>& sites,
                                     const ColumnOrigins& origins) {
-  // If one client reports numbers by value, all are compared in that way.
-  std::vector<ClientColumn> sites = reports;
-  std::deque<v1::ColumnSummary> by_value;
-  if (!std::ranges::all_of(reports, &v1::ColumnSummary::has_as_written,
-                           &ClientColumn::summary)) {
-    for (ClientColumn& site : sites) {
-      by_value.emplace_back(*site.summary).clear_as_written();
-      site.summary = &by_value.back();
-    }
-  }
   std::vector<std::string> warnings =
       CheckVocabularies(sites, origins, [&as](const ClientColumn& site) {
         const auto& values = site.summary->text();

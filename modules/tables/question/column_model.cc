@@ -19,7 +19,7 @@
 namespace parley {
 namespace {
 
-// Parley 0.5 would ignore the groups, but refuses a text that begins with this.
+// Marks a model with groups, so that finding one needs no decompression.
 constexpr char kGroupedModel[] = "by-group:";
 
 }  // namespace

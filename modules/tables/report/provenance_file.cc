@@ -10,6 +10,7 @@
 #include "common/files/file_io.h"
 #include "common/report/hooks.h"
 #include "common/setup/load.h"
+#include "common/wire/warnings.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/survey_provenance.h"
@@ -56,20 +57,22 @@ absl::Status AddProvenance(const std::string& folder,
     }
   }
   const v1::Provenance& provenance = *run->provenance;
-  if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
-    run->warnings.insert(run->warnings.begin(), std::move(warning));
+  if (const std::string warning = DifferentOutcomes(provenance);
+      !warning.empty()) {
+    run->warnings.insert(run->warnings.begin(),
+                         PublicWarning(kDifferentOutcomes, "", warning));
   }
-  run->warnings.insert(run->warnings.end(), provenance.warnings().begin(),
-                       provenance.warnings().end());
+  for (Warning& warning : WarningsIn(provenance.warnings()))
+    run->warnings.push_back(std::move(warning));
   // Fits and descriptions name the sites that they lack in their own results.
   if (!provenance.sites().empty() && !provenance.omitted_sites().empty() &&
       !WorkloadOf(config).is_exact_analysis) {
     std::vector<std::string> names;
     for (const auto& site : provenance.omitted_sites())
       names.push_back(site.name());
-    run->warnings.push_back(absl::StrCat("the result leaves out ",
-                                         ListNames(std::move(names)),
-                                         "; the analyst's report says why"));
+    run->warnings.push_back(
+        PublicWarning(kSiteLeftOut, ListNames(names), "the result leaves out ",
+                      ListNames(names), "; the analyst's report says why"));
   }
   if (provenance.labels_size() == 2) {
     run->classes = {provenance.labels(0), provenance.labels(1)};
@@ -96,9 +99,7 @@ absl::StatusOr<v1::Provenance> ReadProvenance(const std::string& folder) {
     return TrainProvenance(
         *config, written.ok() ? written->written.data() : config->data());
   }
-  for (const std::string& warning : ReadDataWarnings(folder)) {
-    provenance.add_warnings(warning);
-  }
+  AddPublicWarnings(ReadDataWarnings(folder), provenance.mutable_warnings());
   return provenance;
 }
 

@@ -30,7 +30,7 @@ bool HasKnots(Run r) {
       [](const auto& column) { return !column.number().knots().empty(); });
 }
 
-// A function of expressions that clients of Parley 0.4 do not have.
+// A function of expressions that only Parley's own reader evaluates.
 Feature FunctionOption(const char* name) {
   return ClientOption({std::string(name) + "()",
                        [name](Run r) { return CallsFunction(r.data(), name); }},
@@ -138,8 +138,7 @@ std::vector<Feature> PrepareFeatures() {
                        [](Run r) { return r.data().has_prepare(); }},
            .needs = kNone,
            .removes = kNone,
-           .capability =
-               Capability{By::kTrainer, {kMeasuresFeature, kSurveyFeature}},
+           .capability = Capability{By::kTrainer},
            .sends = Disclosures{{Topic::kStatistics, ColumnStatistics}},
            .keeps_state = kNone,
            .cost = kNone},
@@ -150,14 +149,7 @@ std::vector<Feature> PrepareFeatures() {
           // A run that starts from an exact fit keeps its references.
           ClientOption({"data.prepare.reference", HasReferenceCategories},
                        {By::kTrainer}),
-          ClientOption({"data.prepare.codes", HasCodeColumns}, {By::kTrainer}),
-          // Clients of 0.2 keep the incomplete rows, and so divide other rows.
-          ClientOption({"data.prepare.skip_missing",
-                        [](Run r) {
-                          return r.data().has_prepare() &&
-                                 r.data().train().csv().skip_missing();
-                        }},
-                       {.by = By::kTrainer, .only_with_part = true})};
+          ClientOption({"data.prepare.codes", HasCodeColumns}, {By::kTrainer})};
 }
 
 }  // namespace parley::features

@@ -17,6 +17,7 @@
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
 #include "common/wire/protocol.h"
+#include "common/wire/warnings.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/fit_gaps.h"
 #include "modules/tables/survey/provenance.h"
@@ -120,8 +121,8 @@ class Survey final : public Inquiry {
     for (const auto& [name, answer] : answers) {
       summaries_.push_back({name, {}});
       ParseSummary(answer, summaries_.back().summary);
-      for (const std::string& warning : summaries_.back().summary.warnings())
-        site_warnings_[name].push_back(warning);
+      site_warnings_[name] =
+          WarningsOfSite(summaries_.back().summary.warnings());
     }
     answered_ = 0;
     if (config_.local().newton().lacking() != 0) {
@@ -158,7 +159,7 @@ class Survey final : public Inquiry {
   absl::Status Finish(const std::vector<std::string>& sites,
                       const RollCall::Absences& absent,
                       v1::RunConfig& config) override {
-    PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> notes,
+    PARLEY_ASSIGN_OR_RETURN(const SurveyNotes notes,
                             ApplySurvey(summaries_, &config, questions_.get()));
     if (config_.model().has_custom()) {  // The survey has only counted rows.
       out_.Say(absl::StrCat(
@@ -182,16 +183,16 @@ class Survey final : public Inquiry {
  private:
   // Logs what the survey has found, and writes it to the run's folder.
   void Record(const RollCall::Absences& absent, const v1::RunConfig& completed,
-              const std::vector<std::string>& notes) {
+              const SurveyNotes& notes) {
     v1::Provenance provenance = SurveyProvenance(
         {summaries_, questions_.get(), config_, completed, notes});
     for (const auto& [name, refusal] : absent) {
       Omit(name, refusal.value_or("it did not complete the survey"),
            provenance.add_omitted_sites());
     }
-    for (const std::string& note : notes) out_.Warn(note);
-    std::vector<std::string> warnings = SurveyWarnings(summaries_, completed);
-    for (std::string& warning : WarningsOfSites(site_warnings_))
+    for (const Warning& note : notes.warnings) out_.Warn(note.text);
+    Warnings warnings = SurveyWarnings(summaries_, completed);
+    for (Warning& warning : WarningsOfSites(site_warnings_))
       warnings.push_back(std::move(warning));
     std::vector<std::string> unnamed;
     for (const auto& [client, summary] : summaries_) {
@@ -199,25 +200,20 @@ class Survey final : public Inquiry {
     }
     if (const auto& columns = completed.data().columns();
         names_only_ && !unnamed.empty() && !columns.empty()) {
-      warnings.push_back(Printable(
-          absl::StrCat(
-              "the data of ", ListNames(unnamed),
-              " has no column names, so the model is wrong unless its features "
-              "are in this order, which data.columns can change: ",
-              absl::StrJoin(columns, ", ")),
-          2000));
+      warnings.push_back(PublicWarning(
+          "column_order", ListNames(unnamed),
+          Printable(
+              absl::StrCat("the data of ", ListNames(unnamed),
+                           " has no column names, so the model is wrong unless "
+                           "its features "
+                           "are in this order, which data.columns can change: ",
+                           absl::StrJoin(columns, ", ")),
+              2000)));
     }
-    for (const std::string& warning : warnings) {
-      provenance.add_warnings(warning);
-    }
-    if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
-      warnings.insert(warnings.begin(), Printable(warning, 2000));
-    }
-    for (const std::string& warning : warnings) out_.Warn(warning);
-    if (!warnings.empty()) {
-      out_.Add(effect::WriteResult{kDataWarningsFile,
-                                   absl::StrJoin(warnings, "\n") + "\n"});
-    }
+    AddPublicWarnings(warnings, provenance.mutable_warnings());
+    if (const std::string text = DifferentOutcomes(provenance); !text.empty())
+      out_.Warn(Printable(text, 2000));
+    for (const Warning& warning : warnings) out_.Warn(warning.text);
     out_.Add(
         effect::WriteResult{kProvenanceFile, ProvenanceFileText(provenance)});
   }
@@ -226,7 +222,7 @@ class Survey final : public Inquiry {
   Outbox& out_;
   const bool names_only_;
   mutable std::set<std::string> core_clients_;
-  std::map<std::string, std::vector<std::string>> site_warnings_;
+  std::map<std::string, Warnings> site_warnings_;
   std::vector<ClientSummary> summaries_;
   std::unique_ptr<Questionnaire> questions_;  // It may be null.
   int answered_ = 0;

@@ -67,7 +67,6 @@ void ColumnTyper::Add(absl::string_view field) {
     plain_ &= field.size() >= 10 && field[4] == '-' && field[7] == '-' &&
               !time.zone && absl::ascii_isdigit(field.back());
   } else if (SqlTruthOf(field)) {
-    ++truths_;
     t_ += field == "t";
     f_ += field == "f";
     booleans_ += absl::EqualsIgnoreCase(field, "true") ||
@@ -136,34 +135,6 @@ absl::StatusOr<std::string> ColumnTyper::DuckDbType(
   const bool may_mix = declared_.type != ColumnType::kText || numbers_ == 0;
   return may_mix && 2 * (numbers_ + dates_ + unclear_dates_) > values_ ? "mixed"
                                                                        : "text";
-}
-
-absl::StatusOr<ColumnType> ColumnTyper::TypeFor(
-    const SqlColumnUses& uses) const {
-  using enum ColumnType;
-  const ColumnType own = info().type;
-  if (values_ == 0 && own != kCategory) return own;
-  if (!is_text_ && numbers_ == values_) {
-    const bool as_written = (uses.pattern || uses.cast_to_text) && !whole_;
-    return uses.number ? kNumber : as_written ? kText : own;
-  }
-  if (uses.cast_to_text && !uses.number) return own;
-  const bool as_truth = uses.number || (uses.condition && !uses.pattern);
-  if (!is_text_ && truths_ == values_ && as_truth) return kBoolean;
-  const char* const problem =
-      own == kBoolean && uses.string
-          ? "is true or false, so use it as a condition"
-      : own == kCategory && as_truth
-          ? "has labels, so compare it with a label instead of a code"
-      : own == kDate && uses.number ? "has dates, so calculate with julianday()"
-      : own != kText                ? nullptr
-      : !is_text_ && 2 * (numbers_ + dates_ + unclear_dates_) > values_
-          ? "mixes numbers or dates with text, or has ambiguous dates, so it "
-            "needs replace= or dates="
-      : uses.number ? "has text, but is used as a number"
-                    : nullptr;
-  if (problem == nullptr) return own;
-  return absl::InvalidArgumentError(problem);
 }
 
 }  // namespace parley

@@ -12,7 +12,6 @@
 #include "absl/strings/string_view.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/csv/typed_csv.h"
-#include "modules/tables/sources/sql_text.h"
 
 namespace parley {
 
@@ -41,11 +40,6 @@ class ColumnTyper {
 
   // The type is unknown if it is not declared and all values were missing.
   ColumnInfo info() const;
-  // Returns whether all values of a numeric column were integers.
-  bool whole() const { return whole_; }
-  // Returns the type for a query, so that it means the same at every site.
-  // The message of an error continues "column NAME ".
-  absl::StatusOr<ColumnType> TypeFor(const SqlColumnUses& uses) const;
 
   // Returns a key of TYPES in query_table.py, or an error if the values do not
   // have the `declared` type.
@@ -71,7 +65,6 @@ class ColumnTyper {
   std::set<int> zones_;
   int64_t letters_ = 0, t_ = 0, f_ = 0;
   bool has_codes_ = false;  // Numbers such as 0420.
-  int64_t truths_ = 0;      // Also yes, no, t and f.
   int64_t values_ = 0, numbers_ = 0, booleans_ = 0, dates_ = 0,
           unclear_dates_ = 0;
 };

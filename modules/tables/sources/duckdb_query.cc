@@ -21,6 +21,7 @@
 #include "common/data/spelling.h"
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/sources/python_converter.h"
+#include "modules/tables/sources/sql_text.h"
 
 namespace parley {
 namespace {

@@ -11,7 +11,10 @@
 
 namespace parley {
 
-// Like RunSqlQuery. Returns FailedPrecondition if DuckDB is not installed.
+// Writes the result as typed CSV, and returns its number of rows. After an
+// error, the output is incomplete. Returns InvalidArgument if the SQL does not
+// suit the tables, and OutOfRange at a limit. Neither quotes data, but other
+// errors may.
 absl::StatusOr<int64_t> RunDuckDbQuery(const std::string& sql,
                                        const std::vector<SqlTable>& tables,
                                        const SqlLimits& limits,

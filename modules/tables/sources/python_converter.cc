@@ -14,6 +14,7 @@ namespace parley {
 namespace {
 
 constexpr char kTableScripts[] =
+#include "common/wire/failure.h"
 #include "table_scripts.inc"
     ;
 
@@ -73,10 +74,14 @@ absl::Status RunTableScript(const std::string& script,
         absl::StatusCode::kFailedPrecondition, absl::StatusCode::kOutOfRange,
         absl::StatusCode::kUnknown}) {
     absl::string_view message = status.message();
-    if (absl::ConsumePrefix(&message,
-                            absl::StrCat(python, " exited with code ",
-                                         static_cast<int>(code), ": parley: ")))
-      return {code, message};
+    if (absl::ConsumePrefix(
+            &message, absl::StrCat(python, " exited with code ",
+                                   static_cast<int>(code), ": parley: "))) {
+      // The scripts use this code only for a package that they cannot import.
+      const bool lacks_package = code == absl::StatusCode::kFailedPrecondition;
+      return WithCause({code, message}, lacks_package ? v1::Cause::NOT_INSTALLED
+                                                      : v1::Cause::OTHER);
+    }
   }
   return status;
 }

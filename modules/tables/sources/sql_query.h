@@ -1,4 +1,4 @@
-// Computes a table from others with one SELECT, in embedded SQLite.
+// The tables and limits of a query.
 #ifndef PARLEY_MODULES_TABLES_SOURCES_SQL_QUERY_H_
 #define PARLEY_MODULES_TABLES_SOURCES_SQL_QUERY_H_
 
@@ -47,14 +47,6 @@ absl::StatusOr<T> FromReader(absl::StatusOr<T> read) {
   if (read.ok() || IsDoubtfulHeader(read.status())) return read;
   return absl::UnknownError(read.status().message());
 }
-
-// Writes the result as typed CSV, and returns its number of rows. After an
-// error, the output is incomplete. Returns InvalidArgument if the SQL does not
-// suit the tables, and OutOfRange at a limit. Neither quotes data, but other
-// errors may.
-absl::StatusOr<int64_t> RunSqlQuery(const std::string& sql,
-                                    const std::vector<SqlTable>& tables,
-                                    const SqlLimits& limits, ByteSink output);
 
 }  // namespace parley
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -81,10 +80,6 @@ SqlText::SqlText(absl::string_view sql) {
   }
 }
 
-bool SqlText::Mentions(absl::string_view name) const {
-  return absl::c_linear_search(tokens_, absl::AsciiStrToLower(name));
-}
-
 bool SqlText::Reads(absl::string_view table) const {
   std::vector<bool> in_from = {false};  // For each open parenthesis.
   bool is_table = false;
@@ -99,90 +94,6 @@ bool SqlText::Reads(absl::string_view table) const {
                (in_from.back() && (token == "," || token == "("));
   }
   return false;
-}
-
-bool SqlText::Is(size_t i, absl::string_view words) const {
-  return i < tokens_.size() && absl::StrContains(words, " " + tokens_[i] + " ");
-}
-
-bool SqlText::IsNumber(size_t i) const {
-  return Is(i, " true false ") ||
-         (i < tokens_.size() && absl::ascii_isdigit(tokens_[i][0]));
-}
-
-void SqlText::AddUses(size_t place, SqlColumnUses& uses) const {
-  size_t before = place - 1, after = place + 1;
-  // These functions return the column's own values.
-  while (Is(before, " ( ") &&
-         Is(before - 1, " coalesce ifnull nullif min max ") &&
-         (Is(after, " ) ") || (Is(after, " , ") && Is(after + 2, " ) ")))) {
-    before -= 2;
-    after += Is(after, " ) ") ? 1 : 3;
-  }
-  if (Is(before, " ( ") && Is(after, " as ")) {
-    uses.cast_to_text |= Is(after + 1, " text ");
-    uses.cast_to_number |=
-        Is(after + 1, " int integer real float double numeric ");
-  } else if (Is(before, " ( ") && Is(after, " ) , ")) {
-    uses.number |=
-        Is(before - 1, " sum avg total abs round ln log sqrt pow power ");
-    uses.pattern |= Is(before - 1, " substr substring instr length ");
-    uses.condition |= Is(before - 1, " iif ");
-  }
-  size_t left = before, right = after + (Is(before, " case ") ? 1 : 0);
-  while (Is(left, " = < > ! ")) --left;
-  if (Is(after, " ( ")) return;  // It is a function of the same name.
-  while (Is(right, " = < > ! - ( in is not between ")) ++right;
-  uses.number |= Is(before, " + - * / ") || Is(after, " + - * / ") ||
-                 (left != before && IsNumber(left)) || IsNumber(right);
-  uses.string |= Is(right, " ' ");
-  uses.pattern |= Is(right, " like glob ");
-  uses.condition |= right == after && Is(before, " where when not and or ");
-}
-
-SqlColumnUses SqlText::UsesOf(absl::string_view column) const {
-  SqlColumnUses uses;
-  for (size_t i = 0; i < tokens_.size(); ++i) {
-    if (absl::EqualsIgnoreCase(tokens_[i], column) && !Is(i, " end "))
-      AddUses(i, uses);
-  }
-  uses.number |= uses.cast_to_number && !uses.cast_to_text;
-  return uses;
-}
-
-bool SqlText::JoinsOn(absl::string_view column) const {
-  for (size_t i = 2; i < tokens_.size(); ++i) {
-    const std::string &left = tokens_[i - 2], &right = tokens_[i];
-    if (tokens_[i - 1] == "=" && IsSqlName(left) && IsSqlName(right) &&
-        (absl::EqualsIgnoreCase(left, column) ||
-         absl::EqualsIgnoreCase(right, column)))
-      return true;
-  }
-  return false;
-}
-
-absl::Status SqlText::CheckDates() const {
-  std::vector<size_t> calls;  // The token before each open parenthesis.
-  for (size_t i = 0; i < tokens_.size(); ++i) {
-    if (Is(i, " ( ")) calls.push_back(i - 1);
-    if (!Is(i, " ) ") || calls.empty()) continue;
-    const size_t call = calls.back();
-    calls.pop_back();
-    size_t next = i + 1;
-    while (Is(next, " = < > ! ( in not between ")) ++next;
-    const char* const problem =
-        Is(call, " cast ") && Is(i - 1, " date datetime timestamp ")
-            ? "a CAST to a date keeps only the year; write date(x)"
-        : Is(call, " date datetime ") && Is(i + 1, " + - ")
-            ? "+ and - use only the year of a date; write julianday(x)"
-        : Is(call, " strftime substr ") && !Is(call - 1, " + - * / ") &&
-                IsNumber(next)
-            ? "strftime and substr return text, which no number equals; add + 0"
-            : nullptr;
-    if (problem != nullptr)
-      return absl::InvalidArgumentError(absl::StrCat("in SQLite, ", problem));
-  }
-  return absl::OkStatus();
 }
 
 }  // namespace parley

@@ -25,19 +25,26 @@
 namespace parley {
 namespace {
 
-using Warnings = std::vector<std::string>;
-
 constexpr size_t kMostDataWarnings = 20;
 // A file's check reads the first rows of its first sites, so that it is quick.
 constexpr int64_t kRowsCheckedPerSite = 10'000;
 constexpr size_t kSitesChecked = 50;
 
+// Appends a warning for each of `texts`. The other fields are those of `kind`.
+void AddEach(const std::vector<std::string>& texts, Warning kind,
+             Warnings& warnings) {
+  for (const std::string& text : texts) {
+    kind.text = text;
+    warnings.push_back(kind);
+  }
+}
+
 Warnings Shortened(Warnings warnings) {
   if (warnings.size() <= kMostDataWarnings) return warnings;
   const size_t more = warnings.size() - kMostDataWarnings;
   warnings.resize(kMostDataWarnings);
-  warnings.push_back(
-      absl::StrCat(more, " more warnings about columns are not shown"));
+  warnings.push_back(PublicWarning(
+      "more_warnings", "", more, " more warnings about columns are not shown"));
   return warnings;
 }
 
@@ -95,7 +102,11 @@ Warnings CheckFile(const CsvOptions& csv, const std::string& name,
   const v1::Prepare& prepare = config.data().prepare();
   const auto sites = SummarizeSites(csv, name, config);
   if (!sites.ok() || sites->empty()) return {};
-  Warnings warnings = CheckResponses(*sites, config.model(), origins);
+  // Only a site's own file takes options; data.train is the coordinator's.
+  const bool is_public = !takes_options;
+  Warnings warnings;
+  AddEach(CheckResponses(*sites, config.model(), origins),
+          {"outcome_values", "", "", is_public}, warnings);
   for (int i = 0; i < sites->front().summary.column_size(); ++i) {
     std::vector<ClientColumn> columns;
     bool text = false;
@@ -107,9 +118,8 @@ Warnings CheckFile(const CsvOptions& csv, const std::string& name,
     if (!way) continue;
     v1::PreparedColumn as;
     if (text || way->has_text()) as.mutable_text();
-    for (std::string& warning : CheckSites(as, columns, origins)) {
-      warnings.push_back(std::move(warning));
-    }
+    AddEach(CheckSites(as, columns, origins),
+            {"column_values", way->name(), "", is_public}, warnings);
   }
   return Shortened(std::move(warnings));
 }
@@ -154,15 +164,21 @@ Warnings DeclaredCodeWarnings(const CsvOptions& csv, const v1::Data& data,
             [](const auto& text) { return ValueOfCode(text).has_value(); });
       });
   if (!declares || prepare.prepared().empty()) return {};
-  return Shortened(FindForeignValues(csv, data, takes_options).CodeWarnings());
+  Warnings warnings;
+  AddEach(FindForeignValues(csv, data, takes_options).CodeWarnings(),
+          {"foreign_values", "", "", !takes_options}, warnings);
+  return Shortened(std::move(warnings));
 }
 
 }  // namespace
 
 Warnings ReadDataWarnings(const std::string& folder) {
-  const auto text = ReadWhole(absl::StrCat(folder, "/", kDataWarningsFile));
+  const auto text = ReadWhole(folder + "/data_warnings.txt");
   if (!text.ok()) return {};
-  return absl::StrSplit(*text, '\n', absl::SkipEmpty());
+  Warnings warnings;
+  AddEach(absl::StrSplit(*text, '\n', absl::SkipEmpty()), {.is_public = true},
+          warnings);
+  return warnings;
 }
 
 Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
@@ -174,11 +190,12 @@ Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
     }
   }
   const ColumnOrigins origins(config.data());
-  Warnings warnings = CheckResponses(clients, config.model(), origins);
+  Warnings warnings;
+  AddEach(CheckResponses(clients, config.model(), origins),
+          PublicWarning("outcome_values", ""), warnings);
   for (const v1::PreparedColumn& as : config.data().prepare().prepared()) {
-    for (std::string& warning : CheckSites(as, columns[as.name()], origins)) {
-      warnings.push_back(std::move(warning));
-    }
+    AddEach(CheckSites(as, columns[as.name()], origins),
+            PublicWarning("column_values", as.name()), warnings);
   }
   return Shortened(std::move(warnings));
 }
@@ -191,7 +208,7 @@ Warnings TrainWarnings(const v1::RunConfig& config) {
   csv.group = data.partition().by_column().column();
   Warnings warnings = DeclaredCodeWarnings(csv, data, /*takes_options=*/false);
   if (config.privacy().has_dp()) return warnings;
-  for (std::string& warning :
+  for (Warning& warning :
        CheckFile(csv, "data.train", config, /*takes_options=*/false))
     warnings.push_back(std::move(warning));
   return warnings;
@@ -201,9 +218,11 @@ Warnings ForeignValueWarnings(const std::string& spec,
                               const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
   if (!csv) return {};
-  return Shortened(
-      FindForeignValues(*csv, config.data(), /*takes_options=*/true)
-          .Warnings());
+  Warnings warnings;
+  AddEach(
+      FindForeignValues(*csv, config.data(), /*takes_options=*/true).Warnings(),
+      PrivateWarning("foreign_values", ""), warnings);
+  return Shortened(std::move(warnings));
 }
 
 Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
@@ -216,7 +235,7 @@ Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
     return DeclaredCodeWarnings(*csv, config.data(), /*takes_options=*/true);
   Warnings warnings =
       CheckFile(*csv, "this site", config, /*takes_options=*/true);
-  for (std::string& warning : ForeignValueWarnings(spec, config)) {
+  for (Warning& warning : ForeignValueWarnings(spec, config)) {
     warnings.push_back(std::move(warning));
   }
   return warnings;

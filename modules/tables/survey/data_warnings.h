@@ -6,37 +6,34 @@
 #include <string>
 #include <vector>
 
+#include "common/base/warning.h"
 #include "modules/tables/survey/survey_result.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-// The file in a run's folder with the survey's warnings, one per line.
-inline constexpr char kDataWarningsFile[] = "data_warnings.txt";
-
-// Returns the warnings in that file, or none if it cannot be read.
-std::vector<std::string> ReadDataWarnings(const std::string& folder);
+// Returns the survey's warnings in a run's folder of Parley 0.3 or earlier.
+Warnings ReadDataWarnings(const std::string& folder);
 
 // Compares the clients' summaries, from which `config` has been completed.
-std::vector<std::string> SurveyWarnings(
-    const std::vector<ClientSummary>& clients, const v1::RunConfig& config);
+Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
+                        const v1::RunConfig& config);
 
 // The functions below read a prepared CSV file. They return no warnings for
 // other data, or if it cannot be read, which loading it reports.
 
 // Checks data.train, and compares its parts if a column divides them. Returns
 // none with privacy.dp, because these warnings go into the report.
-std::vector<std::string> TrainWarnings(const v1::RunConfig& config);
+Warnings TrainWarnings(const v1::RunConfig& config);
 
 // Compares the data that `spec` names (own_data_form.h) with the preparation in
 // `config`. The warnings must not leave the site.
-std::vector<std::string> ForeignValueWarnings(const std::string& spec,
-                                              const v1::RunConfig& config);
+Warnings ForeignValueWarnings(const std::string& spec,
+                              const v1::RunConfig& config);
 
 // For a run whose coordinator has no statistics by client, returns those
 // warnings and the ones that the client's data causes by itself.
-std::vector<std::string> OwnDataWarnings(const std::string& spec,
-                                         const v1::RunConfig& config);
+Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config);
 
 }  // namespace parley
 

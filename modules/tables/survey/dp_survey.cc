@@ -40,7 +40,6 @@ class DpQuestionnaire final : public Questionnaire {
       : counts_rows_(NeedsRowCount(config)),
         training_share_(1 - config.data().held_out()) {
     for (const ClientSummary& client : clients) {
-      if (!client.summary.has_renyi_order()) older_client_ = client.client;
       const int32_t order = client.summary.renyi_order();
       if (order >= 2 && order <= kMaxRenyiOrder) orders_.insert(order);
     }
@@ -49,7 +48,7 @@ class DpQuestionnaire final : public Questionnaire {
     question_->set_share(columns.empty() ? 1 : kMagnitudesShare);
     for (const auto& column : columns) question_->add_columns(column.name());
     question_->set_target(MeasuresTarget(config.privacy().dp()) &&
-                          !columns.empty() && older_client_.empty());
+                          !columns.empty());
   }
 
   std::optional<v1::SurveyQuestion> Question() const override {
@@ -139,18 +138,12 @@ class DpQuestionnaire final : public Questionnaire {
 
   const v1::DataSummary* Labels() const override { return nullptr; }
 
-  std::vector<std::string> Complete(v1::RunConfig& config) const override {
-    std::vector<std::string> warnings;
+  Warnings Complete(v1::RunConfig& config) const override {
+    Warnings warnings;
     v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
     if (counts_rows_) dp.set_rows(std::llround(std::clamp(rows_, 1.0, 1e9)));
     if (!dp.has_compose_survey() && dp.survey_share() > 0) {
-      dp.set_compose_survey(older_client_.empty());
-      if (!older_client_.empty()) {
-        warnings.push_back(absl::StrCat(
-            "the run needs more noise, because ", older_client_,
-            " is a client of Parley 0.3, which adds the epsilons of the survey "
-            "and the rounds"));
-      }
+      dp.set_compose_survey(true);
     }
     // Without sampling, the rounds have the expected cost at every order.
     if (dp.compose_survey() && ProtectsRows(config) &&
@@ -163,7 +156,8 @@ class DpQuestionnaire final : public Questionnaire {
           std::clamp(target_.scale->scale(), 1e-9, 1e15));
     } else if (MeasuresTarget(dp)) {
       dp.clear_target();
-      warnings.push_back(absl::StrCat(
+      warnings.push_back(PublicWarning(
+          "outcome_values", "privacy.dp.target",
           "the survey could not measure the target, so clipped steps may not "
           "reach it; ",
           kStateTarget));
@@ -198,7 +192,6 @@ class DpQuestionnaire final : public Questionnaire {
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Column> columns_;
   Column target_;
-  std::string older_client_;  // A client of Parley 0.3, if there is one.
   std::set<int32_t> orders_;  // The Rényi orders that the clients need.
   double rows_ = 0;           // Training units per client.
   int spreads_ = 0;           // Questions of that kind.

@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/printable.h"
 #include "common/config/run_queries.h"
+#include "common/wire/warnings.h"
 #include "modules/tables/question/column_model.h"
 #include "modules/tables/question/site_intercept.h"
 #include "modules/tables/survey/fit_gaps.h"
@@ -73,6 +74,18 @@ v1::Provenance Revised(const v1::Provenance& surveyed, v1::Provenance result) {
   return result;
 }
 
+// Parley 0.6 and earlier stored each warning as a text.
+Json WithCodedWarnings(Json provenance) {
+  if (const Json* const warnings = provenance.Find("warnings");
+      warnings != nullptr && warnings->is_array()) {
+    provenance.Replace("warnings", WarningsToJson(WarningsOfJson(*warnings)));
+  }
+  if (const Json* const surveyed = provenance.Find("surveyed")) {
+    provenance.Replace("surveyed", WithCodedWarnings(*surveyed));
+  }
+  return provenance;
+}
+
 }  // namespace
 
 v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
@@ -92,8 +105,12 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
     const auto model = DecodeColumnModel(column.model());
     if (!model.ok()) continue;
     for (const std::string& warning : model->warnings())
-      provenance.add_warnings(Printable(
-          absl::StrCat("in the model ", model->origin(), ", ", warning), 1000));
+      AddPublicWarnings(
+          {PublicWarning("earlier_model", column.name(),
+                         Printable(absl::StrCat("in the model ",
+                                                model->origin(), ", ", warning),
+                                   1000))},
+          provenance.mutable_warnings());
     for (const std::string& entry : model->sealed_intercepts())
       provenance.add_intercept_sites(std::string(SiteOfIntercept(entry)));
   }
@@ -222,8 +239,10 @@ v1::Provenance ProvenanceOfFit(const v1::Provenance& provenance,
     flow.set_filtered_out(flow.filtered_out() + weightless);
     flow.set_used(fit.rows());
     for (auto& site : *result.mutable_sites()) site.clear_flow();
-    result.add_warnings(absl::StrCat(
-        weightless, " rows have a weight of 0, and count as filtered out"));
+    AddPublicWarnings(
+        {PublicWarning("zero_weights", fit.weights(), weightless,
+                       " rows have a weight of 0, and count as filtered out")},
+        result.mutable_warnings());
   } else if (result.has_flow() && counted != fit.rows()) {
     ForgetFlow(result,
                absl::StrCat("the fit has ", fit.rows(), " rows instead of the ",
@@ -265,10 +284,6 @@ std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {
   const auto either = [](const std::string& text, const char* otherwise) {
     return text.empty() ? otherwise : text;
   };
-  if (const std::string warning = DifferentOutcomes(provenance);
-      !warning.empty()) {
-    add("Warning: ", warning);
-  }
   add("Outcome: ", OutcomeText(provenance));
   add("Data set: ", either(provenance.dataset(), "not named"));
   for (const absl::string_view line : absl::StrSplit(
@@ -288,42 +303,57 @@ std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {
   if (provenance.has_study() && provenance.flow().incomplete() > 0)
     add("Incomplete: rows with missing values, and any that a site has left "
         "out of the study");
-  for (const std::string& line : ProvenanceCautions(provenance)) add(line);
+  for (const Warning& warning : ProvenanceWarnings(provenance)) {
+    // These three begin with a label of their own.
+    const bool has_label = warning.code == kSiteLeftOut ||
+                           warning.code == kColumnDropped ||
+                           warning.code == kCategoriesMerged;
+    // Nothing else has a meaning if the outcomes differ, so that comes first.
+    lines.insert(
+        warning.code == kDifferentOutcomes ? lines.begin() : lines.end(),
+        absl::StrCat(has_label ? "" : "Warning: ", warning.text));
+  }
   return lines;
 }
 
-std::vector<std::string> ProvenanceCautions(const v1::Provenance& provenance) {
-  std::vector<std::string> lines;
-  const auto add = [&lines](const auto&... parts) {
-    lines.push_back(absl::StrCat(parts...));
-  };
+Warnings ProvenanceWarnings(const v1::Provenance& provenance) {
+  Warnings warnings;
+  if (const std::string text = DifferentOutcomes(provenance); !text.empty()) {
+    warnings.push_back(PublicWarning(kDifferentOutcomes, "", text));
+  }
   for (const auto& site : provenance.omitted_sites()) {
-    add("Left out: site ", site.name(), ", because ", site.reason());
+    warnings.push_back(PrivateWarning(kSiteLeftOut, site.name(),
+                                      "Left out: site ", site.name(),
+                                      ", because ", site.reason()));
   }
   for (const auto& column : provenance.dropped_columns()) {
-    add("Dropped: column ", column.name(), ", because ", column.reason());
+    warnings.push_back(PublicWarning(kColumnDropped, column.name(),
+                                     "Dropped: column ", column.name(),
+                                     ", because ", column.reason()));
   }
   for (const v1::Provenance::Merge& merge : provenance.merged_categories()) {
-    add("Merged: ",
+    warnings.push_back(PublicWarning(
+        kCategoriesMerged, merge.column(), "Merged: ",
         merge.categories().empty() ? "any other categories"
                                    : absl::StrJoin(merge.categories(), ", "),
         " of column ", merge.column(), " into ", merge.into(), ", because ",
-        merge.reason());
+        merge.reason()));
   }
-  for (const std::string& warning : provenance.warnings()) {
-    add("Warning: ", warning);
-  }
+  for (Warning& warning : WarningsIn(provenance.warnings()))
+    warnings.push_back(std::move(warning));
   std::vector<std::string> others;
   for (const v1::Provenance::Site& site : provenance.sites()) {
     if (std::ranges::count(provenance.intercept_sites(), site.name()) == 0)
       others.push_back(site.name());
   }
   if (!others.empty() && !provenance.intercept_sites().empty()) {
-    add("Warning: the model was fitted with intercept_per_site without ",
+    warnings.push_back(PublicWarning(
+        "mean_intercept", ListNames(others),
+        "the model was fitted with intercept_per_site without ",
         ListNames(others),
-        ", so the predictions there have the other sites' mean intercept");
+        ", so the predictions there have the other sites' mean intercept"));
   }
-  return lines;
+  return warnings;
 }
 
 Json ProvenanceToJson(const v1::Provenance& provenance) {
@@ -338,7 +368,7 @@ std::string ProvenanceFileText(const v1::Provenance& provenance) {
 
 absl::StatusOr<v1::Provenance> ProvenanceFromJson(const Json& json) {
   v1::Provenance provenance;
-  if (MessageOfJson(json, &provenance)) return provenance;
+  if (MessageOfJson(WithCodedWarnings(json), &provenance)) return provenance;
   return absl::InvalidArgumentError(
       "the provenance has a value of the wrong type");
 }

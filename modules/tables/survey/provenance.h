@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
+#include "common/base/warning.h"
 #include "common/report/result_files.h"
 #include "parley/v1/fit.pb.h"
 #include "parley/v1/provenance.pb.h"
@@ -17,6 +18,12 @@
 #include "parley/v1/summary.pb.h"
 
 namespace parley {
+
+// The codes of the warnings that follow from a provenance's lists.
+inline constexpr char kDifferentOutcomes[] = "different_outcomes";
+inline constexpr char kSiteLeftOut[] = "site_left_out";
+inline constexpr char kColumnDropped[] = "column_dropped";
+inline constexpr char kCategoriesMerged[] = "categories_merged";
 
 // Returns what the run file says: the data set, the outcome, the filter, the
 // derived columns, the formula and the knots.
@@ -55,8 +62,8 @@ std::string DifferentOutcomes(const v1::Provenance& provenance);
 // Returns lines such as "Filter: age >= 18" and "Warning: ...", each with a
 // label before its first colon. They are not escaped.
 std::vector<std::string> ProvenanceText(const v1::Provenance& provenance);
-// Returns its last lines: what was left out or merged, and the warnings.
-std::vector<std::string> ProvenanceCautions(const v1::Provenance& provenance);
+// Returns what was left out, dropped or merged, and the other warnings.
+Warnings ProvenanceWarnings(const v1::Provenance& provenance);
 
 // The JSON has the message's fields, and the lines above as "text". Reading it
 // returns InvalidArgument if it is damaged.

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/base/warning.h"
 #include "common/config/survey_needs.h"
 #include "common/privacy/tally.h"
 #include "modules/tables/prepare/fit.h"
@@ -42,7 +43,7 @@ class Questionnaire {
   // Returns the sum of the clients' flows, or null if it was not asked for.
   virtual const v1::RowFlow* Flow() const { return nullptr; }
   // Adds any other results to `config`, and returns warnings about them.
-  virtual std::vector<std::string> Complete(v1::RunConfig&) const { return {}; }
+  virtual Warnings Complete(v1::RunConfig&) const { return {}; }
 };
 
 // The largest answer for so many columns takes 3.6 MB.

@@ -319,8 +319,8 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
 }
 
 // Runs the survey of privacy.dp as if one client had all of data.train.
-absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
-    const CsvOptions& csv, v1::RunConfig* config) {
+absl::StatusOr<SurveyNotes> PrepareTrainWithNoise(const CsvOptions& csv,
+                                                  v1::RunConfig* config) {
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
   names.set_renyi_order(0);
   const std::vector<ClientSummary> all = {{"data.train", std::move(names)}};
@@ -346,10 +346,10 @@ absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
     }
     PARLEY_RETURN_IF_ERROR(questionnaire->Take(noised, 1));
   }
-  PARLEY_ASSIGN_OR_RETURN(std::vector<std::string> notes,
+  PARLEY_ASSIGN_OR_RETURN(SurveyNotes notes,
                           StateColumns(all, config, questionnaire.get()));
-  const std::vector<std::string> more = questionnaire->Complete(*config);
-  notes.insert(notes.end(), more.begin(), more.end());
+  for (Warning& warning : questionnaire->Complete(*config))
+    notes.warnings.push_back(std::move(warning));
   return notes;
 }
 
@@ -439,7 +439,7 @@ absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config) {
   return SummarizeRows(csv, config, rows);
 }
 
-absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
+absl::StatusOr<SurveyNotes> PrepareTrain(v1::RunConfig* config) {
   const DataSource source = SourceOf(*config, config->data().train(), "train");
   const CsvOptions& csv = std::get<CsvOptions>(source.kind);
   // This comes first, because it reads the columns that the run file lists.

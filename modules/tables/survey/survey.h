@@ -42,7 +42,7 @@ absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config);
 // Like ApplySurvey, but fits data.prepare to the training rows of data.train.
 // With privacy.dp, it spends the survey's budget, and each call draws new
 // noise.
-absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config);
+absl::StatusOr<SurveyNotes> PrepareTrain(v1::RunConfig* config);
 
 }  // namespace parley
 

@@ -20,6 +20,7 @@
 #include "common/setup/build.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
+#include "common/wire/warnings.h"
 #include "modules/tables/prepare/categories.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/survey/data_warnings.h"
@@ -71,8 +72,7 @@ void AddSitesAndFlow(const AppliedSurvey& survey, v1::Provenance& provenance) {
         "the run states its model's size, and asks only for column names");
   } else {
     provenance.set_flow_unknown(absl::StrCat(
-        silent.empty() ? "a site" : ListNames(silent),
-        " did not report them (clients before Parley 0.4 cannot)"));
+        silent.empty() ? "a site" : ListNames(silent), " did not report them"));
   }
   CombineSites(&provenance);
 }
@@ -124,25 +124,26 @@ void AddDroppedColumns(const AppliedSurvey& survey,
   for (const auto& column : survey.completed.data().prepare().prepared()) {
     kept.insert(NameKey(column.name()));
   }
-  std::vector<std::string> notes = survey.notes;
   for (const std::string& name : wanted) {
     if (kept.empty() || kept.contains(NameKey(name))) continue;
     v1::Provenance::Omission& dropped = *provenance.add_dropped_columns();
     dropped.set_name(name);
-    const std::string start = absl::StrCat("column ", name, " is dropped: ");
-    const auto note = std::ranges::find_if(notes, [&start](const auto& text) {
-      return absl::StartsWith(text, start);
-    });
-    if (note != notes.end()) {
-      dropped.set_reason(note->substr(start.size()));
-      notes.erase(note);
+    if (const auto reason = survey.notes.dropped.find(name);
+        reason != survey.notes.dropped.end()) {
+      dropped.set_reason(reason->second);
     } else if (WayOf(asked.prepare(), name)) {
       dropped.set_reason("its values could not be measured; declare them");
     } else {
       dropped.set_reason("data.prepare does not list it, and has no auto {}");
     }
   }
-  provenance.mutable_warnings()->Add(notes.begin(), notes.end());
+  Warnings others = survey.notes.warnings;
+  std::erase_if(others, [&provenance](const Warning& warning) {
+    return warning.code == kColumnDropped &&
+           std::ranges::count(provenance.dropped_columns(), warning.subject,
+                              &v1::Provenance::Omission::name) > 0;
+  });
+  AddPublicWarnings(others, provenance.mutable_warnings());
 }
 
 // Returns the categories of a column if all that sites report had a feature.
@@ -250,23 +251,21 @@ v1::Provenance TrainProvenance(const v1::RunConfig& config,
   if (config.data().train().has_csv()) summary = SummarizeTrain(asked);
   all[0].summary = summary.value_or(v1::DataSummary());
   v1::RunConfig again = asked;
-  const std::vector<std::string> notes =
-      dp ? std::vector<std::string>()
-         : StateColumns(all, &again, nullptr)
-               .value_or(std::vector<std::string>());
+  const SurveyNotes notes =
+      dp ? SurveyNotes()
+         : StateColumns(all, &again, nullptr).value_or(SurveyNotes());
 
   v1::Provenance provenance =
       SurveyProvenance({all, nullptr, asked, config, notes});
   provenance.clear_sites();
-  for (const std::string& warning : TrainWarnings(config)) {
-    provenance.add_warnings(warning);
-  }
+  AddPublicWarnings(TrainWarnings(config), provenance.mutable_warnings());
   if (dp) return provenance;
   if (const v1::Source& train = config.data().train(); train.has_csv()) {
-    for (const std::string& warning : TableWarnings(
-             std::get<CsvOptions>(SourceOf(config, train, "train").kind),
-             config, {}))
-      provenance.add_warnings("data.train: " + warning);
+    Warnings warnings = TableWarnings(
+        std::get<CsvOptions>(SourceOf(config, train, "train").kind), config,
+        {});
+    for (Warning& warning : warnings) warning.text.insert(0, "data.train: ");
+    AddPublicWarnings(warnings, provenance.mutable_warnings());
   }
   const absl::StatusOr<v1::RowFlow> flow =
       summary.ok() ? FlowOfParts(config, summary->flow()) : summary.status();

@@ -18,7 +18,7 @@ struct AppliedSurvey {
   const Questionnaire* answered;
   const v1::RunConfig& asked;
   const v1::RunConfig& completed;
-  const std::vector<std::string>& notes;
+  const SurveyNotes& notes;
 };
 
 // Its warnings are the notes that are not about dropped columns.

@@ -26,6 +26,7 @@
 #include "modules/tables/prepare/reference.h"
 #include "modules/tables/question/question.h"
 #include "modules/tables/survey/dp_survey.h"
+#include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/survey.h"
 
@@ -131,7 +132,7 @@ std::string LabelsOf(const ClientSummary& client) {
 
 absl::Status StateClasses(const std::vector<ClientSummary>& clients,
                           const DeclaredOrder& order, v1::RunConfig* config,
-                          std::vector<std::string>& notes) {
+                          Warnings& notes) {
   v1::Model* const model = config->mutable_model();
   const TargetKind kind = TargetKindOf(*model);
   if (kind == TargetKind::kReal) return absl::OkStatus();
@@ -140,7 +141,8 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   if (model->has_exported() && all.labels.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(const std::string doubt,
                           CheckNumericOutcome(*model, all));
-  if (!doubt.empty()) notes.push_back(doubt);
+  if (!doubt.empty())
+    notes.push_back(PublicWarning("outcome_values", "", doubt));
   std::vector<std::string> names = ClassNamesOf(*model);
   if (names.empty()) {
     names = ClassNamesOf(kind, all, model->classes());
@@ -151,17 +153,18 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
     if (names.empty() && model->classes() <= 2) names = TruthNames(clients);
     if (std::string warning = order.Sort("the outcome", names);
         !warning.empty()) {
-      notes.push_back(std::move(warning));
+      notes.push_back(PublicWarning("outcome_values", "", warning));
     }
     if (!order.empty() && names.size() == 2 && TruthOf(names[1]) == false &&
         model->positive_class().empty()) {
       notes.push_back(
-          absl::StrCat("the event is ", names[1],
-                       ", because it has the higher code; for the opposite, "
-                       "write a condition such as y == \"",
-                       names[0], "\""));
+          PublicWarning("positive_class", "", "the event is ", names[1],
+                        ", because it has the higher code; for the opposite, "
+                        "write a condition such as y == \"",
+                        names[0], "\""));
     }
-    notes.insert(notes.end(), all.doubts.begin(), all.doubts.end());
+    for (const std::string& text : all.doubts)
+      notes.push_back(PublicWarning("outcome_values", "", text));
   }
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);
   if (!map.ok()) {
@@ -343,11 +346,11 @@ std::optional<v1::PrepareColumn> WayOf(const v1::Prepare& prepare,
   return way;
 }
 
-absl::StatusOr<std::vector<std::string>> StateColumns(
+absl::StatusOr<SurveyNotes> StateColumns(
     const std::vector<ClientSummary>& clients, v1::RunConfig* config,
     const Questionnaire* answered) {
   v1::Data* const data = config->mutable_data();
-  std::vector<std::string> notes;
+  SurveyNotes notes;
   PARLEY_ASSIGN_OR_RETURN(const ColumnsByName columns, ColumnsOf(clients));
   if (!data->has_prepare()) {
     const std::vector<std::string> order = OrderOf(columns, *data);
@@ -375,7 +378,12 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
                fitted.prepared.has_number()) {
       fitted.prepared.mutable_number()->set_keep_missing(true);
     }
-    if (!fitted.note.empty()) notes.push_back(std::move(fitted.note));
+    if (!fitted.note.empty()) {
+      const bool dropped = !fitted.dropped.empty();
+      if (dropped) notes.dropped[way.name()] = fitted.dropped;
+      notes.warnings.push_back(PublicWarning(
+          dropped ? kColumnDropped : "column_values", way.name(), fitted.note));
+    }
     if (fitted.prepared.kind_case() == v1::PreparedColumn::KIND_NOT_SET) {
       continue;
     }
@@ -385,13 +393,12 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
   if (formula) PARLEY_RETURN_IF_ERROR(FormulaDesign::Create(*data).status());
   if (data->columns().empty()) {
     constexpr size_t kFew = 5;
-    if (notes.size() > kFew) {
-      notes.resize(kFew);
-      notes.emplace_back("...");
+    std::string error = "no usable feature columns remain";
+    for (size_t i = 0; i < notes.warnings.size() && i <= kFew; ++i) {
+      absl::StrAppend(&error, i == 0 ? ": " : "; ",
+                      i < kFew ? notes.warnings[i].text : "...");
     }
-    return absl::InvalidArgumentError(
-        absl::StrCat("no usable feature columns remain",
-                     notes.empty() ? "" : ": ", absl::StrJoin(notes, "; ")));
+    return absl::InvalidArgumentError(error);
   }
   return notes;
 }
@@ -437,24 +444,24 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
   return MakeSecureQuestionnaire(config, std::move(ways), as_written, flow);
 }
 
-absl::StatusOr<std::vector<std::string>> ApplySurvey(
-    std::vector<ClientSummary> clients, v1::RunConfig* config,
-    const Questionnaire* answered) {
+absl::StatusOr<SurveyNotes> ApplySurvey(std::vector<ClientSummary> clients,
+                                        v1::RunConfig* config,
+                                        const Questionnaire* answered) {
   std::sort(clients.begin(), clients.end(),
             [](const ClientSummary& a, const ClientSummary& b) {
               return a.client < b.client;
             });
   if (ComparesColumns(*config)) {
     PARLEY_RETURN_IF_ERROR(StateSharedNames(std::move(clients), config));
-    return std::vector<std::string>();
+    return SurveyNotes();
   }
   if (config->model().has_custom() && answered != nullptr) {
     // The survey has only counted rows. This marks the run as surveyed.
     config->mutable_data()->set_by_name(true);
-    return answered->Complete(*config);
+    return SurveyNotes{answered->Complete(*config)};
   }
   PARLEY_ASSIGN_OR_RETURN(const bool named, HaveNames(clients));
-  std::vector<std::string> notes;
+  SurveyNotes notes;
   int64_t features = 0;
   if (named) {
     PARLEY_ASSIGN_OR_RETURN(notes, StateColumns(clients, config, answered));
@@ -475,18 +482,20 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
       for (const std::string& placed : summary.label_levels())
         order.Add(placed);
     }
-    PARLEY_RETURN_IF_ERROR(StateClasses(clients, order, config, notes));
+    PARLEY_RETURN_IF_ERROR(
+        StateClasses(clients, order, config, notes.warnings));
   } else if (const v1::DataSummary* labels = answered->Labels()) {
     PARLEY_RETURN_IF_ERROR(StateClasses({{"their data", *labels}},
-                                        answered->LabelOrder(), config, notes));
+                                        answered->LabelOrder(), config,
+                                        notes.warnings));
   } else {
     PARLEY_RETURN_IF_ERROR(StateDeclaredClasses(*config->mutable_model()));
   }
   PARLEY_RETURN_IF_ERROR(PutOutcomeReferenceFirst(*config));
   PARLEY_RETURN_IF_ERROR(OrderClasses(*config->mutable_model()));
   if (answered != nullptr) {
-    const std::vector<std::string> more = answered->Complete(*config);
-    notes.insert(notes.end(), more.begin(), more.end());
+    for (Warning& warning : answered->Complete(*config))
+      notes.warnings.push_back(std::move(warning));
   }
   config->mutable_data()->set_by_name(true);
   return notes;

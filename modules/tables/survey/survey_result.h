@@ -2,12 +2,14 @@
 #ifndef PARLEY_MODULES_TABLES_SURVEY_SURVEY_RESULT_H_
 #define PARLEY_MODULES_TABLES_SURVEY_SURVEY_RESULT_H_
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/base/warning.h"
 #include "modules/tables/survey/questionnaire.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
@@ -28,15 +30,20 @@ std::optional<v1::PrepareColumn> WayOf(const v1::Prepare& prepare,
 absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
     const std::vector<ClientSummary>& clients, const v1::RunConfig& config);
 
+struct SurveyNotes {
+  Warnings warnings = {};
+  std::map<std::string, std::string> dropped = {};  // The reasons, by column.
+};
+
 // Combines the summaries, in any order, into *config and returns warnings for
 // the user. Statistics and labels come from `answered` if it is not null.
 // Returns InvalidArgument, naming the clients if it can, if they conflict.
-absl::StatusOr<std::vector<std::string>> ApplySurvey(
+absl::StatusOr<SurveyNotes> ApplySurvey(
     std::vector<ClientSummary> clients, v1::RunConfig* config,
     const Questionnaire* answered = nullptr);
 
 // The part of ApplySurvey that sets data.columns and data.prepare.prepared.
-absl::StatusOr<std::vector<std::string>> StateColumns(
+absl::StatusOr<SurveyNotes> StateColumns(
     const std::vector<ClientSummary>& clients, v1::RunConfig* config,
     const Questionnaire* answered);
 

@@ -3,36 +3,31 @@
 #include <algorithm>
 
 #include "absl/container/flat_hash_set.h"
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
-#include "common/base/printable.h"
 #include "common/config/survey_needs.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
+#include "common/wire/warnings.h"
 #include "modules/tables/sources/column_types.h"
 
 namespace parley {
 namespace {
 
-constexpr size_t kMaxTableWarnings = 20, kMaxTableWarningBytes = 600;
+constexpr size_t kMaxTableWarnings = 20;
 
 }  // namespace
 
-std::vector<std::string> TableWarnings(
-    const std::string& spec, const v1::RunConfig& config,
-    const std::vector<std::string>& person_columns) {
+Warnings TableWarnings(const std::string& spec, const v1::RunConfig& config,
+                       const std::vector<std::string>& person_columns) {
   auto form = ReadOwnDataForm(spec);
   auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  return csv == nullptr ? std::vector<std::string>()
+  return csv == nullptr ? Warnings()
                         : TableWarnings(*csv, config, person_columns);
 }
 
-std::vector<std::string> TableWarnings(
-    CsvOptions csv, const v1::RunConfig& config,
-    const std::vector<std::string>& person_columns) {
+Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
+                       const std::vector<std::string>& person_columns) {
   absl::StatusOr<CsvRows> rows = OpenColumns(csv);
   if (!rows.ok()) return {};  // The run itself reports that.
   // With the names, it also finds the decimal separator.
@@ -53,45 +48,31 @@ std::vector<std::string> TableWarnings(
     const absl::string_view id = rows->fields()[person - names.begin()];
     repeats = !IsMissing(id) && !persons.insert(Checksum(id)).second;
   }
-  std::vector<std::string> warnings;
+  Warnings warnings;
   if (repeats && config.local().newton().cluster().empty()) {
-    warnings.emplace_back(
+    warnings.push_back(PublicWarning(
+        "repeated_persons", "",
         "the table has several rows for one person, and the result takes those "
         "that it uses as independent; check the query's joins, or fit with "
-        "--cluster");
+        "--cluster"));
   }
   for (const auto& list : {rows->UnusedEdits(), read.doubts}) {
-    for (const std::string& warning : list) {
-      const std::string shown =
-          Printable(PublicWarning(warning), kMaxTableWarningBytes);
-      if (!shown.empty() && warnings.size() < kMaxTableWarnings)
-        warnings.push_back(shown);
+    for (const Warning& warning : list) {
+      if (warning.is_public && warnings.size() < kMaxTableWarnings)
+        warnings.push_back(warning);
     }
   }
   return warnings;
 }
 
-std::vector<std::string> TableWarningsIn(const v1::UpdateReady& answer) {
-  const auto blob = answer.blobs().find(kTableWarningsBlob);
-  if (blob == answer.blobs().end()) return {};
-  return absl::StrSplit(blob->second, '\n', absl::SkipEmpty());
-}
-
-std::vector<std::string> WarningsOfSites(
-    const std::map<std::string, std::vector<std::string>>& by_site) {
-  std::map<std::string, std::vector<std::string>> sites;
+Warnings WarningsOfSites(const std::map<std::string, Warnings>& by_site) {
+  std::map<Warning, std::vector<std::string>> sites;
   for (const auto& [site, own] : by_site) {
-    for (size_t i = 0; i < own.size() && i <= kMaxTableWarnings; ++i)
-      sites[Printable(own[i], kMaxTableWarningBytes)].push_back(site);
+    for (const Warning& warning : own) sites[warning].push_back(site);
   }
-  std::vector<std::string> warnings;
-  warnings.reserve(sites.size());
-  for (const auto& [warning, names] : sites) {
-    warnings.push_back(absl::StrCat(
-        names.size() > 1 ? "sites " : "site ",
-        Printable(absl::StrJoin(names, ", "), kMaxTableWarningBytes), ": ",
-        warning));
-  }
+  Warnings warnings;
+  for (const auto& [warning, names] : sites)
+    warnings.push_back(AtSites(names, warning));
   return warnings;
 }
 

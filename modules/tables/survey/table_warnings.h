@@ -6,30 +6,23 @@
 #include <string>
 #include <vector>
 
+#include "common/base/warning.h"
 #include "common/data/csv/csv_options.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-// The blob of a site's first answer that has them, one per line.
-inline constexpr char kTableWarningsBlob[] = "warnings";
-
 // Reads the table that `spec` names (own_data_form.h). The warnings do not
 // depend on the run's filter. The first of `person_columns` that the table has
 // identifies its persons.
-std::vector<std::string> TableWarnings(
-    const std::string& spec, const v1::RunConfig& config,
-    const std::vector<std::string>& person_columns);
-std::vector<std::string> TableWarnings(
-    CsvOptions csv, const v1::RunConfig& config,
-    const std::vector<std::string>& person_columns);
-
-std::vector<std::string> TableWarningsIn(const v1::UpdateReady& answer);
+Warnings TableWarnings(const std::string& spec, const v1::RunConfig& config,
+                       const std::vector<std::string>& person_columns);
+Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
+                       const std::vector<std::string>& person_columns);
 
 // Adds the sites to each warning, so that one that they share stands once.
-std::vector<std::string> WarningsOfSites(
-    const std::map<std::string, std::vector<std::string>>& by_site);
+Warnings WarningsOfSites(const std::map<std::string, Warnings>& by_site);
 
 }  // namespace parley
 

@@ -1,5 +1,5 @@
 parley_test(csv_test TSAN PARSERS
-  SOURCES csv_layout_test.cc csv_question_test.cc csv_test.cc sql_query_test.cc table_file_test.cc
+  SOURCES csv_layout_test.cc csv_question_test.cc csv_test.cc table_file_test.cc
   LIBS parley_tables parley_test_support PkgConfig::SQLITE)
 parley_test(prepare_test
   SOURCES prepare_test.cc quantiles_test.cc set_sketch_test.cc site_checks_test.cc
@@ -18,6 +18,13 @@ parley_test(survey_machine_test TSAN MACHINES
 
 parley_process_tests(data data_doubts datasets expressions headers prepare private_survey provenance
   queries table_checks)
+parley_starts_pypi_python(
+  tables.headers.test_evident_and_confirmed_headers_are_offered
+  tables.headers.test_no_row_is_offered
+  tables.queries.test_a_plans_sql_has_the_limits_of_its_inputs
+  tables.queries.test_a_plans_sql_runs_only_while_its_text_is_approved
+  tables.queries.test_gossip_and_check_in_runs_train_on_a_query
+  tables.queries.test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again)
 # Each is one test, because importing pandas or starting R takes longer than any of its cases.
 parley_script_test(declared_levels_test)
 parley_script_test(formula_test)

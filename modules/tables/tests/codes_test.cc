@@ -122,7 +122,7 @@ TEST_F(CodesTest, AZeroFractionCountsOnlyIfOneFileHasBoth) {
   EXPECT_THAT(notes_, ElementsAre(HasSubstr("'250.0' and '250.00'")));
 }
 
-TEST_F(CodesTest, AnOlderClientKeepsMatchingByValue) {
+TEST_F(CodesTest, AStoredModelKeepsMatchingByValue) {
   SetSites('x', {{"0420", "420"}, {"0420"}});
   v1::RunConfig config = Load(kTextRun);
   std::vector<ClientSummary> clients = {

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Sites that offer named data sets in their --site files.
+"""Sites that offer named data sets in their --site-file files.
 
 usage: datasets_test.py BIN_DIR
 """
@@ -39,7 +39,7 @@ class DatasetsTest(GuardTest):
             f"{rng.randrange(2)},{rng.randrange(2)}\n" for i in range(60)))
         self.write(f"{name}/site.textproto", site)
         return self.start(f"{name}.log", f"parley-client --server {self.address} --name {name} "
-                          f"--site {name}/site.textproto --state {name}/state {flags}")
+                          f"--site-file {name}/site.textproto --state {name}/state {flags}")
 
     def queue(self, flags=""):
         _, self.address = self.serve(f"--queue --dir runs --listen 127.0.0.1:0 {flags}")
@@ -55,7 +55,7 @@ class DatasetsTest(GuardTest):
 
     def submit(self, name, text):
         self.write(f"{name}.textproto", text)
-        self.check_call(f"parley submit {name}.textproto --to {self.address}")
+        self.check_call(f"parley submit {name}.textproto {self.address}")
 
     def status(self, name):
         return next(run for run in self.lines(f"ls {self.address}") if run["run"] == f"{name}-1")
@@ -99,7 +99,7 @@ class DatasetsTest(GuardTest):
             if path.suffix in (".json", ".jsonl", ".textproto"):
                 self.assertNotRegex(path.read_text(), "hiv|insurance", path)
 
-        receipts = self.lines("privacy ledger --site a/site.textproto --state a/state")
+        receipts = self.lines("privacy ledger --site-file a/site.textproto --dir a/state")
         self.assertEqual([(one.get("dataset"), one["max_epsilon"]) for one in receipts],
                          [(None, None), ("labs", 3)])
         self.assertGreater(receipts[1]["used_epsilon"], 2)
@@ -195,7 +195,7 @@ class DatasetsTest(GuardTest):
     def test_a_single_run_is_resumed(self):
         self.write("run.textproto", SGD.replace("rounds: 2", "rounds: 100000000") + COHORT
                    + "cohort { min: 1 }")
-        server, self.address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
+        server, self.address = self.serve("--run-file run.textproto --dir run --listen 127.0.0.1:0")
         self.assertEqual(self.client("b", site=SITE.replace("cohort", "x")).wait(PATIENCE), 1)
         self.assertIn("(it offers x, labs)", self.read("b.log"))
         client = self.client("a", "--data part:auto")
@@ -214,7 +214,7 @@ class DatasetsTest(GuardTest):
         self.assertEqual(self.client("a", site=SITE.replace("bmi", "bmx")).wait(PATIENCE), 2)
         error = r'data set "cohort": .* has no column bmx; did you mean bmi'
         self.assertRegex(self.read("a.log"), error)
-        check = f"parley-client --server {self.address} --site a/site.textproto --check"
+        check = f"parley-client --server {self.address} --site-file a/site.textproto --check"
         done = self.call(check)
         self.assertEqual(done.returncode, 1)
         self.assertRegex(" ".join(done.stdout.split()), error)

@@ -127,17 +127,6 @@ TEST_F(DpSurveyTest, MeasuresTheTargetOfARegression) {
   EXPECT_EQ(PlanDp(*Survey(Pressures("clip_norm: 1")))->clip_norm, 1);
 }
 
-TEST_F(DpSurveyTest, AnOlderClientGetsOnlySettingsThatItKnows) {
-  older_sites_ = 1;
-  ASSERT_OK_AND_ASSIGN(v1::RunConfig config, Survey(Pressures()));
-  EXPECT_THAT(notes_,
-              ElementsAre(HasSubstr("site0"), HasSubstr("privacy.dp.target")));
-  for (const auto& question : questions_) EXPECT_FALSE(question.target());
-  HideCoordinatorSettings(&config);
-  EXPECT_FALSE(config.privacy().dp().has_compose_survey());
-  EXPECT_FALSE(config.privacy().dp().has_target());
-}
-
 TEST_F(DpSurveyTest, ScalesNumbersAndDropsTheRest) {
   for (int site = 0; site < 3; ++site) AddSite(Patients(4000, site));
   const auto config = Survey(Private("", "prepare { auto {} } held_out: 0.25"));

@@ -34,7 +34,7 @@ class DuckDbTest(QuerySitesCase):
     def refusal(self, site):
         self.write("s.textproto", site)
         return self.call(
-            f"parley-client --server {self.address} --site s.textproto --state s").stdout
+            f"parley-client --server {self.address} --site-file s.textproto --state s").stdout
 
     def test_it_only_reads_the_offered_columns(self):
         for sql, error in (
@@ -66,7 +66,7 @@ class DuckDbTest(QuerySitesCase):
     def test_a_site_may_offer_an_empty_table(self):
         self.write("death.csv", "person_id,day\n")
         self.write("s.textproto", 'dataset { name: "death" data: "csv:death.csv,header=yes" }')
-        done = self.call(f"parley-client --server {self.address} --site s.textproto --check")
+        done = self.call(f"parley-client --server {self.address} --site-file s.textproto --check")
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertIn("no rows", done.stdout)
 
@@ -98,18 +98,17 @@ class DuckDbTest(QuerySitesCase):
 
     def test_warnings_reach_the_analyst(self):
         sql = "SELECT t.* FROM t JOIN concept ON age < years AND died IS NOT NULL"
-        for site, form in (("a", "duckdb"), ("b", "sql")):
+        for site in "ab":
             (self.cwd / site / "data").mkdir(parents=True)
             self.write(f"{site}/data/t.csv", ROWS + "Total,4684,,\n")
             self.write(f"{site}/data/concept.csv", "years\n60\n99\n")
             self.site(site, f"""unit_column: "person_id"
                 dataset {{ name: "t" data: "csv:data/t.csv,type=person_id:text,type=died:boolean" }}
                 dataset {{ name: "concept" data: "csv:data/concept.csv" }}
-                dataset {{ name: "cohort" {form}: "{sql}" }}""")
+                dataset {{ name: "cohort" duckdb: "{sql}" }}""")
         for command in ("fit age~died", "describe --column age"):
             said = " ".join(self.parley(f"{command} {self.address} --dataset cohort").split())
-            for text in ("sites a, b: t: a row looks like the totals", "several rows for one",
-                         "site b: the query runs in SQLite"):
+            for text in ("sites a, b: t: a row looks like the totals", "several rows for one"):
                 self.assertEqual(said.count(text), 1, said)
             self.assertNotIn("4684", said)
         self.assertIn("only a query can read it",
@@ -126,7 +125,7 @@ class DuckDbTest(QuerySitesCase):
         run = ("model { linear_regression {} features: 1 } stop { rounds: 2 } "
                "local { gd {} step_size { initial: 1e-6 } } ")
         self.write("own", run + 'data { dataset: "t" columns: "x" } cohort { min: 2 }')
-        said = " ".join(self.parley(f"submit own --to {self.address} --watch").split())
+        said = " ".join(self.parley(f"submit own {self.address} --watch").split())
         self.assertEqual(said.count("site a: a row looks like the totals"), 1, said)
         self.write("parts", run + 'data { train { csv { path: "t.csv" target: "y" } } '
                                   'partition { parts: 2 } }')

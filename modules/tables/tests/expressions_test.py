@@ -215,7 +215,7 @@ class ExpressionsTest(unittest.TestCase):
                 client = subprocess.Popen(
                     [BIN / "parley-client", "--name", f"site{i}", "--server", server.address,
                      "--data", "csv:" + self.write(f"{name}{i}.csv", rows),
-                     "--site", self.write(f"{name}{i}.site", site),
+                     "--site-file", self.write(f"{name}{i}.site", site),
                      "--log", f"{name}{i}.log"], cwd=self.folder)
                 stack.callback(client.wait)
                 stack.callback(client.kill)

@@ -53,7 +53,7 @@ class HeadersTest(QuerySitesCase):
         self.site("a", "".join(
             self.file(name, text)
             + f'dataset {{ name: "cat_{name}" command: ["cat", "data/{name}"] }}'
-            + f'dataset {{ name: "sql_{name}" sql: "SELECT * FROM cat_{name}" }}'
+            + f'dataset {{ name: "sql_{name}" duckdb: "SELECT * FROM cat_{name}" }}'
             for name, text in BARE.items()))
         self.assertNotIn("Secret", self.parley(f"sites {self.address} --json"))
         self.assertEqual(self.read("a.log").count("offered without its header"), 3 * len(BARE))
@@ -67,7 +67,7 @@ class HeadersTest(QuerySitesCase):
                   + self.file("target", unclear, ",target=Last")
                   + self.file("listed", unclear, more='columns: ["First", "Last"]')
                   + self.file("raw", unclear, more="hidden: true")
-                  + 'dataset { name: "sql" sql: "SELECT First, Last FROM raw" }')
+                  + 'dataset { name: "sql" duckdb: "SELECT First, Last FROM raw" }')
         offers = self.parley(f"sites {self.address}")
         for header in NAMED:
             self.assertIn(header.replace(",", ", "), offers)

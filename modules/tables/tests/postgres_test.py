@@ -79,7 +79,7 @@ class PostgresTest(QuerySitesCase):
         self.write("wrong.textproto", self.read("plan.textproto").replace("person_id, ext", "ext"))
         self.assertIn("the result must have person_id", self.parley(
             study.removeprefix("parley").replace("plan.", "wrong."), 2))
-        self.assertEqual(self.lines("approve --state a/state"), [])
+        self.assertEqual(self.lines("approve --dir a/state"), [])
         process = self.start("fit.log", f"{study} --json")
         for site in SITES:
             self.approve(site, "af")
@@ -136,7 +136,7 @@ class PostgresTest(QuerySitesCase):
         self.start_postgres()
         self.write("s.textproto", 'max_query_minutes: 0.03 dataset { name: "d" command: '
                    '["psql", "service=a", "-c", "SELECT pg_sleep(999)"] }')
-        done = self.call(f"parley-client --server {self.address} --site s.textproto --state s")
+        done = self.call(f"parley-client --server {self.address} --site-file s.textproto --state s")
         self.assertIn("max_query_minutes", done.stdout)
         self.wait_until(lambda: "PgSleep" not in self.ask("TABLE pg_stat_activity"))
 

@@ -48,7 +48,7 @@ class PrivateSurveyTest(unittest.TestCase):
                 client = subprocess.Popen(
                     [BIN / "parley-client", "--name", site, "--server", server.address,
                      "--data", f"csv:{site}.csv,target={target}", "--state", f"{name}-{site}",
-                     *(["--site", f"{site}.site"] if limits else []),
+                     *(["--site-file", f"{site}.site"] if limits else []),
                      "--log", f"{name}-{site}.log"], cwd=self.folder)
                 stack.callback(client.wait)
                 stack.callback(client.kill)
@@ -72,7 +72,7 @@ class PrivateSurveyTest(unittest.TestCase):
 
     def test_one_run_with_its_survey_may_use_a_whole_budget(self):
         self.train("all", "privacy { dp { epsilon: 3 } }", limits="max_epsilon: 3")
-        receipt = subprocess.run([BIN / "parley", "privacy", "ledger", "--site", "north.site"],
+        receipt = subprocess.run([BIN / "parley", "privacy", "ledger", "--site-file", "north.site"],
                                  cwd=self.folder, capture_output=True, text=True, check=True)
         self.assertRegex(receipt.stdout, r"Used +epsilon 3, 100.0 %")
         self.assertIn("3 of 3 planned updates", receipt.stdout)

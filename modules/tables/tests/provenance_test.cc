@@ -90,15 +90,6 @@ TEST_F(ProvenanceTest, SaysWhyRowsAreNotCounted) {
       TextOfRun(absl::StrCat(kLogistic, " privacy { dp { epsilon: 50 } }")),
       HasSubstr("would not be differentially private"));
   EXPECT_FALSE(summaries_[0].summary.has_flow());
-  older_sites_ = 1;
-  for (const char* privacy : {"", kSecure}) {
-    EXPECT_THAT(TextOfRun(absl::StrCat(kLogistic, privacy)),
-                AllOf(HasSubstr("unknown at site0; y at site1, site2"),
-                      HasSubstr("because site0 did not report them"),
-                      Not(HasSubstr("Warning"))));
-  }
-  ASSERT_THAT(questions_, Not(IsEmpty()));
-  for (const auto& question : questions_) EXPECT_FALSE(question.flow());
 }
 
 TEST_F(ProvenanceTest, FollowsTheSitesThatWereUsed) {

@@ -22,7 +22,7 @@ data { dataset: "rows" columns: "x" outcome: "y" }
 local { gd {} step_size { initial: 0.01 } }
 """
 PLAN = """name: "s" purpose: "A test." analysts: "" sites: "a" end_date: "2999-01-01"
-outcomes: "y" covariates: "x" analyses: FIT query { name: "half" sql: "%s" }
+outcomes: "y" covariates: "x" analyses: FIT query { name: "half" duckdb: "%s" }
 """
 
 
@@ -41,7 +41,7 @@ class QueriesTest(QuerySitesCase):
 
     def submit(self, name, text):
         self.write(f"{name}.textproto", text)
-        self.parley(f"submit {name}.textproto --to {self.address}")
+        self.parley(f"submit {name}.textproto {self.address}")
 
     def status(self, run):
         return next(line for line in self.lines(f"ls {self.address}") if line["run"] == run)
@@ -60,7 +60,7 @@ class QueriesTest(QuerySitesCase):
         for path in self.cwd.glob("runs/**/*.jsonl"):
             self.assertNotIn("secret", path.read_text())
         self.wait_until(lambda: not list(self.cwd.glob("a/state/copies/run-*")))
-        self.assertIn("sh export.sh", self.parley("record --state a/state --csv"))
+        self.assertIn("sh export.sh", self.parley("record --dir a/state --csv"))
 
     def test_a_copy_outlasts_a_restart_but_not_its_run(self):
         self.rows(60)
@@ -103,7 +103,7 @@ class QueriesTest(QuerySitesCase):
         for name in "ab":
             self.rows(60, name)
             self.site(name, SITE.replace('"rows"', '"raw" hidden: true')
-                      + 'dataset { name: "rows" sql: "SELECT x, y FROM raw" }')
+                      + 'dataset { name: "rows" duckdb: "SELECT x, y FROM raw" }')
         gossip = TRAINING.replace("data {", "data { partition { parts: 2 }")
         for name, text in (("g", gossip + "gossip { topology { complete {} } }"),
                            ("f", TRAINING + "cohort { min: 2 max: 2 check_in_seconds: 1 }")):
@@ -135,9 +135,9 @@ class QueriesTest(QuerySitesCase):
         self.approve("a", "s")
         self.assertIn("no such column: z", result()[1])
 
-        self.parley("approve --state a/state s --withdraw")
+        self.parley("approve --dir a/state s --withdraw")
         result = ask("SELECT x, y, z FROM rows")
-        self.parley("approve --state a/state s --reject")
+        self.parley("approve --dir a/state s --reject")
         self.assertIn("has rejected the study's plan", result()[1])
 
         result = ask("SELECT x, y FROM rows", year="2001")
@@ -148,7 +148,19 @@ class QueriesTest(QuerySitesCase):
         self.write("dp.textproto", TRAINING.replace("rows", "half").replace("gd", "sgd")
                    + "stop { rounds: 1 } privacy { dp { epsilon: 1 } }")
         self.assertIn("the guarantee would not hold",
-                      self.parley(f"submit dp.textproto --to {self.address} --study plan", 2))
+                      self.parley(f"submit dp.textproto {self.address} --study plan", 2))
+
+    def test_a_plans_sql_has_the_limits_of_its_inputs(self):
+        self.rows(60)
+        self.site("a", 'approval {} dataset { name: "rows" duckdb: "FROM raw" }' + SITE.replace(
+            '"rows"', '"raw" hidden: true limits { unit_column: "id" }'))
+        for sql, error in (("SELECT raw.* FROM rows, raw", "raw does not exist"),
+                           ("SELECT x, y FROM rows", "unit_column")):
+            self.write("plan", PLAN % sql)
+            fit = self.start("fit.log", f"parley fit y~x {self.address} --study plan")
+            self.approve("a", "s")
+            self.assertEqual(fit.wait(120), 1)
+            self.assertIn(error, self.read("fit.log"))
 
     def test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again(self):
         self.rows(60)
@@ -160,7 +172,7 @@ class QueriesTest(QuerySitesCase):
         self.approve("a", "s")
         self.wait_until(self.calls)
         command = pathlib.Path("/proc", self.read("a/pid").strip())
-        self.parley("approve --state a/state s --withdraw")
+        self.parley("approve --dir a/state s --withdraw")
         self.wait_until(lambda: not command.exists())
         (self.cwd / "a/slow").unlink()
         self.approve("a", "s")
@@ -173,7 +185,7 @@ class QueriesTest(QuerySitesCase):
             '"rows"', '"half" prepare { auto {} prepared { name: "x" number { scale: 1 } } }')
             + "cohort { min: 1 } stop { rounds: 1 }")
         self.assertIn("data.prepare.prepared cannot be set in a study",
-                      self.parley(f"submit t.textproto --to {self.address} --study plan", 2))
+                      self.parley(f"submit t.textproto {self.address} --study plan", 2))
 
 
 if __name__ == "__main__":

@@ -52,14 +52,6 @@ class SurveyedSites : public testing::Test {
       PARLEY_ASSIGN_OR_RETURN(const auto all, SummarizeOwn(site, config));
       clients.push_back({absl::StrCat("site", clients.size()),
                          config.has_privacy() ? WithoutStatistics(all) : all});
-      v1::DataSummary& summary = clients.back().summary;
-      if (clients.size() > older_sites_) {
-        summary.set_renyi_order(0);
-      } else {
-        summary.clear_outcome();
-        summary.clear_flow();
-        summary.clear_response();
-      }
     }
     std::unique_ptr<Questionnaire> questionnaire;
     questions_.clear();
@@ -87,7 +79,6 @@ class SurveyedSites : public testing::Test {
 
   TempFiles files_;
   std::vector<std::string> sites_;
-  size_t older_sites_ = 0;  // So many answer as clients of Parley 0.3 do.
   std::vector<v1::SurveyQuestion> questions_;  // Of the latest survey.
   std::vector<std::string> notes_;
   std::vector<ClientSummary> summaries_;

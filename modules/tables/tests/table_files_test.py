@@ -271,7 +271,7 @@ class SitesTest(QuerySitesCase):
             shutil.copy(file, self.cwd / site / "data/t")
         self.site("b", 'approval {} dataset { name: "t" data: "table:data/t" }')
         self.site("c", 'dataset { name: "raw" data: "table:data/t" hidden: true } '
-                       'dataset { name: "t" sql: "SELECT * FROM raw" }')
+                       'dataset { name: "t" duckdb: "SELECT * FROM raw" }')
         self.assertRegex(self.parley(f"sites {self.address} --dataset t"),
                          r"  c +category +\[black \| other \| white\]")
         with concurrent.futures.ThreadPoolExecutor() as pool:

@@ -244,7 +244,7 @@ class TablesTest(unittest.TestCase):
         peers = (f'peers {{ name: "{n}" address: "127.0.0.1:{reserve_port()}" }}\n' for n in "ab")
         self.write("peers", "".join(peers), "utf-16-le")
         for name in "ab":
-            self.client(name, "--gossip", "x.textproto", "--peers", "peers", "--dir", name,
+            self.client(name, "--gossip", "x.textproto", "--peers-file", "peers", "--dir", name,
                         "--data", f"csv:{name}.csv,target=y")
         self.await_log("a", "differ in column names")
 

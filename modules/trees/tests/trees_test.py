@@ -264,14 +264,14 @@ class TreesTest(SiteCase):
                   ({**row, "ward": ward + "-ward"} for row, ward in zip(ROWS[i::4], wards)))
         self.serve()
         self.write("east.site", "approval {}")
-        self.site("east", "--site", "east.site")
+        self.site("east", "--site-file", "east.site")
         *_, west = [self.site(name) for name in SITES[1:]]
         for kept in (["A", "even", "spread"], ["A", "even"]):
             run = self.submit("a.textproto", run_file(SECURE + "cohort { min: 4 }", rounds=1))
             self.await_request("east", run)
-            shown = " ".join(self.parley("approve", "--state", "east", run).split())
+            shown = " ".join(self.parley("approve", "--dir", "east", run).split())
             self.assertIn("categories with at least 3 rows here", shown)
-            self.parley("approve", "--state", "east", self.objects("approve", "east")[0]["id"],
+            self.parley("approve", "--dir", "east", self.objects("approve", "east")[0]["id"],
                         "--yes")
             self.finish(run)
             # The coordinator removes this file after it has reported the end.
@@ -283,7 +283,7 @@ class TreesTest(SiteCase):
             if "spread" in kept:  # In the next run, west withholds its rare categories.
                 west.terminate()
                 west.wait()
-                self.site("west", "--site", str(self.write("west.site", "min_rows: 10")))
+                self.site("west", "--site-file", str(self.write("west.site", "min_rows: 10")))
 
     def test_a_round_starts_again_without_a_lost_site(self) -> None:
         server = self.coordinator(run_file(
@@ -328,17 +328,17 @@ class TreesTest(SiteCase):
             self.write(f"{name}.site", f'dataset {{ name: "ward" data: "csv:{name}.csv,target=ill" '
                        f'columns: {json.dumps([*NUMBERS, "ill"])} }} min_rows: 12 ' +
                        "approval {}" * (name == "east"))
-            self.client(name, "--site", f"{name}.site", own_data=False)
+            self.client(name, "--site-file", f"{name}.site", own_data=False)
         self.write("picky.site", 'models: "mlp" dataset { name: "ward" data: "csv:east.csv" }')
-        self.client("picky", "--site", "picky.site", own_data=False)
+        self.client("picky", "--site-file", "picky.site", own_data=False)
         wait_until(lambda: "picky" in self.parley("sites", self.address), logs=self.folder)
         data = 'dataset: "ward" outcome: "ill" where: "visits > 1"'
         run = self.submit("a.textproto", run_file("cohort { min: 4 }", data, "min_rows: 12",
                                                   columns=NUMBERS))
         self.await_request("east", run)
-        shown = self.parley("approve", "--state", "east", run)
+        shown = self.parley("approve", "--dir", "east", run)
         self.assertIn("all sites together have at least 12 rows", " ".join(shown.split()))
-        self.parley("approve", "--state", "east", self.objects("approve", "east")[0]["id"], "--yes")
+        self.parley("approve", "--dir", "east", self.objects("approve", "east")[0]["id"], "--yes")
         self.finish(run)
         self.assertEqual(self.summary(self.folder / "runs" / run)["rows"],
                          sum(row["visits"] not in (0, 1) for row in ROWS))
@@ -356,13 +356,13 @@ class TreesTest(SiteCase):
         self.write("east.site", "max_epsilon: 4")
         server = self.coordinator(private_run("dp { epsilon: 3 }", "held_out: 0.3",
                                               "cohort { min: 2 }"))
-        self.site("east", "--site", "east.site")
+        self.site("east", "--site-file", "east.site")
         self.site("west")
         self.assertEqual(server.wait(), 0)
         self.assertAlmostEqual(server.rounds()[-1]["epsilon"], 3, delta=0.01)
         self.assertNotIn("rows", self.summary(server.folder))
         self.assertIsNone(server.rounds()[-1]["train_loss"])
-        receipt = json.loads(self.parley("privacy", "ledger", "--site", "east.site", "--json"))
+        receipt = json.loads(self.parley("privacy", "ledger", "--site-file", "east.site", "--json"))
         self.assertAlmostEqual(receipt["used_epsilon"], 3, delta=0.4)
         charged, = receipt["runs"]
         self.assertEqual((charged["updates"], charged["evaluations"]), (6, 1))

@@ -41,7 +41,7 @@ class LossFacts:
     class_weights: list[float] = field(default_factory=list)
 
     def notes(self) -> dict[str, str]:
-        """Returns the file's metadata entries. Parley 0.2 reads only the first."""
+        """Returns the file's metadata entries."""
         return {"parley.targets": "reals" if self.kind == "reals" else "classes",
                 "parley.measures": self.measures,
                 "parley.skipped_targets": str(self.skipped),

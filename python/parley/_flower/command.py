@@ -6,7 +6,6 @@ import argparse
 import contextlib
 import logging
 import pathlib
-import re
 import signal
 import traceback
 from collections.abc import Sequence
@@ -25,9 +24,6 @@ from .secure_grid import MIN_NODES
 _FAILED, _USAGE, _STOPPED = 1, 2, 3  # the exit codes of `parley run`
 _MAX_CLIENTS = 10000
 _SITE_FLAGS = ("app", "kit", "server", "node_config")
-# With such a setting, --secure-sum uses Parley's own round, since messages would refuse it.
-_TRAINING_SETTING = re.compile(
-    r"--set[ =](?!name|tags|limits|cohort\.(min=|clients|label)|wire\.inline_bytes)")
 _NOTES = """\
 Other flags go to parley-server, such as --tls-cert, --http and --set.
 For real sites, see `parley submit`.
@@ -145,8 +141,7 @@ def _run_server(project: Project, options: argparse.Namespace, run_config: dict[
         nodes = None if options.listen else stack.enter_context(
             LocalNodes(project, node_configs, options.workers))
         host = Host(project, run_config, clients, options.dir, options.resume, flags, nodes)
-        if options.own_round or options.compress or options.resume or (
-                options.secure_sum and _TRAINING_SETTING.search(" ".join(flags))):
+        if options.own_round or options.compress or options.resume:
             run_own_round(host, options.secure_sum, options.compress)
         else:
             run_with_messages(host, options.secure_sum)

@@ -29,11 +29,6 @@ def places_of(array: Array) -> list[int]:
             if _part(unusual, place).any()]
 
 
-def needs_places(places: Sequence[int]) -> bool:
-    """Returns whether such an array would destroy the others in a sum if it were left whole."""
-    return any(place not in (0, 1) for place in places)
-
-
 def largest_ordinary(array: Array) -> float:
     """Returns the largest magnitude below BASE."""
     sizes = np.abs(np.asarray(array, np.result_type(array, np.float32)))

@@ -9,13 +9,12 @@ import numpy as np
 from flwr import common
 
 from . import codec, internals
-from .digits import needs_places, places_of
+from .digits import places_of
 from .means import Terms
 from .outline import MAX_EXACT, Outline, Question, digest, layout_of, split, summed, summed_exactly
 
 COUNT_KEY = re.compile("num[-_]examples")  # Flower's names for a node's weight
 HIDDEN_KEY = "<a name that holds data>"
-NEEDS_06 = "an array with huge or infinite values needs Parley 0.6 at the coordinator and all sites"
 
 # Some apps put JSON or a list of numbers in the name of a metric.
 _DATA_KEY = re.compile(r"""\{\s*["'].*|\[[-\d.[\s]+,.*,.*|.{200,}""", re.S)
@@ -78,10 +77,8 @@ class HeldReply:
             raise ValueError("the secure sum is not weighted by the number of examples")
         # The sum of a place that only this site needs would be its own term.
         if any(places != self._places.get(name)
-               for name, places in (question.places or {}).items()):
+               for name, places in question.places.items()):
             raise ValueError("the secure sum splits an array in a way that this site does not need")
-        if question.places is None and any(map(needs_places, self._places.values())):
-            raise ValueError(NEEDS_06)
         for field in fields:
             weight = weighting.weight_of(field)
             if weights.setdefault((self._type, field.name), weight) != weight:

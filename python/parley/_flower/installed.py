@@ -24,10 +24,10 @@ import traceback
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from google.protobuf import text_format
 
 from .. import _proto
 from .._bridge import Call, Channel
+from .._runs import parse_stored_run
 from .host import UsageError, say
 from .internals import flatten_dict, get_metadata_from_config, toml
 from .messages import make_grid, run_server_app
@@ -132,7 +132,7 @@ def _client(folder: str, node_config: str, descriptor: str) -> int:
 
 
 def _server(apps: str, run_file: str, descriptor: str) -> int:
-    config: Any = text_format.Parse(pathlib.Path(run_file).read_bytes(), _proto.RunConfig())
+    config = parse_stored_run(pathlib.Path(run_file).read_text(encoding="utf-8"))
     project = _find(apps, config.model.custom.name, config.model.custom.params["flower.version"])
     secure_sum = config.privacy.HasField("secure_sum")
     grid = make_grid(project, project.run_config_of(config),

@@ -38,14 +38,14 @@ class Terms:
     """
 
     def __init__(self, fields: Iterable[Field], weighting: Weighting,
-                 places: Mapping[str, Sequence[int]] | None) -> None:
+                 places: Mapping[str, Sequence[int]]) -> None:
         fields = summed(fields)
-        self._weighting, self._is_05 = weighting, places is None
+        self._weighting = weighting
         self._exact = summed_exactly(fields)
-        self._scaled = {field: (places or {}).get(field.name, ())
+        self._scaled = {field: places.get(field.name, ())
                         for field in fields if field not in self._exact}
         self.scalars = 2 * sum(field.size for field in self._exact)
-        self.elements = sum(field.size * (1 + len(own)) + (not self._is_05)
+        self.elements = sum(field.size * (1 + len(own)) + 1
                             for field, own in self._scaled.items())
 
     def of(self, values: Values) -> Array:
@@ -58,21 +58,20 @@ class Terms:
         numbers = np.concatenate([np.zeros(0), *(weighted(field, values[field.name])
                                                  for field in self._exact)])
         above, below = ~(numbers < 1e280), ~(numbers > -1e280)
-        parts = [np.where(above | below, 0, numbers),
-                 above | below if self._is_05 else above + _MANY * below]
+        parts = [np.where(above | below, 0, numbers), above + _MANY * below]
         for field, places in self._scaled.items():
             array = values[field.name]
             parts += [weighted(field, part) if place >= 0 else part.ravel()
                       for place, part in zip((0, *places), digits.parts_of(array, places))]
-            if not self._is_05:  # It tells a lost array from one of zeros.
-                parts.append(np.array([_TINY * (0 < digits.largest_ordinary(array) < _TINY)]))
+            # This tells a lost array from one of zeros.
+            parts.append(np.array([_TINY * (0 < digits.largest_ordinary(array) < _TINY)]))
         return np.concatenate(parts)
 
     def means(self, total: Array, nodes: int, unit: float = 0) -> Means:
         """`total` is the sum of the terms, whose vectors were rounded to multiples of `unit`."""
         numbers, counts, vector = np.split(total, [self.scalars // 2, self.scalars])
         below, above = np.divmod(np.rint(counts), _MANY)
-        numbers = np.select([(above > 0) & ((below > 0) | self._is_05), above > 0, below > 0],
+        numbers = np.select([(above > 0) & (below > 0), above > 0, below > 0],
                             [np.nan, np.inf, -np.inf], numbers)
         totals, means = {}, Means({}, [{} for _ in range(nodes)], {})
         for field in self._exact:
@@ -84,7 +83,7 @@ class Terms:
                 mean = totals[field.name] / weight
             else:
                 *sums, vector = np.split(vector, field.size * np.arange(1, len(places) + 2))
-                tiny, vector = np.split(vector, [int(not self._is_05)])
+                tiny, vector = np.split(vector, [1])
                 mean, error = digits.combine(sums, places, weight), nodes * unit / 2 / weight
                 size = digits.largest_ordinary(mean) if places else np.abs(mean).max(initial=0)
                 error *= digits.DIGIT_SCALE if 0 in places and size >= 1 else 1

@@ -139,13 +139,13 @@ class Outline:
     Attributes:
         model: The digest of the message's type and arrays.
         message: The digest of its type and whole content.
-        places: Those that its arrays need, or None if the site has Parley 0.5.
+        places: Those that its arrays need.
     """
 
     model: str
     message: str
     fields: Sequence[Field]
-    places: Places | None
+    places: Places
 
     def to_content(self) -> Any:
         text = json.dumps([self.model, self.message, self.fields])
@@ -159,7 +159,7 @@ class Outline:
             model, message, rows = json.loads(content["outline"]["json"])
             fields = [Field(str(record), kind, str(key), type_, tuple(map(int, shape)))
                       for record, kind, key, type_, shape in rows]
-            places = _checked(json.loads(content["outline"].get("places", "null")))
+            places = _checked(json.loads(content["outline"]["places"]))
             if len(bytes.fromhex(model)) == 32 and all(
                     field.kind in _RECORDS and min(field.shape, default=0) >= 0
                     and (field.type in _UNSUMMED or np.dtype(field.type).kind in "biuf")
@@ -200,7 +200,7 @@ class Question:
         layout: The result of layout_of for the fields to be summed.
         without: The names of other fields, which not all sites have.
         number: Tells apart the sums of equal messages.
-        places: Those on which all sites agree, or None for the terms of Parley 0.5.
+        places: Those on which all sites agree.
     """
 
     model: str
@@ -209,22 +209,21 @@ class Question:
     without: Sequence[str]
     number: int
     weighting: Weighting
-    places: Places | None = None
+    places: Places
 
     def encode(self) -> bytes:
         model, *rest = dataclasses.astuple(self)
-        text = json.dumps(rest[:-1] if self.places is None else rest)
-        return bytes.fromhex(model) + text.encode()
+        return bytes.fromhex(model) + json.dumps(rest).encode()
 
     @staticmethod
     def decode(data: bytes) -> Question:
-        message, layout, without, number, weighting, *places = json.loads(data[32:])
+        message, layout, without, number, weighting, places = json.loads(data[32:])
         return Question(data[:32].hex(), message, layout, without, number, Weighting(*weighting),
-                        *map(_checked, places))
+                        _checked(places))
 
 
-def _checked(places: Any) -> Places | None:
-    if places is None or isinstance(places, dict) and all(
+def _checked(places: Any) -> Places:
+    if isinstance(places, dict) and all(
             own == [place for place in PLACES if place in own] for own in places.values()):
         return places
     raise ValueError("the places of the arrays' digits are invalid")

@@ -18,9 +18,8 @@ from flwr import common
 from flwr.server import ClientManager
 
 from . import codec, internals
-from .digits import needs_places
 from .grid import ParleyGrid
-from .held_reply import HIDDEN_KEY, NEEDS_06
+from .held_reply import HIDDEN_KEY
 from .host import UsageError, say
 from .made_up import Group
 from .means import Means, Terms
@@ -234,13 +233,11 @@ class SecureGrid(ParleyGrid):
         """Returns the reason for each node that has infinities which are no common mask."""
         diverged = {}
         for node, outline in outlines.items():
-            for name, places in (outline.places or {}).items():
+            for name, places in outline.places.items():
                 others = [one.places for one in outlines.values() if one.message == outline.message]
-                if needs_places(places) and None in others:
-                    self._refuse(NEEDS_06)
                 if min(places, default=0) >= 0:
                     continue
-                lists = [(one or {}).get(name) or [0] for one in others]
+                lists = [one.get(name) or [0] for one in others]
                 if any(min(one) >= 0 for one in lists):
                     diverged[node] = f"{name} is infinite in a way that other nodes do not share"
                 elif 2 * lists.count(places) <= len(lists):
@@ -294,10 +291,8 @@ class SecureGrid(ParleyGrid):
         """Sets the group's means, and returns the content for each node that is in the sum."""
         fields, own = summed(group.fields), [outlines[node] for node in group.instructions]
         without = {field.name for outline in own for field in summed(outline.fields)}
-        needed = [outline.places for outline in own if outline.places is not None]
-        places = None if len(needed) < len(own) else {
-            name: first for name, first in needed[0].items()
-            if all(one.get(name) == first for one in needed)}
+        places = {name: first for name, first in own[0].places.items()
+                  if all(one.places.get(name) == first for one in own)}
         question = Question(own[0].model, own[0].message, layout_of(fields),
                             sorted(without - {field.name for field in fields}), self.sent,
                             weighting, places)

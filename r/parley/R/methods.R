@@ -31,7 +31,7 @@ nobs.parley_fit <- function(object, ...) {
 # As with coxph, these two are NULL for a Cox model.
 deviance.parley_fit <- function(object, ...) {
   if (is.null(object$result$deviance) && !is_cox(object)) {
-    stop("the deviance is unknown, because a site or the coordinator is older than Parley 0.5",
+    stop("the deviance is unknown, because Parley 0.4 or earlier made the fit",
          call. = FALSE)
   }
   object$result$deviance

@@ -161,14 +161,15 @@ run_parley <- function(words, output) {
   command <- paste(shQuote(c(program, words)), collapse = " ")
   messages <- pipe(paste("exec", command, "2>&1 </dev/null >", shQuote(output)), "r")
   on.exit(close(messages))
-  errors <- warnings <- character()
+  errors <- character()
+  warnings <- list()
   run <- NULL
   while (length(line <- readLines(messages, 1, encoding = "UTF-8")) > 0) {
     event <- parse_event(line)
     if (is.null(event)) {
       errors <- c(errors, line)
     } else if (event$event == "warning") {
-      warnings <- c(warnings, event$message)
+      warnings <- c(warnings, list(run_warning(event$message, event$code, event$subject)))
     } else if (event$event == "submitted") {
       run <- event$run
     } else {
@@ -177,13 +178,18 @@ run_parley <- function(words, output) {
   }
   on.exit()
   failed <- close(messages) != 0
-  if (!failed) warnings <- c(warnings, plain_warnings(errors))
-  for (text in unique(warnings)) warning(text, call. = FALSE, domain = NA)
+  if (!failed) warnings <- c(warnings, lapply(plain_warnings(errors), run_warning))
+  for (one in warnings[!duplicated(vapply(warnings, conditionMessage, ""))]) warning(one)
   if (failed) {
     stop(if (length(errors) > 0) paste(errors, collapse = "\n") else "parley was killed",
          call. = FALSE, domain = NA)
   }
   invisible(run)
+}
+
+# Returns a condition whose code and subject a handler can read.
+run_warning <- function(text, code = "", subject = "") {
+  warningCondition(text, code = code, subject = subject, class = "parley_warning")
 }
 
 # Returns the warnings in lines of standard error, without the log's times and temporary paths.

@@ -108,12 +108,9 @@ class SecureProgram final : public RoundProgram {
   ProgramStep StartSum(Round& round, std::vector<std::string> members) {
     SecureSum::Request request = {&phase_, phase_.purpose, std::move(members)};
     if (Scales() > 0 && !SharesNoise(config_)) {
-      // Older clients would scale a large update down, so with them each round
-      // measures its range first.
       const bool known = std::ssize(limits_) == Scales() &&
                          (measured_ == round.number ||
-                          (!phase_.new_range && voided_ != round.number &&
-                           sum_.CanVoid(request.members)));
+                          (!phase_.new_range && voided_ != round.number));
       if (round.recorded != nullptr) {
         request.scales = round.recorded->scales();
       } else if (known || sum_.IsStored(round, phase_.purpose)) {
@@ -179,7 +176,6 @@ class SecureProgram final : public RoundProgram {
       // The last count also stands for all higher exponents.
       exact &= measured || counts.empty() || counts.back() == 0;
     }
-    // Limits that hold are kept, so that the clients' release changes no bit.
     if (!fits) limits_ = std::move(next);
     if (measured || opened.is_void) measured_ = exact ? round.number : 0;
   }

@@ -92,13 +92,6 @@ SecureSum::Binding* SecureSum::FindBinding(const Round& round) {
   return bound == bindings_.end() ? nullptr : &*bound;
 }
 
-bool SecureSum::CanVoid(const std::vector<std::string>& clients) const {
-  return absl::c_all_of(clients, [this](const std::string& name) {
-    const Client* client = context_.registry.Find(name);
-    return client == nullptr || client->voids_sums;
-  });
-}
-
 bool SecureSum::IsStored(const Round& round, const std::string& purpose) const {
   return absl::c_any_of(stored_, [&](const v1::SealedSum& sum) {
     return IsAbout(sum, round, purpose);
@@ -370,7 +363,7 @@ step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
   phase.members = std::move(members);
   phase.serves = request_.phase;
   phase.is_final = [this](const v1::TaskFailed& failure) {
-    if (const v1::Cause cause = CauseOf(failure);
+    if (const v1::Cause cause = failure.cause();
         cause.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS ||
         cause.code() == v1::Cause::SUM_WITH_OTHER_RESULT) {
       conflicts_[failure.task().client()] = cause;
@@ -454,7 +447,7 @@ void SecureSum::AskForMasks(step::RunPhase& phase) {
   if (follows_up_) follow_ups_.AskForNext(*secure.mutable_mask());
   secure.mutable_mask()->set_purpose(request_.purpose);
   *secure.mutable_mask()->mutable_scales() = scales_;
-  secure.mutable_mask()->set_may_void(request_.may_void && CanVoid(members_));
+  secure.mutable_mask()->set_may_void(request_.may_void);
   phase.customize = [this](const std::string& client, v1::Task& task) {
     if (request_.phase->customize) request_.phase->customize(client, task);
     if (follows_up_) return;

@@ -63,9 +63,6 @@ class SecureSum {
   // Returns whether an earlier coordinator has sealed this round's sum.
   bool IsStored(const Round& round, const std::string& purpose) const;
 
-  // Returns whether all of these clients can make a sum void.
-  bool CanVoid(const std::vector<std::string>& clients) const;
-
   // Keeps the clients of a fleet out of the pool while they cannot be summed.
   // Call it before a cohort is chosen, and after the model has been updated.
   void UpdateBarred(const Round& round);

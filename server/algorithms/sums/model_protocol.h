@@ -27,8 +27,6 @@ class SumHost {
   virtual void WriteResult(const char* file, std::string text) = 0;
   // Returns the sites that have joined, but are not in the sums.
   virtual std::vector<std::string> LateSites() const = 0;
-  // Returns whether all sites that have joined have the capability.
-  virtual bool AllHave(bool Client::*capability) const = 0;
 };
 
 // Lets the sites follow a model step by step, so that no task has to carry it.

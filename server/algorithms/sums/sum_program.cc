@@ -164,15 +164,6 @@ class SumProgram final : public TrainingProgram, private SumHost {
                                 std::back_inserter(late));
     return late;
   }
-  bool AllHave(bool Client::*capability) const override {
-    return std::ranges::all_of(
-        context().pool.Sorted(), [&](const std::string& site) {
-          const Client* const client = context().registry.Find(site);
-          const bool is_late =
-              IsBound() && !std::ranges::binary_search(sites(), site);
-          return is_late || (client != nullptr && client->*capability);
-        });
-  }
 
   const std::vector<std::string>& sites() const { return series_.sites(); }
 

@@ -185,11 +185,13 @@ void Lobby::SendAway(SessionId id, v1::Goodbye goodbye, absl::Status why,
   Erase(id);
 }
 
-void Lobby::Notify(SessionId id, absl::string_view text, Answers* out) const {
+void Lobby::Notify(SessionId id, absl::string_view text, Answers* out,
+                   bool idle) const {
   const Guest* const guest = Find(id);
   if (guest == nullptr) return;
   v1::ServerMessage message;
   message.mutable_notice()->set_text(std::string(text));
+  message.mutable_notice()->set_idle(idle);
   out->Send(guest->sink, std::move(message));
 }
 

@@ -85,7 +85,8 @@ class Lobby {
                 Answers* out);
 
   // Tells the guest what it waits for.
-  void Notify(SessionId id, absl::string_view text, Answers* out) const;
+  void Notify(SessionId id, absl::string_view text, Answers* out,
+              bool idle = false) const;
   // Sends those away that have not registered for too long.
   void Tick(absl::Time now, Answers* out);
   // True where it is time to tell all guests what they wait for.

@@ -166,11 +166,6 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunSupervisor::MakeDriver(
   if (fresh) {
     // In a queue, the earlier model may not have existed at submission.
     PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
-  } else if (surveyed == nullptr) {
-    for (const std::string& warning :
-         HooksOf<SetupHooks>().tables.read_warnings(run->folder)) {
-      LogWarning(prefix, warning);
-    }
   }
   Preliminaries preliminaries = PreliminariesOf(config, fresh);
   if (preliminaries.column_comparison && ChecksIn(config)) {

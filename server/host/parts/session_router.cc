@@ -250,7 +250,8 @@ void SessionRouter::SendNotice(SessionId id, Answers* out) const {
     absl::StrAppend(&text, ", ", excepted,
                     " that this client has joined or left");
   }
-  lobby_.Notify(id, text, out);
+  lobby_.Notify(id, text, out,
+                /*idle=*/active == 0 && runs_->Count(RunStage::kQueued) == 0);
 }
 
 void SessionRouter::OfferLatestModel(const Guest& guest, Answers* out) const {
@@ -298,7 +299,7 @@ bool SessionRouter::Screen(HostedRun& run, const Guest& guest) {
       run.status.clients() == 0 ? !misfits.has_offer : !run.dataset.empty();
   if (reports && misfits.names.size() < kMaxMisfits &&
       misfits.names.insert(client.name()).second) {
-    run.driver->NoteMisfit(client.name(), std::string(accepted.message()));
+    run.driver->NoteMisfit(client.name(), accepted);
   }
   return false;
 }

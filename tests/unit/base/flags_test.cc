@@ -46,18 +46,6 @@ TEST(FlagsTest, ReadsEveryKindInBothForms) {
   EXPECT_THAT(t.flags.arguments(), ElementsAre("file", "--name"));
 }
 
-TEST(FlagsTest, AHiddenAliasStandsForItsFlag) {
-  Table t;
-  t.flags.Add("nickname", &t.name, "NAME", /*help=*/"");
-  ASSERT_OK(t.flags.Parse({"--nickname="}));
-  EXPECT_EQ(t.name, "");
-  EXPECT_THAT(t.flags.CheckNotEmpty({"name"}).message(), HasSubstr("--name"));
-  EXPECT_THAT(t.flags.Parse({"--name=b"}).message(), HasSubstr("twice"));
-  EXPECT_THAT(t.flags.Help(), Not(HasSubstr("nickname")));
-  EXPECT_THAT(t.flags.Parse({"--nicknam"}).ToString(),
-              Not(HasSubstr("nickname")));
-}
-
 TEST(FlagsTest, KeepsDefaults) {
   Table t;
   ASSERT_OK(t.flags.Parse({"--insecure=false"}));

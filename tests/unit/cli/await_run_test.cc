@@ -1,4 +1,4 @@
-#include "tools/cli/coordinator/await_run.h"
+#include "tools/shared/await_run.h"
 
 #include <vector>
 

@@ -16,7 +16,7 @@
 #include "common/base/utf8.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 namespace {

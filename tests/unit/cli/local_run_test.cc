@@ -1,5 +1,5 @@
 // The life of a local run, with scripts in place of the programs.
-#include "tools/cli/local/local_run.h"
+#include "tools/shared/local_run.h"
 
 #include <signal.h>
 #include <unistd.h>
@@ -99,7 +99,7 @@ TEST_F(LocalRunTest, StartsAllAndWaitsForTheirEnd) {
                        "\ncase $4 in *1) touch 1;; *) touch 2;; esac\n")));
   EXPECT_THAT(temp_.Read("server.log"),
               testing::MatchesRegex(absl::StrCat(
-                  "--run demo.textproto --dir ", temp_.path(),
+                  "--run-file demo.textproto --dir ", temp_.path(),
                   " --listen 127.0.0.1:0 --ready-fd [0-9]+ --set seed=2 "
                   "--set stop.rounds=3\n")));
   EXPECT_EQ(temp_.Read("client-0001.log"),

@@ -12,7 +12,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
 #include "tools/cli/command.h"
-#include "tools/cli/models/model_source.h"
+#include "tools/shared/model_source.h"
 
 namespace parley::model_command_test {
 namespace {
@@ -110,7 +110,7 @@ TEST_F(ModelCommandTest, ExportsAndImportsBitForBit) {
   const std::string npz = temp_.Path("m.npz");
   const std::string back = temp_.Path("back.safetensors");
   ASSERT_EQ(Model({"export", temp_.path(), npz}), kExitOk) << err_;
-  ASSERT_EQ(Model({"import", npz, back, "--run", temp_.path()}), kExitOk)
+  ASSERT_EQ(Model({"import", npz, back, "--run-file", temp_.path()}), kExitOk)
       << err_;
   ASSERT_OK_AND_ASSIGN(const ParameterVector values,
                        LoadParameters(back, spec_));
@@ -125,10 +125,10 @@ TEST_F(ModelCommandTest, ImportChecksAgainstTheRunFile) {
   const std::string file = temp_.Path("m.npz");
   const std::string out = temp_.Path("out.safetensors");
   ASSERT_OK(SaveParameters(file, spec, ParameterVector(spec.dtype(), 3)));
-  EXPECT_EQ(Model({"import", file, out, "--run", run}), kExitOk) << err_;
+  EXPECT_EQ(Model({"import", file, out, "--run-file", run}), kExitOk) << err_;
   const auto other = *ParameterSpec::Create(DType::kFloat32, {{"x", {3}}});
   ASSERT_OK(SaveParameters(file, other, ParameterVector(DType::kFloat32, 3)));
-  EXPECT_EQ(Model({"import", file, out, "--run", run}), kExitFailed);
+  EXPECT_EQ(Model({"import", file, out, "--run-file", run}), kExitFailed);
   EXPECT_THAT(err_, testing::HasSubstr("\"x\" [3] is not in the model"));
 }
 

@@ -1,4 +1,4 @@
-#include "tools/cli/local/progress.h"
+#include "tools/shared/progress.h"
 
 #include <google/protobuf/descriptor.h>
 

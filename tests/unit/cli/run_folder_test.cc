@@ -1,4 +1,4 @@
-#include "tools/cli/local/run_folder.h"
+#include "tools/shared/run_folder.h"
 
 #include <fcntl.h>
 #include <sys/file.h>

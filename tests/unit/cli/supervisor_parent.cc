@@ -2,7 +2,7 @@
 // says their process ids once both are set up, and waits to be killed.
 #include <cstdio>
 
-#include "tools/cli/local/supervisor.h"
+#include "tools/shared/supervisor.h"
 
 int main(int argc, char** argv) {
   if (argc != 2) return 2;

@@ -1,4 +1,4 @@
-#include "tools/cli/local/supervisor.h"
+#include "tools/shared/supervisor.h"
 
 #include <fcntl.h>
 #include <sys/prctl.h>

@@ -74,12 +74,10 @@ TEST(ClientFeaturesTest, EachOptionRequiresItsOwnFeature) {
                 StatusIs(StatusCode::kFailedPrecondition,
                          absl::StrCat("the run uses ", feature, ",")));
     EXPECT_OK(Check(run, {feature}));
-    // As parley-client 0.2 announces itself.
-    EXPECT_OK(Check(run, {"survey", "measures", "peer_models"}));
   }
 }
 
-TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
+TEST(ClientFeaturesTest, AClientIsRefusedForWhatItLacks) {
   for (const auto& [feature, run] : std::map<std::string, std::string>{
            {"aggregation.scaffold", "aggregation { scaffold {} }"},
            {"data.dataset", "data { dataset: 'a' }"},
@@ -102,7 +100,6 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
            {"evaluation.only", "evaluation { only: true }"}}) {
     const auto refused = StatusIs(StatusCode::kFailedPrecondition, feature);
     EXPECT_THAT(Check(run, {"inline", "gossip"}), refused);
-    EXPECT_THAT(Check(run, {"survey", "measures", "peer_models"}), refused);
     EXPECT_OK(Check(run, ClientFeatureNames()));
   }
   EXPECT_OK(Check("aggregation { fed_buff { size: 2 } }", {}));
@@ -146,23 +143,6 @@ TEST(ClientFeaturesTest, SourceOptionsConcernOnlyClientsThatReadTheSource) {
   EXPECT_OK(Check("data { test { csv { header: false } } }", {}));
 }
 
-TEST(ClientFeaturesTest, PeersOf02CannotMeasureAnExportedModel) {
-  const std::string run =
-      "model { exported {} } diagnostics { average_direction {} }";
-  EXPECT_THAT(Check(run, {"survey", "measures", "peer_models"}),
-              StatusIs(StatusCode::kFailedPrecondition, "average_direction"));
-  EXPECT_OK(Check(run, ClientFeatureNames()));
-}
-
-TEST(ClientFeaturesTest, BundlesOf02DoNotCoverLaterFeatures) {
-  const std::string run =
-      "data { prepare {} train { csv { skip_missing: true } } }";
-  EXPECT_THAT(
-      Check(run, {"survey", "measures", "peer_models"}),
-      StatusIs(StatusCode::kFailedPrecondition, "data.prepare.skip_missing"));
-  EXPECT_OK(Check(run, ClientFeatureNames()));
-}
-
 TEST(ClientFeaturesTest, CodesAndSkippedPicturesNeedTheirOwnFeatures) {
   for (const auto& [feature, run] : std::map<std::string, std::string>{
            {"data.prepare.codes",
@@ -199,25 +179,6 @@ TEST(ClientFeaturesTest, CodesAndSkippedPicturesNeedTheirOwnFeatures) {
 
 TEST(ClientFeaturesTest, ColumnNamedYearNeedsNoFeature) {
   EXPECT_OK(Check("data { where: 'year > 2000' }", {"data.where"}));
-}
-
-TEST(ClientFeaturesTest, ClientsOf02MayNotEvaluateASequenceModel) {
-  const auto check = [](const std::string& model, bool evaluates,
-                        const std::vector<std::string>& features) {
-    v1::RunConfig config;
-    config.mutable_model()->mutable_exported()->set_path(
-        absl::StrCat(PARLEY_EXPORTED, "/", model, ".onnx"));
-    config.mutable_evaluation()->set_federated(evaluates);
-    v1::Register client;
-    client.mutable_features()->Assign(features.begin(), features.end());
-    return CheckFeatures(ModelFileFeatures(config).value(), client);
-  };
-  const std::vector<std::string> of_02 = {"survey", "measures", "peer_models"};
-  EXPECT_THAT(check("next_token", true, of_02),
-              StatusIs(StatusCode::kFailedPrecondition, "loss_facts"));
-  EXPECT_OK(check("next_token", true, ClientFeatureNames()));
-  EXPECT_OK(check("next_token", false, of_02));
-  EXPECT_OK(check("picture", true, of_02));
 }
 
 // Fails for a new field until it has a feature or is listed here.

@@ -219,7 +219,7 @@ TEST(ExplainTest, GossipCostsPeers) {
   v1::RunConfig more = run("topology { ring {} }");
   more.mutable_local()->set_momentum(0.9);
   more.mutable_local()->set_proximal(0.1);
-  more.mutable_evaluation()->set_central(true);
+  more.mutable_evaluation()->set_test_set(true);
   *more.mutable_data()->mutable_test() = more.data().train();
   ASSERT_OK_AND_ASSIGN(const RunCosts with, ComputeCosts(more));
   EXPECT_EQ(with.client_memory,

@@ -6,10 +6,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/model_options.h"
-#include "common/setup/earlier_defaults.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"
+#include "common/setup/stored_run.h"
 #include "modules/tables/question/question.h"
 #include "tests/support/status_matchers.h"
 

@@ -21,7 +21,7 @@ using ::google::protobuf::FieldDescriptor;
 using ::google::protobuf::Message;
 using ::google::protobuf::TextFormat;
 
-enum Use { kHonoured, kRefused, kWithoutEffect, kOtherName };
+enum Use { kHonoured, kRefused, kWithoutEffect };
 
 // With all that is in them. A message is here as a whole only where what comes
 // to it is for the same code with gossip and without.
@@ -81,10 +81,8 @@ const std::map<std::string, Use>& Uses() {
       {"cohort.clients", kHonoured},
       {"cohort.label", kHonoured},
       {"evaluation.every", kHonoured},
-      {"evaluation.central", kHonoured},
-      {"evaluation.federated", kHonoured},
-      {"evaluation.test_set", kOtherName},  // of central
-      {"evaluation.held_out", kOtherName},  // of federated
+      {"evaluation.test_set", kHonoured},
+      {"evaluation.held_out", kHonoured},
       {"evaluation.measures", kHonoured},
       {"stop.rounds", kHonoured},
       {"stop.accuracy", kHonoured},
@@ -221,7 +219,6 @@ TEST(GossipFieldsTest, EveryFieldIsHonouredOrRefused) {
       if (!IsWithin(path, outer)) continue;
       ++entries;
       ++fields[outer];
-      if (use == kOtherName) continue;
       const bool refused = use == kRefused || IsWithin(path, "model.trees");
       EXPECT_EQ(Refused(config, path), refused) << path;
     }

@@ -66,9 +66,9 @@ TEST(LoadTest, FillsEveryDefaultIn) {
   EXPECT_EQ(config.cohort().quorum(), 1);
   EXPECT_EQ(config.cohort().too_few(), v1::Cohort::TOO_FEW_UNSPECIFIED);
   EXPECT_EQ(config.evaluation().every(), 1);
-  EXPECT_TRUE(config.evaluation().has_central());
-  EXPECT_FALSE(config.evaluation().central());
-  EXPECT_FALSE(config.evaluation().federated());
+  EXPECT_TRUE(config.evaluation().has_test_set());
+  EXPECT_FALSE(config.evaluation().test_set());
+  EXPECT_FALSE(config.evaluation().held_out());
   EXPECT_TRUE(config.start().has_random());
   EXPECT_EQ(config.wire().down(), v1::ENCODING_FLOAT32);
   EXPECT_EQ(config.checkpoints().every(), 10);

@@ -43,17 +43,12 @@ TEST(ModelNotesTest, TellAllThatTheModelNeeds) {
               StatusIs(absl::StatusCode::kInvalidArgument, "malformed"));
 }
 
-TEST(ModelNotesTest, HideAModelWithExpressionsFromOlderReleases) {
+TEST(ModelNotesTest, KeepAModelsExpressions) {
   v1::RunConfig config;
   config.mutable_model()->mutable_logistic();
   config.mutable_data()->add_derive()->set_name("age");
   const FileNotes notes = ModelNotes(config);
   EXPECT_EQ(ModelOfNotes(notes)->data().derive(0).name(), "age");
-  const auto older = ModelOfNotes({{"model", notes.at("model")}});
-  ASSERT_OK(older);
-  EXPECT_TRUE(older->model().has_logistic());
-  EXPECT_THAT(older->data().columns(),
-              testing::ElementsAre(testing::HasSubstr("needs Parley 0.4")));
 }
 
 }  // namespace

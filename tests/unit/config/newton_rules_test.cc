@@ -113,7 +113,7 @@ TEST(NewtonRules, RefuseTheRest) {
   }
 }
 
-TEST(NewtonRules, OnlyNewOptionsRefuseOlderClients) {
+TEST(NewtonRules, OptionsThatClientsActOnNeedTheirFeatures) {
   v1::Register client;
   client.add_features("local.newton");
   for (const char* option :

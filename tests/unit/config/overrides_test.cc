@@ -25,13 +25,13 @@ TEST_F(OverridesTest, SetsScalars) {
   Set("data.partition.dirichlet.alpha = 0.1");
   Set("precision=FLOAT64");
   Set("seed=18446744073709551615");
-  Set("evaluation.central=false");
+  Set("evaluation.test_set=false");
   Set("cohort.over_selection=1e-3");
   EXPECT_EQ(config_.stop().rounds(), 5);
   EXPECT_EQ(config_.data().partition().dirichlet().alpha(), 0.1);
   EXPECT_EQ(config_.precision(), v1::FLOAT64);
   EXPECT_EQ(config_.seed(), 18446744073709551615u);
-  EXPECT_TRUE(config_.evaluation().has_central());
+  EXPECT_TRUE(config_.evaluation().has_test_set());
   EXPECT_EQ(config_.cohort().over_selection(), 1e-3);
   Set("cohort.over_selection=0");
   EXPECT_EQ(config_.cohort().over_selection(), 0);
@@ -112,8 +112,8 @@ TEST_F(OverridesTest, ErrorsSayWhatIsAllowed) {
             "stop.rounds must be an integer, got an empty value");
   EXPECT_EQ(ErrorOf("seed=-1"), "seed must be an integer >= 0, got -1");
   EXPECT_EQ(ErrorOf("stop.loss=x"), "stop.loss must be a number, got x");
-  EXPECT_EQ(ErrorOf("evaluation.central=maybe"),
-            "evaluation.central must be true or false, got maybe");
+  EXPECT_EQ(ErrorOf("evaluation.test_set=maybe"),
+            "evaluation.test_set must be true or false, got maybe");
   EXPECT_EQ(ErrorOf("precision=FLOAT16"),
             "DType has no value FLOAT16; did you mean FLOAT32? It has FLOAT32, "
             "FLOAT64");

@@ -21,10 +21,10 @@ using ::testing::HasSubstr;
 using ::testing::UnorderedElementsAreArray;
 
 TEST(RulesTest, FieldsMustGoTogether) {
-  EXPECT_EQ(ErrorsAdding("evaluation { central: true }"),
-            "x.textproto:8: evaluation.central is true: needs data.test");
-  EXPECT_EQ(ErrorsAdding("evaluation { federated: true }"),
-            "x.textproto:8: evaluation.federated is true: needs data.held_out "
+  EXPECT_EQ(ErrorsAdding("evaluation { test_set: true }"),
+            "x.textproto:8: evaluation.test_set is true: needs data.test");
+  EXPECT_EQ(ErrorsAdding("evaluation { held_out: true }"),
+            "x.textproto:8: evaluation.held_out is true: needs data.held_out "
             "> 0");
   EXPECT_EQ(ErrorsAdding("cohort { min: 5 }"),
             "x.textproto:8: cohort.min is 5: must be <= data.partition.parts, "
@@ -292,12 +292,12 @@ stop { rounds: 3 }
   EXPECT_EQ(config.model().custom().spec().tensors(0).merge(), v1::MEAN);
   EXPECT_TRUE(config.start().has_zeros());
   EXPECT_EQ(ErrorsOf(absl::StrCat(kText, "start { random {} }\n",
-                                  "evaluation { central: true }\n",
+                                  "evaluation { test_set: true }\n",
                                   "precision: FLOAT64\n"),
                      {"model.custom.spec.dtype=FLOAT32"}),
             "x.textproto:10: start.random must not be set with a custom model: "
             "use start.zeros, start.file or start.run\n"
-            "x.textproto:11: evaluation.central is true: must be false with a "
+            "x.textproto:11: evaluation.test_set is true: must be false with a "
             "custom model, which the coordinator cannot evaluate\n"
             "--set model.custom.spec.dtype=FLOAT32: model.custom.spec.dtype is "
             "FLOAT32: must match precision, which is FLOAT64");

@@ -51,9 +51,9 @@ TEST(RunTextTest, KeepsWhatPeopleWroteAndPutsChangesInTheirPlaces) {
       Written(kText, {"stop.rounds=5", "data.partition.parts=100"}),
       Expected({{"rounds: 30", "rounds: 5"}, {"parts: 4", "parts: 100"}}));
   EXPECT_EQ(Written(kText, {"local.step_size.step_decay.at_rounds=[7, 8, 9]",
-                            "evaluation.central=true"}),
+                            "evaluation.test_set=true"}),
             Expected({{"[3, 5]", "[7, 8, 9]"},
-                      {"test_set: false ", "central: true "}}));
+                      {"test_set: false ", "test_set: true "}}));
   // Fields that were not there, and another arm of a oneof.
   EXPECT_EQ(
       Written(kText,

@@ -41,8 +41,9 @@ TEST(DpReceipt, ExplainsARefusal) {
 
   const std::string file =
       folder.Write("site", "max_epsilon: 5 ledger: 'ann.ledger'");
-  ASSERT_OK_AND_ASSIGN(const Json json,
-                       Json::Parse(LedgerCommand({"--site", file, "--json"})));
+  ASSERT_OK_AND_ASSIGN(
+      const Json json,
+      Json::Parse(LedgerCommand({"--site-file", file, "--json"})));
   const double used = json.Find("used_epsilon")->AsDouble().value();
   const LedgerAccounts accounts = Ledger::Read(site.ledger).value();
   EXPECT_EQ(used, accounts.UsedEpsilon(accounts.budget()));
@@ -56,11 +57,11 @@ TEST(DpReceipt, ExplainsARefusal) {
 TEST(DpReceipt, TellsAnUnusedLedgerFromALostOne) {
   TempFolder folder;
   const std::string file = folder.Write("site", "max_epsilon: 5");
-  EXPECT_THAT(LedgerCommand({"--site", file}), HasSubstr("100.0 %"));
+  EXPECT_THAT(LedgerCommand({"--site-file", file}), HasSubstr("100.0 %"));
   folder.Write("site.ledger.length", "");
-  EXPECT_THAT(LedgerCommand({"--site", file}, 1), HasSubstr("is missing"));
+  EXPECT_THAT(LedgerCommand({"--site-file", file}, 1), HasSubstr("is missing"));
   EXPECT_THAT(LedgerCommand({"--state", folder.path()}, 1),
-              HasSubstr("--site"));
+              HasSubstr("--site-file"));
   EXPECT_THAT(LedgerCommand({}, kExitUsage), HasSubstr("exactly one"));
 }
 

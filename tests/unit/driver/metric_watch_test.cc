@@ -126,7 +126,7 @@ TEST(MetricWatchTest, WarnsOfPatienceThatCannotRunOut) {
                   .empty());
 }
 
-TEST(MetricWatchTest, TheRunFileStaysValidWithoutWhatOlderClientsRefuse) {
+TEST(MetricWatchTest, TheRunFileStaysValidWithoutTheCoordinatorsSettings) {
   for (const char* more :
        {"stop { rounds: 9 patience: 2 } checkpoints { best: false best_by: F1 "
         "}",

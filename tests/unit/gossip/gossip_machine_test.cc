@@ -29,7 +29,7 @@ TEST_F(MachineTest, RefusesWhoDoesNotFit) {
   Step(in::Started{});
   v1::PeerHello hello = HelloOf(0);
   hello.set_protocol_version(99);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("got 99"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("(protocol 99)"));
   hello = HelloOf(0);
   hello.set_run_id(78);
   EXPECT_THAT(RefusalOf(hello), HasSubstr("different runs"));

@@ -67,14 +67,12 @@ TEST_F(LobbyTest, AGuestIsWhoRegisters) {
 }
 
 TEST_F(LobbyTest, SendsAwayWhoIsNotInOrder) {
-  v1::ClientMessage beat, version = Hello("b"), large = Hello("c");
+  v1::ClientMessage beat, large = Hello("c");
   beat.mutable_heartbeat();
-  version.mutable_register_()->set_protocol_version(99);
   large.mutable_register_()->set_software(std::string(70000, 'x'));
   SessionId id = 0;
   for (const auto& [message, why] :
-       {std::pair(beat, "must be Register"), std::pair(version, "version 99"),
-        std::pair(large, "65536")}) {
+       {std::pair(beat, "must be Register"), std::pair(large, "65536")}) {
     const auto sink = Open(++id, lobby_);
     EXPECT_EQ(Receive(id, lobby_, message), nullptr);
     EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr(why));

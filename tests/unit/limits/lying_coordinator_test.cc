@@ -143,7 +143,6 @@ class LyingCoordinatorTest : public testing::TestWithParam<const char*> {
     switch (Kind()) {
       case 0: {
         v1::Registered& r = *message.mutable_registered();
-        r.set_protocol_version(kProtocolVersion);
         *r.mutable_config() = config_;
         r.set_lease_ms(1000);
         r.set_heartbeat_ms(300);

@@ -269,7 +269,7 @@ TEST(Registry, RefusesClientsThatWouldPassOverPartsOfTheRunFile) {
   EXPECT_THAT(status(config, false),
               StatusIs(absl::StatusCode::kFailedPrecondition,
                        "uses checkpoints.best_by, which"));
-  config.mutable_evaluation()->set_central(true);  // by the coordinator
+  config.mutable_evaluation()->set_test_set(true);  // by the coordinator
   config.mutable_stop()->clear_accuracy();
   config.mutable_stop()->set_auc(0.9);
   EXPECT_OK(status(config, false));

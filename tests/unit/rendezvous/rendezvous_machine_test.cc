@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_cat.h"
-#include "common/wire/declined.h"
+#include "common/wire/failure.h"
 #include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
 #include "tests/unit/rendezvous/rendezvous_world.h"

@@ -82,7 +82,6 @@ TEST(EventFileTest, RoundsAreStepsAndNumbersAreScalars) {
       {"loss/held_out", 0.25},
       {"accuracy/held_out", 0.75},
       // As Parley 0.1 called them.
-      {"loss/central", 0.5},
       {"loss/federated", 0.25},
       {"accuracy/federated", 0.75},
       {"metrics/norm", 2},

@@ -70,8 +70,6 @@ TEST(MetricsLogTest, ALineHasWhatWasSaid) {
       R"({"round":3,"elapsed_seconds":2.75,"train_loss":0.1,)"
       R"("test_set":{"loss":0.25,"accuracy":0.9},)"
       R"("held_out":{"loss":0.3333333333333333,"accuracy":null},)"
-      R"("central":{"loss":0.25,"accuracy":0.9},)"
-      R"("federated":{"loss":0.3333333333333333,"accuracy":null},)"
       R"("metrics":{"gradient_norm":1e-300,"steps":7},"clients":3,)"
       R"("asked":["client-b","client-a","c\"\n"],"counted":["client-b"],)"
       R"("refused":[{"client":"client-a","reason":"weight -1 is not > 0"},)"
@@ -158,27 +156,6 @@ TEST(MetricsLogTest, FilesOfParley01AreRead) {
   EXPECT_EQ(back.test_set, report.test_set);
 }
 
-TEST(MetricsLogTest, EvaluationsGoByTheirFormerNamesToo) {
-  RoundReport report = Example();
-  report.held_out = {};
-  report.peers = {0.5, 0.75};
-  std::string line = ToJsonLine(report);
-  EXPECT_THAT(
-      line, testing::HasSubstr(R"("peers":{"loss":0.5,"accuracy":0.75},)"
-                               R"("central":{"loss":0.25,"accuracy":0.9},)"
-                               R"("federated":{"loss":0.5,"accuracy":0.75},)"));
-  // Which a reader does without.
-  const size_t begin = line.find("\"central\"");
-  line.erase(begin, line.find("\"metrics\"") - begin);
-  ASSERT_OK_AND_ASSIGN(const RoundReport back, FromJsonLine(line));
-  EXPECT_EQ(back, report);
-  // They are there in rounds without an evaluation, as ever.
-  EXPECT_THAT(ToJsonLine(RoundReport()),
-              testing::HasSubstr(R"("train_loss":null,)"
-                                 R"("central":{"loss":null,"accuracy":null},)"
-                                 R"("federated":{"loss":null,)"));
-}
-
 TEST(MetricsLogTest, MeasuresStandBesideLossAndAccuracy) {
   RoundReport report = Example();
   report.test_set.measures = {{"auc", 0.75}};
@@ -189,7 +166,6 @@ TEST(MetricsLogTest, MeasuresStandBesideLossAndAccuracy) {
       line, testing::AllOf(
                 testing::HasSubstr(R"("test_set":{"loss":0.25,"accuracy":0.9,)"
                                    R"("confusion":[4,0,1,5],"auc":0.75})"),
-                testing::HasSubstr(R"("central":{"loss":0.25,"accuracy":0.9})"),
                 testing::HasSubstr(R"("accuracy":null,"auc":0.5}])")));
   // What later versions add is no number, or a measure.
   line.replace(line.find("\"auc\":0.75"), 10, R"("auc":0.75,"x":["y"])");

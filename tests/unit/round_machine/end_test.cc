@@ -184,7 +184,7 @@ TEST(End, AFailedAggregateFailsTheRun) {
 
 TEST(End, AFailedCentralEvaluationFailsTheRun) {
   v1::RunConfig config = SmallRun(1, 5);
-  config.mutable_evaluation()->set_central(true);
+  config.mutable_evaluation()->set_test_set(true);
   RoundWorld world(config);
   world.central = [](int64_t) { return absl::InternalError("no test set"); };
   world.Join("a");

@@ -288,7 +288,7 @@ TEST(Fleet, ReportsANameThatReturnsBeforeItIsDue) {
   }
 }
 
-TEST(Fleet, AnOlderClientStaysConnected) {
+TEST(Fleet, AClientThatCannotCheckInStaysConnected) {
   RoundWorld world(FleetRun());
   world.Join("old");
   for (const char* device : {"a", "b"}) {

@@ -155,8 +155,8 @@ TEST(HappyPath, ManyClientsAreNoMatter) {
 TEST(HappyPath, EvaluatesCentrallyAndOnClients) {
   v1::RunConfig config = SmallRun(2, 3);
   config.mutable_evaluation()->set_every(2);
-  config.mutable_evaluation()->set_central(true);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_test_set(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   world.central = [](int64_t round) {
     return std::map<std::string, double>{{"loss", 1.0 / round},
@@ -187,7 +187,7 @@ TEST(HappyPath, EvaluatesCentrallyAndOnClients) {
 
 TEST(HappyPath, StopsAtTheTargetOfTheClientsEvaluation) {
   v1::RunConfig config = SmallRun(2, 50);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   config.mutable_stop()->set_accuracy(0.9);
   RoundWorld world(config);
   JoinAll(world, 2);
@@ -223,7 +223,7 @@ TEST(HappyPath, MergesWhatIsNoMeanOfTheClients) {
   v1::RunConfig config = SmallRun(2, 50);
   *config.mutable_model() = v1::Model();
   config.mutable_model()->mutable_logistic();
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   config.mutable_stop()->set_auc(0.8);
   RoundWorld world(config);
   for (const char* const name : {"a", "b"}) {
@@ -267,7 +267,7 @@ TEST(HappyPath, MeasuresOfAnotherModelAreRefused) {
   *config.mutable_model() = v1::Model();
   config.mutable_model()->mutable_softmax();
   config.mutable_model()->set_classes(3);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   world.Join("a");
   world.Answer("a");
@@ -281,7 +281,7 @@ TEST(HappyPath, MeasuresOfAnotherModelAreRefused) {
 
 TEST(HappyPath, CentralFiguresDecideBeforeTheClients) {
   v1::RunConfig config = SmallRun(1, 50);
-  config.mutable_evaluation()->set_central(true);
+  config.mutable_evaluation()->set_test_set(true);
   config.mutable_stop()->set_loss(0.3);
   RoundWorld world(config);
   world.central = [](int64_t round) {
@@ -332,7 +332,7 @@ TEST(Replay, AsksWhoCountedAndWaitsForAll) {
   script[2].add_cohort()->set_client("b");
 
   v1::RunConfig config = SmallRun(4, 1);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   config.mutable_cohort()->set_too_few(v1::Cohort::FAIL);
   config.mutable_cohort()->set_deadline_seconds(5);
   config.mutable_stop()->set_wall_seconds(1);

@@ -93,8 +93,6 @@ TEST(Join, IsRefusedWithAReason) {
     EXPECT_FALSE(world.client("x").goodbye->retry());
     return world.client("x").goodbye->reason();
   };
-  EXPECT_THAT(refusal([](auto& h) { h.set_protocol_version(9); }),
-              HasSubstr("version 9"));
   EXPECT_THAT(refusal([](auto& h) { h.set_name("a/b"); }), HasSubstr("name"));
   EXPECT_THAT(refusal([](auto& h) { h.set_incarnation(0); }),
               HasSubstr("incarnation"));

@@ -315,7 +315,7 @@ void SayUnable(RoundWorld& world, const std::string& name) {
 
 TEST(NoRows, LeavesAClientOutOfEvaluations) {
   v1::RunConfig config = SmallRun(3, 2);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   for (const std::string name : {"a", "b", "c"}) world.Join(name);
   for (int round = 1; round <= 2; ++round) {
@@ -341,7 +341,7 @@ TEST(NoRows, LeavesAClientOutOfEvaluations) {
 // As a released client does that has none.
 TEST(NoRows, AClientThatFailsEachEvaluationIsLeftOutInTheEnd) {
   v1::RunConfig config = Default(2, 2);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   world.Join("a");
   world.Join("b");
@@ -365,7 +365,7 @@ TEST(NoRows, AClientThatFailsEachEvaluationIsLeftOutInTheEnd) {
 
 TEST(NoRows, AnEvaluationForWhichNobodyIsLeftEnds) {
   v1::RunConfig config = SmallRun(2, 2);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   world.Join("a");
   world.Join("b");
@@ -385,7 +385,7 @@ TEST(NoRows, AnEvaluationForWhichNobodyIsLeftEnds) {
 
 TEST(NoRows, AnEvaluationWhoseClientsAreGoneEndsAfterAMinute) {
   v1::RunConfig config = Default(2, 2);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   v1::Register trains = world.Hello("b");
   trains.mutable_kinds()->Truncate(1);

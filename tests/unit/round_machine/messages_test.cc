@@ -157,7 +157,7 @@ TEST_F(MessagesTest, AFailureOrAnInvalidReplyEndsOnlyItsMessage) {
   EXPECT_FALSE(world_.end.has_value());
 }
 
-TEST_F(MessagesTest, AnOlderClientIsRefused) {
+TEST_F(MessagesTest, AClientWithoutAnAppIsRefused) {
   world_.Join("old");
   EXPECT_THAT(world_.client("old").goodbye->reason(),
               testing::HasSubstr("the run uses messages"));

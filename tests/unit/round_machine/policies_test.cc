@@ -107,7 +107,7 @@ TEST(Policies, WaitGoesOnBeyondTheDeadline) {
 
 TEST(Policies, SkipLeavesTheModelAndGoesOn) {
   v1::RunConfig config = Policy(v1::Cohort::SKIP, 1, 30);
-  config.mutable_evaluation()->set_central(true);
+  config.mutable_evaluation()->set_test_set(true);
   RoundWorld world(config);
   world.central = [](int64_t) { return std::map<std::string, double>(); };
   JoinAll(world);
@@ -200,7 +200,7 @@ TEST(Policies, FoldingBeginsBeforeAllHaveAnswered) {
 
 TEST(Policies, EvaluationFollowsThePolicyToo) {
   v1::RunConfig config = Policy(v1::Cohort::SKIP, 1, 0);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   JoinAll(world);
   for (const std::string name : {"a", "b", "c", "d"}) world.Answer(name);
@@ -216,7 +216,7 @@ TEST(Policies, EvaluationFollowsThePolicyToo) {
 
 TEST(Policies, WaitAsksTheOnlyClientsAgain) {
   v1::RunConfig config = Policy(v1::Cohort::WAIT, 1, 0);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   JoinAll(world);
   for (const std::string name : {"a", "b", "c", "d"}) world.Answer(name);
@@ -277,7 +277,7 @@ TEST(Policies, WaitGoesOnWhereOneAnswers) {
 
 TEST(Policies, EvaluationGivesUpWhereEveryAnswerFails) {
   v1::RunConfig config = Policy(v1::Cohort::WAIT, 1, 0);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_held_out(true);
   RoundWorld world(config);
   JoinAll(world);
   for (const std::string name : {"a", "b", "c", "d"}) world.Answer(name);

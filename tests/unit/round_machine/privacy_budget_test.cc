@@ -225,7 +225,7 @@ TEST(DpRoundsTest, SelectsOnlyClientsWithBudgetAndThenFinishes) {
 
 TEST(DpRoundsTest, EvaluatesBeforeItFinishesEarly) {
   v1::RunConfig config = DpRun(1, 3, /*held_out=*/true);
-  config.mutable_evaluation()->set_central(true);
+  config.mutable_evaluation()->set_test_set(true);
   DpWorld world(config, {"a"});
   world.central = [](int64_t) {
     return std::map<std::string, double>{{"loss", 1}};

@@ -37,8 +37,8 @@ v1::RunConfig RandomConfig(Rng& rng, int clients) {
                      : policy <= 2 ? v1::Cohort::SKIP
                      : policy == 3 ? v1::Cohort::TOO_FEW_UNSPECIFIED
                                    : v1::Cohort::WAIT);
-  config.mutable_evaluation()->set_federated(rng.Below(2));
-  config.mutable_evaluation()->set_central(rng.Below(2));
+  config.mutable_evaluation()->set_held_out(rng.Below(2));
+  config.mutable_evaluation()->set_test_set(rng.Below(2));
   config.mutable_limits()->set_transfers(1 + rng.Below(3));
   if (rng.Below(2)) config.mutable_wire()->set_inline_bytes(kInlineBytes);
   return config;

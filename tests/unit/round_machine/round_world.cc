@@ -35,8 +35,8 @@ v1::RunConfig SmallRun(int clients, int rounds) {
   config.mutable_cohort()->set_too_few(v1::Cohort::WAIT);
   config.mutable_stop()->set_rounds(rounds);
   config.mutable_evaluation()->set_every(1);
-  config.mutable_evaluation()->set_central(false);
-  config.mutable_evaluation()->set_federated(false);
+  config.mutable_evaluation()->set_test_set(false);
+  config.mutable_evaluation()->set_held_out(false);
   config.mutable_wire()->set_down(v1::ENCODING_FLOAT32);
   config.mutable_wire()->set_up(v1::ENCODING_FLOAT32);
   config.mutable_checkpoints()->set_every(10);

@@ -138,7 +138,6 @@ class ClientRunsTest : public ::testing::Test {
     message.set_run(run);
     message.set_term(1);
     v1::Registered& registered = *message.mutable_registered();
-    registered.set_protocol_version(kProtocolVersion);
     registered.mutable_config()->set_name(run);
     if (gossip) registered.mutable_config()->mutable_gossip();
     registered.set_more_runs(more_runs);

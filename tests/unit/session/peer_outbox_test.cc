@@ -7,7 +7,7 @@
 namespace parley {
 namespace {
 
-TEST(PeerOutboxTest, TellsAThousandRoundsASecondAsReleasedCoordinatorsAllow) {
+TEST(PeerOutboxTest, TellsAThousandRoundsASecond) {
   v1::PeerReport report;
   report.mutable_sent_sketch()->Resize(kMixingSketchNumbers, 1);
   report.mutable_mixed_sketch()->Resize(kMixingSketchNumbers, 1);

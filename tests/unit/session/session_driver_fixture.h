@@ -88,7 +88,6 @@ class SessionDriverTest : public ::testing::Test {
   v1::ServerMessage Registered() {
     v1::ServerMessage message;
     v1::Registered& r = *message.mutable_registered();
-    r.set_protocol_version(kProtocolVersion);
     r.set_heartbeat_ms(1000);
     r.set_token("token");
     r.set_part(2);

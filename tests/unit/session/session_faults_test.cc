@@ -228,7 +228,7 @@ class Federation {
       }
       registered_ = true;
       v1::ServerMessage reply;
-      reply.mutable_registered()->set_protocol_version(kProtocolVersion);
+      reply.mutable_registered();
       reply.mutable_registered()->set_heartbeat_ms(1000);
       SendToClient(reply);
       return Ask();

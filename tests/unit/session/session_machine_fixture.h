@@ -66,7 +66,6 @@ class SessionMachineTest : public ::testing::Test {
   v1::ServerMessage Registered() {
     v1::ServerMessage message;
     v1::Registered& r = *message.mutable_registered();
-    r.set_protocol_version(kProtocolVersion);
     r.set_heartbeat_ms(1000);
     r.set_lease_ms(lease_ms_);
     r.set_token(absl::StrCat("token ", ++registrations_));

@@ -154,16 +154,6 @@ TEST_F(SessionMachineTest, IgnoresATaskOfSomebodyElse) {
   EXPECT_THAT(Receive(message), IsEmpty());
 }
 
-TEST_F(SessionMachineTest, OtherProtocolVersionIsFinal) {
-  Start();
-  v1::ServerMessage message = Registered();
-  message.mutable_registered()->set_protocol_version(99);
-  EXPECT_THAT(Receive(message), ElementsAre("leave"));
-  EXPECT_THAT(Wake(), ElementsAre("hang up", "exit FAILED_PRECONDITION"));
-  EXPECT_THAT(*exit_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "protocol version 99"));
-}
-
 TEST_F(SessionMachineTest, TrainerThatDoesNotFitIsFinal) {
   Start();
   Receive(Registered());

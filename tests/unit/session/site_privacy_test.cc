@@ -135,7 +135,7 @@ TEST_F(SitePrivacyTest, RequiresDifferentialPrivacyForItsUnit) {
   EXPECT_OK(AllowsPrivacy(site, config));
   config.mutable_gossip();
   EXPECT_OK(AllowsPrivacy(site, config));
-  config.mutable_evaluation()->set_central(true);
+  config.mutable_evaluation()->set_test_set(true);
   dp.clear_unit();
   ASSERT_OK_AND_ASSIGN(auto client, DpClient::Create({"north", site}));
   EXPECT_THAT(

@@ -164,7 +164,6 @@ class EchoTransport final : public CoordinatorTransport {
     if (message.has_register_()) {
       v1::ServerMessage reply;
       v1::Registered& registered = *reply.mutable_registered();
-      registered.set_protocol_version(kProtocolVersion);
       registered.set_heartbeat_ms(10);
       *registered.mutable_spec() = SpecToProto(spec_);
       registered.set_spec_hash(spec_.Hash());

@@ -131,8 +131,8 @@ TEST(GossipSimulator, EndsOnceAMeasureIsReachedOnHeldOutRows) {
   v1::RunConfig config = Load(8, 300, "topology { ring {} }");
   config.mutable_data()->clear_test();
   config.mutable_data()->set_held_out(0.25);
-  config.mutable_evaluation()->set_central(false);
-  config.mutable_evaluation()->set_federated(true);
+  config.mutable_evaluation()->set_test_set(false);
+  config.mutable_evaluation()->set_held_out(true);
   config.mutable_stop()->set_auc(0.9);
   std::vector<RoundReport> rounds;
   ASSERT_OK_AND_ASSIGN(const SimulatorResult result,

@@ -55,7 +55,7 @@ class ResumedRunTest : public ::testing::Test {
     Begin(run.config, PrintWritten(run));
   }
 
-  // `--run PATH --resume` with these overrides, up to the first round.
+  // `--run-file PATH --resume` with these overrides, up to the first round.
   absl::StatusOr<v1::RunConfig> Resume(
       const std::string& path, const std::vector<std::string>& overrides = {}) {
     PARLEY_ASSIGN_OR_RETURN(const WrittenRun run,

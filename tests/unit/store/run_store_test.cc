@@ -173,14 +173,6 @@ TEST(RunStore, AFieldThatWasAddedSinceIsNoDifference) {
                        "aggregation.plain.step_size: 1 -> 2"));
 }
 
-TEST(RunStore, WritesTheJournalAsParley01ComparesIt) {
-  const std::string folder = TestFolder();
-  ASSERT_OK_AND_ASSIGN(const auto store, Open(folder));
-  ASSERT_OK(store->AppendOpened());
-  ASSERT_OK_AND_ASSIGN(const RunOutline run, ReadRunOutline(folder));
-  EXPECT_EQ(run.opened->config().cohort().too_few(), v1::Cohort::WAIT);
-}
-
 TEST(RunStore, ResumesWithTheValuesOfTheRoundThatItGoesOnFrom) {
   for (const bool old : {false, true}) {
     const std::string folder = TestFolder();

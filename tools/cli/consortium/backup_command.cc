@@ -29,8 +29,8 @@
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
 #include "tools/cli/consortium/folder_copy.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {

@@ -27,9 +27,8 @@ void AddAuthorityFlag(Flags& flags, std::string* folder);
 absl::StatusOr<std::unique_ptr<AuthorityFolder>> EditAuthority(
     const std::string& folder);
 
-// --valid, and the hidden --days.
+// The flag --valid.
 struct LifetimeFlags {
-  std::optional<int64_t> days;
   std::string valid;
 
   // `otherwise` describes the default.

@@ -21,7 +21,7 @@
 #include "common/certs/page_passwords.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 
@@ -70,24 +70,16 @@ void LifetimeFlags::AddTo(Flags& flags, const std::string& otherwise) {
       "valid", &valid, "TIME",
       absl::StrCat("The certificate's lifetime, such as 12h or 90d.\nDefault: ",
                    otherwise, "."));
-  flags.Add("days", &days, "N", /*help=*/"");
 }
 
 absl::StatusOr<std::optional<absl::Duration>> LifetimeFlags::Read() const {
   constexpr absl::Duration kDay = absl::Hours(24);
   constexpr absl::Duration kLongest = absl::Hours(24 * 36500);
-  if (!days && valid.empty()) return std::nullopt;
-  if (days && !valid.empty()) {
-    return absl::InvalidArgumentError(
-        "--days and --valid cannot be used together");
-  }
+  if (valid.empty()) return std::nullopt;
   absl::Duration lifetime;
   absl::string_view number = valid;
   double count = 0;
-  if (days) {
-    lifetime = *days * kDay;
-  } else if (absl::ConsumeSuffix(&number, "d") &&
-             absl::SimpleAtod(number, &count)) {
+  if (absl::ConsumeSuffix(&number, "d") && absl::SimpleAtod(number, &count)) {
     lifetime = count * kDay;
   } else if (!absl::ParseDuration(valid, &lifetime)) {
     return absl::InvalidArgumentError(absl::StrCat(

@@ -18,7 +18,7 @@
 #include "common/rpc/tls/public_key.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {
@@ -125,7 +125,6 @@ int CertsKit(int argc, const char* const* argv) {
   flags.Add("address", &servers, "HOST:PORT",
             "Address of the coordinator; may be repeated. Default: the\n"
             "addresses in the existing output file, if there is one.");
-  flags.Add("server", &servers, "HOST:PORT", /*help=*/"");
   flags.Add("out", &out, "FILE", "Output file. Default: DIR/NAME.kit.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   for (const std::string& server : servers) {

@@ -16,7 +16,7 @@
 #include "common/certs/invitation.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {

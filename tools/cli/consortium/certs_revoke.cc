@@ -20,8 +20,8 @@
 #include "common/files/file_io.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
-#include "tools/cli/local/run_folder.h"
+#include "tools/shared/consortium_folder.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {
@@ -42,11 +42,10 @@ absl::StatusOr<std::string> DescribeRevocation(const AuthorityFolder& folder,
           return file.starts_with(name.substr(0, name.size() - 1)) &&
                  file.ends_with(".pem");
         });
-    return absl::StrCat(
-        "revoked all members and invitations that match ", name,
-        ", for programs of Parley 0.5 or later; this folder knows ", matches,
-        matches == 0 ? " such members, so check the spelling"
-                     : " such members");
+    return absl::StrCat("revoked all members and invitations that match ", name,
+                        "; this folder knows ", matches,
+                        matches == 0 ? " such members, so check the spelling"
+                                     : " such members");
   }
   const auto invitation = ReadInvitation(folder.path(), name);
   if (invitation.ok() && invitation->max_devices() > 0) {
@@ -110,8 +109,7 @@ absl::StatusOr<int> AwaitConfirmation(const std::string& authority) {
       RevocationReceipt::AwaitAll(authority, absl::Seconds(15)));
   if (confirmed > 0 || !is_running) return confirmed;
   return absl::FailedPreconditionError(
-      "the running coordinator does not confirm revocations, as those before "
-      "Parley 0.5 do not; restart it");
+      "the running coordinator does not confirm revocations; restart it");
 }
 
 }  // namespace

@@ -18,7 +18,7 @@
 #include "common/rpc/tls/public_key.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {
@@ -135,7 +135,6 @@ int CertsSign(int argc, const char* const* argv) {
   flags.Add("address", &options.servers, "HOST:PORT",
             "Also write the kit DIR/NAME.kit, for this coordinator;\n"
             "may be repeated. An existing kit is always updated.");
-  flags.Add("server", &options.servers, "HOST:PORT", /*help=*/"");
   flags.Add("fingerprint", &options.fingerprint, "KEY",
             "Refuse the request unless its key has this fingerprint.");
   flags.Add("name", &options.name, "NAME",

@@ -15,7 +15,7 @@
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/public_key.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 namespace {

@@ -16,13 +16,13 @@
 #include "common/rpc/address.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {
 
 // Members learn the other addresses when they enrol, so a line has several only
-// if the first may be down by then. Parley 0.4 cannot read such a line.
+// if the first may be down by then.
 absl::StatusOr<std::vector<std::string>> InvitedAddresses(
     const std::string& folder, bool is_fleet) {
   const auto settings = ReadServeSettings(folder);
@@ -85,7 +85,7 @@ int InviteCommand(int argc, const char* const* argv) {
   std::string folder = ".", role = "site";
   InvitationTerms terms;
   std::optional<int64_t> devices;
-  LifetimeFlags lifetime, expiry = {.days = {}, .valid = "3d"};
+  LifetimeFlags lifetime, expiry = {.valid = "3d"};
   Flags flags(
       {"parley invite", "NAME...",
        "Prints one line for each NAME, with which that site or person joins\n"

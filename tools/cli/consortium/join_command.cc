@@ -28,9 +28,9 @@
 #include "modules/tables/client/datasets.h"
 #include "modules/tables/client/load_datasets.h"
 #include "tools/cli/command.h"
-#include "tools/cli/consortium/consortium_folder.h"
 #include "tools/cli/consortium/enrol_member.h"
-#include "tools/cli/local/pipes.h"
+#include "tools/shared/consortium_folder.h"
+#include "tools/shared/pipes.h"
 
 namespace parley {
 namespace {
@@ -200,7 +200,7 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
     if (!request.client_flags) return overrides("saved --data", "this --data");
     if (request.data == "none") return overrides("--data", "--data none");
   }
-  if (flags.Has("--site-file") || flags.Has("--site")) {
+  if (flags.Has("--site-file")) {
     return absl::InvalidArgumentError(
         "give --site-file before --, not after it");
   }
@@ -459,7 +459,6 @@ int JoinCommand(int argc, const char* const* argv) {
   flags.Add("site-file", &request.site, "FILE",
             "The site's limits and data sets. Default: site.textproto\n"
             "in its folder, which is created with basic limits.");
-  flags.Add("site", &request.site, "FILE", /*help=*/"");
   flags.Add("address", &request.addresses, "HOST:PORT",
             "The coordinator's new address, if the member has missed a\n"
             "move; may be repeated. A running site follows by itself.");

@@ -18,8 +18,8 @@
 #include "server/host/site_file.h"
 #include "tools/cli/command.h"
 #include "tools/cli/consortium/certs.h"
-#include "tools/cli/consortium/consortium_folder.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/consortium_folder.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {

@@ -23,7 +23,7 @@
 #include "common/files/rewrite_file.h"
 #include "common/rpc/member_client.h"
 #include "tools/cli/command.h"
-#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {

@@ -32,9 +32,9 @@
 #include "server/host/endpoint.h"
 #include "server/program/server_settings.h"
 #include "tools/cli/command.h"
-#include "tools/cli/consortium/consortium_folder.h"
 #include "tools/cli/consortium/serve_addresses.h"
-#include "tools/cli/local/run_folder.h"
+#include "tools/shared/consortium_folder.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {
@@ -177,15 +177,7 @@ v1::ServeSettings SplitOwnSettings(const std::string& folder,
   const bool stands_by =
       given.Has("--standby") && IsRunning(folder + kServeQueue);
   if (own.listen().empty()) {
-    std::vector<std::string> listen = DefaultListen(own);
-    // Parley 0.4 left further ports to a proxy, which may still have them.
-    if (!stands_by && std::ranges::equal(own.address(), earlier.address())) {
-      listen.erase(std::remove_if(listen.begin() + 1, listen.end(),
-                                  [](const std::string& address) {
-                                    return !Listener::Open({address}, 0).ok();
-                                  }),
-                   listen.end());
-    }
+    const std::vector<std::string> listen = DefaultListen(own);
     own.mutable_listen()->Assign(listen.begin(), listen.end());
   }
   const auto is_known = [&](const std::string& address) {

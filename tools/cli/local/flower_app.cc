@@ -15,7 +15,7 @@
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/bridge/app_process.h"
-#include "tools/cli/local/fellow.h"
+#include "tools/shared/fellow.h"
 
 namespace parley {
 namespace {

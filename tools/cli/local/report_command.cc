@@ -21,9 +21,9 @@
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/local/run_folder.h"
-#include "tools/cli/queue/run_files.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/run_files.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {
@@ -33,7 +33,6 @@ absl::StatusOr<ReportRun> ReadRun(const std::string& folder, bool alone) {
   PARLEY_ASSIGN_OR_RETURN(const RecordedRun recorded, ReadRunInFolder(folder));
   PARLEY_ASSIGN_OR_RETURN(ReportRun run,
                           ReadReportRun(folder, recorded.opened.config()));
-  // The journal has it as Parley 0.1 needs it.
   if (auto file = ReadWrittenRun(absl::StrCat(folder, "/", kRunFile));
       file.ok()) {
     run.run_file = std::move(file->text);

@@ -14,6 +14,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "common/base/flags.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/features/client_state.h"
@@ -32,14 +33,14 @@
 #include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
-#include "tools/cli/local/fellow.h"
 #include "tools/cli/local/flower_app.h"
-#include "tools/cli/local/local_run.h"
-#include "tools/cli/local/pipes.h"
-#include "tools/cli/local/progress.h"
-#include "tools/cli/local/run_folder.h"
 #include "tools/cli/local/run_to_resume.h"
-#include "tools/cli/local/training_script.h"
+#include "tools/shared/fellow.h"
+#include "tools/shared/local_run.h"
+#include "tools/shared/pipes.h"
+#include "tools/shared/progress.h"
+#include "tools/shared/run_folder.h"
+#include "tools/shared/training_script.h"
 #include "tools/sim/client_name.h"
 
 namespace parley {
@@ -86,8 +87,10 @@ void PrintResult(const RunSummary& run) {
     }
   }
   if (!run.advice.empty()) absl::PrintF("  advice   %s\n", run.advice);
-  for (const std::string& warning : run.warnings) {
-    absl::PrintF("  warning  %s\n", warning);
+  for (const Warning& warning : run.warnings) {
+    // Those about settings have been printed at the start.
+    if (warning.code != kSettingWarning)
+      absl::PrintF("  warning  %s\n", VisibleText(warning.text));
   }
 }
 
@@ -225,12 +228,13 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
   }
   for (const std::string& warning : IneffectiveSettings(config)) {
     absl::FPrintF(stderr, "%s\n", warning);
+    options->warned.insert(warning);
   }
   // The coordinator finds these too, but writes them only to its log.
-  for (const std::string& warning :
+  for (const Warning& warning :
        HooksOf<SetupHooks>().tables.train_warnings(config)) {
-    absl::FPrintF(stderr, "warning: %s\n", warning);
-    options->warned.insert(warning);
+    absl::FPrintF(stderr, "warning: %s\n", warning.text);
+    options->warned.insert(warning.text);
   }
   return config;
 }

@@ -16,7 +16,7 @@
 #include "server/host/run_names.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
-#include "tools/cli/local/run_folder.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 

@@ -27,9 +27,9 @@
 #include "modules/statistics/data/describe_data.h"
 #include "modules/statistics/report/description_text.h"
 #include "tools/cli/command.h"
-#include "tools/cli/local/progress.h"
-#include "tools/cli/local/run_folder.h"
 #include "tools/cli/planning/round_time.h"
+#include "tools/shared/progress.h"
+#include "tools/shared/run_folder.h"
 #include "tools/sim/simulator.h"
 
 namespace parley {

@@ -10,7 +10,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/flags.h"
-#include "tools/cli/models/model_source.h"
+#include "tools/shared/model_source.h"
 
 namespace parley {
 

@@ -10,10 +10,10 @@
 #include "common/base/printable.h"
 #include "common/setup/positive_class.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/models/ensemble_source.h"
-#include "tools/cli/models/model_source.h"
 #include "tools/cli/models/predictor.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/model_source.h"
 
 namespace parley {
 namespace {

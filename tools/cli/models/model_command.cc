@@ -27,9 +27,9 @@
 #include "common/topology/topology.h"
 #include "modules/onnx/model/exported_file.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/models/model_source.h"
-#include "tools/cli/queue/run_files.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/model_source.h"
+#include "tools/shared/run_files.h"
 
 namespace parley {
 namespace {
@@ -324,7 +324,6 @@ int Import(int argc, const char* const* argv) {
   flags.Add("run-file", &run, "FILE",
             "Run file that defines the model, or a run's folder.\n"
             "Required.");
-  flags.Add("run", &run, "FILE", /*help=*/"");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (run.empty()) {
     return Complain(absl::InvalidArgumentError(

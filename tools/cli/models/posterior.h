@@ -15,7 +15,7 @@
 #include "common/measures/pooled_predictions.h"
 #include "common/model/model.h"
 #include "modules/papers/curvature/disagreement.h"
-#include "tools/cli/models/model_source.h"
+#include "tools/shared/model_source.h"
 
 namespace parley {
 

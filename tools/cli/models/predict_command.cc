@@ -19,10 +19,10 @@
 #include "modules/tables/question/column_model.h"
 #include "modules/tables/question/site_intercept.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/models/ensemble_source.h"
-#include "tools/cli/models/model_source.h"
 #include "tools/cli/models/predictor.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/model_source.h"
 
 namespace parley {
 namespace {

@@ -107,8 +107,8 @@ absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
     return absl::InvalidArgumentError(absl::StrCat(
         word, ": no row passes the model's filter and has a valid outcome"));
   }
-  for (const std::string& warning : ForeignValueWarnings(word, run)) {
-    LogWarning(word, ": ", warning);
+  for (const Warning& warning : ForeignValueWarnings(word, run)) {
+    LogWarning(word, ": ", warning.text);
   }
   return rows;
 }

@@ -12,10 +12,10 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "common/measures/model_measures.h"
+#include "modules/tables/cli/unlabelled_rows.h"
 #include "tools/cli/models/ensemble_source.h"
-#include "tools/cli/models/model_source.h"
 #include "tools/cli/models/posterior.h"
-#include "tools/cli/models/unlabelled_rows.h"
+#include "tools/shared/model_source.h"
 
 namespace parley {
 

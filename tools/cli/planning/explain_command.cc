@@ -8,7 +8,6 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/log.h"
-#include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/survey_needs.h"
@@ -114,7 +113,6 @@ int ExplainCommand(int argc, const char* const* argv) {
     if (link) all.Set("link", std::move(timing.json));
     absl::PrintF("%s\n", all.ToString());
   } else {
-    UseNewNames(config->mutable_evaluation());  // for people
     absl::PrintF("%s%s%s",
                  costs ? Explain(*config, *costs) : ExplainSurvey(*config),
                  privacy->text, timing.text);

@@ -90,7 +90,7 @@ absl::Status TimeClient(const v1::RunConfig& config, const RunModel& model,
       spares);
   const double models =
       static_cast<double>(1 + features::CostOf(config).trained_models);
-  if (config.evaluation().federated()) {
+  if (config.evaluation().held_out()) {
     PARLEY_ASSIGN_OR_RETURN(
         work.held_out, TrialSeconds([&](const auto& task) {
           return trainer->Evaluate(task, parameters).status();
@@ -157,7 +157,7 @@ absl::StatusOr<RoundWork> TimeRoundWork(const v1::RunConfig& config,
         SecondsOfWork([&model] { model.evaluator->Evaluate(model.start); });
   }
   const bool trains = !training && !config.evaluation().only();
-  if (why.empty() && (trains || config.evaluation().federated())) {
+  if (why.empty() && (trains || config.evaluation().held_out())) {
     PARLEY_RETURN_IF_ERROR(TimeClient(config, model, trains, work));
   }
   return work;

@@ -115,7 +115,7 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
     }
   }
   const double evaluated = EvaluatedShare(config);
-  const double held_out = config.evaluation().federated() ? evaluated : 0;
+  const double held_out = config.evaluation().held_out() ? evaluated : 0;
   // The last step of a secure sum takes another round trip, which follow-up
   // sums save.
   const double unmasking =

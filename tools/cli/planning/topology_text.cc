@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {

@@ -10,7 +10,7 @@
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
 #include "common/data/spelling.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {

@@ -13,11 +13,11 @@
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/await_run.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
-#include "tools/cli/coordinator/event_printer.h"
-#include "tools/cli/queue/run_files.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/await_run.h"
+#include "tools/shared/coordinator_connection.h"
+#include "tools/shared/event_printer.h"
+#include "tools/shared/run_files.h"
 
 namespace parley {
 namespace {

@@ -16,11 +16,11 @@
 #include "common/report/run_status.h"
 #include "server/host/queue_folder.h"
 #include "tools/cli/command.h"
-#include "tools/cli/consortium/consortium_folder.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
-#include "tools/cli/local/progress.h"
-#include "tools/cli/local/run_folder.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/consortium_folder.h"
+#include "tools/shared/coordinator_connection.h"
+#include "tools/shared/progress.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {

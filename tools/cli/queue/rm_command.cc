@@ -17,11 +17,11 @@
 #include "server/host/run_removal.h"
 #include "server/store/recorded_run.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
-#include "tools/cli/local/progress.h"
-#include "tools/cli/local/run_folder.h"
 #include "tools/cli/queue/closing_run.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/coordinator_connection.h"
+#include "tools/shared/progress.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {

@@ -5,10 +5,11 @@
 #include "absl/strings/str_format.h"
 #include "common/base/printable.h"
 #include "common/report/run_status.h"
+#include "common/wire/warnings.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/await_run.h"
-#include "tools/cli/coordinator/event_printer.h"
-#include "tools/cli/local/progress.h"
+#include "tools/shared/await_run.h"
+#include "tools/shared/event_printer.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {
@@ -37,8 +38,8 @@ int ShowRun(CoordinatorConnection& coordinator, const std::string& run,
   const auto last = ShowProgress(coordinator, run, json);
   if (!last.ok()) return Complain(last.status());
   if (!json) {
-    for (const std::string& warning : last->warnings())
-      EventPrinter().Warning(Printable(warning, 2000));
+    for (const Warning& warning : WarningsIn(last->warnings()))
+      EventPrinter().Warn(warning);
     if (!last->advice().empty())
       absl::PrintF("advice: %s\n", Printable(last->advice(), 2000));
     absl::PrintF("%s\n", FormatEnd(*last));

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 

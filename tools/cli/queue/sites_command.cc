@@ -17,10 +17,10 @@
 #include "common/base/visible_text.h"
 #include "common/report/run_status.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
-#include "tools/cli/local/progress.h"
 #include "tools/cli/queue/dataset_differences.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/coordinator_connection.h"
+#include "tools/shared/progress.h"
 
 namespace parley {
 namespace {

@@ -7,9 +7,9 @@
 #include "common/base/status_macros.h"
 #include "common/report/run_status.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/await_run.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/await_run.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 namespace {

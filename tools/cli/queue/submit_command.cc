@@ -22,11 +22,11 @@
 #include "modules/statistics/cli/study_flag.h"
 #include "modules/tables/cli/check_queries.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
-#include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/queue/app_run.h"
 #include "tools/cli/queue/closing_run.h"
 #include "tools/cli/queue/show_run.h"
+#include "tools/shared/admin_target.h"
+#include "tools/shared/coordinator_connection.h"
 
 namespace parley {
 namespace {
@@ -129,7 +129,6 @@ int SubmitCommand(int argc, const char* const* argv) {
        "  2  invalid command line or run file\n"
        "  3  with --watch, the run was stopped\n",
        1, 2});
-  flags.Add("to", &to, "HOST:PORT", /*help=*/"");
   StudyFlag study;
   study.AddTo(flags);
   flags.Add("set", &sets, "FIELD=VALUE",
@@ -158,13 +157,7 @@ int SubmitCommand(int argc, const char* const* argv) {
   if (const absl::Status s = study.Apply(flags, sets); !s.ok()) {
     return Complain(s, kExitUsage);
   }
-  if (flags.arguments().size() == 2) {
-    if (!to.empty()) {
-      return flags.UsageError(absl::InvalidArgumentError(
-          absl::StrCat("unexpected argument \"", flags.arguments()[1], "\"")));
-    }
-    to = flags.arguments()[1];
-  }
+  if (flags.arguments().size() == 2) to = flags.arguments()[1];
   const auto target = TargetOrKit(to, security);
   if (!target.ok()) return flags.UsageError(target.status());
   if (target->name.empty()) {
@@ -191,12 +184,6 @@ int SubmitCommand(int argc, const char* const* argv) {
     return Complain(checked, kExitUsage);
   const auto reply = RetryWhileClosing(
       [&] { return coordinator.Call(&AdminClient::Submit, *request); });
-  if (resume && absl::IsInvalidArgument(reply.status()) &&
-      absl::StartsWith(reply.status().message(), "protocol error")) {
-    return Complain(absl::UnimplementedError(
-                        "--resume needs a coordinator of Parley 0.6 or later"),
-                    kExitFailed);
-  }
   if (!reply.ok()) {
     return Complain(reply.status(), absl::IsInvalidArgument(reply.status())
                                         ? kExitUsage

@@ -3,8 +3,8 @@
 
 #include "common/base/flags.h"
 #include "tools/cli/command.h"
-#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/queue/show_run.h"
+#include "tools/shared/admin_target.h"
 
 namespace parley {
 

@@ -357,11 +357,9 @@ int PrivacyLedger(int argc, const char* const* argv) {
   std::string site, state;
   bool json = false;
   flags.Add("site-file", &site, "FILE", "The site file.");
-  flags.Add("site", &site, "FILE", /*help=*/"");
   flags.Add("dir", &state, "DIR",
             "The site's folder: that of `parley join`, or\n"
             "parley-client's --state.");
-  flags.Add("state", &state, "DIR", /*help=*/"");
   flags.Add("json", &json, "", "Print one JSON object for each ledger.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (flags.arguments().size() + !(site.empty() && state.empty()) != 1) {

@@ -324,7 +324,7 @@ class Planner {
            "and a built-in or exported model are required, because the study "
            "simulates the clients");
     refuse(!run.has_model() || run.evaluation().only() ||
-               run.evaluation().custom() || !run.evaluation().federated(),
+               run.evaluation().custom() || !run.evaluation().held_out(),
            "evaluation",
            "must evaluate a trained model on the clients' held-out rows");
     v1::Stop others = cell.written.stop();

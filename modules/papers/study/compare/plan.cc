@@ -41,7 +41,6 @@ v1::RunConfig RunOfRepeat(v1::RunConfig run, int repeat) {
   if (repeat == 0) {
     run.mutable_data()->clear_test();
     run.mutable_evaluation()->clear_test_set();
-    run.mutable_evaluation()->clear_central();
   }
   return run;
 }

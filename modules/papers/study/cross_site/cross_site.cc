@@ -199,9 +199,8 @@ absl::Status CheckCrossSite(const v1::RunConfig& config) {
   const bool stops_by_score =
       config.stop().has_patience() || !GoalsOf(config.stop()).empty();
   const v1::Evaluation& evaluation = config.evaluation();
-  const bool tests = evaluation.has_test_set()  ? evaluation.test_set()
-                     : evaluation.has_central() ? evaluation.central()
-                                                : config.data().has_test();
+  const bool tests = evaluation.has_test_set() ? evaluation.test_set()
+                                               : config.data().has_test();
   const std::pair<bool, const char*> refusals[] = {
       {config.privacy().has_dp(),
        "privacy.dp: every model and evaluation would spend the sites' budget "

@@ -107,12 +107,12 @@ class SimulatedSites final : public SiteRunner {
       summaries.push_back({names_[site], std::move(summary)});
     }
     const v1::RunConfig asked = *config;
-    PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> warnings,
+    PARLEY_ASSIGN_OR_RETURN(const SurveyNotes notes,
                             ApplySurvey(summaries, config));
     const std::string outcomes = DifferentOutcomes(
-        SurveyProvenance({summaries, nullptr, asked, *config, warnings}));
+        SurveyProvenance({summaries, nullptr, asked, *config, notes}));
     if (!outcomes.empty()) LogWarning(outcomes);
-    for (const std::string& warning : warnings) LogWarning(warning);
+    for (const Warning& warning : notes.warnings) LogWarning(warning.text);
     return absl::OkStatus();
   }
 

@@ -18,6 +18,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/setup/probe_data.h"
+#include "common/setup/stored_run.h"
 #include "server/run/run_files.h"
 #include "server/store/checkpoint.h"
 #include "server/store/resumed_run.h"
@@ -86,8 +87,13 @@ absl::StatusOr<v1::RunStatus> EndOfCell(const std::string& folder,
   PARLEY_ASSIGN_OR_RETURN(WrittenRun run,
                           ReadWrittenRun(absl::StrCat(folder, "/", kRunFile)));
   FillDefaults(&run.written);  // what was added since
-  PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config,
-                          ConfigToResume(folder, cell.written, cell.config));
+  v1::RunConfig config = cell.config;
+  if (HasBegun(folder)) {
+    PARLEY_ASSIGN_OR_RETURN(config,
+                            UpgradeStoredRun(folder, cell.written, config));
+    // As in StateFacts, a run that goes by position does not state that.
+    if (!config.data().by_name()) config.mutable_data()->clear_by_name();
+  }
   if (!IsSameRun(run.written, config)) {
     return absl::NotFoundError(
         absl::StrCat(folder, " contains a run with a different configuration"));

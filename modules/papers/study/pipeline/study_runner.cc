@@ -59,9 +59,8 @@ CellState EndState(const v1::RunStatus& status) {
       state.kind = CellState::kFailed;
   }
   if (state.kind != CellState::kFinished) state.reason = status.detail();
-  state.diverged =
-      state.kind == CellState::kFailed &&
-      CauseOf(status.cause(), status.detail()).code() == v1::Cause::DIVERGED;
+  state.diverged = state.kind == CellState::kFailed &&
+                   status.cause().code() == v1::Cause::DIVERGED;
   // Removes the advice of HowToResume, for which a status has no field of its
   // own. The study resumes its cells itself, and groups equal reasons.
   for (const char* advice : {". The run folder has", ". To continue once"}) {
@@ -89,8 +88,7 @@ const char* NameOf(CellState::Kind kind) {
 
 bool HasDivergedPeer(const RoundReport& report) {
   return absl::c_any_of(report.refused, [](const Refusal& lost) {
-    return CauseOf(CauseNamed(lost.cause), lost.reason).code() ==
-           v1::Cause::DIVERGED;
+    return CauseNamed(lost.cause).code() == v1::Cause::DIVERGED;
   });
 }
 

@@ -1,0 +1,40 @@
+#include "common/base/warning.h"
+
+namespace parley {
+
+Json WarningToJson(const Warning& warning) {
+  Json json = Json::Object();
+  json.Set("code", warning.code)
+      .Set("subject", warning.subject)
+      .Set("text", warning.text)
+      .Set("is_public", warning.is_public);
+  return json;
+}
+
+Json WarningsToJson(const Warnings& warnings) {
+  Json list = Json::Array();
+  for (const Warning& warning : warnings) list.Add(WarningToJson(warning));
+  return list;
+}
+
+Warning WarningOfJson(const Json& json) {
+  if (const std::string* const text = json.AsString()) {
+    return PublicWarning("", "", *text);
+  }
+  const auto text_of = [&json](const char* key) {
+    const Json* const member = json.Find(key);
+    const bool is_text = member != nullptr && member->AsString() != nullptr;
+    return is_text ? *member->AsString() : "";
+  };
+  const Json* const is_public = json.Find("is_public");
+  return {text_of("code"), text_of("subject"), text_of("text"),
+          is_public != nullptr && is_public->AsBool().value_or(false)};
+}
+
+Warnings WarningsOfJson(const Json& list) {
+  Warnings warnings;
+  for (const Json& item : list.items()) warnings.push_back(WarningOfJson(item));
+  return warnings;
+}
+
+}  // namespace parley

@@ -1,0 +1,121 @@
+#include "common/setup/stored_run.h"
+
+#include <google/protobuf/text_format.h>
+
+#include <fstream>
+#include <map>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "common/config/defaults.h"
+#include "common/config/run_text.h"
+#include "common/setup/load.h"
+#include "tests/support/status_matchers.h"
+#include "tests/unit/config/run_fields.h"
+
+namespace parley::stored_run_test {
+namespace {
+
+constexpr char kRest[] =
+    "model { mlp { hidden: 2 } } data { train { mixture { rows: 9 features: 2 "
+    "} } } ";
+constexpr char kRun[] =
+    "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 5 } ";
+
+WrittenRun Load(const std::string& text) {
+  auto run = LoadWrittenText(absl::StrCat(kRest, text), "x.textproto");
+  EXPECT_OK(run);
+  return run.ok() ? *std::move(run) : WrittenRun();
+}
+
+std::string Filled(const std::string& text) {
+  return PrintRun(Load(text).config);
+}
+
+// A run that was begun where the defaults had `others` among them.
+WrittenRun Began(const std::string& text, const std::string& others) {
+  WrittenRun run = Load(text);
+  v1::RunConfig defaults;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(others, &defaults));
+  run.config.MergeFrom(defaults);
+  return run;
+}
+
+// What it goes on with when its file says `now`.
+std::string Resumed(const WrittenRun& began, const std::string& now) {
+  WrittenRun run = Load(now);
+  KeepDefaults(began.written, began.config, run.written, &run.config);
+  return PrintRun(run.config);
+}
+
+TEST(EarlierDefaultsTest, WhatNobodyWroteStaysAsItWasFilledIn) {
+  for (const char* others :
+       {"seed: 7", "local { sgd { batch_size: 5 } }",
+        "local { sgd { steps: 9 } }", "data { train { mixture { noise: 5 } } }",
+        "model { mlp { activation: TANH } }", "aggregation { median {} }",
+        "aggregation { adam { beta1: 0.5 } }", "evaluation { every: 3 }",
+        "limits { lease_seconds: 99 } checkpoints { keep: 9 }"}) {
+    const WrittenRun began = Began(kRun, others);
+    EXPECT_EQ(Resumed(began, kRun), PrintRun(began.config));
+    EXPECT_NE(Resumed(began, kRun), Filled(kRun));
+  }
+}
+
+TEST(EarlierDefaultsTest, WhatSomebodyWritesHolds) {
+  constexpr char kOthers[] =
+      "seed: 7 aggregation { adam { beta1: 0.5 beta2: 0.6 } } limits { "
+      "transfers: 9 }";
+  const std::string now = absl::StrCat(
+      kRun, "seed: 2 aggregation { momentum {} } limits { transfers: 3 }");
+  EXPECT_EQ(Resumed(Began(kRun, kOthers), now), Filled(now));
+  // The rest of a message is as it was, and so is that of a list's elements.
+  const auto with = [](const char* beta, const char* factor) {
+    return absl::StrCat(kRun, "aggregation { adam { ", beta,
+                        " } } round_values { name: 'x' ", factor, " }");
+  };
+  const WrittenRun began =
+      Began(with("", ""), "aggregation { adam { beta1: 0.5 beta2: 0.6 } }");
+  EXPECT_EQ(Resumed(began, with("beta1: 0.7", "factor: 2")),
+            Filled(with("beta1: 0.7 beta2: 0.6", "factor: 2")));
+  WrittenRun list = began;
+  list.config.mutable_round_values(0)->set_factor(3);
+  EXPECT_EQ(Resumed(list, with("", "initial: 5")),
+            Filled(with("beta1: 0.5 beta2: 0.6", "initial: 5 factor: 3")));
+}
+
+TEST(EarlierDefaultsTest, WhatIsTakenOutOfAFileIsLeftToDefaults) {
+  const std::string then = absl::StrCat(
+      kRun, "seed: 7 aggregation { adam { beta1: 0.5 } } cohort { max: 2 }");
+  EXPECT_EQ(Resumed(Load(then), kRun), Filled(kRun));
+}
+
+TEST(EarlierDefaultsTest, DataTellsItsFactsAnew) {
+  EXPECT_EQ(Resumed(Began(kRun, "model { features: 5 classes: 9 }"), kRun),
+            Filled(kRun));
+}
+
+// What that release filled in where a run had the message that the field is in,
+// and nothing else of it.
+TEST(EarlierDefaultsTest, KnowsThoseOfParley01) {
+  std::map<std::string, FieldPath> paths;
+  for (const FieldPath& path : AllFields()) paths[NameOf(path)] = path;
+  std::ifstream file(PARLEY_DEFAULTS_01);
+  int fields = 0;
+  for (std::string line; std::getline(file, line); ++fields) {
+    const std::string name = line.substr(0, line.find(": "));
+    ASSERT_TRUE(paths.contains(name)) << name;
+    v1::RunConfig now;
+    now.mutable_data()->mutable_train();  // or there is nothing to deal out
+    HolderOf(paths[name], &now);
+    v1::RunConfig config = now;
+    FillDefaults(&config);
+    KeepDefaultsOf01(now, &config);
+    EXPECT_EQ(absl::StrCat(name, ": ", ValueAt(paths[name], &config)), line)
+        << "else a run of Parley 0.1 is refused or changed: KeepDefaultsOf01 "
+           "has to have what it was";
+  }
+  EXPECT_GT(fields, 60);
+}
+
+}  // namespace
+}  // namespace parley::stored_run_test
