@@ -7,7 +7,6 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/wire/failure.h"
-#include "common/wire/query_hold.h"
 
 namespace parley {
 namespace {
@@ -40,11 +39,11 @@ void Misfits::Add(const std::string& client, const v1::Leave& leave) {
   }
 }
 
-void Misfits::Hold(const std::string& client, absl::string_view reason) {
-  holders_.insert(client);
+void Misfits::Hold(const std::string& client, const v1::Leave& leave) {
+  holders_[client] = leave.cause().code();
   exhausted_.erase(client);
   unasked_.erase(client);
-  refusals_[client] = std::string(reason);
+  refusals_[client] = Printable(leave.reason());
   reasons_.erase(client);
   Restart();
 }
@@ -75,15 +74,14 @@ std::string Misfits::Text() const {
 }
 
 int64_t Misfits::Querying() const {
-  return std::ranges::count_if(holders_, [this](const std::string& client) {
-    return refusals_.at(client) == kQueryHold;
-  });
+  return std::ranges::count(holders_, v1::Cause::RUNNING_QUERY,
+                            [](const auto& hold) { return hold.second; });
 }
 
 std::string Misfits::HoldsText() const {
   std::map<std::string, std::vector<std::string>> by_reason;
   size_t listed = 0;
-  for (const std::string& client : holders_) {
+  for (const auto& [client, cause] : holders_) {
     by_reason[refusals_.at(client)].push_back(client);
     if (++listed == kMaxListedMisfits) break;
   }

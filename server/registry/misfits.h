@@ -45,7 +45,7 @@ class Misfits {
   }
   // Records that a connected client holds the run until later. This counts as a
   // refusal, but the run does not fail meanwhile.
-  void Hold(const std::string& client, absl::string_view reason);
+  void Hold(const std::string& client, const v1::Leave& leave);
   // Ends the client's hold, if it has one.
   void Release(const std::string& client);
   // Updates the state. Call it after the methods above.
@@ -70,7 +70,10 @@ class Misfits {
   }
   // Lists the first few holds as "reason (a, b)", or returns "" if none.
   std::string HoldsText() const;
-  // Counts the refusals that are holds with kQueryHold.
+  // Whether the client holds the run only until its query has finished.
+  bool IsQuerying(const std::string& client) const {
+    return Holds(client) && holders_.at(client) == v1::Cause::RUNNING_QUERY;
+  }
   int64_t Querying() const;
   // Counts all other refusals.
   int64_t Unwilling() const { return std::ssize(refusals_) - Querying(); }
@@ -87,8 +90,9 @@ class Misfits {
   std::map<std::string, std::string> refusals_;
   std::map<std::string, std::string> unasked_;
   std::set<std::string> exhausted_;
-  std::set<std::string> holders_;  // Their reasons are in refusals_.
-  bool asked_ = false;             // whether the run asked for any of them
+  // The causes of the holds. Their reasons are in refusals_.
+  std::map<std::string, v1::Cause::Code> holders_;
+  bool asked_ = false;  // whether the run asked for any of them
   absl::Time since_ = absl::InfiniteFuture();
   bool nobody_fits_ = false;
 };

@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
-#include "common/wire/query_hold.h"
 
 namespace parley {
 
@@ -190,8 +189,7 @@ int32_t CohortPhase::Declined() const {
         const std::string& name = refusal.first;
         const std::optional<size_t> i = tasks().Find(name);
         return i && tasks()[*i].state == State::kFailed && tasks()[*i].left &&
-               refusal.second != kQueryHold &&
-               !misfits.exhausted().contains(name);
+               !misfits.IsQuerying(name) && !misfits.exhausted().contains(name);
       }));
 }
 

@@ -268,7 +268,7 @@ void Reception::OnLeave(SessionId id, const v1::Leave& leave) {
     return End(id, absl::OkStatus());
   }
   SetUndecided(id, *session);
-  registry_->misfits().Hold(session->client, Printable(leave.reason()));
+  registry_->misfits().Hold(session->client, leave);
 }
 
 bool Reception::IsUndecided(SessionId id, const Session& session) const {

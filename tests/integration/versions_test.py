@@ -113,7 +113,7 @@ class VersionsTest(ConsortiumCase):
 
         self.older_coordinator()
         address = f"127.0.0.1:{self.port}"
-        self.assertIn(INSTALL, python(f"parley.Coordinator('{address}').runs()"))
+        self.assertIn(INSTALL, python(f"parley.connect('{address}').runs()"))
         for name in ("parley", "parley-client", "parley-server"):
             (self.folder / name).write_text(f"#!/bin/sh\necho {name} 0.6.0 '(protocol 1)'\n")
             (self.folder / name).chmod(0o755)

@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/discretion.h"
-#include "common/wire/query_hold.h"
 #include "google/protobuf/util/message_differencer.h"
 
 namespace parley::session_internal {
@@ -22,6 +21,7 @@ absl::Status RunOffer::OnReviewed(session_event::Reviewed event) {
   }
   if (!event.awaits.ok()) return event.awaits.status();
   offer_.awaits = *std::move(event.awaits);
+  offer_.runs_query = event.runs_query;
   // On the full second, so that sites with the same hours stop in one round.
   offer_.next_review = step_->now() + kReviewEvery -
                        (event.wall_time - absl::UnixEpoch()) % kReviewEvery;
@@ -61,7 +61,7 @@ void RunOffer::Hold() {
   offer_.accepted = false;
   offer_.held_for = reason;
   ClearNotices();
-  if (reason != kQueryHold) {
+  if (!offer_.runs_query) {
     link_->SetSiteNotice(
         approved ? v1::SiteNotice::OUTSIDE_HOURS
                  : v1::SiteNotice::AWAITING_APPROVAL,
@@ -72,6 +72,10 @@ void RunOffer::Hold() {
   v1::ClientMessage message;
   message.mutable_leave()->set_reason(WithoutValues(reason));
   message.mutable_leave()->set_temporary(true);
+  if (offer_.runs_query) {
+    message.mutable_leave()->mutable_cause()->set_code(
+        v1::Cause::RUNNING_QUERY);
+  }
   link_->Send(std::move(message));
 }
 
@@ -114,7 +118,7 @@ std::string RunOffer::Describe() const {
   if (offer_.held_for.empty()) return "reviewing the coordinator's offer";
   return absl::StrCat("run ", offer_.message.run(),
                       " is on hold: ", offer_.held_for,
-                      offer_.awaits->empty() || offer_.awaits == kQueryHold
+                      offer_.awaits->empty() || offer_.runs_query
                           ? ""
                           : "; review it with `parley approve`");
 }

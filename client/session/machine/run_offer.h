@@ -61,6 +61,7 @@ class RunOffer {
     uint64_t number = 0;
     // The result of the latest review, if there has been one.
     std::optional<std::string> awaits = {};
+    bool runs_query = false;
     std::optional<absl::Time> closed_until = {};
     absl::Time next_review = absl::InfiniteFuture();
     // The answer that was sent on the current connection.

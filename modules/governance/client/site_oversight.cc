@@ -6,7 +6,6 @@
 
 #include "client/session/hooks.h"
 #include "common/base/status_macros.h"
-#include "common/wire/query_hold.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/site_gap.h"
 #include "modules/governance/client/offer_review.h"
@@ -51,15 +50,16 @@ class SiteOversight final : public Oversight {
                         ? review_->CheckQuery()
                         : query_.error();
       if (review_->awaits_differences()) return ReadForPlan();
-      if (awaits.ok() && awaits->empty()) {
-        awaits = kQueryHold;
+      const bool runs_query = awaits.ok() && awaits->empty();
+      if (runs_query) {
+        awaits = "running the query of its data set";
         if (!query_.running()) query_.Start(sequence_, [this] { Review(); });
       } else {
         query_.Cancel();
       }
       recorder_.SetRejection(review_->rejection());
-      return PostVerdict(
-          {reviewed_offer_, std::move(awaits), options_.wall_clock()});
+      return PostVerdict({reviewed_offer_, std::move(awaits),
+                          options_.wall_clock(), runs_query});
     }
     // The check reads the header, which must not delay the heartbeats.
     if (const std::string version = review_->needs_approval()

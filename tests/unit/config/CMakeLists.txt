@@ -17,8 +17,3 @@ target_compile_definitions(config_test PRIVATE
 parley_test(privacy_config_test
   SOURCES dp_plan_test.cc privacy_rules_test.cc
   LIBS parley_costs parley_test_support)
-
-# For a release to keep: tests/released/README.md.
-add_executable(write-defaults EXCLUDE_FROM_ALL
-  ${PROJECT_SOURCE_DIR}/tests/released/write_defaults.cc)
-target_link_libraries(write-defaults PRIVATE parley_config)

@@ -13,6 +13,7 @@
 #include "common/config/field_path.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"
+#include "common/config/run_text.h"
 
 namespace parley::client_features_test {
 namespace {
@@ -39,7 +40,7 @@ std::set<std::string> FieldsOfRelease(const char* path) {
   std::set<std::string> fields;
   std::ifstream file(path);
   for (std::string line; std::getline(file, line);) {
-    fields.insert(line.substr(0, line.find(": ")));
+    fields.insert(WithCurrentNames(line.substr(0, line.find(": "))));
   }
   EXPECT_GT(fields.size(), 60u);
   return fields;
@@ -205,9 +206,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.prepare.prepared[0].number.knots",
       // The feature model.trees.
       "data.prepare.prepared[0].number.keep_missing",
-      // Older clients are not sent it; the log names them.
+      // Every client that reads its own table applies these.
       "data.held_out_by_content",
-      // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
   const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);

@@ -94,6 +94,13 @@ TEST(EarlierDefaultsTest, DataTellsItsFactsAnew) {
             Filled(kRun));
 }
 
+TEST(StoredRunTest, RenamesFieldsButNeitherStringsNorComments) {
+  EXPECT_EQ(WithCurrentNames("evaluation { central: true federated: false } "
+                             "name: 'central \\' federated' # central\n"),
+            "evaluation { test_set: true held_out: false } "
+            "name: 'central \\' federated' # central\n");
+}
+
 // What that release filled in where a run had the message that the field is in,
 // and nothing else of it.
 TEST(EarlierDefaultsTest, KnowsThoseOfParley01) {
@@ -102,6 +109,7 @@ TEST(EarlierDefaultsTest, KnowsThoseOfParley01) {
   std::ifstream file(PARLEY_DEFAULTS_01);
   int fields = 0;
   for (std::string line; std::getline(file, line); ++fields) {
+    line = WithCurrentNames(line);
     const std::string name = line.substr(0, line.find(": "));
     ASSERT_TRUE(paths.contains(name)) << name;
     v1::RunConfig now;

@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 
 #include "common/wire/offer.h"
-#include "common/wire/query_hold.h"
 #include "server/round/phase.h"
 #include "tests/unit/round_machine/round_world.h"
 
@@ -234,7 +233,7 @@ TEST(Patience, LessThanHalfOrTheQuorumIsNotEnough) {
 }
 
 TEST(Patience, ARoundWaitsForAHoldOnlyIfTheSiteIsRunningItsQuery) {
-  for (const std::string reason : {"waiting for approval", kQueryHold}) {
+  for (const auto cause : {v1::Cause::OTHER, v1::Cause::RUNNING_QUERY}) {
     RoundWorld world(Default(2, 2));
     v1::Register hello = world.Hello("c");
     hello.add_features(kReviewsFeature);
@@ -250,10 +249,10 @@ TEST(Patience, ARoundWaitsForAHoldOnlyIfTheSiteIsRunningItsQuery) {
     world.Answer("a");
     world.Answer("b");
     v1::ClientMessage hold;
-    hold.mutable_leave()->set_reason(reason);
+    hold.mutable_leave()->mutable_cause()->set_code(cause);
     hold.mutable_leave()->set_temporary(true);
     world.Say("c", hold);
-    EXPECT_EQ(world.folded.size(), reason == kQueryHold ? 1U : 2U) << reason;
+    EXPECT_EQ(world.folded.size(), cause == v1::Cause::RUNNING_QUERY ? 1U : 2U);
   }
 }
 
