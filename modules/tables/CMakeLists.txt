@@ -6,7 +6,7 @@ endforeach()
 configure_file(sources/table_scripts.inc.in table_scripts.inc @ONLY)
 
 parley_module_library(parley_expressions expressions LIBS parley_data parley_proto)
-parley_module_library(parley_tables csv sources LIBS parley_expressions)
+parley_module_library(parley_tables csv sources LIBS parley_expressions parley_wire)
 target_link_libraries(parley_tables PRIVATE
   absl::cleanup absl::node_hash_map PkgConfig::SQLITE PkgConfig::UTF8PROC)
 target_include_directories(parley_tables PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

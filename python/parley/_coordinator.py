@@ -158,7 +158,8 @@ def _status(m: Any) -> RunStatus:
         fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
         if m.HasField("fleet") else None,
         study={name: getattr(m.study, name) for name in ("name", "question", "where")}
-        if m.HasField("study") else None, warnings=tuple(one.text for one in m.warnings), advice=m.advice,
+        if m.HasField("study") else None,
+        warnings=tuple(one.text for one in m.warnings), advice=m.advice,
         site_figures={site.name: dict(site.figures) for site in m.site_figures})
 
 

@@ -49,8 +49,9 @@ def _check_version(path: str, modified: int) -> None:
     except OSError as error:
         raise RuntimeError(f"cannot run {path}: {error}") from None
     if done.stdout.split()[1:2] != [VERSION]:
+        printed = (done.stdout or done.stderr).strip()
         raise RuntimeError(f"the Python package {VERSION} needs the programs of Parley {VERSION}, "
-                           f"but `{path} --version` printed: {(done.stdout or done.stderr).strip()}")
+                           f"but `{path} --version` printed: {printed}")
 
 
 def environment(given: Mapping[str, str] | None = None) -> dict[str, str]:

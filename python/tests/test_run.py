@@ -159,6 +159,18 @@ def test_runs_of_built_in_models_need_no_function(simulate):
     assert run.loss == run.metrics[-1]["train_loss"] > 0
 
 
+def test_a_warning_reaches_the_caller_and_the_models_file():
+    def same_at_every_site(parameters, task):
+        return parley.Update({"w": parameters["w"] + 1}, 10, {"loss": 1 / task.round})
+
+    with pytest.warns(parley.RunWarning) as issued:
+        run = parley.run([same_at_every_site] * 2, start={"w": np.zeros(3)}, rounds=2)
+    assert {one.message.code for one in issued} == {"identical_updates"}
+    assert [str(one.message) for one in issued] == [str(one) for one in run.warnings]
+    with pytest.warns(parley.RunWarning, match="identical"):
+        parley.load_parameters(run.folder / "model.safetensors")
+
+
 def test_wrong_use_is_told_at_once_and_leaves_nothing():
     def train(parameters, task):
         return parley.Update(parameters, 1)

@@ -179,7 +179,8 @@ def main():
             told = json.loads((folder / f"run{seed}/metrics.jsonl").read_text().splitlines()[-1])
             print(f"seed {seed}: parameters {apart / moved:.1e} of their way apart; accuracy "
                   f"{scores['native clients'][-1]:.4f} (the run says "
-                  f"{told['test_set']['accuracy']:.4f}) and {scores['PyTorch'][-1]:.4f}", flush=True)
+                  f"{told['test_set']['accuracy']:.4f}) and {scores['PyTorch'][-1]:.4f}",
+                  flush=True)
             if seed == 1:
                 with torch.backends.mkldnn.flags(enabled=False):
                     other = in_pytorch(start, x, y, seed, words.rounds)

@@ -109,7 +109,8 @@ def run(job: Job, settings: str = DILOCO, megabits: float = 0) -> Outcome:
                else f"cohort {{ min: {job.sites} }}"))
         server = start(0, *([sys.executable, "-c", LIGHTHOUSE, str(job.sites)]
                             if job.system == "torchft" else
-                            [f"{BIN}/parley-server", "--run-file", f"{folder}/run.textproto", "--dir",
+                            [f"{BIN}/parley-server", "--run-file", f"{folder}/run.textproto",
+                             "--dir",
                              f"{folder}/run", "--insecure", "--ready-fd", "1", "--log",
                              f"{folder}/log", "--listen", f"{network.address(0)}:0"]),
                        stdout=subprocess.PIPE)

@@ -23,7 +23,8 @@ def linked_round(direct: int, rounds: int, host: str,
     """`server` and `client` are what the two command lines begin with."""
     with tempfile.TemporaryDirectory() as folder:
         run = idle_run_file(f"{folder}/idle.textproto", PARAMETERS, 1, WARM_UP + rounds)
-        with subprocess.Popen([*server, "--run-file", run, "--dir", f"{folder}/run", "--ready-fd", "1",
+        with subprocess.Popen([*server, "--run-file", run, "--dir", f"{folder}/run", "--ready-fd",
+                               "1",
                                "--listen", f"{host}:0", "--log", f"{folder}/log"],
                               stdout=subprocess.PIPE, text=True) as process:
             assert process.stdout is not None

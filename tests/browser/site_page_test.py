@@ -53,7 +53,8 @@ class SitePageTest(SiteCase):
     def start_site(self) -> urllib.parse.SplitResult:
         """Starts the client, and returns its link."""
         self.write("site", SITE)
-        self.north = self.client("north", "--site-file", "site", "--http", "127.0.0.1:0", own_data=False)
+        self.north = self.client("north", "--site-file", "site", "--http", "127.0.0.1:0",
+                                 own_data=False)
         assert self.north.stdout is not None
         link = self.north.stdout.readline().decode().split()[-1]
         self.assertEqual((self.folder / "north" / "page-link").read_text(), link + "\n")

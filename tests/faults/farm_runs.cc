@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/files/parameter_file.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "server/run/run_files.h"
@@ -76,7 +77,10 @@ absl::StatusOr<v1::RunStatus> StatusIn(const std::string& folder) {
 }
 
 std::string ModelIn(const std::string& folder) {
-  return ReadAll(absl::StrCat(folder, "/", kModelFile));
+  // The file's metadata has the run's warnings, which faults may change.
+  const auto file = ReadParameters(absl::StrCat(folder, "/", kModelFile));
+  if (!file.ok()) return "";
+  return {file->values.data(), static_cast<size_t>(file->values.bytes())};
 }
 
 bool LostClientState(const std::string& folder) {

@@ -248,7 +248,8 @@ class ChainTest(GuardTest):
         self.write("peers", "".join(
             f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}\n' for name in "ab"))
         trust = {checker: "--tls-ca trusted --tls-crl lists", other: "--tls-ca own.pem"}
-        return [self.start(f"{name}.log", f"parley-client --gossip run.textproto --peers-file peers "
+        return [self.start(f"{name}.log",
+                           f"parley-client --gossip run.textproto --peers-file peers "
                            f"--name {name} --dir {name}{next(self.serials)} --data part:{part} "
                            f"--tls-cert {name}.pem --tls-key {name}.key {trust[name]}")
                 for part, name in enumerate("ab")]

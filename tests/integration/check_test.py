@@ -79,7 +79,8 @@ class CheckTest(SiteTest):
         self.write("site", "max_parameters: many\n")
         self.write("north.csv", ROWS + "1,2\n")
         self.write("file", "")
-        results = self.check(f"{site(self.queue())} --site-file site --state file/state --log no/log "
+        results = self.check(f"{site(self.queue())} --site-file site --state file/state "
+                             "--log no/log "
                              "--data csv:north.csv,target=outcome --onnxruntime none.so")
         for check, fact in {"site file": "site:1", "data": "22", "state": "file",
                             "output": "no/log", "ONNX Runtime": "none.so.*pip install"}.items():
@@ -94,7 +95,8 @@ class CheckTest(SiteTest):
             self.assert_fails(self.check(f"{flags} --data {data}"), "data", fact)
         self.assertRegex(self.check(flags)["data"], "^not run")
         self.write("site", 'approval { folder: "north.csv/approvals" }')
-        self.assert_fails(self.check(f"{flags} --site-file site"), "site file", "north.csv.*approvals")
+        self.assert_fails(self.check(f"{flags} --site-file site"), "site file",
+                          "north.csv.*approvals")
         self.write("site", 'max_epsilon: 8 approval { folder: "approvals" }')
         self.assert_passes(self.check(f"{flags} --site-file site"))
         self.assertEqual([*self.cwd.glob("approvals"), *self.cwd.glob("site.*")], [])

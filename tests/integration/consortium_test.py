@@ -196,7 +196,8 @@ class ConsortiumTest(ConsortiumCase):
 
         # A data set does not silently leave the remembered --data on offer.
         (self.folder / "own.textproto").write_text('dataset { name: "a" data: "csv:north.csv" }')
-        self.assertIn("--data none", self.call("parley join north --site-file own.textproto --no-start"))
+        self.assertIn("--data none",
+                      self.call("parley join north --site-file own.textproto --no-start"))
         self.assertNotIn("--data none", self.call("parley join north --data none --no-start"))
 
         # Revoking ends a site's connection, and it returns with a new key.

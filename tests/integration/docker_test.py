@@ -192,7 +192,8 @@ class DockerTest(unittest.TestCase):
         eventually(lambda: (process / "comm").read_text().startswith("parley-"))
         command = (process / "cmdline").read_text()
         self.assertNotIn("--insecure", command)
-        for flag in ("--tls-crl", "--data-root", "--site-file" if "--state" in command else "--policy"):
+        for flag in ("--tls-crl", "--data-root",
+                     "--site-file" if "--state" in command else "--policy"):
             self.assertIn(flag, command)
         self.assertNotIn("\nUid:\t0", (process / "status").read_text())
         self.assertTrue(container["HostConfig"]["ReadonlyRootfs"])

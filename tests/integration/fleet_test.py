@@ -236,7 +236,8 @@ class FleetTest(SiteCase):
         self.address = f"127.0.0.1:{reserve_port()}"
         text = RUN + "privacy { secure_sum {} }"
         killed = subprocess.Popen(
-            [self.bin / "parley-server", "--run-file", self.write("run.textproto", text), "--dir", "run",
+            [self.bin / "parley-server", "--run-file", self.write("run.textproto", text), "--dir",
+             "run",
              "--listen", self.address, "--log", "server.log"], cwd=self.folder,
             env=os.environ | {**preloading(self.bin / "stop-at.so"),
                               "STOP_AT": "rename=checkpoint-",

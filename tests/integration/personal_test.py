@@ -274,7 +274,8 @@ class PersonalTest(GuardTest):
                                ("layers", LAYERS + 'start { run: "ditto" }')):
             self.write("run.textproto",
                        OWN % (KEPT, personal + "cohort { min: 2 } stop { rounds: 15 }"))
-            server, address = self.serve(f"--run-file run.textproto --dir {name} --listen 127.0.0.1:0")
+            server, address = self.serve(
+                f"--run-file run.textproto --dir {name} --listen 127.0.0.1:0")
             clients = [self.client(address, "a", f"--save-model {name}.safetensors"),
                        self.client(address, "b", f"--state {name}-b")]
             self.assertEqual([process.wait(100) for process in (server, *clients)], [0, 0, 0])

@@ -37,7 +37,8 @@ class ProxyTest(SiteTest):
 
     def coordinator(self, flags: str = "") -> int:
         self.write("run.textproto", RUN)
-        self.server, address = self.serve(f"--run-file run.textproto --dir run --listen 127.0.0.1:0 "
+        self.server, address = self.serve("--run-file run.textproto --dir run "
+                                          "--listen 127.0.0.1:0 "
                                           f"{flags}")
         return int(address.rpartition(":")[2])
 

@@ -321,7 +321,8 @@ class RunTest(unittest.TestCase):
         self.assertFalse(file.exists())
 
     def test_the_live_view_stays_on_this_machine(self):
-        done = subprocess.run([BIN / "parley-server", "--run-file", QUICK, "--dir", "run", "--listen",
+        done = subprocess.run([BIN / "parley-server", "--run-file", QUICK, "--dir", "run",
+                               "--listen",
                                "127.0.0.1:0", "--http", "0.0.0.0:0"], cwd=self.cwd,
                               capture_output=True, text=True, timeout=60)
         self.assertEqual(done.returncode, 1)
@@ -329,7 +330,8 @@ class RunTest(unittest.TestCase):
 
     def test_a_run_that_has_no_room_for_its_clients_says_so(self):
         done = subprocess.run(
-            ["sh", "-c", 'ulimit -n 100 && exec "$@"', "sh", BIN / "parley-server", "--run-file", QUICK,
+            ["sh", "-c", 'ulimit -n 100 && exec "$@"', "sh", BIN / "parley-server", "--run-file",
+             QUICK,
              "--dir", "run", "--listen", "127.0.0.1:0", "--set", "data.partition.parts=100"],
             cwd=self.cwd, capture_output=True, text=True, timeout=60)
         self.assertEqual(done.returncode, 1)

@@ -8,7 +8,6 @@ import json
 import math
 import os
 import pathlib
-import queue
 import re
 import signal
 import struct

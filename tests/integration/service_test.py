@@ -55,7 +55,8 @@ class ServiceTest(unittest.TestCase):
     def serve(self, run: str) -> Service:
         (self.root / "ours.textproto").write_text(run)
         return self.service("parley-server.service",
-                            f"--run-file {self.root}/ours.textproto --resume --listen {self.address}")
+                            f"--run-file {self.root}/ours.textproto --resume "
+                            f"--listen {self.address}")
 
     def test_a_restart_loses_nothing_and_a_finished_run_stays_so(self) -> None:
         server = self.serve(RUN)

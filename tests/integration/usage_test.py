@@ -100,11 +100,13 @@ SAYS = [
      "See parley-server --help."),
     ("parley-client --server localhost:1 --tls-crl q", 2, "parley-client: --tls-crl requires "
      "--tls-ca or --kit\nSee parley-client --help."),
-    ("parley-server --run-file q --listen here", 2, 'parley-server: --listen: invalid address "here": '
+    ("parley-server --run-file q --listen here", 2,
+     'parley-server: --listen: invalid address "here": '
      "expected HOST:PORT, [IPV6]:PORT or unix:PATH\nSee parley-server --help."),
     ("parley-server --run-file q --listen 127.0.0.1:99999", 2, 'parley-server: --listen: '
      'invalid address "127.0.0.1:99999": * 0 to 65535\nSee parley-server --help.'),
-    ("parley-server --run-file q --dir new --listen 0.0.0.0:0", 1, "refusing unencrypted transport at "
+    ("parley-server --run-file q --dir new --listen 0.0.0.0:0", 1,
+     "refusing unencrypted transport at "
      "0.0.0.0:0, which is not a loopback address; * --tls-ca, --tls-cert and --tls-key, "
      "* --insecure"),
     ("parley-server --run-file q --dir new --listen unix:/nowhere/socket", 1,

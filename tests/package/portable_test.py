@@ -95,7 +95,8 @@ class PortableTest(unittest.TestCase):
     def train_securely(self, name, coordinator, clients):
         """Runs a secure sum over mutual TLS, after a stranger has been refused."""
         server = self.start(
-            coordinator, f"--run-file run.textproto --dir {name} --listen localhost:0 --log {name}.log "
+            coordinator,
+            f"--run-file run.textproto --dir {name} --listen localhost:0 --log {name}.log "
             f"--audit {name}.audit --tls-ca certs/ca.pem --tls-cert certs/localhost.pem "
             "--tls-key certs/localhost.key")
         wait_for_text(self.folder / name / "address", ":")

@@ -13,11 +13,13 @@
 #include "common/report/site_status.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"
+#include "common/wire/warnings.h"
 #include "server/run/reception.h"
 #include "server/run/step_watch.h"
 #include "tests/rules/federation.h"
 #include "tests/rules/virtual_loop.h"
 #include "tests/support/status_matchers.h"
+#include "tests/support/warning_texts.h"
 
 namespace parley::rules::loop_test {
 namespace {
@@ -75,7 +77,8 @@ TEST_P(LoopRun, ANewcomerCostsNoTimeAndAKilledSiteOneLease) {
   EXPECT_GE(run.status().round(), 15);
   RunWarnings warnings(*LoadRunText(kRun, "run.textproto"));
   for (const RoundReport& round : Finish(run)) warnings.Add(round);
-  EXPECT_THAT(warnings.Get(), ::testing::Contains(HasSubstr("a (9), e (25)")));
+  EXPECT_THAT(TextsOf(warnings.Get()),
+              ::testing::Contains(HasSubstr("a (9), e (25)")));
   EXPECT_THAT(run.site("e").log, HasSubstr("catch-up of round 5"));
   EXPECT_THAT(run.site("e").log, ::testing::Not(HasSubstr("whole model")));
 }
@@ -109,7 +112,7 @@ TEST_P(LoopRun, AStallIsShownAndBoundedByDefault) {
 TEST_P(LoopRun, IdenticalUpdatesCauseAWarning) {
   Federation run(kRun, {GetParam(), "stop.rounds=3"});
   Start(run);
-  EXPECT_THAT(run.RunToEnd().warnings(),
+  EXPECT_THAT(TextsOf(WarningsIn(run.RunToEnd().warnings())),
               ::testing::ElementsAre(
                   HasSubstr("sites a, b, c, d: updates were identical")));
 }
@@ -241,7 +244,7 @@ TEST(LoopRules, PartsLastThroughRestarts) {
   ASSERT_OK(run.StartCoordinator());
   run.RunFor(absl::Minutes(5));
   for (const char* name : {"a", "b", "c", "d"}) start(name);
-  EXPECT_THAT(run.RunToEnd().warnings(),
+  EXPECT_THAT(TextsOf(WarningsIn(run.RunToEnd().warnings())),
               ::testing::Contains(HasSubstr("4 of the 5 parts")));
   EXPECT_EQ(parts,
             (decltype(parts){{"a", {3}}, {"b", {2}}, {"c", {1}}, {"d", {0}}}));

@@ -344,8 +344,7 @@ const std::vector<Row>& AllRows() {
        .min_rows_of_filter = kHolds,
        .min_rows_of_file = kHolds,
        .provenance = kHolds,
-       .delivery = kNotWithGossip,  // The peers' model cannot be withheld.
-       .older_client = kHolds},
+       .delivery = kNotWithGossip},  // The peers' model cannot be withheld.
 
       {.name = "loop",
        .run_file = R"(

@@ -71,7 +71,7 @@ class SiteCase(unittest.TestCase):
     def objects(self, command: str, site: str) -> list[dict[str, Any]]:
         """Returns what `parley approve` or `parley record` lists, once the client has started."""
         wait_until((self.folder / site / "record").exists)
-        return list(map(json.loads, self.parley(command, "--state", site, "--json").splitlines()))
+        return list(map(json.loads, self.parley(command, "--dir", site, "--json").splitlines()))
 
     def entries(self, site: str, run: str) -> list[dict[str, Any]]:
         """Returns a run's entries in the record, without those of its holds."""

@@ -237,7 +237,8 @@ class ApprovalTest(unittest.TestCase):
         self.write("peers", "".join(
             f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}' for name in "ab"))
         done = subprocess.run(
-            [BIN / "parley-client", "--gossip", "ring", "--peers-file", "peers", "--name", "a", "--dir",
+            [BIN / "parley-client", "--gossip", "ring", "--peers-file", "peers", "--name", "a",
+             "--dir",
              "out", "--data", "csv:north.csv,target=sick"],
             cwd=self.folder, text=True, capture_output=True, timeout=PATIENCE, check=False)
         self.assertIn("fewer than 10 rows", done.stderr)
@@ -371,7 +372,8 @@ class ApprovalTest(unittest.TestCase):
 
     def test_settings_that_cannot_work_are_refused(self):
         for flags, reason in ((("--server", "localhost:1"), "--state DIR"),
-                              (("--gossip", "ring", "--peers-file", "peers"), "without a coordinator")):
+                              (("--gossip", "ring", "--peers-file", "peers"),
+                               "without a coordinator")):
             done = subprocess.run([BIN / "parley-client", "--site-file", "site", *flags], text=True,
                                   cwd=self.folder, capture_output=True, check=False)
             self.assertEqual(done.returncode, 2)

@@ -217,7 +217,7 @@ TEST_F(ColumnChecksTest, ADescriptionPoolsOnlyAtTheSitesThreshold) {
   const auto icu_count = [this](const SiteThreshold& threshold) {
     v1::DescribeQuestion question;
     EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(
-        "step: TABLE revision: 1 chunks: 99 columns: 'ward' categorical: "
+        "step: TABLE chunks: 99 columns: 'ward' categorical: "
         "[true, true] levels { names: 'icu' } levels {}",
         &question));
     DeclaredTable table({threshold});

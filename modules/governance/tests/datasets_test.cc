@@ -139,15 +139,14 @@ TEST_F(DatasetsTest, ACopyIsKeptWhileItsRunMayResume) {
   ASSERT_OK_AND_ASSIGN(const v1::Site site, Open("copies: 'c'"));
   const std::string copy = CopyFolder(site, 1);
   std::filesystem::create_directories(copy);
-  const auto is_kept_after = [&](const char* notice) {
+  const auto is_kept_after = [&](bool idle) {
     v1::ServerMessage message;
-    message.mutable_notice()->set_text(notice);
+    message.mutable_notice()->set_idle(idle);
     RemoveCopiesIfIdle(site, message);
     return std::filesystem::exists(copy);
   };
-  EXPECT_TRUE(is_kept_after("waiting for run fit-1 to resume"));
-  EXPECT_TRUE(is_kept_after("waiting for a run: 0 active, 1 queued"));
-  EXPECT_FALSE(is_kept_after("waiting for a run: 0 active, 0 queued"));
+  EXPECT_TRUE(is_kept_after(/*idle=*/false));
+  EXPECT_FALSE(is_kept_after(/*idle=*/true));
 }
 
 TEST_F(DatasetsTest, PlannedSqlNeedsASiteThatApproves) {
@@ -196,8 +195,6 @@ TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
       {"copies: 'c' max_query_minutes: 0.001 dataset { name: 'a' command: "
        "['sleep', '999'] }",
        "max_query_minutes"},
-      {"copies: 'c' dataset { name: 'a' duckdb: 'SELECT * FROM a' }",
-       "no such table"},
       {Dataset("a", budget + "1 }") +
            "copies: 'c' dataset { name: 'b' duckdb: 'SELECT * FROM a' }",
        "budget of its own"},

@@ -53,7 +53,8 @@ class DirectionTest(unittest.TestCase):
         return process
 
     def server(self, run_file, *flags):
-        return self.start(BIN / "parley-server", "--run-file", run_file, "--dir", self.folder / "run",
+        return self.start(BIN / "parley-server", "--run-file", run_file, "--dir",
+                          self.folder / "run",
                           "--log", self.folder / "server.log",
                           "--listen", f"unix:{self.folder}/socket", *flags)
 

@@ -201,13 +201,9 @@ class Finder {
           options_, absl::MakeConstSpan(sample_.rows).subspan(at)));
     }
     if (seems == CsvRowSeems::kPerhaps) {
-      layout_.doubts.push_back(
-          PublicWarning("header", "",
-                        "the line that is used as the header could be data; "
-                        "the site can set the header option"));
-      layout_.doubts.push_back(PrivateWarning(
-          "header", "", "using line ", header.line, " (", First(header),
-          ") as the header, but it could be data; set the header option to "
+      layout_.doubts.push_back(PublicWarning(
+          "header", "", "line ", header.line,
+          " is used as the header, but could be data; set the header option to "
           "true if it holds column names, or to false if not"));
     }
     if (at > 0) {

@@ -122,22 +122,12 @@ TEST_F(CodesTest, AZeroFractionCountsOnlyIfOneFileHasBoth) {
   EXPECT_THAT(notes_, ElementsAre(HasSubstr("'250.0' and '250.00'")));
 }
 
-TEST_F(CodesTest, AStoredModelKeepsMatchingByValue) {
-  SetSites('x', {{"0420", "420"}, {"0420"}});
-  v1::RunConfig config = Load(kTextRun);
-  std::vector<ClientSummary> clients = {
-      {"new", *SummarizeOwn(sites_[0], config)},
-      {"old", *SummarizeOwn(sites_[1], config)}};
-  v1::ColumnSummary& old = *clients[1].summary.mutable_column(0);
-  old.clear_as_written();
-  old.mutable_text(0)->clear_written();
-  ASSERT_OK_AND_ASSIGN(notes_, ApplySurvey(clients, &config, nullptr));
-  EXPECT_THAT(TextIn(config).text(), ElementsAre("420"));
-  EXPECT_THAT(notes_, ElementsAre(HasSubstr("'0420' and '420'")));
-  EXPECT_THAT(SurveyWarnings(clients, config), IsEmpty());
-  // This is also what the models of earlier releases look like.
+TEST_F(CodesTest, AModelWithoutCodesMatchesByValue) {
+  SetSites('x', {{"420"}, {"420"}});
+  ASSERT_OK_AND_ASSIGN(const v1::RunConfig config, Survey(Load(kTextRun)));
+  SetSites('x', {{"0420"}});
   EXPECT_EQ(FeatureOf(config, "0420"), 0);
-  EXPECT_THAT(ForeignValueWarnings(sites_[0], config),
+  EXPECT_THAT(TextsOf(ForeignValueWarnings(sites_[0], config)),
               ElementsAre(HasSubstr("'0420'")));
 }
 
@@ -154,7 +144,7 @@ TEST_F(CodesTest, DeclaredCategories) {
   EXPECT_EQ(FeatureOf(declaring("'0.50'"), "0.5"), 0);
   EXPECT_EQ(
       FeatureOf(declaring(absl::StrCat("'", kDecomposed, "'")), kComposed), 0);
-  EXPECT_THAT(OwnDataWarnings(sites_[0], declaring("'420'")),
+  EXPECT_THAT(TextsOf(OwnDataWarnings(sites_[0], declaring("'420'"))),
               ElementsAre(HasSubstr("'0420'")));
 }
 

@@ -149,7 +149,7 @@ TEST_F(CsvLayoutTest, AFileWithoutAHeaderIsRefusedOrDoubted) {
               StatusIs(kInvalid, "has no column 4; it has 1, 2, 3"));
   // Somebody may call columns so; pixels are called so by everybody.
   EXPECT_THAT(Notes("39,50,ill\n41,52,well\n", "ill"),
-              ElementsAre(HasSubstr("line 1 (39, 50, ill) as the header")));
+              ElementsAre(HasSubstr("line 1 is used as the header")));
   EXPECT_THAT(Notes("0,1,2,y\n0.5,0,0,1\n"), IsEmpty());
   ASSERT_OK(Load("0.25,0.75,y\n1,2,1\n", {.header = true}));
 }

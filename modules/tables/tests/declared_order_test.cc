@@ -45,7 +45,6 @@ TEST_F(DeclaredOrderTest, DescriptionPlacesOnlyReportedLevels) {
   const auto table = ReadOwnTable(sites_[0], Formula("x"));
   ASSERT_OK(table);
   v1::DescribeQuestion question;
-  question.set_revision(kDescriptionRevision);
   question.add_columns("x");
   question.mutable_categorical()->Resize(2, true);
   for (const bool secure : {false, true}) {

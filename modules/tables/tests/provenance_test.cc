@@ -63,7 +63,8 @@ class ProvenanceTest : public SurveyedSites {
         LoadRunText(run + " local { newton {} } cohort { min: 3 }", "x");
     const auto config = Survey(fit.ok() ? *fit : Load(run));
     EXPECT_OK(config);
-    return SurveyWarnings(summaries_, config.value_or(v1::RunConfig()));
+    return TextsOf(
+        SurveyWarnings(summaries_, config.value_or(v1::RunConfig())));
   }
 };
 

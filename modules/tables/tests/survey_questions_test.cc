@@ -72,7 +72,7 @@ class PrivateSurveyTest : public SurveyedSites {
       hello.add_kinds(v1::TRAIN);
       hello.add_encodings(v1::ENCODING_FLOAT32);
       for (const char* feature :
-           {kSurveyFeature, kNamesFeature, kMeasuresFeature,
+           {kSurveyFeature, kTablesFeature, "data.prepare",
             "privacy.secure_sum", "privacy.dp", "privacy.dp.rows"}) {
         hello.add_features(feature);
       }

@@ -20,6 +20,7 @@
 #include "modules/tables/survey/survey.h"
 #include "modules/tables/survey/survey_provenance.h"
 #include "tests/support/status_matchers.h"
+#include "tests/support/warning_texts.h"
 #include "tests/unit/data/temp_files.h"
 
 namespace parley {
@@ -69,10 +70,13 @@ class SurveyedSites : public testing::Test {
       }
     }
     const v1::RunConfig asked = config;
-    PARLEY_ASSIGN_OR_RETURN(notes_,
+    PARLEY_ASSIGN_OR_RETURN(const SurveyNotes notes,
                             ApplySurvey(clients, &config, questionnaire.get()));
+    notes_ = TextsOf(notes.warnings);
+    for (const auto& [column, reason] : notes.dropped)
+      notes_.push_back(absl::StrCat(column, " is dropped: ", reason));
     provenance_ =
-        SurveyProvenance({clients, questionnaire.get(), asked, config, notes_});
+        SurveyProvenance({clients, questionnaire.get(), asked, config, notes});
     summaries_ = clients;
     return config;
   }

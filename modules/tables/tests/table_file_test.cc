@@ -15,6 +15,7 @@
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/csv/table_snapshot.h"
 #include "tests/support/status_matchers.h"
+#include "tests/support/warning_texts.h"
 #include "tests/unit/data/temp_files.h"
 
 namespace parley::table_file_test {
@@ -75,7 +76,7 @@ TEST_F(TableFileTest, ChoosesTablesAndRefusesOtherOptions) {
   EXPECT_THAT(Read({.table = "u"}), HasSubstr("no table 'u'"));
   EXPECT_EQ(Read({.table = "T"}), "1;");
   EXPECT_EQ(Read({.table = "v\"'"}), "^2;");
-  EXPECT_THAT(layout_.doubts, ElementsAre(HasSubstr("as.numeric")));
+  EXPECT_THAT(TextsOf(layout_.doubts), ElementsAre(HasSubstr("as.numeric")));
   EXPECT_THAT(Read({.separator = ';', .table = "t"}), HasSubstr("separator"));
   EXPECT_THAT(Read({.header = false, .table = "t"}), HasSubstr("header"));
   EXPECT_THAT(Read({.path = files_.Write("c", "x\n1\n"), .table = "t"}),

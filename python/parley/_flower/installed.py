@@ -22,7 +22,6 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Sequence
-from typing import Any
 
 
 from .. import _proto

@@ -148,8 +148,9 @@ TEST_F(BridgeTest, CancelledCallWaitsForTheAnswer) {
   v1::BridgeReply reply;
   reply.set_failure("cancelled here");
   Send(reply);
-  EXPECT_EQ(call.get().status(),
-            absl::FailedPreconditionError("cancelled here"));
+  EXPECT_THAT(
+      call.get().status(),
+      StatusIs(absl::StatusCode::kFailedPrecondition, "cancelled here"));
 }
 
 TEST_F(BridgeTest, EndOfScriptFailsCallsAndStopsTheProgram) {

@@ -11,6 +11,7 @@
 
 #include "modules/statistics/cli/file_sites.h"
 #include "tests/support/status_matchers.h"
+#include "tests/support/warning_texts.h"
 #include "tests/unit/cli/temp_folder.h"
 
 namespace parley {
@@ -47,7 +48,7 @@ class ChooseSitesTest : public testing::Test {
            datasets { name: "births" } only_datasets: true }
     site { name: "plain" state: "active" connected: true })");
   v1::RunConfig config_;
-  std::vector<std::string> warnings_;
+  Warnings warnings_;
 };
 
 TEST_F(ChooseSitesTest, NeedsAllThatOfferTheDataAndWarnsOfAbsentOnes) {
@@ -55,11 +56,11 @@ TEST_F(ChooseSitesTest, NeedsAllThatOfferTheDataAndWarnsOfAbsentOnes) {
   EXPECT_THAT(config_.cohort().clients(),
               ElementsAre("both", "night", "returning"));
   EXPECT_EQ(config_.cohort().min(), 3);
-  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("gone")));
+  EXPECT_THAT(TextsOf(warnings_), ElementsAre(HasSubstr("gone")));
 
   EXPECT_EQ(Choose("").value(), 0);
   EXPECT_THAT(config_.cohort().clients(), ElementsAre("both", "plain"));
-  EXPECT_THAT(warnings_, IsEmpty());
+  EXPECT_THAT(TextsOf(warnings_), IsEmpty());
 }
 
 TEST_F(ChooseSitesTest, NamesTheAlternativesIfNobodyOffersTheData) {
@@ -79,14 +80,14 @@ TEST_F(ChooseSitesTest, ADescriptionExpectsAllSitesButNeedsOnlyOne) {
   EXPECT_EQ(Choose("describe {} data { dataset: 'icu' }").value(), 2);
   EXPECT_EQ(config_.cohort().min(), 1);
   EXPECT_EQ(config_.cohort().expected(), 3);
-  EXPECT_THAT(warnings_, ::testing::Contains(HasSubstr("gone")));
+  EXPECT_THAT(TextsOf(warnings_), ::testing::Contains(HasSubstr("gone")));
 }
 
 TEST_F(ChooseSitesTest, NamedSitesMustOfferTheData) {
   const std::string run = "data { dataset: 'icu' } cohort { clients: ";
   EXPECT_EQ(Choose(run + "'both' }").value(), 0);
   EXPECT_EQ(config_.cohort().min(), 1);
-  EXPECT_THAT(warnings_, IsEmpty());
+  EXPECT_THAT(TextsOf(warnings_), IsEmpty());
   for (const std::string name : {"plain", "gone", "unknown"}) {
     EXPECT_THAT(Choose(run + "['both', '" + name + "'] }").status().ToString(),
                 HasSubstr(name));

@@ -291,6 +291,7 @@ TEST(ProgressTest, ALostClientIsTheSubjectOfItsLine) {
     client.set_name("west");
     client.set_state("lost");
     client.set_reason(reason);
+    client.mutable_cause()->set_code(v1::Cause::CLIENT_GONE);
     EXPECT_THAT(
         Printed(false,
                 [&](ProgressPrinter& printer) { printer.Update(status); }),

@@ -16,7 +16,6 @@ namespace {
 // What it means where these are not there, after FillDefaults too.
 std::map<std::string, const char*> MeansSomething() {
   constexpr char kAsData[] = "as data.train has it (StateFacts)";
-  constexpr char kOldName[] = "it stands by its old name (renamed.h)";
   constexpr char kRequired[] = "an error of rules.cc";
   constexpr char kAsFile[] = "as the file shows";
   constexpr char kYearFirst[] = "dates begin with the year, or are refused";
@@ -89,8 +88,6 @@ std::map<std::string, const char*> MeansSomething() {
           {"aggregation.custom.merge[0].rule", kRefused},
           {"cohort.min_to_continue", "the quorum or half, after a wait"},
           {"cohort.too_few", "waits for a minute, goes on with half"},
-          {"evaluation.test_set", kOldName},
-          {"evaluation.held_out", kOldName},
           {"stop.accuracy", kNoStop},
           {"stop.loss", kNoStop},
           {"stop.balanced_accuracy", kNoStop},

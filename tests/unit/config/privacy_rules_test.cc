@@ -278,20 +278,20 @@ TEST(PrivacyRulesTest, ClientsWithoutTheFeaturesAreToldTheWayOut) {
   const auto refused = [](const char* text) {
     return StatusIs(absl::StatusCode::kFailedPrecondition, text);
   };
-  const std::vector<std::string> of_02 = {"survey", "measures", "peer_models"};
+  const std::vector<std::string> plain = {"survey", "data.prepare"};
   const std::vector<std::string> program = TrainerIndependentFeatureNames();
-  EXPECT_THAT(check({kSecureSum}, of_02), refused("native=False"));
-  EXPECT_THAT(check({kDp}, of_02), refused("privacy.dp,"));
+  EXPECT_THAT(check({kSecureSum}, plain), refused("native=False"));
+  EXPECT_THAT(check({kDp}, plain), refused("privacy.dp,"));
   EXPECT_THAT(check({kDp}, program), refused("privacy.dp.rows"));
   EXPECT_OK(check(
       {kSecureSum, kDp, "privacy.dp.unit=CLIENT", "data.held_out=0"}, program));
   EXPECT_THAT(
       check({"data.prepare.column={name: 'a' number { low: 0 high: 1 }}"},
-            of_02),
+            plain),
       refused("data.prepare.range"));
   EXPECT_THAT(
       check({"data.prepare.column={name: 'a' text { categories: 'x' }}"},
-            of_02),
+            plain),
       refused("data.prepare.categories"));
 }
 

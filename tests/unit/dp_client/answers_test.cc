@@ -204,9 +204,7 @@ TEST_F(DpAnswers, RefusesWhatThePlanDoesNotHave) {
     const absl::Status refused = site_.Train(round).status();
     ASSERT_THAT(refused, StatusIs(kRefused, "all the updates (4)"));
     ASSERT_TRUE(IsOverLimit(refused));
-    // Released coordinators go by the text.
     ASSERT_EQ(CauseOf(refused).code(), v1::Cause::NO_UPDATES_LEFT);
-    ASSERT_EQ(CauseOf({}, refused.message()).code(), CauseOf(refused).code());
   }
   EXPECT_EQ(site_.ChargedUpdates(), 4);
   EXPECT_EQ(Ledger::Read(site_.ledger)->refusals().size(), 1);

@@ -109,9 +109,11 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Surveyed", "failure", kOpen},
       // It depends on the site's budget and the run's settings.
       {"DataSummary", "renyi_order", kOpen},
-      // With privacy.dp, they say only that a query runs in SQLite.
-      {"DataSummary", "warnings", kOpen},
-      {"ClientMessage", "warnings", kOpen},
+      // Only public warnings are sent, and with privacy.dp none about a table.
+      {"DataSummary", "warnings", kInside},
+      {"UpdateReady", "warnings", kInside},
+      {"ClientMessage", "warnings", kInside},
+      {"Warning", "code subject text is_public", kOpen},
       {"DataSummary", "column flow", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
       {"DataSummary", "response label_levels", kNever},

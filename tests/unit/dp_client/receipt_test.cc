@@ -37,7 +37,7 @@ TEST(DpReceipt, ExplainsARefusal) {
     EXPECT_THAT(text, HasSubstr(part));
   }
   EXPECT_THAT(text, testing::Not(HasSubstr("\nUsed nothing")));
-  EXPECT_EQ(LedgerCommand({"--state", folder.path()}), text);
+  EXPECT_EQ(LedgerCommand({"--dir", folder.path()}), text);
 
   const std::string file =
       folder.Write("site", "max_epsilon: 5 ledger: 'ann.ledger'");
@@ -60,7 +60,7 @@ TEST(DpReceipt, TellsAnUnusedLedgerFromALostOne) {
   EXPECT_THAT(LedgerCommand({"--site-file", file}), HasSubstr("100.0 %"));
   folder.Write("site.ledger.length", "");
   EXPECT_THAT(LedgerCommand({"--site-file", file}, 1), HasSubstr("is missing"));
-  EXPECT_THAT(LedgerCommand({"--state", folder.path()}, 1),
+  EXPECT_THAT(LedgerCommand({"--dir", folder.path()}, 1),
               HasSubstr("--site-file"));
   EXPECT_THAT(LedgerCommand({}, kExitUsage), HasSubstr("exactly one"));
 }

@@ -76,24 +76,5 @@ TEST(ResumePoint, StalePeersJoinWithoutTakingOthersBack) {
   }
 }
 
-TEST(ResumePoint, FollowsPeersOfEarlierReleases) {
-  EXPECT_FALSE(Reconcile({0, 0}, {0}, v1::PeerHello()));
-  v1::PeerHello running;
-  running.set_round(25);
-  const auto next = Reconcile({1, 20}, {20}, running);
-  ASSERT_TRUE(next && next->joins_after);
-  EXPECT_EQ(next->epoch, 0);
-  // A peer that has kept running keeps its model.
-  EXPECT_FALSE(Reconcile({0, 0}, {20}, Peer{*next, {}}.Hello()));
-}
-
-TEST(ResumePoint, KeepsCheckpointsIfPeerOfEarlierReleaseStartsOver) {
-  v1::PeerHello restarted;
-  restarted.set_round(1);
-  EXPECT_FALSE(Reconcile({1, 20}, {20}, restarted));
-  restarted.set_round(50);  // It has trained alone.
-  EXPECT_FALSE(Reconcile({1, 20}, {20, 30}, restarted));
-}
-
 }  // namespace
 }  // namespace parley::resume_point_test

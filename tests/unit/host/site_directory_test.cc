@@ -101,15 +101,12 @@ class SiteDirectoryTest : public testing::Test {
 };
 
 TEST_F(SiteDirectoryTest, ClientWithItsOwnTrainerOffersNoTable) {
-  Register("a");
-  software_ = "parley-client 0.6.0";
   Register("b");
   features_ = {kSurveyFeature};
   Register("c");
   const v1::ListSitesReply list = sites_.List();
-  EXPECT_FALSE(list.site(0).only_datasets());
-  EXPECT_TRUE(list.site(1).only_datasets());
-  EXPECT_FALSE(list.site(2).only_datasets());
+  EXPECT_TRUE(list.site(0).only_datasets());
+  EXPECT_FALSE(list.site(1).only_datasets());
 }
 
 TEST_F(SiteDirectoryTest, LongListDropsDetailsBeforeColumns) {

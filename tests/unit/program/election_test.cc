@@ -110,12 +110,6 @@ TEST(LockElection, ReplacesOnlyALeaderThatHasStoppedRenewing) {
   }
   EXPECT_TRUE(leads(*second) || leads(*second));
   EXPECT_FALSE(leads(*first));
-  // Parley 0.4 holds the lock of an empty file.
-  auto serving = FolderLock::Take(folder);
-  std::filesystem::resize_file(folder + "/.terms/lock", 0);
-  for (int i = 0; i < 5; ++i) EXPECT_FALSE(leads(*first));
-  serving->reset();
-  EXPECT_TRUE(leads(*first) || leads(*first));
   std::filesystem::remove_all(folder);
 }
 

@@ -259,7 +259,11 @@ TEST(Registry, RefusesClientsThatWouldPassOverPartsOfTheRunFile) {
     options.required_features =
         RegistryOptionsOf(config, "r", 1, "k").required_features;
     v1::Register hello = Hello("a");
-    if (knows) hello.add_features(kMeasuresFeature);
+    if (knows) {
+      for (const char* name :
+           {"checkpoints.best_by", "stop.auc", "data.held_out_by_class"})
+        hello.add_features(name);
+    }
     return Registry(options).Admit(1, hello, "", kStart).status();
   };
   v1::RunConfig config;

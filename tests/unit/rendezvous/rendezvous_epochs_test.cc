@@ -168,7 +168,7 @@ TEST_F(RendezvousEpochsTest, FailsIfDivergenceLeavesTooFewPeers) {
   RendezvousWorld& world = Begin(4);
   for (const char* name : {"a", "b", "c"}) {
     EXPECT_FALSE(world.end);
-    world.Leave(name, "training diverged");
+    world.Leave(name, "overflow", v1::Cause::DIVERGED);
   }
   ASSERT_TRUE(world.end);
   EXPECT_EQ(world.end->state, v1::FAILED);

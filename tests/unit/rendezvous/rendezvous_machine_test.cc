@@ -5,6 +5,7 @@
 #include "common/wire/failure.h"
 #include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
+#include "tests/support/warning_texts.h"
 #include "tests/unit/rendezvous/rendezvous_world.h"
 
 namespace parley {
@@ -107,7 +108,7 @@ TEST(RendezvousMachineTest, SaysWhereAMeasurementIsMissing) {
   RendezvousWorld world(config);
   for (const char* name : {"a", "b"}) {
     v1::Register hello = world.Hello(name);
-    hello.add_features(kPeerModelsFeature);
+    hello.add_features("diagnostics.average_direction");
     hello.set_peer_address("h:1");
     world.Join(name, hello);
   }
@@ -169,8 +170,7 @@ TEST(RendezvousMachineTest, AClientThatDeclinesFreesItsPlace) {
 }
 
 TEST(RendezvousMachineTest, DoesNotPauseForASiteThatHasDeclined) {
-  for (const std::string reason :
-       {"stopped", kNoLongerApproved, kRejectedPrefix, kNoLongerAdmitted}) {
+  for (const auto cause : {v1::Cause::OTHER, v1::Cause::DECLINED}) {
     v1::RunConfig config = GossipRun(3, 50);
     config.mutable_cohort()->set_min(2);
     config.mutable_gossip()->set_edge_seconds(30);
@@ -182,10 +182,11 @@ TEST(RendezvousMachineTest, DoesNotPauseForASiteThatHasDeclined) {
       world.Join(name, hello);
     }
     v1::ClientMessage message;
-    message.mutable_leave()->set_reason(reason);
+    message.mutable_leave()->mutable_cause()->set_code(cause);
     message.mutable_leave()->set_unfit(true);
     world.Say("c", message);
-    EXPECT_EQ(world.Said("so that peers can return"), reason == "stopped");
+    EXPECT_EQ(world.Said("so that peers can return"),
+              cause == v1::Cause::OTHER);
   }
 }
 
@@ -253,7 +254,7 @@ TEST(RendezvousMachineTest, ResumesAtOnceWithoutASiteThatCannotTakePart) {
     for (const char* name : {"a", "b"}) world.Report(name, 11, 1, /*epoch=*/1);
     ASSERT_EQ(world.reports.size(), 1);
     EXPECT_THAT(
-        world.reports[0].warnings,
+        TextsOf(world.reports[0].warnings),
         testing::ElementsAre(testing::AllOf(
             HasSubstr("site c: absent"), testing::Not(HasSubstr("allowed")))));
   }
@@ -376,7 +377,7 @@ TEST(RendezvousMachineTest, PeersEndTogetherOnceAMeasureIsReached) {
   EXPECT_THAT(world.peer("old").goodbye->reason(), HasSubstr("stop.loss"));
   for (const char* name : {"a", "b"}) {
     v1::Register hello = world.Hello(name);
-    hello.add_features(kMeasuresFeature);
+    hello.add_features("stop.loss");
     hello.set_peer_address("h:1");
     world.Join(name, hello);
   }

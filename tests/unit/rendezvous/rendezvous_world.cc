@@ -164,10 +164,11 @@ void RendezvousWorld::Done(const std::string& name, uint64_t hash,
   Say(name, std::move(message));
 }
 
-void RendezvousWorld::Leave(const std::string& name,
-                            const std::string& reason) {
+void RendezvousWorld::Leave(const std::string& name, const std::string& reason,
+                            v1::Cause::Code cause) {
   v1::ClientMessage message;
   message.mutable_leave()->set_reason(reason);
+  message.mutable_leave()->mutable_cause()->set_code(cause);
   Say(name, std::move(message));
 }
 

@@ -59,7 +59,8 @@ class RendezvousWorld {
   void Report(const std::string& name, int64_t round, double loss = 1,
               int64_t epoch = 0, double omega = 1);
   void Done(const std::string& name, uint64_t hash = 5, bool averaged = true);
-  void Leave(const std::string& name, const std::string& reason);
+  void Leave(const std::string& name, const std::string& reason,
+             v1::Cause::Code cause = v1::Cause::OTHER);
   // Another process under that name, at `address`.
   void Restart(const std::string& name, const std::string& address);
 

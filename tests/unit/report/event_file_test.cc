@@ -81,9 +81,6 @@ TEST(EventFileTest, RoundsAreStepsAndNumbersAreScalars) {
       {"loss/test_set", 0.5},
       {"loss/held_out", 0.25},
       {"accuracy/held_out", 0.75},
-      // As Parley 0.1 called them.
-      {"loss/federated", 0.25},
-      {"accuracy/federated", 0.75},
       {"metrics/norm", 2},
       {"privacy/epsilon", 1.5},
       {"direction/gap", 0.5},

@@ -47,7 +47,7 @@ RoundReport Full() {
   report.evaluators = {"client-a", "client-b"};
   report.evaluated_examples = 30;
   report.training = report.evaluations;
-  report.warnings = {"a warning"};
+  report.warnings = {PublicWarning("restarted", "a", "a warning")};
   report.edges = {{0, 3, 12}};
   report.flows = {{4, 0.5, 0.25, true, 2, 0.75}};
   return report;

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_join.h"
+#include "tests/support/warning_texts.h"
 
 namespace parley {
 namespace {
@@ -21,7 +22,7 @@ std::string WarningsAfter(const std::string& run, const EvaluationReport& last,
   for (report.round = 1; report.round <= 2; ++report.round) {
     warnings.Add(report);
   }
-  return absl::StrJoin(warnings.Get(), "\n");
+  return absl::StrJoin(TextsOf(warnings.Get()), "\n");
 }
 
 // 90 rows of class 0 and 10 of class 1, all predicted as class 0.
@@ -109,7 +110,7 @@ std::string WarningsOfPeers(const std::vector<std::string>& peers,
     if (values[i] > 0) report.metrics[metric] = values[i];
     warnings.Add(report);
   }
-  return absl::StrJoin(warnings.Get(), "\n");
+  return absl::StrJoin(TextsOf(warnings.Get()), "\n");
 }
 
 TEST(RunWarningsTest, CountsTheRoundsThatNoPeerHasReported) {
@@ -121,7 +122,7 @@ TEST(RunWarningsTest, CountsTheRoundsThatNoPeerHasReported) {
     report.round = round;
     warnings.Add(report);
   }
-  EXPECT_THAT(warnings.Get(),
+  EXPECT_THAT(TextsOf(warnings.Get()),
               testing::Contains(testing::HasSubstr("lack 5 rounds")));
 }
 

@@ -228,7 +228,7 @@ TEST(HappyPath, MergesWhatIsNoMeanOfTheClients) {
   RoundWorld world(config);
   for (const char* const name : {"a", "b"}) {
     v1::Register hello = world.Hello(name);
-    hello.add_features(kMeasuresFeature);
+    hello.add_features("stop.auc");
     world.Join(name, hello);
   }
   const auto evaluate = [&](const std::string& of_a, const std::string& of_b) {

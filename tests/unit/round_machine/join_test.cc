@@ -530,7 +530,7 @@ TEST(Join, ClientsThatWouldPassOverAFieldAreRefused) {
       HasSubstr("the run uses local.class_weight, which this client does "
                 "not support"));
   hello = world.Hello("new");
-  hello.add_features(kMeasuresFeature);
+  hello.add_features("local.class_weight");
   world.Join("new", hello);
   EXPECT_TRUE(world.client("new").welcome);
 }
@@ -561,28 +561,6 @@ TEST(Join, PartsAreSortedByNameUnlessARoundWasOpened) {
       EXPECT_EQ(world.client(name).welcome->part(), part);
       EXPECT_TRUE(world.client(name).task);
     }
-  }
-}
-
-// Of a run whose clients bring all data.
-TEST(Join, ClientsThatTakeColumnsByPlaceAreNamed) {
-  for (const bool by_name : {false, true}) {
-    v1::RunConfig config = SmallRun();
-    config.mutable_data()->clear_train();
-    config.mutable_data()->set_by_name(by_name);
-    RoundWorld world(config);
-    v1::Register hello = world.Hello("old");
-    hello.set_software("parley-client 0.1.0");
-    world.Join("old", hello);
-    EXPECT_EQ(absl::StrContains(absl::StrJoin(world.said, "\n"),
-                                "old runs an older release, which reads CSV"),
-              by_name);
-    hello = world.Hello("new");
-    hello.set_software("parley-client 0.2.0");
-    hello.add_features(kNamesFeature);
-    world.Join("new", hello);
-    EXPECT_FALSE(absl::StrContains(absl::StrJoin(world.said, "\n"),
-                                   "new runs an older release"));
   }
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/wire/coded_payload.h"
+#include "tests/support/warning_texts.h"
 #include "tests/unit/round_machine/round_world.h"
 
 namespace parley {
@@ -98,7 +99,7 @@ TEST_F(MessagesTest, ARestartOfASiteIsAWarningInTheResult) {
   world_.Join("a", hello);
   world_.Step(event::AppStep{.end_round = v1::RoundCommitted()});
   EXPECT_THAT(
-      world_.reports.at(0).warnings,
+      TextsOf(world_.reports.at(0).warnings),
       testing::ElementsAre("site a: restarted, and lost its context.state"));
 }
 

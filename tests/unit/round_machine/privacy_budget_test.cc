@@ -261,10 +261,6 @@ TEST(DpRoundsTest, FedBuffAsksNoExhaustedClient) {
   EXPECT_EQ(world.end->state, v1::FINISHED);
 }
 
-constexpr char kNoUpdateLeft[] =
-    "the run's privacy budget is spent: this client has sent all the updates "
-    "(2) that privacy.dp plans for";
-
 TEST(DpRoundsTest, FinishesIfANeededClientHasSpentItsLastUpdateUnseen) {
   for (const bool buffered : {false, true}) {
     v1::RunConfig config = DpRun(2, 2);
@@ -272,7 +268,7 @@ TEST(DpRoundsTest, FinishesIfANeededClientHasSpentItsLastUpdateUnseen) {
     if (buffered) config.mutable_aggregation()->mutable_fed_buff()->set_size(2);
     DpWorld world(config, {"a", "b"});
     world.Train("a");
-    world.Fail("b", kNoUpdateLeft);
+    world.Fail("b", "spent", v1::Cause::NO_UPDATES_LEFT);
     ASSERT_TRUE(world.end);
     EXPECT_EQ(world.end->state, v1::FINISHED);
     EXPECT_EQ(world.status->epsilon(), EpsilonAfter(*PlanDp(config), 2, 0));

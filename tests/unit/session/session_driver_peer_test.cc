@@ -78,8 +78,8 @@ class SessionOfAPeerTest : public SessionDriverTest {
 TEST_F(SessionOfAPeerTest, BringsItsPeerWhatItNeedsAndTellsWhatItDid) {
   Gather();
   EXPECT_THAT(transport_.sent[0].register_().features(),
-              ::testing::IsSupersetOf({"inline", "gossip", "names", "measures",
-                                       "peer_models", "local.clip_norm"}));
+              ::testing::IsSupersetOf(
+                  {"inline", "gossip", "tables", "local.clip_norm"}));
   EXPECT_EQ(last_sent().register_().peer_address(), "me:1");
   Work();
   EXPECT_THAT(host_.calls, ElementsAre("listen, a:1", "begin"));

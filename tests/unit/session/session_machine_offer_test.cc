@@ -117,7 +117,7 @@ TEST_F(OfferTest, RefusesACoordinatorThatMakesNoOffers) {
   Start();
   EXPECT_THAT(Survey(), ElementsAre("leave"));
   EXPECT_TRUE(sent_.leave().unfit());
-  EXPECT_THAT(sent_.leave().reason(), HasSubstr("0.3 or later"));
+  EXPECT_THAT(sent_.leave().reason(), HasSubstr("no offer"));
 }
 
 TEST_F(OfferTest, NeedsAnOfferOnEachConnection) {

@@ -7,14 +7,9 @@
 namespace parley {
 namespace {
 
-TEST(FailureTest, AStatedCauseOverridesTheText) {
-  v1::TaskFailed failure;
-  failure.set_reason("training diverged");
-  failure.mutable_cause()->set_code(v1::Cause::OTHER);
-  EXPECT_EQ(failure.cause().code(), v1::Cause::OTHER);
-  failure.mutable_cause()->set_code(static_cast<v1::Cause::Code>(1000));
-  EXPECT_EQ(failure.cause().code(), v1::Cause::OTHER);
-
+TEST(FailureTest, TheCauseDoesNotDependOnTheText) {
+  EXPECT_EQ(CauseOf(absl::InternalError("training diverged")).code(),
+            v1::Cause::OTHER);
   const v1::Cause cause = CauseOf(WithCause(
       absl::InternalError("reworded"), v1::Cause::SUM_WITH_OTHER_RESULT, 7));
   EXPECT_EQ(cause.code(), v1::Cause::SUM_WITH_OTHER_RESULT);

@@ -214,7 +214,7 @@ TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
   EXPECT_THAT(status.detail(), HasSubstr("parley-server"));
   EXPECT_THAT(StateOfCell(folder, cell).reason,
               testing::Not(HasSubstr("parley-server")));
-  status.set_detail("training diverged");
+  status.mutable_cause()->set_code(v1::Cause::DIVERGED);
   ASSERT_OK(ReplaceFile(folder + "/status.json", StatusJson(status)));
   EXPECT_TRUE(StudyRunner(study_.cells, options).states()[2].reused);
   EXPECT_FALSE(StudyRunner(study_.cells, OptionsOf()).states()[2].reused);
