@@ -147,7 +147,7 @@ def test_merge_rules_evaluation_and_what_a_run_leaves(serve, clients):
 
     last = run.metrics[-1]
     assert last["round"] == 3 and last["metrics.own"] == 2.5
-    assert last["federated.loss"] == pytest.approx(7.5 + (8 + 3) / 2)
+    assert last["held_out.loss"] == pytest.approx(7.5 + (8 + 3) / 2)
     assert last["held_out.accuracy"] == 0.5 and "test_set.loss" not in last
     assert not any(isinstance(value, dict) for value in last.values())
     assert run.name == "run" and run.config.stop.rounds == 3

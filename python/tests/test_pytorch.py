@@ -41,7 +41,7 @@ def test_a_state_dict_with_batch_normalization(serve, data):
     assert server.wait() == 0
 
     run = parley.load_run(server.folder)
-    assert run.metrics[-1]["federated.accuracy"] > 0.9
+    assert run.metrics[-1]["held_out.accuracy"] > 0.9
     assert run.metrics[-1]["train_loss"] < run.metrics[0]["train_loss"] / 2
     merge = {t.name: t.merge for t in run.config.model.custom.spec.tensors}
     assert merge["bn.num_batches_tracked"] == 3 and merge["bn.running_var"] == 4
@@ -67,7 +67,7 @@ def test_beside_a_native_client_in_a_run_of_a_built_in_model(serve, native, data
     assert server.wait() == 0
     run = parley.load_run(server.folder)
     assert all(sorted(r["counted"]) == ["p1", "p2"] for r in run.metrics)
-    assert run.metrics[-1]["federated.accuracy"] > 0.9
+    assert run.metrics[-1]["held_out.accuracy"] > 0.9
     # Both understand the same by the numbers: each alone would judge them alike.
     with np.load(data / "p2.npz") as part:
         x, t = part["x"], part["t"]

@@ -44,9 +44,14 @@ class DatasetsTest : public testing::Test {
  protected:
   DatasetsTest() { WriteAll(folder_ + "/a.csv", "id,age,died\n1,70,0\n"); }
 
-  absl::StatusOr<v1::Site> Open(const std::string& text) const {
+  // Unlike Open, this runs no query, and so needs no DuckDB.
+  absl::StatusOr<v1::Site> Load(const std::string& text) const {
     WriteAll(path_, text);
-    PARLEY_ASSIGN_OR_RETURN(v1::Site site, LoadSite(path_));
+    return LoadSite(path_);
+  }
+
+  absl::StatusOr<v1::Site> Open(const std::string& text) const {
+    PARLEY_ASSIGN_OR_RETURN(v1::Site site, Load(text));
     PARLEY_RETURN_IF_ERROR(OpenDatasets(path_, site));
     return site;
   }
@@ -65,7 +70,7 @@ v1::RunConfig RunOnSql(const std::string& sql, const std::string& name = "q") {
 
 TEST_F(DatasetsTest, SqlHasTheLimitsOfAllItsInputs) {
   const v1::Site site =
-      Open("copies: 'c' approval {} " +
+      Load("copies: 'c' approval {} " +
            Dataset("a",
                    "hidden: true limits { min_rows: 30 submitters: 'alice' "
                    "unit_column: 'id' models: ['cox', 'mlp'] }") +
@@ -96,18 +101,22 @@ TEST_F(DatasetsTest, OneInputDoesNotLoosenAnother) {
   const std::string join =
       "copies: 'c' dataset { name: 'v' duckdb: 'SELECT a.* FROM a, b' }";
   const v1::Site site =
-      Open(Dataset("a") + Dataset("b", "limits { min_rows: 1 }") + join)
+      Load(Dataset("a") + Dataset("b", "limits { min_rows: 1 }") + join)
           .value();
   EXPECT_EQ(DataForRun(site, "", RunOn("v"))->site.min_rows(), 10);
-  EXPECT_THAT(
-      Open("unit_column: 'id' " + Dataset("a") +
-           Dataset("b", "limits { unit_column: 'age' }") + join)
-          .status(),
-      StatusIs(absl::StatusCode::kInvalidArgument, "different unit_column"));
+  const auto refusal = [&](const std::string& inputs) {
+    return DataForRun(Load(inputs + join).value(), "", RunOn("v")).status();
+  };
+  EXPECT_THAT(refusal("unit_column: 'id' " + Dataset("a") +
+                      Dataset("b", "limits { unit_column: 'age' }")),
+              IsRefused("different unit_column"));
+  EXPECT_THAT(refusal(Dataset("a", "limits { ledger: 'l' max_epsilon: 1 }") +
+                      Dataset("b")),
+              IsRefused("budget of its own"));
 }
 
 TEST_F(DatasetsTest, SqlPoolsSmallCountsOnlyIfAllItsInputsDo) {
-  v1::Site site = Open("copies: 'c' " + Dataset("a") + Dataset("b") +
+  v1::Site site = Load("copies: 'c' " + Dataset("a") + Dataset("b") +
                        "dataset { name: 'v' duckdb: 'SELECT a.* FROM a, b' }")
                       .value();
   for (const int input : {0, 1}) {
@@ -195,9 +204,6 @@ TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
       {"copies: 'c' max_query_minutes: 0.001 dataset { name: 'a' command: "
        "['sleep', '999'] }",
        "max_query_minutes"},
-      {Dataset("a", budget + "1 }") +
-           "copies: 'c' dataset { name: 'b' duckdb: 'SELECT * FROM a' }",
-       "budget of its own"},
       {"dataset { name: 'a' }", "dataset[0].data is invalid"},
       {"dataset { name: 'a' data: 'csv:b.csv' }", "b.csv"},
       {"dataset { name: 'a' data: 'csv:a.csv, use = id' }", "has use="},

@@ -11,9 +11,9 @@
 
 #include "absl/algorithm/container.h"
 #include "common/config/field_path.h"
+#include "common/config/run_text.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"
-#include "common/config/run_text.h"
 
 namespace parley::client_features_test {
 namespace {
@@ -207,8 +207,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       // The feature model.trees.
       "data.prepare.prepared[0].number.keep_missing",
       // Every client that reads its own table applies these.
-      "data.held_out_by_content",
-      "model.class_names", "data.columns", "data.by_name"};
+      "data.held_out_by_content", "model.class_names", "data.columns",
+      "data.by_name"};
   const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);

@@ -37,7 +37,7 @@ class DpLedgerHistory : public testing::Test {
   // Returns the charged updates in `parley privacy ledger`.
   int64_t UpdatesInReceipt(const std::string& file, const std::string& state) {
     const std::string site_flag = "--site-file=" + Path(file);
-    const std::string state_flag = "--state=" + Path(state);
+    const std::string state_flag = "--dir=" + Path(state);
     std::vector<const char*> argv = {"ledger", "--json"};
     if (!file.empty()) argv.push_back(site_flag.c_str());
     if (!state.empty()) argv.push_back(state_flag.c_str());

@@ -180,10 +180,10 @@ TEST_F(RendezvousEpochsTest, WaitsForAMinorityThatDivergedOnItsOwnData) {
   config.mutable_data()->clear_train();
   config.mutable_cohort()->set_min_to_continue(3);
   RendezvousWorld& world = Begin(config);
-  world.Leave("a", "training diverged");
+  world.Leave("a", "overflow", v1::Cause::DIVERGED);
   Pass(absl::Minutes(5), {"b", "c"});
   EXPECT_FALSE(world.end);
-  world.Leave("b", "training diverged");
+  world.Leave("b", "overflow", v1::Cause::DIVERGED);
   EXPECT_TRUE(world.end);
 }
 
