@@ -63,7 +63,7 @@ install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/parley/v1
 
 configure_package_config_file(cmake/parleyConfig.cmake.in
   ${PROJECT_BINARY_DIR}/parleyConfig.cmake INSTALL_DESTINATION ${package_folder})
-# What was written for an earlier release goes on to work.
+# A program that follows the manual keeps working in later releases.
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/parleyConfigVersion.cmake
   COMPATIBILITY AnyNewerVersion)
 install(FILES cmake/httplib.cmake ${PROJECT_BINARY_DIR}/parleyConfig.cmake

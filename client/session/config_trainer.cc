@@ -22,6 +22,7 @@
 #include "common/features/rules/validate.h"
 #include "common/setup/build.h"
 #include "common/setup/own_data.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -123,8 +124,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
           : absl::StrCat("data set \"", dataset, "\": ");
   absl::StatusOr<PartData<T>> data = LoadOwn<T>(own_data, config);
   if (!data.ok()) {
-    return absl::Status(data.status().code(),
-                        absl::StrCat(label, data.status().message()));
+    return WithText(data.status(),
+                    absl::StrCat(label, data.status().message()));
   }
   for (const Warning& warning :
        HooksOf<SessionHooks>().tables.warnings(own_data, config)) {

@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/measures/personal_measures.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -47,10 +48,10 @@ absl::Status TrainDitto(TaskInput& input) {
   absl::Status trained = TakeDittoSteps(input, own);
   if (absl::IsCancelled(trained)) return trained;
   if (!trained.ok()) {
-    trained = absl::Status(
-        trained.code(), absl::StrCat("the personal model of personal.ditto: ",
-                                     trained.message(),
-                                     "; a lower personal.ditto.pull may help"));
+    trained = WithText(trained,
+                       absl::StrCat("the personal model of personal.ditto: ",
+                                    trained.message(),
+                                    "; a lower personal.ditto.pull may help"));
     if (!input.noised) return trained;
     // The failure depends on the data, so it must not show as a lost state.
     LogError("round ", input.for_trainer.round, ": ", trained.message());

@@ -24,8 +24,11 @@ struct Warning {
 };
 using Warnings = std::vector<Warning>;
 
-// Returns a warning that every member of the run may read. It must not have any
-// value from a row. Its text is the concatenation of `parts`.
+inline constexpr char kSiteLeftOut[] = "site_left_out";
+
+// Returns a warning that every member of the run may read. Of a site's data, it
+// may have only what that site's survey has released. Its text is the
+// concatenation of `parts`.
 template <typename... Parts>
 Warning PublicWarning(absl::string_view code, absl::string_view subject,
                       const Parts&... parts) {
@@ -38,6 +41,12 @@ template <typename... Parts>
 Warning PrivateWarning(absl::string_view code, absl::string_view subject,
                        const Parts&... parts) {
   return {std::string(code), std::string(subject), absl::StrCat(parts...)};
+}
+
+// Returns whether a warning of this kind may quote categories or statistics.
+inline bool QuotesSurvey(const Warning& warning) {
+  return warning.code == "column_values" || warning.code == "outcome_values" ||
+         warning.code == "foreign_values";
 }
 
 // Returns an object with the keys "code", "subject", "text" and "is_public".

@@ -515,7 +515,7 @@ absl::Status AuthorityFolder::Revoke(const std::vector<std::string>& names) {
   IssuedCertificates::Found revoked;
   Revocations by_name;
   for (const std::string& name : names) {
-    // Other programs and earlier releases know only the serial numbers.
+    // Other programs know only the serial numbers.
     for (const Issued* one : issued_->OfName(name)) {
       if (!one->entry.revoked) revoked.push_back(one);
     }

@@ -229,7 +229,7 @@ absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
     if (errno != EWOULDBLOCK) return FileError("lock", path);
     return absl::FailedPreconditionError(OwnerOf(folder));
   };
-  // The folder's own lock is the one that tools, and earlier versions, look at.
+  // The folder's own lock is the one that tools look at.
   // Of a folder on NFS it holds on this machine alone: NFS carries to its
   // server what is locked of files that are open for writing.
   lock->folder_ = open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);

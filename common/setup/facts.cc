@@ -75,8 +75,8 @@ void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
       HooksOf<SetupHooks>().tables.put_reference_first(*config).IgnoreError();
     OrderClasses(*config->mutable_model()).IgnoreError();
   }
-  // Earlier releases go on with runs that do not say it, and go by numbers, as
-  // all do that were begun without names.
+  // A stored run that was begun without names does not state the field, and its
+  // journal must still match.
   if (data->has_by_name() && !data->by_name()) {
     // The rule on privacy.dp.survey_share recognizes a surveyed run by it.
     const bool marks = config->privacy().has_dp() && !data->has_train();

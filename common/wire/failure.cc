@@ -35,6 +35,15 @@ absl::Status WithCause(absl::Status error, v1::Cause::Code code,
   return error;
 }
 
+absl::Status WithText(const absl::Status& error, absl::string_view text) {
+  absl::Status reworded(error.code(), text);
+  error.ForEachPayload(
+      [&reworded](absl::string_view url, const absl::Cord& payload) {
+        reworded.SetPayload(url, payload);
+      });
+  return reworded;
+}
+
 absl::Status DivergedError(absl::string_view details) {
   return WithCause(
       absl::InternalError(absl::StrCat("training diverged: ", details)),

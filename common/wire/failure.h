@@ -19,10 +19,12 @@ std::string NameOfCause(v1::Cause::Code code);
 // The reverse. The result has no code if `name` is empty or unknown.
 v1::Cause CauseNamed(const std::string& name);
 
-// Returns `error` with a cause attached. A status that is built anew from the
-// error's text does not have it.
+// Returns `error` with a cause attached. Reword it only with WithText.
 absl::Status WithCause(absl::Status error, v1::Cause::Code code,
                        int64_t round = 0);
+
+// Returns `error` with another text. It keeps its code, cause and marks.
+absl::Status WithText(const absl::Status& error, absl::string_view text);
 
 // Returns the error "training diverged: DETAILS", with its cause.
 absl::Status DivergedError(absl::string_view details);

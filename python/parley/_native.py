@@ -18,7 +18,6 @@ from ._wire import Array, Parameters, Spec
 
 _USAGE_ERROR = 2  # an exit code
 _UNAVAILABLE = 14  # a status code
-_WITHHELD = "with privacy.dp, the reason is only in its own log"  # as in discretion.cc
 
 
 class NativeSession:
@@ -58,7 +57,7 @@ class NativeSession:
             return
         if bridge.status.code == _UNAVAILABLE:
             raise Unreachable(bridge.status.message)
-        if self._refusal and bridge.status.message.endswith(_WITHHELD):  # The coordinator's echo.
+        if self._refusal and bridge.status.dismissed:  # The coordinator's echo.
             raise Refused(self._refusal)
         kind = Dismissed if bridge.status.dismissed else Refused
         refused = kind(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))

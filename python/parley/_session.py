@@ -247,7 +247,6 @@ class Session:
                 why = f"{type(error).__name__}: {error}"
                 if not job.cancelled.is_set():
                     failure = error
-            # Without a cause, the coordinator looks for one in the text of a user's error.
             cause = _proto.Cause(code="DIVERGED") if isinstance(failure, DivergenceError) else None
             self._post(lambda: self._machine.on_worked(number, result, why, time.monotonic(),
                                                        unable, cause))

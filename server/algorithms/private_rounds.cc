@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "common/wire/failure.h"
-
 namespace parley {
 
 PrivateRounds::PrivateRounds(const DpPlan& plan, RoundContext* context)

@@ -305,6 +305,7 @@ void SiteDirectory::SetError(Site& site, absl::string_view run,
   const std::string error = SiteText(text, kMaxReasonBytes);
   site.status.set_last_error(
       run.empty() ? error : absl::StrCat("run ", run, ": ", error));
+  site.status.set_last_error_run(std::string(run));
   site.status.set_last_error_time(absl::ToUnixSeconds(options_.now()));
   site.runs_at_error = {std::string(run)};
   for (const Id id : site.sessions) {
@@ -323,6 +324,7 @@ void SiteDirectory::ClearError(Site& site) {
   if (site.status.last_error().empty()) return;
   site.status.clear_last_error();
   site.status.clear_last_error_time();
+  site.status.clear_last_error_run();
   ++version_;
 }
 
@@ -424,15 +426,17 @@ SiteDirectory::Site SiteDirectory::Restricted(Site site,
                                               bool in_hidden_study) {
   site.notices.KeepRuns(seen);
   v1::SiteStatus& status = site.status;
-  absl::string_view error = status.last_error();  // As SetError writes it.
-  const bool hides_error =
-      absl::ConsumePrefix(&error, "run ")
-          ? !seen.contains(std::string(error.substr(0, error.find(':'))))
-          : in_hidden_study;
+  // A stored error of Parley 0.6 does not name its run.
+  const bool hides_error = !status.has_last_error_run()
+                               ? !status.last_error().empty() || in_hidden_study
+                           : status.last_error_run().empty()
+                               ? in_hidden_study
+                               : !seen.contains(status.last_error_run());
   if (hides_error || in_hidden_study) status.clear_detail();
   if (hides_error) {
     status.clear_last_error();
     status.clear_last_error_time();
+    status.clear_last_error_run();
   }
   return site;
 }
@@ -579,6 +583,9 @@ void SiteDirectory::Restore(const std::vector<v1::SiteStatus>& sites) {
     status.set_software(SiteText(saved.software(), kMaxSoftwareBytes));
     status.set_last_error(SiteText(saved.last_error(), kMaxReasonBytes));
     status.set_last_error_time(time(saved.last_error_time()));
+    if (saved.has_last_error_run())
+      status.set_last_error_run(
+          SiteText(saved.last_error_run(), kMaxReasonBytes));
     status.set_first_contact(time(saved.first_contact()));
     status.set_last_contact(time(saved.last_contact()));
     status.set_certificate_begin(time(saved.certificate_begin()));

@@ -6,7 +6,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
-#include "common/wire/failure.h"
 
 namespace parley {
 namespace {

@@ -10,7 +10,6 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
-#include "common/wire/failure.h"
 #include "server/registry/welcome.h"
 #include "server/rendezvous/peer_report_check.h"
 #include "server/rendezvous/rendezvous_machine_impl.h"

@@ -141,7 +141,11 @@ class RoundMachine::Impl {
   void On(event::MisfitNoted& e) {
     context_.registry.misfits().Add(e.client, e.reason, /*asked=*/false);
     if (e.cause == v1::Cause::OTHER_APP_VERSION)
-      reception_.Warn(e.client, PublicWarning("site_left_out", "", e.reason));
+      reception_.Warn(
+          e.client,
+          PublicWarning(
+              kSiteLeftOut, "",
+              "left out, because it offers another version of the app"));
   }
   void On(event::RunWritten& e);
   void On(event::StopRequested& e) {

@@ -127,7 +127,7 @@ class Reception {
   void WarnOfAbsentSites() {
     for (const auto& [name, reason] : registry_->misfits().refusals())
       Warn(name, PublicWarning(
-                     "site_left_out", "",
+                     kSiteLeftOut, "",
                      "absent from some or all rounds; the run's log says why"));
   }
 

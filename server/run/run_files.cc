@@ -1,5 +1,6 @@
 #include "server/run/run_files.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <filesystem>
 #include <map>
@@ -134,11 +135,20 @@ absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
 
 absl::Status AddWarningsToModels(const v1::RunConfig& config, Warnings warnings,
                                  const std::string& folder) {
-  std::erase_if(warnings, [&config](const Warning& warning) {
-    // A private model may be published, so it names no site or column here.
-    const bool reveals = config.privacy().has_dp() && !warning.subject.empty();
-    return reveals || warning.code == kSettingWarning;
+  std::erase_if(warnings, [](const Warning& warning) {
+    return warning.code == kSettingWarning;
   });
+  // A model travels further than the report, and a private one may be
+  // published.
+  for (Warning& warning : warnings) {
+    const bool names = config.privacy().has_dp() && !warning.subject.empty();
+    if (!names && !QuotesSurvey(warning)) continue;
+    warning = PublicWarning(warning.code, "",
+                            "the run's report has a warning with the code ",
+                            warning.code);
+  }
+  std::ranges::sort(warnings);
+  warnings.erase(std::unique(warnings.begin(), warnings.end()), warnings.end());
   if (warnings.empty()) return absl::OkStatus();
   const FileNotes notes = {
       {kWarningsNote, WarningsToJson(warnings).ToString()}};

@@ -83,7 +83,7 @@ class Released06Test(ReleasedCase):
     def test_plans_sql_says_how_to_move_to_duckdb(self):
         self.serve("hub")
         self.start_sites("north", "south")
-        said = " ".join(self.parley(*FIT, "--dataset", "early", code=1).split())
+        said = " ".join(self.parley(*FIT, "--dataset", "early", code=2).split())
         self.assertIn("rename sql to duckdb", said)
 
     def test_installed_app_runs_again(self):

@@ -24,6 +24,8 @@ from waiting import wait_until  # noqa: E402
 
 STUBS = TestFolder()
 make_stubs(HERE.parents[1] / "proto", STUBS.name, "admin")
+# The stubs' package has the name of Parley's own, which only subprocesses import here.
+pathlib.Path(STUBS.name, "parley/__init__.py").touch()
 sys.path.insert(0, STUBS.name)
 from parley.v1 import admin_pb2, admin_pb2_grpc  # noqa: E402
 from parley.v1 import coordinator_pb2 as pb, coordinator_pb2_grpc  # noqa: E402

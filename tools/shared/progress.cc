@@ -19,7 +19,6 @@
 #include "common/config/goals.h"
 #include "common/measures/personal_measures.h"
 #include "common/report/loop_figures.h"
-#include "common/wire/failure.h"
 
 namespace parley {
 namespace {

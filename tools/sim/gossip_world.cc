@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -186,20 +187,15 @@ absl::Status GossipWorld::ChangeMembership(
 void GossipWorld::StartNode(int peer) {
   ++running_;
   done_[peer] = false;
-  nodes_[peer]->Start(
-      [this, peer, node = nodes_[peer].get()](absl::Status status) {
-        --running_;
-        if (node != nodes_[peer].get()) return;  // one that was killed
-        done_[peer] = true;
-        if (status.ok() || killed_[peer]) return;
-        absl::Status named(status.code(), absl::StrCat(NameOf(options_, peer),
-                                                       ": ", status.message()));
-        status.ForEachPayload(
-            [&named](absl::string_view url, const absl::Cord& payload) {
-              named.SetPayload(url, payload);
-            });
-        error_.Update(named);
-      });
+  nodes_[peer]->Start([this, peer,
+                       node = nodes_[peer].get()](absl::Status status) {
+    --running_;
+    if (node != nodes_[peer].get()) return;  // one that was killed
+    done_[peer] = true;
+    if (status.ok() || killed_[peer]) return;
+    error_.Update(WithText(
+        status, absl::StrCat(NameOf(options_, peer), ": ", status.message())));
+  });
 }
 
 void GossipWorld::Kill(int peer) {

@@ -5,7 +5,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
@@ -184,7 +183,7 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
     if (IsAvailable(site)) {
       chosen.insert(site.name());
     } else if (!cohort.has_min()) {
-      warnings.push_back(PrivateWarning("site_left_out", site.name(), "site ",
+      warnings.push_back(PrivateWarning(kSiteLeftOut, site.name(), "site ",
                                         site.name(),
                                         " is left out, because it is not "
                                         "connected (its state is \"",

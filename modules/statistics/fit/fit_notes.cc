@@ -41,7 +41,7 @@ void AddClusterNotes(const v1::Fit& fit, ResultNotes& notes) {
 
 void AddGapNotes(const v1::Fit& fit, ResultNotes& notes) {
   if (!std::ranges::all_of(fit.lacking(), IsInPooledFit)) {
-    notes.Caution("site_left_out", "", "the pooled fit has only the rows of ",
+    notes.Caution(kSiteLeftOut, "", "the pooled fit has only the rows of ",
                   ListNames({fit.sites().begin(), fit.sites().end()}), ".");
   }
   for (const v1::SiteGap& gap : fit.lacking()) {

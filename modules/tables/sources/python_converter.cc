@@ -64,9 +64,11 @@ absl::Status RunTableScript(const std::string& script,
                        "OPENBLAS_NUM_THREADS=1", "RUST_BACKTRACE=0"};
   absl::Status status = RunChild(command, quote_texts).status();
   if (absl::IsNotFound(status)) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "it needs Python with the package ", package, ", but there is no ",
-        python, "; install both, or set PARLEY_PYTHON"));
+    return WithCause(
+        absl::FailedPreconditionError(absl::StrCat(
+            "it needs Python with the package ", package, ", but there is no ",
+            python, "; install both, or set PARLEY_PYTHON")),
+        v1::Cause::NOT_INSTALLED);
   }
   // As in fail() of table_script.py, the exit code is that of the status.
   for (const auto code :

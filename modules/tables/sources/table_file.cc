@@ -20,6 +20,7 @@
 #include "common/base/status_macros.h"
 #include "common/data/input/file_kind.h"
 #include "common/data/input/spooled_pipe.h"
+#include "common/wire/failure.h"
 #include "modules/tables/sources/python_converter.h"
 #include "modules/tables/sources/sqlite_file.h"
 
@@ -242,11 +243,11 @@ absl::StatusOr<std::unique_ptr<InputFile>> OpenTableFile(
   const absl::StatusOr<int> csv =
       copies.Get(file, catalog, table)->Open(*format, table);
   if (csv.ok()) return InputFile::Adopt(path, *csv);
-  return absl::Status(csv.status().code(),
-                      absl::StrCat(path, ": cannot read this ", format->name,
-                                   is_folder ? " folder" : " file",
-                                   catalog.empty() ? "" : " with the catalog ",
-                                   catalog, ": ", csv.status().message()));
+  return WithText(csv.status(),
+                  absl::StrCat(path, ": cannot read this ", format->name,
+                               is_folder ? " folder" : " file",
+                               catalog.empty() ? "" : " with the catalog ",
+                               catalog, ": ", csv.status().message()));
 }
 
 }  // namespace parley

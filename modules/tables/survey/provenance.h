@@ -21,7 +21,6 @@ namespace parley {
 
 // The codes of the warnings that follow from a provenance's lists.
 inline constexpr char kDifferentOutcomes[] = "different_outcomes";
-inline constexpr char kSiteLeftOut[] = "site_left_out";
 inline constexpr char kColumnDropped[] = "column_dropped";
 inline constexpr char kCategoriesMerged[] = "categories_merged";
 

@@ -9,7 +9,6 @@
 #include "common/features/dp_plan.h"
 #include "common/features/pooled_answer.h"
 #include "common/privacy/sum_names.h"
-#include "common/wire/failure.h"
 #include "server/algorithms/attendance.h"
 #include "server/round/phase.h"
 

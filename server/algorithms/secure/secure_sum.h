@@ -38,7 +38,7 @@ class SecureSum {
     // Either the limits of the payloads' groups, or their whole scales.
     std::vector<int32_t> limits = {};
     Scales scales = {};
-    bool may_void = false;  // It applies only if all members support it.
+    bool may_void = false;
   };
   struct Opened {
     v1::SealedSum sum;

@@ -26,6 +26,7 @@
 #include "common/features/rules/validate.h"
 #include "common/measures/model_measures.h"
 #include "common/setup/own_data_form.h"
+#include "common/wire/failure.h"
 #include "modules/governance/client/gate/gated_trainer.h"
 #include "modules/governance/client/gate/plan_differences.h"
 #include "modules/governance/client/gate/site_gap.h"
@@ -58,13 +59,11 @@ absl::Status SuggestLacking(const absl::Status& error, const std::string& spec,
   config.mutable_local()->mutable_newton()->set_lacking(v1::Newton::OMIT_TERM);
   if (!FindCsvLayout(ReaderOptions(spec, config, RowReader::kSurvey)).ok())
     return error;
-  const absl::Status advised(
-      error.code(),
-      absl::StrCat(
-          error.message(),
-          "; if a variable is missing at only some sites, add --by-site "
-          "and --lacking omit-term or omit-site"));
-  return IsOverLimit(error) ? Marked(advised, kOverLimitMark) : advised;
+  return WithText(
+      error, absl::StrCat(
+                 error.message(),
+                 "; if a variable is missing at only some sites, add --by-site "
+                 "and --lacking omit-term or omit-site"));
 }
 
 absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
