@@ -18,6 +18,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
 #include "common/wire/peer_checkpoint.h"
+#include "common/wire/protocol.h"
 
 namespace parley {
 namespace {
@@ -239,6 +240,8 @@ class GossipDriver::Impl {
     TrainTask task;
     task.round = round;
     task.client = options_.machine.hello.name();
+    if (options_.algorithm.equal_steps && steps_ > 0)
+      task.values[kEqualStepsValue] = steps_;
     if (seams_.checkpoints != nullptr) {
       task.state_round = round - 1;
       task.keep_state_rounds = {machine_.checkpoint_round(), last_saved_,
@@ -255,7 +258,10 @@ class GossipDriver::Impl {
               result = std::move(result)] {
         round_.fingerprint = fingerprint;
         if (result.ok()) round_.trained = *result;
-        Handle(gossip_event::Trained{result.status(), round_.trained.examples});
+        const int64_t steps =
+            options_.algorithm.weighs_steps ? round_.trained.local_steps : 0;
+        Handle(gossip_event::Trained{result.status(), round_.trained.examples,
+                                     static_cast<double>(steps)});
       };
     });
   }
@@ -285,6 +291,7 @@ class GossipDriver::Impl {
     rows_vary_ |=
         options_.machine.rows > 0 || e.rows != round_.trained.examples;
     if (!rows_vary_) e.rows = 0;
+    steps_ = e.steps;
     ChangeState([this, e] { state_->Weigh(e); });
   }
   void Perform(gossip_effect::Fold& e) {
@@ -482,6 +489,7 @@ class GossipDriver::Impl {
   absl::Time round_began_;
   int64_t last_saved_ = 0;  // It may not be in the store yet.
   bool rows_vary_ = false;
+  double steps_ = options_.machine.steps;  // As in the latest Weigh.
   absl::Time now_ =
       absl::InfinitePast();  // The machines' time, without outages.
   absl::Duration outage_;

@@ -59,7 +59,8 @@ struct Prepared {};
 // Answers Train.
 struct Trained {
   absl::Status status;
-  double rows = 0;  // TrainResult::examples
+  double rows = 0;   // TrainResult::examples
+  double steps = 0;  // TrainResult::local_steps, or 0 if they do not matter
 };
 // Answers Fold, KeepDoubt, TakeModel, OpenAllToAll and SumSegment: the staging
 // buffer is free again.
@@ -168,7 +169,8 @@ struct Prepare {
 // Multiplies the change that the local steps have made (gossip.weights).
 struct Weigh {
   double factor;
-  double rows;  // of this peer, for its checkpoints
+  double rows;       // of this peer, for its checkpoints
+  double steps = 0;  // The peers' common number, or 0 if it is unknown.
 };
 // Adds what was staged to what the round mixes in, with the edge's weight;
 // `omega` came with it. Of an average: the segment of this step.

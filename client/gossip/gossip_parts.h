@@ -4,6 +4,8 @@
 #define PARLEY_CLIENT_GOSSIP_GOSSIP_PARTS_H_
 
 #include <cstdint>
+#include <map>
+#include <memory>
 #include <optional>
 
 #include "absl/time/time.h"
@@ -13,6 +15,12 @@
 #include "parley/v1/peer.pb.h"
 
 namespace parley {
+
+struct PeerSize {
+  double rows = 0;
+  double steps = 0;  // 0 if they are unknown.
+};
+using PeerSizes = std::map<int, PeerSize>;  // By index.
 
 struct GossipMachineOptions {
   v1::PeerHello hello;  // of this peer; `round` is filled in
@@ -51,6 +59,11 @@ struct GossipMachineOptions {
   // By what a peer's rows are divided to weigh its local change.
   enum class RowWeights { kNone, kLargest, kMean } weights = RowWeights::kNone;
   double rows = 0;  // Of this peer, if its checkpoint states them.
+  // As in gossip_effect::Weigh, if the checkpoint states them.
+  double steps = 0;
+  // If it is set, the peers of one process share this table. Passing it on
+  // would take messages in proportion to the square of their number.
+  std::shared_ptr<PeerSizes> shared_sizes = nullptr;
 };
 
 // Whether two steps are the same one.
@@ -101,9 +114,9 @@ struct Neighbour : PeerContact {
   uint64_t incarnation = 0;
   uint64_t earlier = 0;  // its previous incarnation, until it is in a round
   bool reconnected =
-      false;             // A transfer may have been lost with an earlier link.
-  int64_t round = 0;     // the latest that it has stated over this link
-  uint64_t chunks = 0;   // moved by this link, as of the last poll
+      false;            // A transfer may have been lost with an earlier link.
+  int64_t round = 0;    // the latest that it has stated over this link
+  uint64_t chunks = 0;  // moved by this link, as of the last poll
   std::optional<v1::PeerStep> ready;  // its unanswered request for a payload
   bool all_to_all = false;            // whether it supports that plan
   bool completed = false;  // whether it has left after all its rounds

@@ -43,6 +43,7 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
       peers_(peers),
       x_(std::move(start)),
       delta_(x_.dtype(), x_.elements()) {
+  if (options.equal_steps) equal_steps_ = 0;
   added_ = balance();
   if (joins) TakeNothing();
   if (traits_.pairs) {
@@ -108,6 +109,7 @@ void PeerState::LimitStep(double factor) {
 
 void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
   rows_ = weigh.rows;
+  if (equal_steps_) equal_steps_ = weigh.steps;
   if (weigh.factor != 1) ScaleBy(weigh.factor, &delta_);
 }
 
@@ -395,6 +397,7 @@ void PeerState::KeepBest(int64_t round) {
 void PeerState::Visit(StateVisitor& visitor) {
   visitor.Number(&omega_);
   visitor.Number(&rows_);
+  if (equal_steps_) visitor.Number(&*equal_steps_);
   visitor.Number(&best_round_);
   visitor.Vector(&x_);
   algorithm_->Visit(visitor);

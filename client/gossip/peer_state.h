@@ -100,6 +100,8 @@ class PeerState {
   // in the checkpoint, the algorithm continues as in a new epoch.
   void OnLoaded(int64_t next_round, bool same);
   double rows() const { return rows_; }  // As in the latest Weigh.
+  // With equal_steps, the number of local steps once they are known; else 0.
+  double equal_steps() const { return equal_steps_.value_or(0); }
 
   // Where the payload of a step is to be put, and where it comes from. Both
   // stay valid whatever happens to the state. What an edge brings is mixed in
@@ -205,6 +207,7 @@ class PeerState {
   std::map<int, double> omegas_;  // of an average, by peer; absent means 0
 
   double rows_ = 0;
+  std::optional<double> equal_steps_;  // Only if the run has that setting.
   std::shared_ptr<ParameterVector> average_, best_;
   int64_t best_round_ = 0;
 

@@ -11,37 +11,41 @@
 
 namespace parley {
 
-// A peer's rows are those that its first local training reports. Every peer
-// passes what it learns on to its neighbours, so no coordinator is needed.
-// Pure, and without effect if the run has equal weights.
+// A peer's rows and steps are those that its first local training reports.
+// Every peer passes what it learns on to its neighbours, so no coordinator is
+// needed. Pure, and without effect if the run has equal weights.
 class RowWeigher {
  public:
   explicit RowWeigher(const GossipMachineOptions& options);
 
   // These return what is new, to be sent to all neighbours.
-  std::optional<v1::PeerMessage> OnTrained(double rows, absl::Time now);
+  std::optional<v1::PeerMessage> OnTrained(const gossip_event::Trained& trained,
+                                           absl::Time now);
   std::optional<v1::PeerMessage> Merge(const v1::PeerRows& received);
   // Returns all that is known, to be sent over a new link.
-  std::optional<v1::PeerMessage> All() const { return MessageOf(rows_); }
+  std::optional<v1::PeerMessage> All() const;
   void Renumber(const gossip_effect::ChangeEpoch& change);
 
   // Returns whether the local change can be weighed. The first one waits for
-  // the rows of all peers, or until deadline(). Later ones do not wait for
+  // the rows of all peers, or for a limited time. Later ones do not wait for
   // peers that have joined.
   bool IsReady(absl::Time now) const;
-  absl::Time deadline() const { return deadline_; }
+  absl::Time WakeAt(absl::Time now) const;
   // Returns the effect that weighs it, if one is needed. Requires IsReady.
   std::optional<gossip_effect::Weigh> Weigh();
 
  private:
-  using Rows = std::map<int, double>;  // By index.
-  static std::optional<v1::PeerMessage> MessageOf(const Rows& rows);
+  static std::optional<v1::PeerMessage> MessageOf(const PeerSizes& rows);
 
   const GossipMachineOptions::RowWeights weights_;
   const absl::Duration patience_;
   int self_;
   int peers_;
-  Rows rows_;
+  const double saved_rows_;  // From the checkpoint, or 0.
+  bool is_shared_;           // As GossipMachineOptions::shared_sizes.
+  std::shared_ptr<PeerSizes> rows_;
+  double own_steps_ = 0;  // In the latest training.
+  double common_steps_;   // It is fixed once it is known.
   absl::Time deadline_ = absl::InfiniteFuture();
 };
 

@@ -15,6 +15,7 @@
 #include "common/base/status_macros.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/pooled_answer.h"
+#include "common/features/step_weights.h"
 #include "common/privacy/sum_names.h"
 #include "common/wire/checksum.h"
 #include "google/protobuf/io/coded_stream.h"
@@ -271,6 +272,14 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     kept.reset();
     PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
   }
+  const bool is_pooled = config_.aggregation().has_pooled();
+  if (task.kind() == v1::TRAIN && (is_pooled || config_.equal_steps())) {
+    const double divisor =
+        is_pooled
+            ? StepDivisor(config_, task, task.task().round(), output.answer)
+            : 0;
+    output.answer.set_step_divisor(divisor > 0 ? divisor : 1);
+  }
   if (follows_up && !output.same_clients && task.kind() != v1::SURVEY) {
     return InvalidSumTask(
         "asks for a follow-up sum that is not a sum over rows");
@@ -377,9 +386,12 @@ uint64_t SecureClient::HashOf(const Tally& tally,
   return hash.Value();
 }
 
-double SecureClient::WeightOf(const TaskOutput& output) const {
-  return TraitsOf(config_.aggregation()).clients_alike ? 1
-                                                       : output.answer.weight();
+double SecureClient::WeightOf(const TaskOutput& output, int group) const {
+  if (TraitsOf(config_.aggregation()).clients_alike) return 1;
+  // Running statistics do not grow with the number of steps.
+  const v1::UpdateReady& answer = output.answer;
+  const bool divides = group == 0 && answer.step_divisor() > 0;
+  return divides ? answer.weight() / answer.step_divisor() : answer.weight();
 }
 
 Tally SecureClient::MeasureRange(const TaskOutput& output) const {
@@ -389,7 +401,7 @@ Tally SecureClient::MeasureRange(const TaskOutput& output) const {
     for (int group = 0; group < layout_.groups; ++group) {
       const double largest = LargestIn(layout_, group, payload.values);
       tally.SetCounts(ExponentsEntry(index++),
-                      CountExponent(WeightOf(output), largest, nullptr));
+                      CountExponent(WeightOf(output, group), largest, nullptr));
     }
   }
   return tally;
@@ -406,7 +418,6 @@ absl::Status SecureClient::Encode(const v1::SecureTask::Mask& task,
       !absl::c_all_of(task.scales(), valid)) {
     return InvalidSumTask("has invalid scales");
   }
-  const double weight = WeightOf(output);
   const size_t width = SizeOf(layout_.dtype);
   bool fits = true;
   int index = 0;
@@ -418,6 +429,12 @@ absl::Status SecureClient::Encode(const v1::SecureTask::Mask& task,
     }
     for (int group = 0; group < layout_.groups && !on_grid; ++group) {
       const v1::SumScale& scale = task.scales(index);
+      const double weight = WeightOf(output, group);
+      if (index == 1 && group == 1) {
+        const auto remainders =
+            RemaindersOf(layout_, scale, weight, payload.values);
+        if (!remainders.empty()) tally.SetCounts(kRemaindersEntry, remainders);
+      }
       const double largest = LargestIn(layout_, group, payload.values);
       tally.SetCounts(ExponentsEntry(index++),
                       CountExponent(weight, largest, &scale));

@@ -73,7 +73,7 @@ class SecureClient {
   // Returns a hash of the tally and of the payloads as they are.
   uint64_t HashOf(const Tally& tally, const TaskOutput& output) const;
   Tally MeasureRange(const TaskOutput& output) const;
-  double WeightOf(const TaskOutput& output) const;
+  double WeightOf(const TaskOutput& output, int group) const;
   absl::Status Reveal(const v1::SecureTask& task, v1::SecureAnswer& answer);
 
   const PrivacySetup setup_;

@@ -121,7 +121,8 @@ absl::Status NameOwnColumns(GossipPart* part, v1::PeerHello* hello) {
 }
 
 // Returns the first setting that needs a coordinator, or an empty string.
-std::string SettingForCoordinator(const v1::RunConfig& config) {
+std::string SettingForCoordinator(const WrittenRun& run) {
+  const v1::RunConfig& config = run.config;
   if (const auto goals = GoalsOf(config.stop()); !goals.empty()) {
     return absl::StrCat("stop.", goals.front()->name);
   }
@@ -133,11 +134,11 @@ std::string SettingForCoordinator(const v1::RunConfig& config) {
         config.model().has_exported())
       return "an initial model with privacy.dp";
   }
-  return config.stop().has_patience()       ? "stop.patience"
-         : config.stop().wall_seconds() > 0 ? "stop.wall_seconds"
-         : ChoosesBest(config)              ? "a best round in checkpoints"
-         : config.gossip().send_result()    ? "gossip.send_result"
-                                            : "";
+  return config.stop().has_patience()         ? "stop.patience"
+         : config.stop().wall_seconds() > 0   ? "stop.wall_seconds"
+         : ChoosesBest(config)                ? "a best round in checkpoints"
+         : run.written.gossip().send_result() ? "gossip.send_result"
+                                              : "";
 }
 
 // Runs the peer's driver, and starts it again whenever the peers go back to a
@@ -423,17 +424,12 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   }
   part.folder = flags.folder;
   PARLEY_ASSIGN_OR_RETURN(const WrittenRun run, LoadWrittenRun(flags.run_file));
-  if (const std::string setting = SettingForCoordinator(run.config);
+  if (const std::string setting = SettingForCoordinator(run);
       !setting.empty()) {
     return absl::InvalidArgumentError(
         absl::StrCat(flags.run_file, ": ", setting,
                      " requires a coordinator; remove the "
                      "field, or start parley-server with this run file"));
-  }
-  if (own_data &&
-      run.config.gossip().weights() == v1::Gossip::WEIGHTS_UNSPECIFIED &&
-      !run.config.gossip().has_clipped_gossip()) {
-    LogInfo("all peers count equally, whatever their rows; see gossip.weights");
   }
   for (const std::string& warning : IneffectiveSettings(run.config)) {
     LogWarning(warning);
@@ -442,6 +438,10 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   if (PeerFolder::HasRunFile(part.folder, run.written)) {
     PARLEY_ASSIGN_OR_RETURN(
         part.config, UpgradeStoredRun(part.folder, run.written, run.config));
+    // The stored run also has what the peer has since found in its data. The
+    // folder's hash lacks that, and the peer finds it again.
+    *part.config.mutable_data() = run.config.data();
+    *part.config.mutable_model() = run.config.model();
   }
   PARLEY_RETURN_IF_ERROR(
       MatchEarlierModel(ReadEarlierModel(run.config.start()), &part.config));

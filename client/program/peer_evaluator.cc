@@ -68,8 +68,8 @@ PeerEvaluator::Findings PeerEvaluator::Evaluate(int64_t round,
     if (evaluator.ok()) {
       evaluator_ = *std::move(evaluator);
     } else {
-      LogWarning("skipping evaluation on data.test: ",
-                 evaluator.status().message());
+      LogInfo("leaving the evaluation on data.test to the coordinator: ",
+              evaluator.status().message());
     }
   }
   Findings found;

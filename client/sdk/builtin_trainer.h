@@ -43,6 +43,7 @@ struct BuiltinTrainerOptions {
   bool loss_normalised = false;
   uint64_t seed = 1;
   bool corrected = false;          // Tasks have a gradient_correction.
+  bool equal_steps = false;        // A task may state the number of steps.
   bool start_loss = false;         // Training also reports "start_loss".
   bool evaluate_on_train = false;  // In place of `held_out`.
   // The noised steps of a round with row-level differential privacy, or 0. If

@@ -13,6 +13,7 @@
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
 #include "common/wire/failure.h"
+#include "common/wire/protocol.h"
 
 namespace parley {
 namespace {
@@ -32,14 +33,20 @@ class Steps final : public LocalMethod<T> {
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     absl::Span<T> w) override {
-    const int64_t steps = PlannedSteps();
+    LocalSolverOptions solver = options_.solver;
+    if (const auto told = task.values.find(kEqualStepsValue);
+        options_.equal_steps && told != task.values.end() &&
+        told->second >= 1) {
+      solver.steps = static_cast<int64_t>(std::min(told->second, 1e12));
+    }
+    const int64_t steps = parley::PlannedSteps(solver, source_.rows());
     PARLEY_ASSIGN_OR_RETURN(const double step_size,
                             TaskStepSize(options_, task, steps));
     Rng rng(options_.seed, task.client, task.round, "batches");
     int64_t taken = 0;
     PARLEY_ASSIGN_OR_RETURN(
         const LocalResult local,
-        Take(task, step_size, rng, w,
+        Take(task, solver, step_size, rng, w,
              [&task, &taken, steps] { return GoesOn(task, taken++, steps); }));
     PARLEY_ASSIGN_OR_RETURN(
         TrainResult result,
@@ -49,13 +56,13 @@ class Steps final : public LocalMethod<T> {
   }
 
  private:
-  absl::StatusOr<LocalResult> Take(const TrainTask& task, double step_size,
+  absl::StatusOr<LocalResult> Take(const TrainTask& task,
+                                   LocalSolverOptions solver, double step_size,
                                    Rng& rng, absl::Span<T> w,
                                    absl::FunctionRef<bool()> keep_going) {
     const T* correction = task.gradient_correction == nullptr
                               ? nullptr
                               : task.gradient_correction->As<T>().data();
-    LocalSolverOptions solver = options_.solver;
     solver.min_batch_rows = task.min_batch_rows;
     SolverContext<T> context;
     if (task.pull_towards != nullptr) {

@@ -186,6 +186,7 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
                           int64_t round, int64_t local_steps) {
     return StepSizeOf(step_size, round, local_steps);
   };
+  options.equal_steps = config.equal_steps();
   options.measures = Measures(config);
   options.seed = config.seed();
   options.start_loss = config.aggregation().has_q_fed_avg();

@@ -122,6 +122,12 @@ class LimitedTrainer final : public ForwardingTrainer {
     std::atomic<bool> late = false;
     TrainTask own = task;
     own.cancelled = &late;
+    // The default weights make up for steps that the site's limit forbids.
+    if (const auto steps = own.values.find(kEqualStepsValue);
+        steps != own.values.end() && site_.has_max_local_steps()) {
+      steps->second =
+          std::min(steps->second, static_cast<double>(site_.max_local_steps()));
+    }
     const TimeLimit time(site_, clock_, [&late] { late = true; });
     absl::StatusOr<TrainResult> result =
         ForwardingTrainer::Train(own, parameters);

@@ -3,6 +3,7 @@ add_library(parley_client_stages STATIC
   compression_stage.cc
   duplicate_stage.cc
   masking_stage.cc
+  norm_stage.cc
   overlap.cc
   repeat_stage.cc
   stage_table.cc

@@ -20,6 +20,7 @@ struct StageSetup {
 std::shared_ptr<TaskStage> MakeHandlerStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeOverlapStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeDuplicateStage(const StageSetup& setup);
+std::shared_ptr<TaskStage> MakeNormStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeNoiseStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeCompressionStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeRepeatStage(const StageSetup& setup);
@@ -31,6 +32,7 @@ inline constexpr decltype(&MakeHandlerStage) kStageTable[] = {
     // It follows the handler directly, because it trains ahead with that alone.
     MakeOverlapStage,
     MakeDuplicateStage,
+    MakeNormStage,
     // Only the stages before it see exact results. If it protects rows, it
     // trains by itself and does not run them.
     MakeNoiseStage,

@@ -6,6 +6,7 @@ add_library(parley_config STATIC
   field_path.cc
   goals.cc
   local_options.cc
+  training_defaults.cc
   measured_rounds.cc
   model_options.cc
   overrides.cc

@@ -15,6 +15,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/config/training_defaults.h"
 #include "common/config/workload.h"
 
 namespace parley {
@@ -88,29 +89,12 @@ void OverrideForLoop(v1::RunConfig* config) {
        config->model().custom().name().empty())) {
     config->mutable_model()->mutable_custom()->set_name("loop");
   }
-  if (config->has_gossip()) {
-    if (config->cohort().min() > 0) {
-      DEFAULT(config->mutable_data()->mutable_partition(), parts,
-              config->cohort().min());
-    }
-    return;
-  }
+  if (config->has_gossip()) return;
   // A site's loop cannot go back, and keeps only its latest two updates.
   DEFAULT(config->mutable_checkpoints(), every, 1);
   DEFAULT(config->mutable_limits(), staging_disk_bytes, int64_t{1} << 60);
   DEFAULT(config->mutable_limits(), max_weight, 1e15);
   DEFAULT(config->mutable_limits(), transfers, 16);
-}
-
-void OverrideForOuterStep(v1::RunConfig* config) {
-  v1::Gossip* const gossip = config->mutable_gossip();
-  if (gossip->has_d_sgd() ||
-      gossip->algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET) {
-    DEFAULT_ENUM(gossip->mutable_d_sgd(), order, v1::DSgd::ADAPT_THEN_COMBINE);
-    if (gossip->topology().kind_case() == v1::Topology::KIND_NOT_SET) {
-      gossip->mutable_topology()->mutable_random_matching();
-    }
-  }
 }
 
 // Other texts have the context of data.train.
@@ -219,12 +203,8 @@ void DeriveDefaults(v1::RunConfig* config) {
       !config->gossip().clipped_gossip().has_radius()) {
     DEFAULT(config->mutable_gossip()->mutable_clipped_gossip(), faulty, 1);
   }
-  if (config->gossip().has_choco()) {
-    // CHOCO diverges if peers move too far towards copies that lag behind.
-    v1::Choco* choco = config->mutable_gossip()->mutable_choco();
-    const double ratio = choco->compress().ratio();
-    DEFAULT(choco, consensus_step, ratio > 12.5 ? 12.5 / ratio : 1);
-  }
+  if (config->gossip().has_choco())
+    DeriveConsensusStep(config->mutable_gossip()->mutable_choco());
   if (config->diagnostics().has_direction_gap()) {
     DEFAULT(config->mutable_diagnostics()->mutable_direction_gap(), centralized,
             local.has_gd() && WhyNotCentralized(local).empty());
@@ -248,7 +228,7 @@ void FillDefaults(v1::RunConfig* config) {
     }
   }
   if (config->has_loop()) OverrideForLoop(config);
-  if (config->gossip().has_outer()) OverrideForOuterStep(config);
+  OverrideForTraining(config);
   OverrideForRounds(config);
   OverrideTextContext(config);
 

@@ -73,7 +73,7 @@ absl::StatusOr<std::vector<double>> ClassWeightsOf(
 double StepSizeOf(const v1::StepSize& step_size, int64_t round,
                   int64_t local_steps) {
   double eta = step_size.initial();
-  if (step_size.has_over_steps() || step_size.has_loss_normalised()) {
+  if (DividesStepSize(step_size)) {
     eta /= static_cast<double>(local_steps);
   }
   return ScheduledStepSize(eta, step_size, round);

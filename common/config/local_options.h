@@ -26,6 +26,11 @@ bool HasClassWeights(const v1::LocalAlgorithm& local);
 absl::StatusOr<std::vector<double>> ClassWeightsOf(
     const v1::RunConfig& config, std::vector<int64_t> class_rows);
 
+// Returns whether the step size is divided by the client's number of steps.
+inline bool DividesStepSize(const v1::StepSize& step_size) {
+  return step_size.has_over_steps() || step_size.has_loss_normalised();
+}
+
 // Returns the local step size η in `round`, from 1, of a client that takes
 // `local_steps` steps (PlannedSteps): the formulas of run.proto with
 // t = round − 1, but without the f of loss_normalised.

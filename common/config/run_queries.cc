@@ -61,6 +61,24 @@ bool ProbesTrainingRows(const v1::RunConfig& config) {
              config.data().train().SerializeAsString();
 }
 
+bool SamplesClients(const v1::RunConfig& config) {
+  const v1::Cohort& cohort = config.cohort();
+  return (cohort.has_fraction() && cohort.fraction() < 1) || cohort.max() > 0 ||
+         ChecksIn(config) || config.aggregation().has_fed_buff();
+}
+
+bool NeedsItsSites(const v1::RunConfig& config) {
+  const v1::Cohort& cohort = config.cohort();
+  const bool allows_absence =
+      cohort.has_min_to_continue() ||
+      (cohort.has_quorum() && cohort.quorum() < 1) ||
+      cohort.deadline_seconds() > 0 ||
+      cohort.too_few() != v1::Cohort::TOO_FEW_UNSPECIFIED ||
+      SamplesClients(config) || config.has_loop();
+  return !config.data().has_train() && !allows_absence &&
+         WorkloadOf(config).answers == Workload::Answers::kUpdates;
+}
+
 bool ChecksIn(const v1::RunConfig& config) {
   return config.cohort().check_in_seconds() > 0;
 }

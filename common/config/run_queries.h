@@ -31,6 +31,13 @@ bool LacksDpRows(const v1::RunConfig& config);
 // Returns whether the run cannot go on without any of the clients of round 1.
 bool NeedsSameClients(const v1::RunConfig& config);
 
+// Returns whether a round is meant to use only some of the clients.
+bool SamplesClients(const v1::RunConfig& config);
+
+// Returns whether the run trains on the sites' own data, and has no setting
+// that lets it go on without some of them. Their rows have no substitute.
+bool NeedsItsSites(const v1::RunConfig& config);
+
 // Returns whether the run's clients check in and leave.
 bool ChecksIn(const v1::RunConfig& config);
 

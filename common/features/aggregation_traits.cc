@@ -20,7 +20,9 @@ AggregationTraits TraitsOf(const v1::Aggregation& aggregation) {
 int64_t TrimmedAtEachEnd(double trim, int64_t updates) {
   // The margin makes 0.29 · 100 the 29 that it means.
   const double cut = std::floor(trim * static_cast<double>(updates) + 1e-9);
-  return std::min(static_cast<int64_t>(cut), (updates - 1) / 2);
+  const int64_t least = trim > 0 ? 1 : 0;
+  return std::min(std::max(static_cast<int64_t>(cut), least),
+                  (updates - 1) / 2);
 }
 
 }  // namespace parley

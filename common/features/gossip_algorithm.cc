@@ -9,6 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
+#include "common/config/local_options.h"
 
 namespace parley {
 namespace {
@@ -60,6 +61,10 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
   AlgorithmOptions options;
   options.seed = config.seed();
   options.weighs_rows = gossip.weights() == v1::Gossip::ROWS;
+  // In these runs, a change does not grow with the number of steps.
+  options.weighs_steps = options.weighs_rows && !config.has_loop() &&
+                         !DividesStepSize(config.local().step_size());
+  options.equal_steps = options.weighs_steps && config.equal_steps();
   if (gossip.algorithm_case() != v1::Gossip::ALGORITHM_NOT_SET) {
     options.kind = NameOf(*v1::Gossip::descriptor(), gossip.algorithm_case());
   }

@@ -41,6 +41,8 @@ struct AlgorithmOptions {
   std::vector<TensorSpec> tensors = {};
   std::optional<OuterStepOptions> outer = {};  // d_sgd, exact_average
   bool weighs_rows = false;                    // gossip.weights: ROWS
+  bool weighs_steps = false;  // Those weights correct for unequal steps.
+  bool equal_steps = false;
 };
 
 // Every algorithm must set each field that has no default.

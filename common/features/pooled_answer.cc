@@ -19,6 +19,8 @@ namespace {
 
 constexpr char kWeightEntry[] = "weight";
 constexpr char kStateLostEntry[] = "state_lost";
+constexpr char kStepsEntry[] = "steps";
+constexpr char kStepWeightEntry[] = "step_weight";
 constexpr char kScalarPrefix[] = "scalar:";
 constexpr char kTallyPrefix[] = "tally:";
 constexpr size_t kMaxPooledScalars = 1000;
@@ -104,6 +106,12 @@ absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
   Tally tally;
   SetProduct(kWeightEntry, answer.weight(), 1, tally);
   tally.SetCounts(kStateLostEntry, {answer.state_lost() ? 1 : 0});
+  if (answer.step_divisor() > 0) {
+    tally.SetCounts(kStepsEntry,
+                    {answer.local_steps(), answer.local_steps() > 0 ? 1 : 0});
+    SetProduct(kStepWeightEntry, answer.weight() / answer.step_divisor(), 1,
+               tally);
+  }
   for (const auto& [name, value] : answer.scalars()) {
     SetProduct(kScalarPrefix + name, answer.weight(), value, tally);
   }
@@ -129,6 +137,19 @@ absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
   answer.set_weight(RealOf(sum, kWeightEntry));
   answer.set_state_lost(sum.Counts(kStateLostEntry) != std::vector<int64_t>{0});
   bool valid = answer.weight() > 0 && std::isfinite(answer.weight());
+  if (const std::vector<int64_t> steps = sum.Counts(kStepsEntry);
+      steps.size() == 2) {
+    if (steps[1] == clients) {
+      answer.set_local_steps((steps[0] + clients - 1) / clients);
+    } else if (steps[1] != 0 && config.aggregation().has_pooled()) {
+      return absl::InvalidArgumentError(
+          "only some clients report their local_steps, so their updates cannot "
+          "be weighted alike; report them at all clients, or set "
+          "aggregation.fed_avg");
+    }
+    answer.set_step_divisor(answer.weight() / RealOf(sum, kStepWeightEntry));
+    valid = valid && std::isnormal(answer.step_divisor());
+  }
   for (auto& [entry_name, entry] : sum.entries()) {
     absl::string_view name = entry_name;
     if (absl::ConsumePrefix(&name, kTallyPrefix)) {

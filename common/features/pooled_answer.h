@@ -22,7 +22,8 @@ inline constexpr char kRangePurpose[] = "range";
 inline constexpr char kClientsEntry[] = "clients";  // The counts {1, 0}.
 inline constexpr char kClippedEntry[] = "clipped";  // 1 if it scaled down.
 inline constexpr char kUnitEntry[] = "unit";        // Of a fixed grid.
-std::string ExponentsEntry(int scale);              // Of CountExponent.
+inline constexpr char kRemaindersEntry[] = "remainders";
+std::string ExponentsEntry(int scale);  // Of CountExponent.
 
 // Buffers have a group of their own, because they change on another scale than
 // the learned parameters. COPY tensors are not summed.

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
+#include "common/config/run_queries.h"
 #include "common/features/run_topology.h"
 
 namespace parley {
@@ -161,7 +162,18 @@ int MinimumPeers(const v1::RunConfig& config, int peers) {
   // floor.
   const bool is_floor =
       cohort.has_min() && (!config.has_loop() || cohort.min() < peers);
-  return is_floor ? cohort.min() : (peers + 1) / 2;
+  if (is_floor) return cohort.min();
+  return NeedsItsSites(config) ? peers : (peers + 1) / 2;
+}
+
+absl::Status CheckHasPeers(const v1::RunConfig& config) {
+  if (!config.has_gossip() || config.data().has_train() ||
+      config.data().partition().parts() > 0) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "the number of gossip peers is unknown: if they bring their own data, "
+      "set cohort.min or data.partition.parts");
 }
 
 bool RanksRounds(const v1::RunConfig& config) {

@@ -2,6 +2,7 @@
 #ifndef PARLEY_COMMON_FEATURES_RUN_GOSSIP_H_
 #define PARLEY_COMMON_FEATURES_RUN_GOSSIP_H_
 
+#include "absl/status/status.h"
 #include "common/config/complaints.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/topology/schedule.h"
@@ -29,6 +30,9 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints);
 
 // Returns the number of peers below which a run of `peers` peers pauses.
 int MinimumPeers(const v1::RunConfig& config, int peers);
+
+// Returns InvalidArgument if a coordinator cannot know how many peers to await.
+absl::Status CheckHasPeers(const v1::RunConfig& config);
 
 // Returns whether the run has stop.patience or keeps its best round.
 bool RanksRounds(const v1::RunConfig& config);

@@ -161,6 +161,28 @@ bool ToIntegers(const SumLayout& layout, int group, const v1::SumScale& scale,
   return fits;
 }
 
+std::vector<int64_t> RemaindersOf(const SumLayout& layout,
+                                  const v1::SumScale& scale, double weight,
+                                  const ParameterVector& payload) {
+  constexpr size_t kMaxRemainders = 1 << 18;
+  std::vector<int64_t> remainders;
+  if (layout.dtype != DType::kFloat32) return remainders;
+  const double factor = std::ldexp(weight, -scale.step());
+  const absl::Span<const float> values = payload.As<float>();
+  for (const SumLayout::Range& range : layout.ranges) {
+    if (range.group != 1) continue;
+    if (remainders.size() + (range.end - range.begin) > kMaxRemainders)
+      return {};
+    for (int64_t i = range.begin; i < range.end; ++i) {
+      const double exact = factor * values[i];
+      const double rest =
+          std::isfinite(exact) ? exact - std::nearbyint(exact) : 0;
+      remainders.push_back(std::llround(std::ldexp(rest, kRemainderBits)));
+    }
+  }
+  return remainders;
+}
+
 void FromIntegers(const ParameterVector& sum, int64_t begin, double factor,
                   absl::Span<double> out) {
   const char* const words = sum.data() + begin * SizeOf(sum.dtype());

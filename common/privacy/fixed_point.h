@@ -50,6 +50,15 @@ bool IsWithinLimit(absl::Span<const int64_t> counts, int32_t limit);
 bool ToIntegers(const SumLayout& layout, int group, const v1::SumScale& scale,
                 double weight, double largest, ParameterVector& payload);
 
+// A running variance can be 10¹⁰ times its neighbour in the same tensor, which
+// is more than 32 bits can span. So what ToIntegers rounds away from a model's
+// buffers is added as further numbers, in units of 2^(step − kRemainderBits).
+inline constexpr int kRemainderBits = 40;
+// Returns those numbers for group 1, or none if it is too large for a message.
+std::vector<int64_t> RemaindersOf(const SumLayout& layout,
+                                  const v1::SumScale& scale, double weight,
+                                  const ParameterVector& payload);
+
 // Sets out[i] to `factor` times the signed integer at begin + i.
 void FromIntegers(const ParameterVector& sum, int64_t begin, double factor,
                   absl::Span<double> out);

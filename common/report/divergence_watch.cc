@@ -35,6 +35,7 @@ constexpr int kBlocks = 4;
 std::string DivergenceAdvice(const v1::RunConfig& config) {
   const v1::Gossip& gossip = config.gossip();
   const char* other = "";
+  if (config.has_faults()) return ". The run has faulty clients (faults)";
   if (gossip.has_d_sgd() &&
       gossip.d_sgd().order() != v1::DSgd::ADAPT_THEN_COMBINE) {
     other = ", or gossip { d_sgd { order: ADAPT_THEN_COMBINE } }";
@@ -94,6 +95,18 @@ std::optional<std::string> DivergenceWatch::Verdict() const {
   if (!found) return std::nullopt;
   return absl::StrCat("training was diverging in the last rounds: ", *found,
                       advice_);
+}
+
+bool DivergenceWatch::HasDiverged() const {
+  // Overfitting raises the evaluations' losses too, so those must rise much
+  // further.
+  const bool has_training = losses_.contains(kTrainingLoss);
+  const auto is_worse = [has_training](const auto& named) {
+    const auto& [name, loss] = named;
+    const double slack = has_training && name != kTrainingLoss ? 100 : 1;
+    return loss.latest.back() > loss.first + slack * std::abs(loss.first);
+  };
+  return Find(1).has_value() && std::ranges::any_of(losses_, is_worse);
 }
 
 void DivergenceWatch::AddLoss(const std::string& name,

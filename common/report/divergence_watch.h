@@ -28,6 +28,11 @@ class DivergenceWatch {
   // Returns a warning if the run was diverging in its latest rounds.
   std::optional<std::string> Verdict() const;
 
+  // Returns whether, in addition, a loss has ended at over twice its first
+  // value. The run has then undone its training, which noise in a small loss
+  // cannot do.
+  bool HasDiverged() const;
+
  private:
   struct Loss {
     double first = 0;

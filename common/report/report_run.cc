@@ -98,6 +98,23 @@ void CountedClients::Add(const v1::RunConfig& config,
       sites_.insert(name);
     }
   }
+  // The metrics of ad_psgd omit peers that are merely slow.
+  if (round.counted.empty() || SamplesClients(config) ||
+      config.gossip().has_ad_psgd() ||
+      WorkloadOf(config).answers != Workload::Answers::kUpdates) {
+    return;
+  }
+  ++rounds_;
+  for (const std::string& name : round.counted) ++site_rounds_[name];
+}
+
+std::string CountedClients::MostlyAbsent() const {
+  for (const auto& [site, rounds] : site_rounds_) {
+    if (2 * rounds >= rounds_) continue;
+    return absl::StrCat(site, " counted in only ", rounds, " of ", rounds_,
+                        " rounds");
+  }
+  return "";
 }
 
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,

@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_REPORT_REPORT_RUN_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -64,9 +65,14 @@ class CountedClients {
 
   const std::set<std::string>& sites() const { return sites_; }
   size_t devices() const { return devices_.size(); }
+  // Describes a site that has counted in under half of the rounds, although all
+  // of them would have asked it. Returns an empty string if there is none.
+  std::string MostlyAbsent() const;
 
  private:
   std::set<std::string> sites_;
+  std::map<std::string, int64_t> site_rounds_;
+  int64_t rounds_ = 0;
   absl::flat_hash_set<uint64_t> devices_;
 };
 

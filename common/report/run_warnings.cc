@@ -11,9 +11,12 @@
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
+#include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
+#include "common/config/workload.h"
 #include "common/features/client_state.h"
 #include "common/report/evaluations.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -73,13 +76,17 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       dp_(config.privacy().dp()),
       divergence_(config),
       has_personal_models_(HasPersonalModels(config)),
+      has_faults_(config.has_faults()),
       gossip_(config),
       loop_(config),
       corpus_parts_(config.loop().parts()) {
   if (ChoosesBest(config)) ranking_.emplace(config);
   // The metrics of ad_psgd omit peers that are merely slow.
+  const bool asks_all_sites =
+      !config.data().has_train() && !SamplesClients(config) &&
+      WorkloadOf(config).answers == Workload::Answers::kUpdates;
   if (config.has_gossip() ? !config.gossip().has_ad_psgd()
-                          : config.has_loop()) {
+                          : config.has_loop() || asks_all_sites) {
     site_rounds_.emplace();
   }
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
@@ -109,6 +116,10 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
     for (const std::string& site : report.asked)
       site_rounds_->try_emplace(site);
     for (const std::string& site : report.counted) ++(*site_rounds_)[site];
+  }
+  for (const auto& refusal : report.refused) {
+    if (refusal.cause == NameOfCause(v1::Cause::OUTLIER))
+      ++outliers_[refusal.client];
   }
   if (report.train_loss) train_loss_ = report.train_loss;
   const bool is_best = ranking_ && ranking_->Add(report);
@@ -211,6 +222,17 @@ std::string RunWarnings::JudgeNoised() const {
       doubt, "; ", advice);
 }
 
+void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
+  // A best round is from before the divergence.
+  if (status.state() != v1::FINISHED || has_faults_ || chosen() != nullptr ||
+      !divergence_.HasDiverged()) {
+    return;
+  }
+  status.set_state(v1::FAILED);
+  status.set_detail(divergence_.Verdict().value_or(""));
+  status.mutable_cause()->set_code(v1::Cause::DIVERGED);
+}
+
 Warnings RunWarnings::Get() const {
   Warnings warnings = stated_;
   const auto warn = [&warnings](const char* code, absl::string_view subject,
@@ -219,6 +241,12 @@ Warnings RunWarnings::Get() const {
   };
   if (const std::string missed = MissedRounds(); !missed.empty()) {
     warn("missed_rounds", "cohort", missed);
+  }
+  for (const auto& [site, rounds] : outliers_) {
+    warn("outlier", site, "the update of ", site, " was left out of ", rounds,
+         rounds == 1 ? " round" : " rounds",
+         ", because it was far larger than all others; check the scale of its "
+         "data");
   }
   if (unreported_rounds_ > 0) {
     warn("missing_reports", "", "the metrics and their counts lack ",

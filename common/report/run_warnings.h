@@ -13,6 +13,7 @@
 #include "common/report/loop_figures.h"
 #include "common/report/round_ranking.h"
 #include "common/report/round_report.h"
+#include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -20,7 +21,7 @@ namespace parley {
 // Takes a run's rounds in order, and warns if training diverges, if the final
 // model is worse than a constant predictor, if `stop` or `checkpoints.best_by`
 // names a measure that no evaluation reported, or if the best round was chosen
-// from evaluations that differ in their sites. With `loop` or gossip, it also
+// from evaluations that differ in their sites. It also
 // names the sites that have missed rounds. It includes GossipWatch's warnings.
 // Thread-compatible.
 class RunWarnings {
@@ -31,6 +32,9 @@ class RunWarnings {
   std::optional<std::string> Add(const RoundReport& report);
 
   Warnings Get() const;
+
+  // Turns a finished run into a failed one if its result has diverged.
+  void FailIfDiverged(v1::RunStatus& status) const;
 
   // Those among them that the rounds have stated, and so hold during the run.
   const Warnings& stated() const { return stated_; }
@@ -60,9 +64,10 @@ class RunWarnings {
   int64_t round_ = 0;
   std::optional<RoundRanking> ranking_;  // If the run ChoosesBest.
   bool has_personal_models_;
+  bool has_faults_;        // The run is meant to show what faulty clients do.
   EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;
-  // With `loop` or gossip, in how many rounds each site has counted.
+  // In how many rounds each site has counted, if every round asks all of them.
   std::optional<std::map<std::string, int64_t>> site_rounds_;
   int64_t counted_rounds_ = 0;  // Those in `site_rounds_`.
   int64_t unreported_rounds_ = 0;
@@ -70,6 +75,7 @@ class RunWarnings {
   LoopFigures loop_;
   int32_t corpus_parts_;
   Warnings stated_;
+  std::map<std::string, int64_t> outliers_;  // By site, the number of rounds.
 };
 
 }  // namespace parley

@@ -127,6 +127,43 @@ void KeepMeanings(v1::RunConfig* config) {
   }
 }
 
+// Unsets what a new run gets by default, but the stored run began without.
+// `stored` has the defaults of its release, and `now` is the given run file.
+void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
+                     v1::RunConfig* config) {
+  if (!stored.has_equal_steps() && !now.has_equal_steps()) {
+    config->clear_equal_steps();
+  }
+  if (config->has_aggregation() &&
+      !stored.aggregation().has_leave_out_outliers() &&
+      !now.aggregation().has_leave_out_outliers()) {
+    config->mutable_aggregation()->clear_leave_out_outliers();
+  }
+  if (!config->has_gossip()) return;
+  // Parley 0.6 could not tell false from unset, and stored neither.
+  if (!stored.gossip().has_send_result() && !now.gossip().send_result()) {
+    config->mutable_gossip()->clear_send_result();
+  }
+  // Unset weights were equal ones.
+  if (stored.gossip().weights() == v1::Gossip::WEIGHTS_UNSPECIFIED &&
+      now.gossip().weights() != v1::Gossip::ROWS) {
+    config->mutable_gossip()->clear_weights();
+  }
+}
+
+// Says so if the run goes on with arithmetic that a later release has
+// corrected.
+void LogCorrections(const v1::RunConfig& stored) {
+  if (stored.gossip().weights() == v1::Gossip::ROWS &&
+      !stored.has_equal_steps() && !stored.local().has_gd() &&
+      !stored.local().sgd().has_steps()) {
+    LogWarning(
+        "the release that began this run counted rows twice if peers took "
+        "different numbers of steps; from now on, gossip.weights corrects for "
+        "the steps");
+  }
+}
+
 }  // namespace
 
 void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
@@ -153,10 +190,22 @@ void KeepDefaultsOf01(const v1::RunConfig& now, v1::RunConfig* config) {
     config->set_precision(v1::FLOAT32);
     CompleteRun(config);
   }
+  if (config->aggregation().has_pooled() && !now.aggregation().has_pooled()) {
+    config->mutable_aggregation()->mutable_fed_avg();
+  }
+  if (config->gossip().has_d_sgd() && now.gossip().d_sgd().order() == 0) {
+    config->mutable_gossip()->mutable_d_sgd()->set_order(
+        v1::DSgd::ADAPT_WHILE_COMMUNICATING);
+  }
+  if (config->gossip().has_choco() &&
+      !now.gossip().choco().has_consensus_step()) {
+    config->mutable_gossip()->mutable_choco()->set_consensus_step(1);
+  }
   if (!config->has_gossip() &&
       now.cohort().too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED) {
     config->mutable_cohort()->set_too_few(v1::Cohort::WAIT);
   }
+  DropNewDefaults(v1::RunConfig::default_instance(), now, config);
 }
 
 absl::StatusOr<v1::RunConfig> UpgradeStoredRun(const std::string& folder,
@@ -186,7 +235,11 @@ absl::StatusOr<v1::RunConfig> UpgradeStoredRun(const std::string& folder,
         "release's defaults: ",
         (then.ok() ? filled : then).status().message());
   }
-  if (filled.ok()) KeepNumbers(filled->written, now, &config);
+  if (filled.ok()) {
+    KeepNumbers(filled->written, now, &config);
+    DropNewDefaults(filled->written, now, &config);
+    LogCorrections(filled->written);
+  }
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   KeepMeanings(&config);
   return config;

@@ -17,7 +17,7 @@ namespace parley {
 // if the result is invalid.
 //
 // Every kind of run resumes through this function. Whoever changes what an
-// unset field means states its old meaning in KeepMeanings, in stored_run.cc.
+// unset field means states its old meaning in stored_run.cc.
 absl::StatusOr<v1::RunConfig> UpgradeStoredRun(const std::string& folder,
                                                const v1::RunConfig& now,
                                                v1::RunConfig config);

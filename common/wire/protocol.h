@@ -33,6 +33,9 @@ inline constexpr char kModelPayload[] = "model";
 inline constexpr char kControlPayload[] = "control";  // SCAFFOLD's variate
 inline constexpr char kMessagePayload[] = "message";  // Opaque bytes.
 
+// In Task.values, with equal_steps: the number of local steps to take.
+inline constexpr char kEqualStepsValue[] = "local_steps";
+
 // In Register.features, of a client that
 inline constexpr char kGossipFeature[] = "gossip";  // can be a peer
 inline constexpr char kInlineFeature[] = "inline";  // reads Task.chunks

@@ -25,7 +25,10 @@ local {
   sgd { batch_size: 64 steps: 1 }
   step_size { initial: 0.8 warmup_rounds: 25 step_decay { at_rounds: [200, 400] } }
 }
-gossip { topology { ring {} } keep_ensemble: true }
+gossip {
+  topology { ring {} } d_sgd { order: ADAPT_WHILE_COMMUNICATING } weights: EQUAL
+  keep_ensemble: true
+}
 evaluation { every: 0 }
 stop { rounds: 500 }
 """

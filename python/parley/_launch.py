@@ -51,7 +51,7 @@ class Launch:
         self._arguments = {**{path: value for path, value in numbers.items() if value is not None},
                            **_gossip_sets(gossip), **_best_by_sets(best_by), **functions.sets()}
         strategy = config.aggregation.WhichOneof("strategy")
-        replaced = strategy not in (None, "fed_avg", "custom")
+        replaced = strategy not in (None, "fed_avg", "pooled", "custom")
         if replaced and "aggregation.custom.name" in self._arguments:
             raise ValueError(f"the argument aggregate would replace the run file's "
                              f"aggregation.{strategy}; remove one of them")

@@ -31,7 +31,7 @@ def load(source: Path, best: bool = False) -> Model:
 
     Args:
         source: A run folder, or a .safetensors file that a run has written.
-        best: Load the run's best model instead of its latest.
+        best: Load the best round's model even if the run has not chosen that as its result.
 
     Raises:
         FileNotFoundError: If `source` does not exist.

@@ -44,7 +44,8 @@ class NativeSession:
                     self._answer(call)
             except BaseException:
                 if self._discreet:
-                    bridge.stop(f"the script has ended; {_WITHHELD}")
+                    bridge.stop("the script has ended; with privacy.dp, the reason is only in "
+                                "its own log")
                 raise
             code = bridge.wait()
         if bridge.status is None:

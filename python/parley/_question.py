@@ -48,7 +48,7 @@ class Question:
         self._connection = flag_words({"kit": kit, "insecure": bool(insecure), **(
             {"tls-ca": tls.ca, "tls-cert": tls.cert, "tls-key": tls.key} if tls else {})})
         self._flags = {"dataset": dataset, "secure-sum": bool(secure_sum), "site": as_list(only),
-                       "clients": clients, "study": study, "set": as_sets(sets)}
+                       "min-sites": clients, "study": study, "set": as_sets(sets)}
 
     def fit(self, formula: str, flags: Mapping[str, object]) -> tuple[dict[str, Any], SavedModel]:
         """Run `parley fit`, and return its JSON and its model."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import html
 import json
 import os
@@ -70,11 +71,27 @@ class Run:
 
     @property
     def parameters(self) -> Parameters:
-        """The final model, as a dict of arrays by tensor name.
+        """The run's result, as a dict of arrays by tensor name.
 
-        For a remote run in progress, this is the latest model. For a run that was stopped
-        before its first round, it is the initial model. For a gossip run, it is the peers'
-        final average, which remote peers send only with `gossip.send_result`.
+        This is the best round's model if the run has `patience` or `best_by`, and otherwise the
+        latest one.
+
+        Raises:
+            FileNotFoundError: If no model has been saved yet.
+        """
+        checkpoints = self.config.checkpoints
+        # As ChoosesBest in common/config/goals.cc.
+        chooses_best = checkpoints.best if checkpoints.HasField("best") else (
+            checkpoints.HasField("best_by_metric") or checkpoints.best_by != 0
+            or self.config.stop.HasField("patience"))
+        if chooses_best:
+            with contextlib.suppress(FileNotFoundError):  # No round has been evaluated yet.
+                return self._model(_files.BEST)
+        return self.latest
+
+    @property
+    def latest(self) -> Parameters:
+        """The model of the latest round. For a gossip run, it is the peers' final average.
 
         Raises:
             FileNotFoundError: If no model has been saved yet.
@@ -136,7 +153,7 @@ class Run:
                 f"the run {self.name} has no {'best ' * best}model in {self.folder}. Gossip peers "
                 "save it when the run finishes or is stopped"
                 + ", if best_by, patience or checkpoints.best is set" * best
-                + "; remote peers send it only with gossip { send_result: true }") from error
+                + "; remote peers do not send it with gossip { send_result: false }") from error
         try:
             tensors = read_safetensors(data, types_of(self.config))
         except ValueError as error:

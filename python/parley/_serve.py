@@ -46,7 +46,7 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
 
     Returns:
         A Run. In a gossip run, the model stays with the peers (see Client.run's save_model),
-        unless the run sets gossip.send_result.
+        if the run turns gossip.send_result off.
 
     Raises:
         ValueError: If the run file or an argument is invalid.

@@ -136,9 +136,12 @@ class Plan:
     """
 
     def __init__(self, loader: Any, batches: Batches, cursor: Callable[[], Cursor], task: Task,
-                 epochs: int) -> None:
-        """Raises ValueError if the run file needs a length that the loader lacks."""
-        self._batches, self._task, self._epochs = batches, task, epochs
+                 epochs: int | None) -> None:
+        """Raises ValueError if the run file needs a length that the loader lacks.
+
+        Without `epochs`, the client follows the run's equal_steps.
+        """
+        self._batches, self._task, self._epochs = batches, task, epochs or 1
         self._cursor: Cursor | None = None
         self._joined: Any = None
         self._ahead: list[Any] | None = None
@@ -147,9 +150,14 @@ class Plan:
         local, size = task.config.local, batches.size()
         self._rows = size[1] if size else None
         self._unbounded = length_of(loader) is None or is_stream(loader) and not size
+        equal = int(task.values.get("local_steps", 0)) if task.config.equal_steps else 0
         if local.HasField("gd"):
             self._joined, self._rows = batches.joined()
             self.steps = local.gd.steps
+        elif equal and epochs is None and size and equal != size[0]:
+            self.steps = equal
+            self._cursor = cursor()
+            self.start = self._cursor.seek(task, self.steps)
         elif local.sgd.steps or local.sgd.epochs % 1:
             if not local.sgd.steps and is_stream(loader) and length_of(loader) is None:
                 raise ValueError(f"local.sgd.epochs is {local.sgd.epochs}, but a fraction of an "

@@ -159,8 +159,9 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         with restoring(optimizer), batches_of(loader, task, "train") as batches, \
                 contextlib.ExitStack() as stack:
             seed = seed_of(task, public=reproducible)
+            # Opacus has planned its noise for whole epochs.
             plan = Plan(loader, batches, functools.partial(Cursor.of, loader, task, seed, streams),
-                        task, epochs or 1)
+                        task, (epochs or 1) if private else epochs)
             if plan.start is not None and isinstance(seed, Secret):
                 # A secure sum may repeat a secret, but other batches must get other noise.
                 stack.enter_context(seeded(derive(seed, plan.start), streams + noise_streams))

@@ -20,3 +20,8 @@ def call(client, function, text="", parameters=None, **task):
     client._bench.check(task.config)
     given = client.parameters if parameters is None else parameters
     return getattr(client._bench, function)({name: x.copy() for name, x in given.items()}, task)
+
+
+def moved(parameters):
+    """Other parameters, for a client that only has to change the model."""
+    return {name: values + 1 for name, values in parameters.items()}

@@ -312,7 +312,7 @@ def test_overlap_trains_each_round_once_from_half_of_the_last_update():
     assert run.parameters["w"] == [model]
 
 
-def test_the_pure_client_refuses_what_needs_more(serve, monkeypatch, tmp_path, caplog):
+def test_the_pure_client_refuses_what_needs_more(serve, monkeypatch, tmp_path):
     server = serve(CUSTOM + "aggregation { scaffold {} }", *ALONE)
     with pytest.raises(parley.Refused, match="aggregation.scaffold.*parley-client"):
         parley.Client(step, features=["aggregation.scaffold"]).run(server.address, native=False)
@@ -324,8 +324,8 @@ def test_the_pure_client_refuses_what_needs_more(serve, monkeypatch, tmp_path, c
     older = pathlib.Path(tmp_path, "parley-client")
     older.write_text("#!/bin/sh\necho parley-client 0.2.0\n")
     older.chmod(0o755)
-    probe("p1").run(serve(CUSTOM, *ALONE, folder="plain").address)
-    assert "using the pure-Python client" in caplog.text and "0.2.0" in caplog.text
+    with pytest.raises(RuntimeError, match="needs the programs of Parley .*0.2.0"):
+        probe("p1").run(server.address)
 
 
 def test_a_local_run_resumes_with_its_clients_state():
@@ -352,7 +352,7 @@ def test_a_local_run_resumes_with_its_clients_state():
 def test_unusual_addresses_and_environments(serve, monkeypatch, scheme):
     server = serve(CUSTOM, *ALONE)
     monkeypatch.setenv("LD_PRELOAD", "/no/such/library.so")  # The loader warns.
-    parley._native._version_of.cache_clear()
+    parley._programs._check_version.cache_clear()
     probe("p1").run(scheme + server.address, insecure=True, native=True)
     assert server.wait() == 0
 

@@ -39,6 +39,7 @@ std::string MaskedAggregator::FindLostPrecision(const Context& context) {
     if (begin == end) continue;
     while (range->end <= begin) ++range;
     if (range->group == SumLayout::kUnsummed) continue;
+    if (range->group == 1 && context.factors.size() > kMaxSumFactors) continue;
     const double step = context.factors.at(range->group);
     if (step <= kShare * kSmall) continue;
     const double steps = MostSteps(integers(), begin, end);
@@ -80,20 +81,30 @@ absl::Status MaskedAggregator::Report(const Context& context, Sink sink) {
   if (fragment_ != nullptr && context.warning != nullptr &&
       context.warning->empty())
     *context.warning = FindLostPrecision(context);
+  absl::Span<const double> remainders;
+  if (payload_ == 0 && context.factors.size() > kMaxSumFactors) {
+    remainders = context.factors.subspan(kMaxSumFactors);
+  }
   for (const SumLayout::Range& range : layout.ranges) {
     if (range.group == SumLayout::kUnsummed) continue;
+    const auto added =
+        remainders.subspan(0, range.group == 1 ? range.end - range.begin : 0);
+    remainders.remove_prefix(added.size());
     const double factor =
         context.factors.at(payload_ * layout.groups + range.group);
-    ParallelFor(executor_, range.end - range.begin, kBlock,
-                [&](int64_t from, int64_t to) {
-                  double block[kBlock];
-                  for (int64_t at = from; at < to; at += kBlock) {
-                    const auto mean =
-                        absl::MakeSpan(block, std::min(kBlock, to - at));
-                    FromIntegers(sum, range.begin + at, factor, mean);
-                    sink(MergeRule::kMean, range.begin + at, mean);
-                  }
-                });
+    ParallelFor(
+        executor_, range.end - range.begin, kBlock,
+        [&](int64_t from, int64_t to) {
+          double block[kBlock];
+          for (int64_t at = from; at < to; at += kBlock) {
+            const auto mean = absl::MakeSpan(block, std::min(kBlock, to - at));
+            FromIntegers(sum, range.begin + at, factor, mean);
+            for (size_t i = 0; i < mean.size() && at + i < added.size(); ++i) {
+              mean[i] += added[at + i];
+            }
+            sink(MergeRule::kMean, range.begin + at, mean);
+          }
+        });
   }
   Reset();
   return absl::OkStatus();

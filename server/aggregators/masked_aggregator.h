@@ -10,6 +10,10 @@
 
 namespace parley {
 
+// Context::factors has at most so many factors: two groups of two payloads. Any
+// further numbers are added to the model's buffers, in their order.
+inline constexpr size_t kMaxSumFactors = 4;
+
 // Adds the clients' masked integers to one payload of a MaskedSum, which must
 // be opened before Report. Clients have weighted their updates themselves.
 class MaskedAggregator final : public Aggregator {

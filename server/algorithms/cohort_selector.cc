@@ -76,6 +76,13 @@ std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   return wait;
 }
 
+CohortSelector::CohortSelector(RoundContext* context)
+    : context_(*context), cohort_(context->options.config.cohort()) {
+  if (NeedsItsSites(context->options.config)) {
+    cohort_.set_min_to_continue(std::max(1, cohort_.min()));
+  }
+}
+
 const v1::RoundOpened* CohortSelector::Earlier(int64_t round) const {
   const auto it = context_.options.opened.find(round);
   return it == context_.options.opened.end() || it->second.cohort().empty()

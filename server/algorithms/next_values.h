@@ -10,8 +10,9 @@
 
 namespace parley {
 
-// Holds kLogLoss if local.step_size.loss_normalised is set, and otherwise
-// nothing. The functions are pure, so resumed and replayed runs agree.
+// Holds kLogLoss with local.step_size.loss_normalised, or kEqualStepsValue once
+// equal_steps has one. The functions are pure, so resumed and replayed runs
+// agree.
 using NextValues = std::map<std::string, double>;
 
 // Returns the values for the first round, which assume a loss of 1.

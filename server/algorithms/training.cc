@@ -1,5 +1,6 @@
 #include "server/algorithms/training.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -48,6 +49,7 @@ absl::Status TrainingProgram::Admits(const v1::Register& client) const {
 void TrainingProgram::Save(v1::Checkpoint& head) {
   if (privacy_) privacy_->budget().Save(head);
   states_.Save(head);
+  head.set_largest_norm(largest_norm_);
 }
 
 void TrainingProgram::NameClientStates(step::RunPhase& phase) const {
@@ -116,6 +118,8 @@ ProgramStep TrainingProgram::Begin(Round& round) {
   phase.task = ModelTask(context_, round, v1::TRAIN, round.number - 1);
   phase.task.mutable_values()->insert(next_values_.begin(), next_values_.end());
   phase.payloads = {kModelPayload};
+  if (config_.aggregation().leave_out_outliers())
+    phase.largest_earlier_norm = largest_norm_;
   phase.check = [this, task = phase.task](v1::UpdateReady& answer) {
     if (next_values_.contains(kLogLoss) &&
         !answer.scalars().contains(kLogLoss)) {
@@ -138,6 +142,31 @@ ProgramStep TrainingProgram::AfterPhase(Round& round,
   if (!evaluating_) return AfterTraining(round, outcome);
   if (auto end = evaluation_.Finish(round, outcome)) return *std::move(end);
   return step::Commit{};
+}
+
+std::optional<step::End> TrainingProgram::CheckOutliers(const Round& round) {
+  constexpr int kTimes = 3, kWithinRounds = 10;
+  for (const v1::TaskOutcome& outcome : round.record.outcomes()) {
+    if (outcome.counted())
+      largest_norm_ = std::max(largest_norm_, outcome.norm());
+    if (outcome.cause().code() != v1::Cause::OUTLIER) continue;
+    std::vector<int64_t>& rounds = outliers_[outcome.client()];
+    std::erase_if(rounds, [&round](int64_t earlier) {
+      return earlier <= round.number - kWithinRounds;
+    });
+    rounds.push_back(round.number);
+    if (rounds.size() < kTimes) continue;
+    return step::End{
+        v1::FAILED,
+        absl::StrCat(
+            "round ", round.number, ": the update of ", outcome.client(),
+            " has been far larger than all others ", kTimes,
+            " times; check the scale and the units of its data, or set "
+            "aggregation.leave_out_outliers to false if they are right",
+            HowToResume(context_, round.number)),
+        v1::Cause::OUTLIER};
+  }
+  return std::nullopt;
 }
 
 ProgramStep TrainingProgram::AfterTraining(Round& round,
@@ -170,6 +199,7 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
     }
     context_.out.Warn(absl::StrCat(what, "; skipping the round"));
   }
+  if (auto end = CheckOutliers(round)) return *std::move(end);
   next_values_ = NextValuesOf(config_, round.record, next_values_);
   round.record.mutable_next_values()->insert(next_values_.begin(),
                                              next_values_.end());

@@ -3,7 +3,10 @@
 #ifndef PARLEY_SERVER_ALGORITHMS_TRAINING_H_
 #define PARLEY_SERVER_ALGORITHMS_TRAINING_H_
 
+#include <map>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "server/algorithms/client_states.h"
 #include "server/algorithms/cohort_selector.h"
@@ -44,6 +47,9 @@ class TrainingProgram : public RoundProgram {
                                           step::RunPhase& phase);
   bool BudgetIsSpent();
   void NameClientStates(step::RunPhase& phase) const;
+  // Notes the updates' norms. Returns the end of the run if a client's update
+  // keeps being an outlier.
+  std::optional<step::End> CheckOutliers(const Round& round);
   ProgramStep AfterTraining(Round& round, const PhaseOutcome& outcome);
 
   RoundContext& context_;
@@ -55,6 +61,9 @@ class TrainingProgram : public RoundProgram {
   int64_t selected_ = 0;  // The latest round that has had a cohort.
   Evaluation evaluation_;
   NextValues next_values_;
+  // By client, the recent rounds in which its update was an outlier.
+  std::map<std::string, std::vector<int64_t>> outliers_;
+  double largest_norm_ = context_.options.checkpoint.largest_norm();
   bool evaluating_ = false;
   bool asynchronous_ = false;
   size_t replayed_ = 0;

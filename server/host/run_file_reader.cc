@@ -124,8 +124,8 @@ std::string WhyNoGossipModel(const v1::RunConfig& config, bool best,
            "checkpoints.best, best_by or stop.patience";
   }
   if (!config.gossip().send_result()) {
-    return "the result of a gossip run stays in its sites' folders, unless the "
-           "run file has gossip { send_result: true }";
+    return "the result of a gossip run stays in its sites' folders, because "
+           "gossip.send_result is off";
   }
   return over ? "no peer has sent it; if the run was cut short, resume it"
               : "a peer sends it when the run finishes or is stopped";

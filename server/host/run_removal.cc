@@ -158,7 +158,8 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   v1::RunConfig config;
   if (!HasRunFiles(folder)) return config;
   const auto parse = [&](const char* file, v1::RunConfig* into) {
-    return parser.ParseFromString(ReadWhole(folder / file).value_or(""), into);
+    return parser.ParseFromString(
+        WithCurrentNames(ReadWhole(folder / file).value_or("")), into);
   };
   const bool damaged = !parse(kRunFile, &config) || config.name().empty();
   // A file that was cut between two fields still parses.

@@ -10,11 +10,14 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/features/run_gossip.h"
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
 #include "common/files/safetensors.h"
+#include "common/report/evaluations.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/round_ranking.h"
+#include "common/setup/central_evaluator.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/start.h"
 #include "common/wire/peer_checkpoint.h"
@@ -62,11 +65,7 @@ bool StaysEnded(const v1::RunStatus& ended, const RunStore& store,
 
 absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
     BasicDriverOptions options) {
-  if (options.config.data().partition().parts() < 1) {
-    return absl::InvalidArgumentError(
-        "data.partition.parts is not set: if gossip peers bring their own "
-        "data, set it to the number of peers");
-  }
+  PARLEY_RETURN_IF_ERROR(CheckHasPeers(options.config));
   RendezvousMachineOptions machine;
   PARLEY_ASSIGN_OR_RETURN(machine.spec, ModelSpecOf(options.config));
   if (TravellingSpec(machine.spec).elements() != machine.spec.elements()) {
@@ -177,6 +176,12 @@ void RendezvousDriver::SendHeld() {
 }
 
 void RendezvousDriver::Perform(effect::TellRound& e) {
+  peers_have_scored_ = peers_have_scored_ || !e.report.peers.empty() ||
+                       !e.report.test_set.empty();
+  // The last round is told once the result has arrived.
+  if (!scores_.empty() && e.report.round == scored_round_) {
+    e.report.test_set = EvaluationOf(scores_, confusion_);
+  }
   Append(e.report);
   told_rounds_ = true;
   // Peers resume from their own checkpoints, and do not report those rounds
@@ -214,7 +219,34 @@ void RendezvousDriver::Perform(effect::TakeResultPiece& e) {
   std::memcpy(result_->data() + e.offset, e.data.data(), e.data.size());
 }
 
+absl::Status RendezvousDriver::ScoreResult() {
+  PARLEY_ASSIGN_OR_RETURN(const auto evaluator,
+                          MakeTestEvaluator(config(), nullptr));
+  scores_ = evaluator->Evaluate(*result_);
+  confusion_ = evaluator->confusion();
+  return absl::OkStatus();
+}
+
+void RendezvousDriver::Perform(effect::StatusChanged& e) {
+  for (const auto& [name, value] : scores_) {
+    if (name == "loss") {
+      e.status.set_loss(value);
+    } else if (name == "accuracy") {
+      e.status.set_accuracy(value);
+    } else {
+      (*e.status.mutable_measures())[name] = value;
+    }
+  }
+  BasicDriver::Perform(e);
+}
+
 void RendezvousDriver::Perform(effect::SaveResult& e) {
+  if (!e.best && config().evaluation().test_set() && !peers_have_scored_) {
+    scored_round_ = e.round;
+    if (const absl::Status scored = ScoreResult(); !scored.ok()) {
+      advice_ = absl::StrCat("; data.test was not scored: ", scored.message());
+    }
+  }
   FileNotes notes = ModelNotes(config());
   notes[kRoundNote] = absl::StrCat(e.round);
   if (e.best) notes[kBestNote] = "true";

@@ -3,6 +3,7 @@
 #define PARLEY_SERVER_RENDEZVOUS_RENDEZVOUS_DRIVER_H_
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -44,7 +45,10 @@ class RendezvousDriver final : public BasicDriver {
   void Perform(effect::RollBack& e);
   void Perform(effect::TakeResultPiece& e);
   void Perform(effect::SaveResult& e);
+  void Perform(effect::StatusChanged& e);
   void Perform(effect::EndRun& e);
+  // Scores the final average on data.test, which sites usually cannot read.
+  absl::Status ScoreResult();
 
   const ParameterSpec spec_;
   const std::shared_ptr<RunRelay> relay_;
@@ -60,6 +64,10 @@ class RendezvousDriver final : public BasicDriver {
   std::string advice_;                       // to go with the reason of the end
   bool has_result_ = false;                  // A peer has sent the average.
   std::shared_ptr<ParameterVector> result_;  // while its pieces arrive
+  bool peers_have_scored_ = false;           // They can read data.test.
+  int64_t scored_round_ = 0;
+  std::vector<int64_t> confusion_;
+  std::map<std::string, double> scores_;       // Those of ScoreResult.
   absl::Time sync_at_ = absl::InfinitePast();  // of the metrics
 };
 

@@ -79,6 +79,7 @@ class RendezvousMachine::Impl {
   void RollBackTo(int64_t round);
   void UpdatePause();
   std::string WhyPaused(int* awaited);
+  absl::Time ReturnDeadline() const;
   void ChangeEpochIfDue();
   void NoteRestart(const std::string& name, int64_t round,
                    const std::string& how);

@@ -213,19 +213,29 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
                         present, " present, at least ", minimum,
                         " needed): ", lost);
   }
+  if (const absl::Time until = ReturnDeadline(); out_.now < until) {
+    pause_ends_ = until;
+  }
   if (staying < minimum) {
     return absl::StrCat(
         "paused, because only ", staying, " of the ", minimum,
         " peers that the run needs remain (cohort.min_to_continue): ", lost);
   }
-  // As in a federated run, a peer has some time to return unless the run file
-  // says how many are enough.
+  if (pause_ends_ == absl::InfiniteFuture()) return "";
+  return absl::StrCat("paused for up to ",
+                      absl::FormatDuration(ReturnTime(options_.config)),
+                      ", so that peers can return: ", lost);
+}
+
+// As in a federated run, a peer has some time to return with its checkpoints,
+// unless the run file says how many peers are enough.
+absl::Time RendezvousMachine::Impl::ReturnDeadline() const {
   const v1::RunConfig& config = options_.config;
+  absl::Time until = absl::InfinitePast();
   if (config.cohort().has_min_to_continue() || config.has_loop() ||
       config.gossip().has_ad_psgd()) {
-    return "";
+    return until;
   }
-  absl::Time until = absl::InfinitePast();
   // A peer that has returned needs the others' checkpoints too.
   const bool all_present = absl::c_all_of(
       peers_.entries(), [](const auto& e) { return e.lost || e.connected; });
@@ -234,14 +244,10 @@ std::string RendezvousMachine::Impl::WhyPaused(int* awaited) {
       continue;
     if (!entry.keeps_checkpoints() || diverged_.contains(entry.name) ||
         entry.declined)
-      return "";
+      return absl::InfinitePast();
     until = std::max(until, entry.lost_at + ReturnTime(config));
   }
-  if (out_.now >= until) return "";
-  pause_ends_ = until;
-  return absl::StrCat("paused for up to ",
-                      absl::FormatDuration(ReturnTime(config)),
-                      ", so that peers can return: ", lost);
+  return until;
 }
 
 // Returns whether a paused run lets the next one of a queue start, because it

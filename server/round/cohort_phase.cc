@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
+#include "server/round/outliers.h"
 
 namespace parley {
 
@@ -103,6 +104,11 @@ void CohortPhase::OnStarved(size_t i) {
   while (CloseFirstFailed(i)) {
   }
   FoldPrefix();
+  // Without room for the others, a suspect update cannot be compared with them.
+  if (folded_ < i && tasks()[folded_].state == State::kComplete) {
+    screens_ = false;
+    FoldPrefix();
+  }
   if (i != folded_ || !tasks()[i].lane.starved) return;  // A fold frees space.
   // The first in line needs the space of a slot behind it.
   for (size_t j = tasks().size(); j-- > i + 1;) {
@@ -126,11 +132,42 @@ bool CohortPhase::CloseFirstFailed(size_t end) {
 void CohortPhase::FoldPrefix() {
   for (; folded_ < tasks().size(); ++folded_) {
     if (tasks()[folded_].state == State::kComplete) {
+      if (IsSuspect(folded_)) return;  // Nothing can be taken out of the sum.
       tasks().Fold(folded_);
     } else if (!tasks()[folded_].closed) {
       return;
     }
   }
+}
+
+bool CohortPhase::IsSuspect(size_t i) const {
+  if (!screens_ ||
+      !CouldRuinModel(tasks()[i].answer, *spec().largest_earlier_norm))
+    return false;
+  for (size_t j = 0; j < tasks().size(); ++j) {
+    const Slot& other = tasks()[j];
+    const bool has_answer =
+        other.state == State::kAnnounced || other.state == State::kComplete;
+    if (j != i && has_answer && VouchesFor(other.answer, tasks()[i].answer))
+      return false;
+  }
+  return true;
+}
+
+void CohortPhase::LeaveOutOutlier() {
+  // Of two updates, nobody can tell which is wrong.
+  for (size_t i = folded_; i < tasks().size() && tasks().complete() >= 3; ++i) {
+    if (tasks()[i].state != State::kComplete || !IsSuspect(i)) continue;
+    const std::string reason = absl::StrCat(
+        "its update was left out, because it was over ", kOutlierFactor,
+        " times as large as all others; check the scale of its data");
+    context().out.Warn(
+        absl::StrCat(spec().title, ": ", tasks()[i].client, ": ", reason));
+    tasks().Cancel(i, reason);
+    tasks()[i].cause = v1::Cause::OUTLIER;
+    break;
+  }
+  screens_ = false;
 }
 
 void CohortPhase::Refill() {
@@ -298,6 +335,7 @@ void CohortPhase::Finish(absl::string_view reason, bool count,
                          v1::RoundCommitted& record) {
   if (OutOfPatience() && (count || !policy().impatient)) WarnOfMissing();
   closed_ = true;
+  if (count) LeaveOutOutlier();
   for (size_t i = 0; i < tasks().size(); ++i) {
     if (!count || tasks()[i].state != State::kComplete)
       tasks().Cancel(i, reason);

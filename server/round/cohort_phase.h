@@ -39,6 +39,10 @@ class CohortPhase final : public Phase {
   bool Excuse(size_t i, Client& client, const v1::TaskFailed& failure) override;
 
   void FoldPrefix();
+  // Returns whether the slot's update is far beyond all that have been
+  // announced.
+  bool IsSuspect(size_t i) const;
+  void LeaveOutOutlier();
   // Asks replacements, or failed clients again, until the quorum is possible.
   void Refill();
   std::optional<std::string> DrawReplacement();
@@ -66,6 +70,7 @@ class CohortPhase final : public Phase {
   int32_t excused_ = 0;
   absl::Time idle_since_ = absl::InfiniteFuture();
   bool closed_ = false;
+  bool screens_ = spec().largest_earlier_norm.has_value();
   size_t folded_ = 0;  // The slots before it are folded or closed.
   // Both may hold slots whose state has changed since.
   std::set<size_t> failed_;

@@ -24,6 +24,11 @@ namespace {
 // A download that has stalled must not hold up the round for longer than this.
 constexpr absl::Duration kReaderPatience = absl::Seconds(5);
 
+bool TrainsSharedModel(const v1::RunConfig& config) {
+  return WorkloadOf(config).answers == Workload::Answers::kUpdates &&
+         !config.has_personal() && !HasPersonalLayers(config);
+}
+
 // Returns a watch that has seen the rounds that the store's run has committed.
 MetricWatch ResumeWatch(const v1::RunConfig& config, const RunStore* store) {
   MetricWatch watch(config);
@@ -99,6 +104,9 @@ RoundDriver::RoundDriver(RoundDriverOptions& options)
                 : config().wire().down()),
       transfers_(config(), folder(), down_, options.clock, sequence(), this),
       next_values_(options.machine.next_values),
+      start_hash_(options.machine.model_hash),
+      // A resumed run may have converged earlier.
+      has_moved_(options.machine.committed_rounds > 0),
       compute_(sequence(), options.control, options.work),
       patience_timer_(options.clock, sequence()) {
   if (store() != nullptr && !ChecksIn(config())) parts_ = store()->parts();
@@ -257,6 +265,8 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         held.clear();
         aggregate_.round = 0;
         aggregating_ = false;
+        ++aggregations_;
+        has_moved_ = has_moved_ || !hash->ok() || **hash != start_hash_;
         if (!model_->warning().empty() &&
             !std::exchange(warned_of_model_, true))
           unreported_.push_back(
@@ -495,6 +505,13 @@ void RoundDriver::Perform(effect::WriteCheckpoint& e) {
 }
 
 void RoundDriver::Perform(effect::EndRun& e) {
+  if (e.state == v1::FINISHED && aggregations_ > 0 && !has_moved_ &&
+      TrainsSharedModel(config())) {
+    e.state = v1::FAILED;
+    e.reason =
+        "training has not changed the model; check the step size, and that the "
+        "clients return their trained parameters";
+  }
   if (WorkloadOf(config()).is_exact_analysis && e.state != v1::FINISHED)
     notes_[kUnfinishedNote] = kUnfinishedFit;
   BeginEnd(e);

@@ -155,8 +155,11 @@ class RoundDriver final : public BasicDriver,
   effect::Aggregate aggregate_ = {0};  // wanted; its round is 0 if none is
   bool aggregating_ = false;           // on compute_
   std::map<std::string, double> next_values_;  // of the last committed round
-  PartHolders parts_;                          // as the journal has them
-  Warnings unreported_;                        // Warnings for the next report.
+  const uint64_t start_hash_;  // Of the model with which this process began.
+  bool has_moved_;             // An aggregation has given another model.
+  int64_t aggregations_ = 0;
+  PartHolders parts_;    // as the journal has them
+  Warnings unreported_;  // Warnings for the next report.
   bool warned_of_model_ = false;
 
   WorkLane compute_;

@@ -8,10 +8,13 @@
 #include "common/base/log.h"
 #include "common/base/queue_models.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "common/features/personal.h"
 #include "common/files/parameter_file.h"
+#include "common/report/round_ranking.h"
 #include "common/setup/earlier_model.h"
+#include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/start.h"
 #include "common/wire/encoding.h"
@@ -103,6 +106,11 @@ absl::StatusOr<RunModel> MakeRunModel(const v1::RunConfig& config, bool start,
 
 absl::StatusOr<ParameterVector> LoadRunModel(const std::string& folder,
                                              const ParameterSpec& spec) {
+  const std::string best = absl::StrCat(folder, "/", kBestFile);
+  const auto run = ReadWrittenRun(absl::StrCat(folder, "/", kRunFile));
+  if (run.ok() && ChoosesBest(run->written) && std::filesystem::exists(best)) {
+    return LoadParameters(best, spec);
+  }
   for (const std::string& path : ListCheckpoints(folder)) {
     absl::StatusOr<ParameterVector> values = LoadCheckpoint(path, spec);
     if (!absl::IsDataLoss(values.status())) return values;

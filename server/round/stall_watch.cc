@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
 
 namespace parley {
 namespace {
@@ -74,6 +75,8 @@ bool StallWatch::Stalled() const {
     return false;
   }
   if (flow_.round() == 0 && wait != nullptr) return true;
+  // A site's own data has no substitute, so the run stops if it stays away.
+  if (NeedsItsSites(context_.options.config)) return true;
   if (const std::optional<Fleet>& fleet = context_.fleet;
       fleet && (!fleet->barred.empty() || fleet->devices.unfit() > 0)) {
     return true;

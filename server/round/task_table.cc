@@ -104,6 +104,7 @@ v1::TaskOutcome TaskTable::OutcomeOf(size_t i) const {
   if (!slot.reason.empty()) outcome.mutable_cause()->set_code(slot.cause);
   outcome.set_weight(slot.answer.weight());
   outcome.set_local_steps(slot.answer.local_steps());
+  outcome.set_norm(slot.answer.norm());
   outcome.set_seconds(slot.answer.seconds());
   *outcome.mutable_scalars() = slot.answer.scalars();
   outcome.set_staleness(task_->task().round() - slot.task->task().round());

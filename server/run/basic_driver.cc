@@ -20,6 +20,7 @@
 #include "common/wire/failure.h"
 #include "common/wire/warnings.h"
 #include "server/run/run_files.h"
+#include "server/store/data_hash.h"
 #include "server/store/movable_paths.h"
 
 namespace parley {
@@ -59,7 +60,9 @@ absl::Status BasicDriver::OpenFiles() {
   if (store_ == nullptr) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(metrics_,
                           MetricsLog::Open(store_->Path(kMetricsFile)));
-  if (rounds_before_ > 0) {
+  if (rounds_before_ == 0) {
+    PARLEY_RETURN_IF_ERROR(RecordDataHash(options_.config, options_.folder));
+  } else {
     // The totals and warnings are of the whole run, as far as it is readable.
     ForEachRound(store_->Path(kMetricsFile), [this](const RoundReport& round) {
       warnings_->Add(round);
@@ -449,6 +452,7 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
   status_.set_state(e.state);
   status_.set_detail(e.reason);
   if (e.state == v1::FAILED) status_.mutable_cause()->set_code(e.cause);
+  if (!options_.is_replay) warnings_->FailIfDiverged(status_);
   if (awaits_room_) TellWatchers();
 }
 
@@ -511,8 +515,8 @@ absl::Status BasicDriver::WriteEnd(v1::RunStatus& status,
     LogWarning("cannot write ", kReportFile, ": ", report.message());
   }
   AddPublicWarnings(unreported, status.mutable_warnings());
-  PARLEY_RETURN_IF_ERROR(AddWarningsToModels(
-      options_.config, WarningsIn(status.warnings()), options_.folder));
+  PARLEY_RETURN_IF_ERROR(
+      AnnotateModels(options_.config, status, options_.folder));
   // This comes last, so that a run that has it also has its report.
   return ReplaceFile(store_->Path(kStatusFile), StatusJson(status));
 }

@@ -16,6 +16,7 @@
 #include "common/base/utf8.h"
 #include "common/config/privacy_text.h"
 #include "common/config/question_text.h"
+#include "common/config/workload.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
@@ -60,6 +61,24 @@ absl::StatusOr<ReportRun> ReadEndedRun(const v1::RunConfig& config,
   run.reason = status.detail();
   PARLEY_RETURN_IF_ERROR(WarnOfChangedRows(config, folder, run));
   return run;
+}
+
+// Returns why the run's last model must not be used, or an empty string.
+std::string WhyNoResult(const v1::RunConfig& config,
+                        const v1::RunStatus& status) {
+  if (status.cause().code() == v1::Cause::DIVERGED) {
+    return "training has diverged, so this model is no result; see the run's "
+           "log";
+  }
+  const bool starts_trained = config.start().has_file() ||
+                              config.start().has_run() ||
+                              config.model().has_exported();
+  // A fit that has not finished has a note of its own.
+  const bool is_untrained = status.round() == 0 && !starts_trained &&
+                            !WorkloadOf(config).is_exact_analysis;
+  return is_untrained ? "the run ended before its first round, so this model "
+                        "is untrained"
+                      : "";
 }
 
 }  // namespace
@@ -133,8 +152,10 @@ absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
   return WriteHtmlReport({run}, absl::StrCat(folder, "/", kReportFile));
 }
 
-absl::Status AddWarningsToModels(const v1::RunConfig& config, Warnings warnings,
-                                 const std::string& folder) {
+absl::Status AnnotateModels(const v1::RunConfig& config,
+                            const v1::RunStatus& status,
+                            const std::string& folder) {
+  Warnings warnings = WarningsIn(status.warnings());
   std::erase_if(warnings, [](const Warning& warning) {
     return warning.code == kSettingWarning;
   });
@@ -149,10 +170,15 @@ absl::Status AddWarningsToModels(const v1::RunConfig& config, Warnings warnings,
   }
   std::ranges::sort(warnings);
   warnings.erase(std::unique(warnings.begin(), warnings.end()), warnings.end());
-  if (warnings.empty()) return absl::OkStatus();
-  const FileNotes notes = {
-      {kWarningsNote, WarningsToJson(warnings).ToString()}};
-  for (const char* const file : {kModelFile, kBestFile}) {
+  FileNotes notes;
+  if (!warnings.empty())
+    notes[kWarningsNote] = WarningsToJson(warnings).ToString();
+  for (const absl::string_view file : {kBestFile, kModelFile}) {
+    if (const std::string why = WhyNoResult(config, status);
+        file == kModelFile && !why.empty()) {
+      notes[kUnfinishedNote] = why;
+    }
+    if (notes.empty()) continue;
     const absl::Status added =
         AddFileNotes(absl::StrCat(folder, "/", file), notes);
     if (!absl::IsNotFound(added)) PARLEY_RETURN_IF_ERROR(added);

@@ -30,10 +30,12 @@ int64_t EndTimeInStatusJson(const std::string& text);
 absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
                          const std::string& folder);
 
-// Records the warnings about the result in the model files that `folder` has,
-// so that they accompany every copy of the model.
-absl::Status AddWarningsToModels(const v1::RunConfig& config, Warnings warnings,
-                                 const std::string& folder);
+// Adds the ended run's public warnings to the metadata of its models. If its
+// last model is untrained or has diverged, that is noted too, so that readers
+// refuse it.
+absl::Status AnnotateModels(const v1::RunConfig& config,
+                            const v1::RunStatus& status,
+                            const std::string& folder);
 
 // Both, where a coordinator died between the journal's last word and them.
 // `submitted_by` as RunStatus has it. Errors as WriteReport.

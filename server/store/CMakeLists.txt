@@ -1,5 +1,6 @@
 add_library(parley_server_store STATIC
   checkpoint.cc
+  data_hash.cc
   journal.cc
   movable_paths.cc
   recorded_run.cc

@@ -11,6 +11,7 @@
 #include "common/setup/load.h"
 #include "common/setup/stored_run.h"
 #include "server/store/checkpoint.h"
+#include "server/store/data_hash.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
 
@@ -57,6 +58,7 @@ absl::StatusOr<ResumedRun> ResumeRun(const std::string& folder,
   if (HasBegun(folder)) {
     PARLEY_ASSIGN_OR_RETURN(resumed.config,
                             UpgradeStoredRun(folder, run.written, run.config));
+    PARLEY_RETURN_IF_ERROR(CheckDataHash(resumed.config, folder));
   }
   return resumed;
 }

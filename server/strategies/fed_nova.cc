@@ -9,28 +9,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/local_options.h"
+#include "common/features/step_weights.h"
 #include "server/strategies/builtin_strategies.h"
 
 namespace parley {
 namespace {
-
-// Returns 1 + r + ... + r^(terms − 1), accurately even if r is close to 1.
-double GeometricSum(double log_r, double terms) {
-  return log_r == 0 ? terms : std::expm1(terms * log_r) / std::expm1(log_r);
-}
-
-// Returns ‖a‖₁ for τ steps. The run file has at most one of the two options.
-double EffectiveSteps(const v1::LocalAlgorithm& local, double step_size,
-                      double tau) {
-  if (const double rho = local.momentum(); rho != 0) {
-    // a = (1 − ρ^τ, ..., 1 − ρ) / (1 − ρ)
-    return (tau - rho * GeometricSum(std::log(rho), tau)) / (1 - rho);
-  }
-  // a = ((1 − α)^(τ − 1), ..., 1 − α, 1), where α is 0 for plain steps.
-  const double alpha = step_size * local.proximal();
-  return GeometricSum(alpha < 1 ? std::log1p(-alpha) : std::log(alpha - 1),
-                      tau);
-}
 
 // Counts steps in units of the first update's. With equal steps, the arithmetic
 // is then exactly FedAvg's.
@@ -75,7 +58,6 @@ absl::Status PrepareFedNovaAnswer(const v1::RunConfig& config,
         "the client did not report its number of local steps (local_steps), "
         "which aggregation.fed_nova requires");
   }
-  auto effective = static_cast<double>(steps);
   if (config.has_local()) {
     const v1::LocalAlgorithm& local = config.local();
     // The count multiplies the other clients' updates, through τ_eff.
@@ -87,13 +69,9 @@ absl::Status PrepareFedNovaAnswer(const v1::RunConfig& config,
           "the client reported ", steps, " local steps, but the run file ",
           "allows ", planned, " for its ", answer.weight(), " examples"));
     }
-    const auto sent = task.values().find("step_size");
-    const double step_size =
-        sent != task.values().end()
-            ? sent->second
-            : StepSizeOf(local.step_size(), answer.task().round(), steps);
-    effective = EffectiveSteps(local, step_size, effective);
   }
+  const double effective =
+      EffectiveSteps(config, task, answer.task().round(), steps);
   if (!std::isfinite(effective) || effective <= 0) {
     return absl::InvalidArgumentError(
         "aggregation.fed_nova cannot normalize local steps that diverge; lower "

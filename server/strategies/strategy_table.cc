@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/features/step_weights.h"
 #include "server/strategies/builtin_strategies.h"
 #include "server/strategies/strategy.h"
 
@@ -15,6 +16,7 @@ StrategyOr MakeBulyan(const v1::Aggregation& config);
 StrategyOr MakeFedNova(const v1::Aggregation& config);
 StrategyOr MakeGeometricMedian(const v1::Aggregation& config);
 StrategyOr MakeKrum(const v1::Aggregation& config);
+StrategyOr MakePooled(const v1::Aggregation& config);
 StrategyOr MakeQFedAvg(const v1::Aggregation& config);
 
 std::vector<std::string> StrategyNames() {
@@ -38,6 +40,8 @@ StrategyOr MakeStrategy(const v1::Aggregation& config,
     case v1::Aggregation::kScaffold:
     case v1::Aggregation::kFedBuff:
       return MakeFedAvg(config);
+    case v1::Aggregation::kPooled:
+      return MakePooled(config);
     case v1::Aggregation::kUniform:
       return MakeUniform(config);
     case v1::Aggregation::kMedian:
@@ -80,6 +84,11 @@ absl::Status PrepareForStrategy(const v1::RunConfig& config,
                                 const v1::Task& task, v1::UpdateReady& answer) {
   if (config.aggregation().has_fed_nova()) {
     return PrepareFedNovaAnswer(config, task, answer);
+  }
+  // In a secure sum, the clients weight their updates themselves.
+  if (config.aggregation().has_pooled() && !config.privacy().has_secure_sum()) {
+    answer.set_step_divisor(
+        StepDivisor(config, task, answer.task().round(), answer));
   }
   if (config.aggregation().has_q_fed_avg()) return CheckQFedAvgAnswer(answer);
   return absl::OkStatus();

@@ -1,6 +1,7 @@
 // The mean of each coordinate over the updates without the largest and the
 // smallest ones, unweighted (Yin et al. 2018, definition 2). Of n updates
-// floor(trim·n) are cut at each end; at least one is left, as trim < 1/2.
+// floor(trim·n) are cut at each end, but at least one, and at least one is
+// left.
 #include <algorithm>
 #include <numeric>
 

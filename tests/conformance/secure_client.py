@@ -105,9 +105,13 @@ class SecureClient(Client):
     def on_registered(self, registered):
         super().on_registered(registered)
         self.run_id = registered.run_id
+        hashed = type(self.config)()
+        hashed.CopyFrom(self.config)
+        if hashed.HasField("data"):
+            hashed.data.ClearField("held_out_by_content")
         self.settings = ss.digest(
             "parley settings", self.address["run"], self.run_id,
-            self.config.SerializeToString(deterministic=True), spec_text(registered.spec), "")
+            hashed.SerializeToString(deterministic=True), spec_text(registered.spec), "")
 
     def signed_text(self, name, keys):
         label = b"parley one-time keys"

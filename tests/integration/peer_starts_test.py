@@ -23,9 +23,10 @@ class PeerStartsTest(PeersTest):
         self.parley("simulate", run, "--dir", "simulated")
         self.parley("run", run, "--dir", "coordinated")
         self.parley("simulate", run, "--dir", "common", "--set", "start.random.per_peer=false")
+        listed = self.tensors_in(self.folder_of(0) / "model.safetensors")
         for folder in ("simulated", "coordinated", "common"):
-            model = (self.folder / folder / "model.safetensors").read_bytes()
-            self.assertEqual(model == self.model(0), folder != "common", folder)
+            model = self.tensors_in(f"{folder}/model.safetensors")
+            self.assertEqual(model == listed, folder != "common", folder)
 
     def test_every_algorithm_reaches_consensus(self):
         for algorithm in ("d_sgd", "decent_lam", "gradient_tracking", "d2", "push_sum", "ad_psgd",

@@ -7,6 +7,7 @@ usage: released_06_test.py BIN_DIR
 import json
 import pathlib
 import re
+import subprocess
 import sys
 import unittest
 
@@ -56,11 +57,28 @@ class Released06Test(ReleasedCase):
         self.assertEqual(rounds_of(self.folder / "default_listed/north")[:5],
                          rounds_of(self.released / "default_listed/north")[:5])
 
+    def test_listed_peers_resume_if_their_columns_come_from_their_files(self):
+        peers = self.folder / "peers.textproto"
+        peers.write_text(re.sub(r":\d+", lambda _: f":{reserve_port()}", peers.read_text()))
+        for site in SITES:
+            (self.folder / f"{site}.csv").write_text("a,b,sick\n" + "1,2,0\n2,1,1\n" * 20)
+        for rounds in (3, 5):
+            (self.folder / "named.textproto").write_text(
+                "model { logistic {} features: 2 } local { sgd {} step_size { initial: 0.1 } } "
+                f"gossip {{}} stop {{ rounds: {rounds} }}")
+            started = [self.start(site, "parley-client", *listed_peer("named", site))
+                       for site in SITES]
+            self.assertEqual([peer.wait(PATIENCE) for peer in started], [0] * 3, self.logs())
+        self.assertIn("resuming after round 3", self.logs())
+
     def test_records_and_results_are_read(self):
         for site in SITES:
             self.check_table(f"{site}.record.csv", "record", "--dir", site, "--csv")
         self.check_table("plan.summary.csv", "summary", "hub/runs/fit-1", "--csv")
         self.check_table("query.summary.csv", "summary", "hub/runs/fit-2", "--csv")
+        shown = subprocess.run([BIN / "parley", "model", "show", "finished"], cwd=self.folder,
+                               capture_output=True, text=True, check=True)
+        self.assertEqual(shown.stderr, "")
         self.parley("report", "hub/runs/fit-2")
         self.assertIn("WHERE months", (self.folder / "hub/runs/fit-2/report.html").read_text())
 

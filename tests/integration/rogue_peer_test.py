@@ -37,7 +37,7 @@ ONES = struct.pack("<f", 1) * NUMBERS
 NAN = struct.pack("<f", float("nan"))
 # What of a hello is other than the real peer expects, and what that answers.
 HELLOS = [
-    (lambda h: {"protocol_version": h.protocol_version + 1}, "protocol version mismatch"),
+    (lambda h: {"protocol_version": h.protocol_version + 1}, "(protocol 3), but"),
     (lambda h: {"run": "other"}, "different runs (other and"),
     (lambda h: {"run_id": h.run_id ^ 1}, "different runs"),
     (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "averaging weights"),

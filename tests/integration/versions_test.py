@@ -103,7 +103,7 @@ class VersionsTest(ConsortiumCase):
         self.assertIn(advice, " ".join(self.call(f"parley ls {address}", code=1).split()))
         self.start(f"parley-client --server {address} --name north --data csv:north.csv", advice)
         older.stop(0).wait()
-        self.start(f"parley-server --queue --dir runs --listen {address}", "waiting")
+        self.start(f"parley-server --queue --dir runs --listen {address}", "listening")
         wait_until(lambda: " idle " in self.call("parley sites runs"), "north", logs=self.folder)
 
     def test_the_python_package_refuses_other_programs_and_coordinators(self):

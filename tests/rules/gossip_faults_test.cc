@@ -479,8 +479,11 @@ TEST(GossipResume, PeerWithoutItsFolderCopiesAModel) {
   }
 }
 
-TEST(GossipResume, OthersFinishWithoutAPeerThatIsGone) {
-  const auto run = Launch(kLong);
+TEST(GossipResume, OthersFinishWithoutAPeerThatIsGoneIfAllowed) {
+  Variant allowed = kLong;
+  allowed.rest =
+      "checkpoints { every: 4 } stop { rounds: 32 } cohort { min: 2 }";
+  const auto run = Launch(allowed);
   ASSERT_TRUE(RunToRound(*run, 10));
   run->KillSite("west");
   run->RunFor(absl::Seconds(45));

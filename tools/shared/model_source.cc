@@ -16,6 +16,7 @@
 #include "common/config/goals.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/run_text.h"
 #include "common/config/workload.h"
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
@@ -159,7 +160,7 @@ bool HasChosenBest(RunFiles& files) {
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);  // The run may be of another release.
   v1::RunConfig config;
-  return read.ok() && parser.ParseFromString(text, &config) &&
+  return read.ok() && parser.ParseFromString(WithCurrentNames(text), &config) &&
          ChoosesBest(config);
 }
 
@@ -176,10 +177,25 @@ void AddLimitsOfRun(const std::filesystem::path& folder, SourcedModel& model) {
     model.limits[kUnfinishedNote] = kUnfinishedFit;
 }
 
+bool IsLatestCheckpoint(const std::filesystem::path& folder,
+                        const std::filesystem::path& file) {
+  const std::vector<std::string> checkpoints = ListCheckpoints(folder);
+  return !checkpoints.empty() &&
+         std::filesystem::path(checkpoints[0]).filename() == file.filename();
+}
+
 // Adds what the run's folder knows of the model.
 void CompleteFrom(const std::filesystem::path& folder, SourcedModel* model) {
   if (std::filesystem::path(model->file).filename() == kModelFile)
     AddLimitsOfRun(folder, *model);
+  // A checkpoint does not know how its run has ended, but the last model does.
+  if (std::error_code error;
+      !IsParameterFile(model->file) &&
+      std::filesystem::exists(folder / kStatusFile, error) &&
+      IsLatestCheckpoint(folder, model->file)) {
+    model->limits.merge(LimitsInNotes(
+        ReadFileNotes(folder / kModelFile).value_or(FileNotes())));
+  }
   if (!model->model) {
     // Gossip's peers and Parley 0.1 write it into the run's folder alone.
     const auto run = LoadRunFile((folder / kRunFile).string());
@@ -271,7 +287,7 @@ absl::StatusOr<SourcedModel> ReadModelOfRun(const std::string& file,
 absl::Status CheckWholeModel(const SourcedModel& model) {
   if (model.limits.contains(kUnfinishedNote))
     return absl::FailedPreconditionError(
-        absl::StrCat(model.file, ": ", kUnfinishedFit));
+        absl::StrCat(model.file, ": ", model.limits.at(kUnfinishedNote)));
   if (!model.model || !HasPersonalLayers(*model.model)) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       model.file,
@@ -283,8 +299,8 @@ absl::Status CheckWholeModel(const SourcedModel& model) {
 
 void AddModelFlags(Flags& flags, ModelChoice* choice) {
   flags.Add("best", &choice->best, "",
-            "Use the model from the run's best round instead of the\n"
-            "latest.");
+            "Use the model from the run's best round, even if the run\n"
+            "has not chosen that as its result.");
   flags.Add("latest", &choice->latest, "",
             "Use the run's latest model, even if the run has chosen\n"
             "its best round as its result.");
@@ -322,17 +338,12 @@ absl::StatusOr<SourcedModel> ReadModel(const AdminTarget& target,
                               choice.run.empty() ? "" : ", run ", choice.run);
     return model;
   };
-  std::string why =
-      "although the run's result is its best round; --best selects that model "
-      "(best=True in Python)";
-  if (chosen && choice.prefers_chosen) {
+  if (chosen) {
     absl::StatusOr<SourcedModel> model = read(true);
     if (!absl::IsNotFound(model.status())) return model;
-    why = absl::StrCat("because ", model.status().message());
+    LogWarning("using the latest model, because ", model.status().message());
   }
-  absl::StatusOr<SourcedModel> model = read(choice.best);
-  if (chosen && model.ok()) LogWarning("using the latest model, ", why);
-  return model;
+  return read(choice.best);
 }
 
 absl::StatusOr<ParameterSpec> SpecOfRun(const std::string& run) {

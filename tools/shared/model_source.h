@@ -42,24 +42,23 @@ absl::StatusOr<SourcedModel> ReadModelOfRun(const std::string& file,
                                             const std::string& run);
 
 // Returns FailedPrecondition if the model lacks its run's personal layers, or
-// is that of an exact fit that has not finished.
+// is no result: that of an unfinished fit, or an untrained or diverged one.
 absl::Status CheckWholeModel(const SourcedModel& model);
 
 // Which of a run's models, and how to get at it.
 struct ModelChoice {
   bool best = false;    // not the latest
   bool latest = false;  // Even if the run has chosen its best round.
-  // Whether such a run's best model is read if neither of the two is set.
-  bool prefers_chosen = false;
-  std::string run;  // of a coordinator with several
+  std::string run;      // of a coordinator with several
   Security security;
 };
 
 // --best, --latest, --run, and how to reach a coordinator.
 void AddModelFlags(Flags& flags, ModelChoice* choice);
 
-// As above, where nothing is chosen; `target` may also be the HOST:PORT of the
-// run's coordinator, or the folder of its queue. Errors also as RunFiles.
+// As above, but by default it is the best round's model if the run has chosen
+// that as its result; `target` may also be the HOST:PORT of the run's
+// coordinator, or the folder of its queue. Errors also as RunFiles.
 absl::StatusOr<SourcedModel> ReadModel(const AdminTarget& target,
                                        const ModelChoice& choice);
 

@@ -267,6 +267,7 @@ class Recorder {
     status_.set_done(status_.asked());
     status_.set_clients(status_.asked());
     figures_.WriteTo(&status_);
+    warnings_.FailIfDiverged(status_);
     if (options_.folder.empty()) return absl::OkStatus();
     const std::string& folder = options_.folder;
     PARLEY_RETURN_IF_ERROR(
@@ -279,9 +280,10 @@ class Recorder {
       PARLEY_RETURN_IF_ERROR(WriteSafetensors(
           absl::StrCat(folder, "/", kBestFile), model_.spec, best_, notes));
     }
-    PARLEY_RETURN_IF_ERROR(ReplaceFile(absl::StrCat(folder, "/", kStatusFile),
-                                       StatusJson(status_)));
-    return WriteReport(options_.config, status_, folder);
+    PARLEY_RETURN_IF_ERROR(WriteReport(options_.config, status_, folder));
+    PARLEY_RETURN_IF_ERROR(AnnotateModels(options_.config, status_, folder));
+    return ReplaceFile(absl::StrCat(folder, "/", kStatusFile),
+                       StatusJson(status_));
   }
 
  private:
@@ -586,6 +588,7 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
   world.rounds = rounds;
   world.average_every = config.gossip().average_every();
   world.final_average = peers <= kMostAveragingPeers;
+  if (!world.final_average) world.shared_sizes = std::make_shared<PeerSizes>();
   // After an early end or a failure, the peers come to the average at different
   // times.
   if (config.stop().wall_seconds() > 0 || IsDisturbed(options))

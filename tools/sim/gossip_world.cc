@@ -117,6 +117,7 @@ absl::Status GossipWorld::AddNode(int peer, int index, const Roster& roster) {
   node.machine.epoch_wait = options_.epoch_wait;
   node.machine.first_round = roster.first_round;
   node.machine.joins = roster.epoch > 0;
+  if (roster.epoch == 0) node.machine.shared_sizes = options_.shared_sizes;
   node.machine.settings = options_.settings;
   node.machine.evaluate_every = options_.evaluate_every;
   node.on_evaluation = [this,

@@ -30,6 +30,7 @@ struct GossipWorldOptions {
   int64_t rounds = 0;
   int64_t average_every = 0;
   bool final_average = true;
+  std::shared_ptr<PeerSizes> shared_sizes = nullptr;
   absl::Duration edge_timeout = absl::Seconds(15);
   absl::Duration start_wait = absl::InfiniteDuration();
   absl::Duration epoch_wait = absl::ZeroDuration();

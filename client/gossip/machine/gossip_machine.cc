@@ -192,7 +192,7 @@ void GossipMachine::On(const gossip_event::Trained& event) {
     links_.dialer().TellLeaving("local training failed");
     return Exit(event.status);
   }
-  if (auto own = weigher_.OnTrained(event.rows, now_)) {
+  if (auto own = weigher_.OnTrained(event, now_)) {
     links_.dialer().Broadcast(*own);
   }
   awaits_weight_ = true;
@@ -545,7 +545,7 @@ void GossipMachine::ReportWaiting() {
 absl::Time GossipMachine::NextWakeUp() const {
   if (phase_ == Phase::kOver) return absl::InfiniteFuture();
   absl::Time at = std::min(links_.dialer().WakeAt(), ballot_.WakeAt());
-  if (awaits_weight_) at = std::min(at, weigher_.deadline());
+  if (awaits_weight_) at = std::min(at, weigher_.WakeAt(now_));
   if (too_few_ || phase_ == Phase::kAwaitingVerdict) {
     at = std::min(at, next_report_);
   } else if (phase_ == Phase::kEvaluating) {

@@ -95,7 +95,7 @@ void PairwiseMachine::On(const gossip_event::Trained& event) {
     return Exit(event.status);
   }
   trained_ = true;
-  if (auto own = weigher_.OnTrained(event.rows, now_)) dialer_.Broadcast(*own);
+  if (auto own = weigher_.OnTrained(event, now_)) dialer_.Broadcast(*own);
 }
 
 void PairwiseMachine::On(const gossip_event::Saved& event) {
@@ -350,7 +350,7 @@ void PairwiseMachine::SetWakeAt() {
     if (at > now_) wake_at_ = std::min(wake_at_, at);
   };
   wake(dialer_.WakeAt());
-  wake(weigher_.deadline());
+  wake(weigher_.WakeAt(now_));
   for (const auto& [peer, n] : neighbours_) {
     if (phase_ == Phase::kAnswering && !n.up) {
       wake(n.since + 2 * options_.edge_timeout);

@@ -27,6 +27,11 @@ int64_t TrimmedFaults(const Aggregation& a, int64_t updates) {
   return TrimmedAtEachEnd(a.trimmed_mean().trim(), updates);
 }
 
+MinimumUpdates TrimmedMinimum(const Aggregation& a) {
+  return {a.trimmed_mean().trim() > 0 ? 3 : 1,
+          "one at each end, and one to keep"};
+}
+
 int64_t KrumFaults(const Aggregation& a, int64_t) { return a.krum().faulty(); }
 
 MinimumUpdates KrumMinimum(const Aggregation& a) {
@@ -82,13 +87,19 @@ StrategyDescriptor DescribeStrategy(Aggregation::StrategyCase strategy) {
   switch (strategy) {
     case Aggregation::kFedAvg:
       return AtCoordinator(kMean, kByExamples);
+    case Aggregation::kPooled:
+      return AtCoordinator(kAdjustedSum, kByExamples, {},
+                           {{kNoiselessReports,
+                             "it needs each client's own number of steps, "
+                             "which would reveal its number of rows",
+                             "use fed_avg"}});
     case Aggregation::kUniform:
       return AtCoordinator(kMean, kAlike);
     case Aggregation::kMedian:
       return AtCoordinator(kAllAtOnce, kAlike, {AnyMinority},
                            {kSortsCoordinates});
     case Aggregation::kTrimmedMean:
-      return AtCoordinator(kAllAtOnce, kAlike, {TrimmedFaults},
+      return AtCoordinator(kAllAtOnce, kAlike, {TrimmedFaults, TrimmedMinimum},
                            {kSortsCoordinates});
     case Aggregation::kKrum:
       return AtCoordinator(kAllAtOnce, kAlike, {KrumFaults, KrumMinimum}, {},
@@ -307,6 +318,21 @@ std::vector<Feature> AggregationFeatures() {
        .cost = kNone,
        .excludes = {{"aggregation.scaffold",
                      "it would not bound the control variates"}}},
+
+      Constraint(
+          {"aggregation.leave_out_outliers",
+           [](Run r) { return r.aggregation().leave_out_outliers(); }},
+          {{kModelUpdates, "it compares updates"},
+           {kIndividualUpdates, kReadsEachUpdate},
+           {kNoiselessReports, "it needs each update's exact size"},
+           {kSynchronousRounds, "it compares the updates of one round"}}),
+
+      Constraint(
+          {"equal_steps", [](Run r) { return r.equal_steps(); }},
+          {
+              {kModelUpdates, "it concerns local training"},
+              {kNoiselessReports, "it needs each client's own number of steps"},
+          }),
 
       {.setting = {"aggregation.custom",
                    [](Run r) {

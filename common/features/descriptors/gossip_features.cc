@@ -119,7 +119,7 @@ std::vector<Feature> ResultFeatures() {
                    "remove it; with noise, larger peers already take larger "
                    "steps"}},
        .removes = kNone,
-       .capability = Capability{By::kProgram},
+       .capability = kNone,
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone,
@@ -147,7 +147,7 @@ std::vector<Feature> ResultFeatures() {
                    [](Run r) { return r.gossip().send_result(); }},
        .needs = Claims{{kGlobalAverage, "it sends the final average"}},
        .removes = kNone,
-       .capability = Capability{By::kProgram},
+       .capability = kNone,
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone},

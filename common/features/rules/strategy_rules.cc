@@ -55,6 +55,14 @@ std::optional<int64_t> ToleratedFaults(const v1::Aggregation& aggregation,
 }
 
 void CheckStrategyRules(const v1::RunConfig& config, Complaints& complaints) {
+  if (config.equal_steps() &&
+      (config.has_loop() || config.wire().overlap() ||
+       (config.has_gossip() &&
+        config.gossip().weights() != v1::Gossip::ROWS))) {
+    complaints.Conflict("equal_steps",
+                        "must not be true with loop, with wire.overlap, or in "
+                        "a gossip run without weights: ROWS");
+  }
   if (config.has_gossip()) return;  // It refuses every aggregation.
   const v1::Aggregation& aggregation = config.aggregation();
   if (features::StrategyOf(aggregation).robustness->minimum != nullptr) {
@@ -72,9 +80,9 @@ std::vector<std::string> StrategyWarnings(const v1::RunConfig& config) {
   const v1::Aggregation& aggregation = config.aggregation();
   const int64_t updates = PlanCohort(config).needed;
   if (ToleratedFaults(aggregation, updates) == 0) {
-    const char* const remedy = MinUpdates(aggregation) > 1 ? "raise faulty"
-                               : aggregation.has_trimmed_mean() && updates > 2
-                                   ? "raise trim"
+    const char* const remedy = aggregation.has_trimmed_mean() ? "raise trim"
+                               : MinUpdates(aggregation) > 1
+                                   ? "raise faulty"
                                    : "it needs at least 3";
     return {absl::StrCat(
         StrategyPath(aggregation), " tolerates no faulty client with ", updates,

@@ -113,7 +113,7 @@ class QueuedSites final : public SiteRunner {
     google::protobuf::TextFormat::Parser parser;
     parser.AllowUnknownField(true);
     v1::RunConfig config;
-    if (!parser.ParseFromString(run_file, &config)) {
+    if (!parser.ParseFromString(WithCurrentNames(run_file), &config)) {
       return absl::DataLossError(absl::StrCat("the coordinator's run file of ",
                                               end.run(), " is damaged"));
     }

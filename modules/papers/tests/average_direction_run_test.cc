@@ -50,7 +50,8 @@ TEST(AverageDirectionRun, OnASharedQuadraticLossTheMeanFollowsPlainSgd) {
 model { linear_regression {} } precision: FLOAT64 start { zeros {} }
 data { train { regression { rows: 80 features: 1 } } partition { parts: 8 }
        test { regression { rows: 30 features: 1 } } }
-local { gd {} step_size { initial: 0.1 } } gossip { topology { ring {} } }
+local { gd {} step_size { initial: 0.1 } }
+gossip { d_sgd { order: ADAPT_WHILE_COMMUNICATING } topology { ring {} } }
 diagnostics { average_direction { every: 1 } } stop { rounds: 40 })",
                                                    "x.textproto"));
   options.make_trainer = [](int64_t peer) {
@@ -83,7 +84,8 @@ TEST(AverageDirectionRun, TheGapsAgreeToSecondOrderAsTheStepSizeFalls) {
 model { mlp { hidden: 6 activation: TANH } } precision: FLOAT64
 data { train { mixture { rows: 400 features: 5 classes: 3 } } partition { parts: 8 }
        test { mixture { rows: 100 features: 5 classes: 3 } } }
-local { sgd { batch_size: 4 steps: 1 } } gossip { topology { ring {} } }
+local { sgd { batch_size: 4 steps: 1 } }
+gossip { d_sgd { order: ADAPT_WHILE_COMMUNICATING } topology { ring {} } }
 diagnostics { average_direction { every: 5 } } stop { rounds: 5 })",
                     "x.textproto",
                     {absl::StrCat("local.step_size.initial=", step_size)}));

@@ -321,7 +321,12 @@ TEST(DirectionGapTest, DegenerateDataGivesAResultOrAReason) {
        true},
   };
   for (const Case& c : cases) {
-    const Measured run = Good(RunOf(FileOf(c.name, c.rows, c.parts) + rest));
+    ASSERT_OK_AND_ASSIGN(const Measured run,
+                         TryRun(RunOf(FileOf(c.name, c.rows, c.parts) + rest)));
+    // If all gradients cancel, nothing has been trained.
+    EXPECT_EQ(run.status.state(),
+              c.verdict == "zero vector" ? v1::FAILED : v1::FINISHED)
+        << c.name;
     EXPECT_THAT(run.said, testing::Contains(HasSubstr(c.verdict))) << c.name;
     ASSERT_TRUE(run.rounds.contains(5)) << c.name;
     EXPECT_EQ(run.rounds.at(5).contains("gap"), c.has_gap) << c.name;

@@ -182,12 +182,17 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
     if (!named.empty() && !named.contains(site.name())) continue;
     if (IsAvailable(site)) {
       chosen.insert(site.name());
-    } else if (!cohort.has_min()) {
-      warnings.push_back(PrivateWarning(kSiteLeftOut, site.name(), "site ",
-                                        site.name(),
-                                        " is left out, because it is not "
-                                        "connected (its state is \"",
-                                        site.state(), "\")"));
+    } else if (cohort.has_min()) {
+      warnings.push_back(PrivateWarning(
+          kSiteLeftOut, site.name(), "site ", site.name(),
+          " is left out, because it is not connected (its state is \"",
+          site.state(), "\")"));
+    } else {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "site ", site.name(), " is not connected (its state is \"",
+          site.state(),
+          "\"); try again when it is back, or go on without it by naming the "
+          "other sites with --site or their number with --min-sites"));
     }
   }
   const auto count = static_cast<int32_t>(chosen.size());

@@ -31,9 +31,8 @@ class SavedModel {
  public:
   // By default, it is the model of the best round if the run has chosen one.
   // Returns FailedPrecondition for an exact fit that has not finished.
-  static absl::StatusOr<SavedModel> Read(
-      const RunPlace& place,
-      ModelChoice choice = {.prefers_chosen = true, .run = {}, .security = {}});
+  static absl::StatusOr<SavedModel> Read(const RunPlace& place,
+                                         ModelChoice choice = {});
 
   // What the model is, and how its data is prepared.
   const v1::RunConfig& part() const { return part_; }

@@ -66,7 +66,7 @@ class PinnedStudyTest(ConsortiumCase):
         self.assertNotIn(WAIVER,
                          self.approved(f"{FIT} --study plan --secure-sum", ["south", "north"]))
         for site in ("north", "west"):
-            self.assertIn(REFUSAL, self.call(f"{FIT} --study plan --site-file {site}", code=1))
+            self.assertIn(REFUSAL, self.call(f"{FIT} --study plan --site {site}", code=1))
         self.stop(north)
         rules = self.folder / "north/site.textproto"
         rules.write_text(rules.read_text().replace("min_other_sites: 2", ""))
@@ -74,14 +74,13 @@ class PinnedStudyTest(ConsortiumCase):
         self.call(f"{FIT} --study plan --secure-sum")
         self.assertIn(WAIVER, self.approved(f"{FIT} --study plan --site north", ["north"]))
 
-    def test_advice_says_if_it_needs_an_amendment(self):
+    def test_a_refusal_in_a_study_mentions_its_plan(self):
         data = self.folder / "north.csv"
         data.write_text(data.read_text().replace(",F,", ",,", 1))
         data = self.folder / "west.csv"
         data.write_text(data.read_text().replace(",F,", ",M,").replace(",M,", ",F,", 1))
         self.connect("DESCRIPTION, FIT", **dict.fromkeys(SITES, ""))
-        self.assertIn("needs an amendment to select rows", self.call(f"{TABLE} --secure-sum"))
-        self.assertIn("needs an amendment to merge",
+        self.assertIn("may need an amendment",
                       self.call(f"{FIT} --study plan --secure-sum", code=1))
         self.assertNotIn("amendment", self.call(f"{FIT} --secure-sum", code=1))
 

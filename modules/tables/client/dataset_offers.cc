@@ -32,6 +32,7 @@
 #include "modules/tables/csv/header_guard.h"
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/sources/duckdb_query.h"
+#include "modules/tables/sources/sql_text.h"
 
 namespace parley {
 namespace {
@@ -166,6 +167,10 @@ absl::Status OpenSiteDataset(const std::string& site_file, v1::Site& site,
     return absl::InvalidArgumentError(
         "its output needs a private folder that outlasts a restart: use "
         "--state DIR");
+  }
+  if (!dataset.sql().empty()) {
+    LogWarning("runs cannot read the data set \"", dataset.name(),
+               "\": ", kSqliteIsGone);
   }
   // The queries that read it show whether it works.
   if (dataset.hidden() && !inspect) return absl::OkStatus();

@@ -54,6 +54,13 @@ absl::Status AddProvenance(const std::string& folder,
       run->provenance->set_flow_unknown(
           absl::StrCat("the model is from a sample of a fleet: the updates of ",
                        counted.devices(), " devices"));
+    } else if (const std::string absent = counted.MostlyAbsent();
+               !absent.empty()) {
+      // The model has largely forgotten that site's rows.
+      if (!run->provenance->has_surveyed())
+        *run->provenance->mutable_surveyed() = found;
+      run->provenance->clear_flow();
+      run->provenance->set_flow_unknown(absent);
     }
   }
   const v1::Provenance& provenance = *run->provenance;

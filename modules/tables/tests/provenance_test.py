@@ -108,8 +108,8 @@ class ProvenanceTest(unittest.TestCase):
         self.assertEqual(self.parley("summary", "run/report.html").stdout, text)
         self.assertEqual(json.loads(self.parley("summary", "run", "--json").stdout)["provenance"],
                          self.recorded())
-        # Each coordinator logs it at its start and at its end.
-        self.assertEqual((self.folder / "server.log").read_text().count(outcomes), 4)
+        # It is logged after the survey, and at the end of each coordinator.
+        self.assertEqual((self.folder / "server.log").read_text().count(outcomes), 3)
 
         (self.folder / "run/provenance.json").unlink()  # As in a folder of Parley 0.3.
         self.assertIn("Rows: not counted", self.parley("summary", "run").stdout)

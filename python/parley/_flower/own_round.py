@@ -28,10 +28,10 @@ from .strategies import own_code_of
 
 # The run file's `aggregation` for each strategy whose formula Parley shares.
 _AGGREGATIONS: dict[type, Callable[[Any], dict[str, Any]]] = {
-    strategies.FedAvg: lambda _: {},
-    strategies.FedProx: lambda _: {},
-    strategies.FedAvgM: lambda own: {"momentum": {"step_size": own.server_learning_rate,
-                                                  "momentum": own.server_momentum}},
+    strategies.FedAvg: lambda _: {"fed_avg": {}},
+    strategies.FedProx: lambda _: {"fed_avg": {}},
+    strategies.FedAvgM: lambda own: {"fed_avg": {}, "momentum": {
+        "step_size": own.server_learning_rate, "momentum": own.server_momentum}},
     strategies.FedMedian: lambda _: {"median": {}},
     strategies.FedTrimmedAvg: lambda own: {"trimmed_mean": {"trim": own.beta}},
 }
@@ -169,7 +169,10 @@ class _OwnRound:
             _refuse("train_config or evaluate_config contains bytes")
         run["cohort"].update(max=trained if trained < nodes else 0, deadline_seconds=timeout or 0,
                              quorum=0.5)
-        run.update(aggregation=_AGGREGATIONS[type(strategy)](strategy), stop={"rounds": rounds},
+        aggregation = _AGGREGATIONS[type(strategy)](strategy) | {"leave_out_outliers": False}
+        if "trimmed_mean" in aggregation and strategy.beta * trained < 1:
+            aggregation["trimmed_mean"]["trim"] = 0  # Flower then trims nothing.
+        run.update(aggregation=aggregation, equal_steps=False, stop={"rounds": rounds},
                    evaluation={"held_out": evaluated > 0}, checkpoints={"every": 1})
         if self._secure_sum:
             run["privacy"] = {"secure_sum": {}}

@@ -48,7 +48,7 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
   kit <- flag_words(list(kit = path.expand(as.character(kit))))
   words <- c(flag_words(c(values, list(
     dataset = dataset, where = where, derive = sprintf("%s=%s", names(derive), derive),
-    "secure-sum" = as.logical(secure_sum), site = only, clients = clients, set = set,
+    "secure-sum" = as.logical(secure_sum), site = only, "min-sites" = clients, set = set,
     study = path.expand(as.character(study)), dir = dir))), kit, flags)
 
   json <- file.path(scratch, "description.json")

@@ -12,6 +12,7 @@
 #include "common/features/aggregation_traits.h"
 #include "common/features/dp_plan.h"
 #include "common/features/pooled_answer.h"
+#include "server/aggregators/masked_aggregator.h"
 #include "server/algorithms/secure/secure_sum.h"
 
 namespace parley {
@@ -213,6 +214,7 @@ class SecureProgram final : public RoundProgram {
     const int32_t clients = sum.survivors_size();
     const auto clipped = opened.tally.Counts(kClippedEntry);
     const auto units = opened.tally.Reals(kUnitEntry);
+    const auto remainders = opened.tally.Counts(kRemaindersEntry);
     Tally own;
     PARLEY_ASSIGN_OR_RETURN(
         v1::UpdateReady answer,
@@ -235,6 +237,7 @@ class SecureProgram final : public RoundProgram {
     total.set_kind(phase_.task.kind());
     total.set_counted(true);
     total.set_weight(answer.weight());
+    total.set_local_steps(answer.local_steps());
     *total.mutable_scalars() = answer.scalars();
     total.set_state_lost(answer.state_lost());
     if (Scales() == 0) return absl::OkStatus();
@@ -245,16 +248,27 @@ class SecureProgram final : public RoundProgram {
                               : answer.weight();
     factors_.clear();
     for (const v1::SumScale& scale : sum.scales()) {
-      factors_.push_back(std::ldexp(1.0, scale.step()) / weight);
+      const bool divides =
+          factors_.size() % layout_.groups == 0 && answer.step_divisor() > 0;
+      factors_.push_back(std::ldexp(1.0, scale.step()) /
+                         (divides ? weight / answer.step_divisor() : weight));
     }
     if (units.size() == 1) {
       factors_.resize(Scales(), units[0].ToDouble() / clients / clients);
     }
-    return std::ssize(factors_) == Scales()
-               ? absl::OkStatus()
-               : absl::InvalidArgumentError(
-                     "protocol error (a bug or a Parley version mismatch): the "
-                     "scale of the summed updates is missing");
+    if (std::ssize(factors_) != Scales()) {
+      return absl::InvalidArgumentError(
+          "protocol error (a bug or a Parley version mismatch): the scale of "
+          "the summed updates is missing");
+    }
+    // The mean remainders of the model's buffers follow the factors.
+    if (layout_.groups < 2 || remainders.empty()) return absl::OkStatus();
+    const double unit = std::ldexp(factors_[1], -kRemainderBits);
+    factors_.resize(kMaxSumFactors);
+    for (const int64_t sum_of_one : remainders) {
+      factors_.push_back(unit * static_cast<double>(sum_of_one));
+    }
+    return absl::OkStatus();
   }
 
   // Of a phase that the program cannot plan again.

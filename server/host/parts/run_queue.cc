@@ -15,6 +15,7 @@
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/validate.h"
 #include "common/features/rules/wanted_clients.h"
+#include "common/features/run_gossip.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/setup/probe_data.h"
@@ -106,6 +107,7 @@ absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request,
     }
   } else {
     PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(run.config, options.strategies));
+    PARLEY_RETURN_IF_ERROR(CheckHasPeers(run.config));
   }
   PARLEY_RETURN_IF_ERROR(MatchStartModel(&run.config));
   PARLEY_ASSIGN_OR_RETURN(const DataFacts facts, ProbeData(run.config));

@@ -51,12 +51,14 @@ class ChooseSitesTest : public testing::Test {
   Warnings warnings_;
 };
 
-TEST_F(ChooseSitesTest, NeedsAllThatOfferTheDataAndWarnsOfAbsentOnes) {
+TEST_F(ChooseSitesTest, NeedsAllThatOfferTheData) {
+  EXPECT_THAT(Choose("data { dataset: 'icu' }").status().ToString(),
+              HasSubstr("site gone is not connected"));
+  known_.mutable_site()->DeleteSubrange(3, 1);
   EXPECT_EQ(Choose("data { dataset: 'icu' }").value(), 0);
   EXPECT_THAT(config_.cohort().clients(),
               ElementsAre("both", "night", "returning"));
   EXPECT_EQ(config_.cohort().min(), 3);
-  EXPECT_THAT(TextsOf(warnings_), ElementsAre(HasSubstr("gone")));
 
   EXPECT_EQ(Choose("").value(), 0);
   EXPECT_THAT(config_.cohort().clients(), ElementsAre("both", "plain"));
@@ -64,6 +66,7 @@ TEST_F(ChooseSitesTest, NeedsAllThatOfferTheDataAndWarnsOfAbsentOnes) {
 }
 
 TEST_F(ChooseSitesTest, NamesTheAlternativesIfNobodyOffersTheData) {
+  known_.mutable_site()->DeleteSubrange(3, 1);
   EXPECT_THAT(Choose("data { dataset: 'births' }").status().ToString(),
               AllOf(HasSubstr("births"), HasSubstr("--dataset icu")));
   known_.mutable_site()->RemoveLast();
@@ -77,10 +80,11 @@ TEST_F(ChooseSitesTest, NamesTheAlternativesIfNobodyOffersTheData) {
 }
 
 TEST_F(ChooseSitesTest, ADescriptionExpectsAllSitesButNeedsOnlyOne) {
+  EXPECT_FALSE(Choose("describe {} data { dataset: 'icu' }").ok());
+  known_.mutable_site()->DeleteSubrange(3, 1);
   EXPECT_EQ(Choose("describe {} data { dataset: 'icu' }").value(), 2);
   EXPECT_EQ(config_.cohort().min(), 1);
   EXPECT_EQ(config_.cohort().expected(), 3);
-  EXPECT_THAT(TextsOf(warnings_), ::testing::Contains(HasSubstr("gone")));
 }
 
 TEST_F(ChooseSitesTest, NamedSitesMustOfferTheData) {

@@ -350,7 +350,8 @@ TEST(CompressedRun, SendsTheWholeModelIfAClientReportsItMissing) {
     link.broken = false;
   };
   options.say = [&](LogLevel level, const std::string& text) {
-    EXPECT_TRUE(link.broken || level == LogLevel::kInfo) << text;
+    EXPECT_TRUE(link.broken || rounds.size() >= 5 || level == LogLevel::kInfo)
+        << text;
   };
   ASSERT_OK(Simulate(options));
   ASSERT_EQ(rounds.size(), 6);

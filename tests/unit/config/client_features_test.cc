@@ -208,7 +208,9 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.prepare.prepared[0].number.keep_missing",
       // Every client that reads its own table applies these.
       "data.held_out_by_content", "model.class_names", "data.columns",
-      "data.by_name"};
+      "data.by_name",
+      // Every client of this protocol applies these.
+      "equal_steps", "gossip.weights", "gossip.send_result"};
   const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);

@@ -51,7 +51,7 @@ TEST(FieldNotesTest, FillsOnlyWhatIsUnsetAndNotSkipped) {
   FillNotedDefaults(&run, {"RunConfig.cohort", "Limits.transfers"});
   EXPECT_EQ(run.limits().staging_bytes(), 0);
   EXPECT_EQ(run.limits().staging_disk_bytes(), int64_t{8} << 30);
-  EXPECT_EQ(run.gossip().d_sgd().order(), v1::DSgd::ADAPT_WHILE_COMMUNICATING);
+  EXPECT_EQ(run.gossip().d_sgd().order(), v1::DSgd::ADAPT_THEN_COMBINE);
   EXPECT_EQ(run.round_values(0).factor(), 1);
   EXPECT_FALSE(run.limits().has_transfers());
   EXPECT_FALSE(run.cohort().has_fraction());

@@ -28,6 +28,7 @@ enum Use { kHonoured, kRefused, kWithoutEffect };
 const std::map<std::string, Use>& Uses() {
   static const auto& uses = *new std::map<std::string, Use>{
       {"name", kHonoured},
+      {"equal_steps", kHonoured},
       {"model", kHonoured},
       {"data.train", kHonoured},
       {"data.test", kHonoured},

@@ -58,7 +58,8 @@ TEST(LoadTest, FillsEveryDefaultIn) {
   EXPECT_EQ(config.local().sgd().batch_size(), 32);
   EXPECT_EQ(config.local().sgd().epochs(), 1);
   EXPECT_TRUE(config.local().step_size().has_constant());
-  EXPECT_TRUE(config.aggregation().has_fed_avg());
+  EXPECT_TRUE(config.aggregation().has_pooled());
+  EXPECT_TRUE(config.equal_steps());
   EXPECT_EQ(config.aggregation().plain().step_size(), 1);
   EXPECT_EQ(config.cohort().fraction(), 1);
   EXPECT_EQ(config.cohort().min(), 4);
@@ -249,7 +250,7 @@ stop { rounds: 0 }
             "It has name, model, data, local, aggregation, cohort, evaluation, "
             "stop, start, seed, precision, wire, round_values, checkpoints, "
             "limits, tags, diagnostics, gossip, privacy, describe, personal, "
-            "faults, loop, study, purpose, messages\n"
+            "faults, loop, study, purpose, messages, equal_steps\n"
             "x.textproto:7: local.sgd.batch_size is -1: must be >= 1 and <= "
             "1000000000\n"
             "x.textproto:8: DType has no value FLOAT16; did you mean FLOAT32? "

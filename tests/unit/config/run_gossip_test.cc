@@ -26,8 +26,11 @@ v1::RunConfig Load(absl::string_view gossip) {
 
 TEST(RunGossipTest, Defaults) {
   const v1::RunConfig config = Load("");
-  EXPECT_EQ(config.gossip().d_sgd().order(),
-            v1::DSgd::ADAPT_WHILE_COMMUNICATING);
+  EXPECT_EQ(config.gossip().d_sgd().order(), v1::DSgd::ADAPT_THEN_COMBINE);
+  EXPECT_TRUE(config.gossip().send_result());
+  for (const char* algorithm : {"decent_lam {}", "d2 {}", "ad_psgd {}"}) {
+    EXPECT_TRUE(Load(algorithm).gossip().topology().has_complete());
+  }
   EXPECT_TRUE(config.gossip().topology().has_one_peer_exponential());
   EXPECT_EQ(config.gossip().edge_seconds(), 15);
   EXPECT_EQ(config.gossip().average_every(), 0);
@@ -49,9 +52,10 @@ TEST(RunGossipTest, AlgorithmsAndWhatTheyNeed) {
   const auto traits = [](absl::string_view gossip) {
     return TraitsOf(AlgorithmOptionsOf(Load(gossip)));
   };
-  EXPECT_FALSE(traits("").trains_first);
+  EXPECT_TRUE(traits("").trains_first);
   EXPECT_EQ(PeerVectors(traits(""), 2), 5);
-  EXPECT_TRUE(traits("d_sgd { order: ADAPT_THEN_COMBINE }").trains_first);
+  EXPECT_FALSE(
+      traits("d_sgd { order: ADAPT_WHILE_COMMUNICATING }").trains_first);
   EXPECT_EQ(PeerVectors(traits("d_sgd { momentum: 0.9 }"), 2), 6);
   EXPECT_EQ(PeerVectors(traits("gradient_tracking {} topology { ring {} }"), 2),
             10);
@@ -89,7 +93,7 @@ TEST(RunGossipTest, ConsensusStepFallsWithCompressionRatio) {
         .choco()
         .consensus_step();
   };
-  EXPECT_EQ(step("top {}"), 1);
+  EXPECT_EQ(step("top {}"), 0.125);
   EXPECT_EQ(step("compress { ratio: 4 }"), 1);
   EXPECT_EQ(step("compress { ratio: 100 }"), 0.125);
   EXPECT_EQ(step("compress {} consensus_step: 0.9"), 0.9);
@@ -111,9 +115,10 @@ TEST(RunGossipTest, OuterStepRefusesWhatItCannotDo) {
 }
 
 TEST(RunGossipTest, CombinationsThatDoNotGo) {
-  EXPECT_THAT(ErrorsOfGossip("decent_lam {}"),
-              HasSubstr("gossip.topology is one_peer_exponential: must be "
-                        "undirected with decent_lam"));
+  EXPECT_THAT(
+      ErrorsOfGossip("decent_lam {} topology { one_peer_exponential {} }"),
+      HasSubstr("gossip.topology is one_peer_exponential: must be "
+                "undirected with decent_lam"));
   EXPECT_THAT(ErrorsOfGossip("d2 {} topology { ring { directed: true } }"),
               HasSubstr("is directed ring: must be undirected with d2"));
   EXPECT_THAT(ErrorsOfGossip("d2 {} topology { base {} }"),
@@ -132,7 +137,7 @@ TEST(RunGossipTest, CombinationsThatDoNotGo) {
               HasSubstr("choco cannot be combined with gossip.average_every"));
   EXPECT_THAT(ErrorsOfGossip("choco { top { share: 0 } } topology { ring {} }"),
               HasSubstr("gossip.choco.top.share is 0: must be > 0 and <= 1"));
-  EXPECT_THAT(ErrorsOfGossip("ad_psgd {}"),
+  EXPECT_THAT(ErrorsOfGossip("ad_psgd {} topology { one_peer_exponential {} }"),
               HasSubstr("gossip.topology is one_peer_exponential: must be "
                         "undirected with ad_psgd"));
   EXPECT_THAT(ErrorsOfGossip("ad_psgd {} topology { random_matching {} }"),

@@ -55,7 +55,7 @@ std::map<std::string, FieldClass> FieldClasses() {
        kOpen},
       {"Register", "peer_address peer_status", kNever},
       {"Heartbeat", "peer_status loop_position", kNever},
-      {"UpdateReady", "fingerprint", kNever},
+      {"UpdateReady", "fingerprint norm model_norm step_divisor", kNever},
       // The site's file and the headers of its data decide these.
       {"Register", "datasets", kInside},
       {"Register", "apps only_datasets returning once", kOpen},

@@ -162,13 +162,15 @@ class RunHostTest : public ::testing::Test {
   std::shared_ptr<FakeClient> Train(const std::string& name,
                                     bool keep_downloads_open = false,
                                     std::vector<std::string> except = {}) {
-    return FakeClient::Join(
-        {.name = name,
-         .train = [](int64_t, const std::vector<float>& w) { return w; },
-         .executor = &transports_.back(),
-         .keep_downloads_open = keep_downloads_open,
-         .except_runs = std::move(except)},
-        host_.get());
+    return FakeClient::Join({.name = name,
+                             .train =
+                                 [](int64_t, const std::vector<float>& w) {
+                                   return std::vector<float>(w.size(), 1);
+                                 },
+                             .executor = &transports_.back(),
+                             .keep_downloads_open = keep_downloads_open,
+                             .except_runs = std::move(except)},
+                            host_.get());
   }
   std::vector<std::string> States() {
     std::vector<std::string> states;

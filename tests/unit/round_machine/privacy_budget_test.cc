@@ -241,7 +241,9 @@ TEST(DpRoundsTest, EvaluatesBeforeItFinishesEarly) {
 }
 
 TEST(DpRoundsTest, ContinuesWithoutAnExhaustedClient) {
-  DpWorld world(DpRun(3, 3), {"a", "b", "c"});
+  v1::RunConfig config = DpRun(3, 3);
+  config.mutable_cohort()->set_min_to_continue(2);
+  DpWorld world(config, {"a", "b", "c"});
   world.uses["c"].set_updates(2);
   for (const char* name : {"a", "b", "c", "a", "b"}) world.Train(name);
   world.Join("c", world.DpHello("c"));
@@ -276,7 +278,9 @@ TEST(DpRoundsTest, FinishesIfANeededClientHasSpentItsLastUpdateUnseen) {
 }
 
 TEST(DpRoundsTest, ContinuesIfAnotherClientHasSpentItsLastUpdateUnseen) {
-  DpWorld world(DpRun(3, 2), {"a", "b", "c"});
+  v1::RunConfig config = DpRun(3, 2);
+  config.mutable_cohort()->set_min_to_continue(2);
+  DpWorld world(config, {"a", "b", "c"});
   world.Fail("c", "reworded", v1::Cause::NO_UPDATES_LEFT);
   for (int round = 1; round <= 2; ++round) {
     for (const char* name : {"a", "b"}) world.Train(name);

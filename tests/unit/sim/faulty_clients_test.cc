@@ -224,7 +224,9 @@ TEST(Faults, RulesNameTheConflict) {
             "needs data.train"},
            {absl::StrCat(kRegression, "faults { clients: 1 flip_labels {} }"),
             "predicts classes"},
-           {classes + "gossip { clipped_gossip {} }", "must be undirected"},
+           {classes + "gossip { clipped_gossip {} topology { ring { directed: "
+                      "true } } }",
+            "must be undirected"},
            {ring + "clipped_gossip { faulty: 2 } }", "peer 0 has 2"},
            {ring + "clipped_gossip { faulty: 1 radius: 1 } }", "with radius"},
            {ring + "clipped_gossip {} average_every: 2 }", "ruin an average"},

@@ -87,7 +87,9 @@ TEST(SecureRun, EqualsTheUnmaskedSumInTheSameEncoding) {
       for (size_t i = begin; i < end; ++i) {
         double sum = 0;
         for (int client = 0; client < 5; ++client) {
-          sum += std::nearbyint(weighted(client, i) / step);
+          // Running statistics also send what the rounding has lost.
+          const double units = weighted(client, i) / step;
+          sum += group == 0 ? std::nearbyint(units) : units;
         }
         model[i] = static_cast<float>(model[i] + sum * (step / 15));
       }
@@ -143,9 +145,10 @@ TEST(SecureRun, EqualsAPlainRunIfTheUpdatesJump) {
   }
 }
 
-TEST(SecureRun, GoesOnIfTheModelNoLongerChanges) {
+TEST(SecureRun, SumsZerosAndFailsIfTheModelNeverChanges) {
   ASSERT_OK_AND_ASSIGN(const auto result, Simulate(FormulaRun("", 0)));
-  EXPECT_EQ(result.status.state(), v1::FINISHED);
+  EXPECT_EQ(result.status.state(), v1::FAILED);
+  EXPECT_THAT(result.status.detail(), ::testing::HasSubstr("has not changed"));
   EXPECT_EQ(result.status.round(), 6);
 }
 

@@ -138,6 +138,9 @@ TEST_F(ResumedRunTest, ARunThatNeverBeganTakesTodaysDefaults) {
 TEST_F(ResumedRunTest, ParleyOPointOneWaitsAsItDid) {
   ASSERT_OK_AND_ASSIGN(WrittenRun run, LoadWrittenRun(file_));
   run.config.mutable_cohort()->set_too_few(v1::Cohort::WAIT);
+  run.config.mutable_aggregation()->mutable_fed_avg();
+  run.config.mutable_aggregation()->clear_leave_out_outliers();
+  run.config.clear_equal_steps();
   Begin(run.config, "");
   // Its own file names it, and somebody's own does not.
   ASSERT_OK_AND_ASSIGN(v1::RunConfig config, Resume(folder_ + "/" + kRunFile));

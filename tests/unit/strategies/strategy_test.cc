@@ -63,8 +63,8 @@ TEST(Strategy, MedianOfOddAndEvenCounts) {
 }
 
 TEST(Strategy, TrimmedMeanCutsTheFloorAtEachEnd) {
-  EXPECT_EQ(OfScalars(Trimmed(0.2), {1, 2, 3, 4, 1000}), 3);     // 1 each
-  EXPECT_EQ(OfScalars(Trimmed(0.19), {1, 2, 3, 4, 1000}), 202);  // 0 each
+  EXPECT_EQ(OfScalars(Trimmed(0.2), {1, 2, 3, 4, 1000}), 3);   // 1 each
+  EXPECT_EQ(OfScalars(Trimmed(0.19), {1, 2, 3, 4, 1000}), 3);  // at least 1
   EXPECT_EQ(OfScalars(Trimmed(0.49), {1, 5, 1000}), 5);
   EXPECT_EQ(OfScalars(Trimmed(0), {1, 5}), 3);
   // 0.29 · 100 is 28.999... in binary and means 29.
@@ -136,8 +136,8 @@ TEST(Strategy, UnknownCustomNameListsTheKnownOnes) {
                "bulyan, fed_avg, fed_buff, fed_nova, geometric_median, krum"));
   EXPECT_THAT(StrategyNames(),
               ElementsAre("bulyan", "fed_avg", "fed_buff", "fed_nova",
-                          "geometric_median", "krum", "median", "q_fed_avg",
-                          "scaffold", "trimmed_mean", "uniform"));
+                          "geometric_median", "krum", "median", "pooled",
+                          "q_fed_avg", "scaffold", "trimmed_mean", "uniform"));
 }
 
 TEST(StrategyTable, HasThoseFromOutsideByName) {

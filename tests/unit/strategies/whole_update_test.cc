@@ -316,8 +316,8 @@ TEST(StrategyRules, WarnIfNoFaultIsTolerated) {
     return StrategyWarnings(RunWith(rule, {cohort}));
   };
   const auto none = ElementsAre(HasSubstr("tolerates no faulty client"));
-  EXPECT_THAT(warnings("trimmed_mean {}", "cohort.max=9"), none);
-  EXPECT_THAT(warnings("trimmed_mean {}", "cohort.max=10"), IsEmpty());
+  EXPECT_THAT(warnings("trimmed_mean { trim: 0 }", "cohort.max=9"), none);
+  EXPECT_THAT(warnings("trimmed_mean {}", "cohort.max=3"), IsEmpty());
   EXPECT_THAT(warnings("median {}", "cohort.max=2"), none);
   EXPECT_THAT(warnings("geometric_median {}", "cohort.max=3"), IsEmpty());
   EXPECT_THAT(warnings("krum { faulty: 0 }", "cohort.max=9"), none);

@@ -251,7 +251,6 @@ absl::Status SaveAppFiles(const AdminTarget& source, const ModelChoice& choice,
 
 int Export(int argc, const char* const* argv) {
   ModelChoice choice;
-  choice.prefers_chosen = true;
   Flags flags(
       {"parley model export", "SOURCE OUT",
        absl::StrCat(

@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/warning.h"
 #include "common/config/model_options.h"
 #include "common/config/workload.h"
 #include "common/measures/pooled_predictions.h"
@@ -51,6 +52,12 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
     LogWarning(kMeanIntercept,
                "; a site's own is used by parley validate, and by parley "
                "predict with --type");
+  if (const auto note = model.limits.find(kWarningsNote);
+      note != model.limits.end()) {
+    for (const Warning& warning :
+         WarningsOfJson(Json::Parse(note->second).value_or(Json())))
+      LogWarning(Printable(warning.text, 2000));
+  }
   v1::RunConfig run = *model.model;
   // Training with privacy.dp takes unreadable values for missing ones, and the
   // model's columns are read in the same way ever after.

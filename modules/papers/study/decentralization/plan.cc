@@ -28,12 +28,18 @@ std::string TagOf(Arm::Noise noise) {
 }
 
 void SetGossip(const Arm& arm, v1::RunConfig* run) {
+  // The paper's peers count equally, and exchange models during their step.
+  run->mutable_gossip()->set_weights(v1::Gossip::EQUAL);
   if (!arm.has_topology()) {
     run->mutable_gossip()->mutable_exact_average();
     return;
   }
   *run->mutable_gossip()->mutable_topology() = arm.topology();
   *run->mutable_gossip()->mutable_d_sgd() = arm.d_sgd();
+  if (arm.d_sgd().order() == v1::DSgd::ORDER_UNSPECIFIED) {
+    run->mutable_gossip()->mutable_d_sgd()->set_order(
+        v1::DSgd::ADAPT_WHILE_COMMUNICATING);
+  }
 }
 
 void SetSchedule(const v1::Decentralization& sweep, int64_t steps,

@@ -135,8 +135,9 @@ TEST(LockstepPeersTest, NoiseMovesWhereGradientsAreTakenAndNotTheModel) {
 }
 
 TEST(AdaptiveConsensusTest, MixesByTheSquareOfTheStepSizeAndKeepsTheMean) {
-  LockstepPeers peers =
-      PulledPeers("topology { ring {} } d_sgd { adaptive_consensus {} }");
+  LockstepPeers peers = PulledPeers(
+      "topology { ring {} } d_sgd { adaptive_consensus {} order: "
+      "ADAPT_WHILE_COMMUNICATING }");
   std::vector<double> x(kPeers);
   for (int round = 1; round <= kRounds; ++round) {
     ASSERT_OK(peers.Round(round));

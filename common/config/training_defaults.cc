@@ -1,0 +1,124 @@
+#include "common/config/training_defaults.h"
+
+#include <algorithm>
+
+#include "common/config/default_macros.h"
+#include "common/config/local_options.h"
+#include "common/config/workload.h"
+
+namespace parley {
+namespace {
+
+// Above this, a complete graph costs too much traffic and memory.
+constexpr int kMaxPeersOfCompleteGraph = 16;
+
+// Returns whether the clients' steps may depend on their rows, and so make
+// their changes differ in size. A trainer without `local` may take any steps.
+bool StepsCanDiffer(const v1::RunConfig& config) {
+  const v1::LocalAlgorithm& local = config.local();
+  const bool is_open =
+      local.has_sgd() ? !local.sgd().has_steps() : !config.has_local();
+  return is_open && !DividesStepSize(local.step_size()) && !config.has_loop() &&
+         !config.privacy().has_dp();
+}
+
+bool MayEvenOutSteps(const v1::RunConfig& config) {
+  // With overlap, a client begins a round before it gets that round's task.
+  return StepsCanDiffer(config) && !config.local().sgd().has_epochs() &&
+         !config.wire().overlap();
+}
+
+void OverrideForCoordinator(v1::RunConfig* config) {
+  v1::Aggregation* const aggregation = config->mutable_aggregation();
+  const bool is_open =
+      aggregation->strategy_case() == v1::Aggregation::STRATEGY_NOT_SET;
+  if (is_open && StepsCanDiffer(*config) &&
+      !config->diagnostics().has_direction_gap()) {
+    aggregation->mutable_pooled();
+  }
+  const bool by_rows = is_open || aggregation->has_pooled() ||
+                       aggregation->has_fed_avg() ||
+                       aggregation->has_scaffold();
+  if ((by_rows || aggregation->has_fed_buff()) && MayEvenOutSteps(*config)) {
+    DEFAULT(config, equal_steps, true);
+  }
+  const bool averages = by_rows || aggregation->has_uniform() ||
+                        aggregation->has_fed_nova() ||
+                        aggregation->has_q_fed_avg();
+  if (averages && !config->has_privacy() && !config->has_faults() &&
+      !aggregation->has_max_update_norm()) {
+    DEFAULT(aggregation, leave_out_outliers, true);
+  }
+}
+
+bool HasEqualParts(const v1::Data& data) {
+  const v1::Partition& partition = data.partition();
+  return data.has_train() &&
+         (partition.kind_case() == v1::Partition::KIND_NOT_SET ||
+          partition.has_iid() || partition.has_consecutive() ||
+          partition.has_shards());
+}
+
+// The default graph is directed and changes in every round, which only d_sgd
+// and push_sum can use.
+void ChooseGraph(int peers, v1::Gossip* gossip) {
+  if (gossip->has_exact_average() ||
+      gossip->topology().kind_case() != v1::Topology::KIND_NOT_SET) {
+    return;
+  }
+  const bool takes_any =
+      gossip->algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET ||
+      gossip->has_d_sgd() || gossip->has_push_sum();
+  if (takes_any) {
+    if (gossip->has_outer())
+      gossip->mutable_topology()->mutable_random_matching();
+  } else if (peers > kMaxPeersOfCompleteGraph) {
+    gossip->mutable_topology()->mutable_torus();
+  } else {
+    gossip->mutable_topology()->mutable_complete();
+  }
+}
+
+void OverrideForGossip(v1::RunConfig* config) {
+  const bool has_own_data = !config->data().has_train();
+  if (config->cohort().min() > 0 && (has_own_data || config->has_loop())) {
+    DEFAULT(config->mutable_data()->mutable_partition(), parts,
+            config->cohort().min());
+  }
+  v1::Gossip* const gossip = config->mutable_gossip();
+  ChooseGraph(config->data().partition().parts(), gossip);
+  if (gossip->has_clipped_gossip()) return;
+  DEFAULT(gossip, send_result, true);
+  if (!config->privacy().has_dp() && !config->has_loop() &&
+      !HasEqualParts(config->data())) {
+    DEFAULT_ENUM(gossip, weights, v1::Gossip::ROWS);
+  }
+  if (gossip->weights() == v1::Gossip::ROWS) {
+    DEFAULT(config, equal_steps, MayEvenOutSteps(*config));
+  }
+}
+
+}  // namespace
+
+void OverrideForTraining(v1::RunConfig* config) {
+  if (config->has_gossip()) return OverrideForGossip(config);
+  const Workload& workload = WorkloadOf(*config);
+  if (workload.answers == Workload::Answers::kUpdates && workload.has_model &&
+      !config->evaluation().only()) {
+    OverrideForCoordinator(config);
+  }
+}
+
+// CHOCO diverges if peers move too far towards copies that lag behind. A copy
+// catches up more slowly if the values that are sent are random ones.
+void DeriveConsensusStep(v1::Choco* choco) {
+  constexpr double kSafeRatio = 12.5;
+  double step = 1;
+  if (choco->compress().ratio() > 0)
+    step = kSafeRatio / choco->compress().ratio();
+  if (choco->top().share() > 0) step = kSafeRatio * choco->top().share();
+  if (choco->random().share() > 0) step = choco->random().share();
+  DEFAULT(choco, consensus_step, std::min(1.0, step));
+}
+
+}  // namespace parley

@@ -1,0 +1,19 @@
+// The defaults with which training ends at the model of the pooled rows.
+#ifndef PARLEY_COMMON_CONFIG_TRAINING_DEFAULTS_H_
+#define PARLEY_COMMON_CONFIG_TRAINING_DEFAULTS_H_
+
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Sets those that depend on what the run file has left open, and so precedes
+// the defaults that run.proto states as values. A default that another setting
+// would refuse stays off.
+void OverrideForTraining(v1::RunConfig* config);
+
+// Sets CHOCO's consensus step, after the defaults of its compressor.
+void DeriveConsensusStep(v1::Choco* choco);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_TRAINING_DEFAULTS_H_
