@@ -241,11 +241,23 @@ class LastRoundTrainer final : public Trainer {
   std::vector<double>& sum_;
 };
 
+TEST(GossipSimulator, ManyPeersAreWeightedByTheirRows) {
+  const auto model = [](const char* gossip) {
+    std::vector<RoundReport> rounds;
+    v1::RunConfig config = Load(130, 2, gossip);
+    return Simulate(OptionsOf(config, /*threads=*/1, &rounds))
+        .value()
+        .model.Hash();
+  };
+  EXPECT_EQ(model(""), model("weights: ROWS"));
+  EXPECT_NE(model(""), model("weights: EQUAL"));
+}
+
 TEST(GossipSimulator, AThousandPeers) {
   constexpr int kPeers = 1024, kRounds = 12;
   std::vector<RoundReport> rounds;
-  SimulatorOptions options =
-      OptionsOf(Load(kPeers, kRounds, ""), /*threads=*/1, &rounds);
+  SimulatorOptions options = OptionsOf(Load(kPeers, kRounds, "weights: EQUAL"),
+                                       /*threads=*/1, &rounds);
   ASSERT_OK_AND_ASSIGN(const DataFacts facts, ProbeData(options.config));
   StateFacts(facts, &options.config);
   ASSERT_OK_AND_ASSIGN(const MakeTrainer parts,

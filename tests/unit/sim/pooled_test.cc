@@ -1,0 +1,124 @@
+// With default settings, every kind of run ends near the least-squares fit of
+// the pooled rows, or fails.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <Eigen/Dense>
+#include <fstream>
+#include <random>
+#include <string>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "common/setup/load.h"
+#include "tests/support/status_matchers.h"
+#include "tools/sim/simulator.h"
+
+namespace parley::pooled_test {
+namespace {
+
+using ::testing::HasSubstr;
+
+class PooledTest : public ::testing::Test {
+ protected:
+  // Writes four sites of very different sizes. The smaller a site is, the
+  // higher is its intercept, so any other weights than the rows give another
+  // fit. The third site's outcomes are multiplied by `unit`.
+  void WriteSites(int seed, double unit = 1) {
+    std::mt19937 random(seed);
+    std::normal_distribution<double> normal;
+    std::ofstream file(path_);
+    file << "site,x,y\n";
+    Eigen::Matrix2d gram = Eigen::Matrix2d::Zero();
+    Eigen::Vector2d moments = Eigen::Vector2d::Zero();
+    for (int site = 0; site < 4; ++site) {
+      const int rows =
+          (40 << site) * (site + 1) / 2 + static_cast<int>(random() % 30);
+      for (int row = 0; row < rows; ++row) {
+        const Eigen::Vector2d x(normal(random), 1);
+        const double y =
+            (x[0] + 3 - site + 0.3 * normal(random)) * (site == 2 ? unit : 1);
+        file << site << "," << x[0] << "," << y << "\n";
+        gram += x * x.transpose();
+        moments += y * x;
+      }
+    }
+    pooled_ = gram.ldlt().solve(moments);
+  }
+
+  absl::StatusOr<SimulatorResult> Train(
+      const std::string& more, const std::vector<std::string>& settings = {}) {
+    const std::string text = absl::StrCat(
+        "model { linear_regression {} } precision: FLOAT64 stop { rounds: 200 "
+        "} "
+        "local { sgd {} step_size { initial: 0.005 } } data { train { csv { "
+        "path: '",
+        path_,
+        "' target: 'y' } } partition { by_column { column: 'site' } } } ",
+        more);
+    SimulatorOptions options;
+    PARLEY_ASSIGN_OR_RETURN(options.config,
+                            LoadRunText(text, "x.textproto", settings));
+    options.say = [](LogLevel, const std::string&) {};
+    return Simulate(std::move(options));
+  }
+
+  double Distance(const SimulatorResult& result) const {
+    return (Eigen::Vector2d(result.model.As<double>().data()) - pooled_).norm();
+  }
+
+  const std::string path_ = ::testing::TempDir() + "/pooled_sites.csv";
+  Eigen::Vector2d pooled_;
+};
+
+TEST_F(PooledTest, EveryRowCountsOnceInEveryMode) {
+  int seed = 0;
+  for (const char* mode :
+       {"", "privacy { secure_sum {} }", "aggregation { scaffold {} }",
+        "gossip {}", "gossip { topology { ring {} } }",
+        "gossip { exact_average {} }", "gossip { push_sum {} }",
+        "gossip { decent_lam {} }", "gossip { gradient_tracking {} }",
+        "gossip { d2 {} }", "gossip { choco {} }", "gossip { ad_psgd {} }"}) {
+    for (const char* setting : {"seed=1", "local.sgd.epochs=1"}) {
+      // With epochs, asynchronous peers end at different times, and the model
+      // leans towards the last ones.
+      if (absl::StrContains(mode, "ad_psgd") &&
+          absl::StrContains(setting, "epochs"))
+        continue;
+      SCOPED_TRACE(absl::StrCat(mode, " ", setting));
+      WriteSites(++seed);
+      ASSERT_OK_AND_ASSIGN(const SimulatorResult result,
+                           Train(mode, {setting}));
+      EXPECT_EQ(result.status.state(), v1::FINISHED);
+      EXPECT_LT(Distance(result), 0.1);
+    }
+  }
+}
+
+TEST_F(PooledTest, TextbookFedAvgMissesThatFit) {
+  WriteSites(1);
+  ASSERT_OK_AND_ASSIGN(
+      const SimulatorResult result,
+      Train("aggregation { fed_avg {} }", {"local.sgd.epochs=1"}));
+  EXPECT_GT(Distance(result), 0.25);
+}
+
+TEST_F(PooledTest, ASiteWithAnotherUnitFailsTheRun) {
+  WriteSites(1, /*unit=*/1000);
+  ASSERT_OK_AND_ASSIGN(const SimulatorResult result, Train(""));
+  EXPECT_EQ(result.status.state(), v1::FAILED);
+  EXPECT_THAT(result.status.detail(), HasSubstr("scale"));
+}
+
+TEST_F(PooledTest, ARunThatDivergesSlowlyFails) {
+  WriteSites(1);
+  ASSERT_OK_AND_ASSIGN(const SimulatorResult result,
+                       Train("", {"local.gd={}", "local.step_size.initial=2.3",
+                                  "stop.rounds=30"}));
+  EXPECT_EQ(result.status.state(), v1::FAILED);
+  EXPECT_EQ(result.status.cause().code(), v1::Cause::DIVERGED);
+}
+
+}  // namespace
+}  // namespace parley::pooled_test
