@@ -62,7 +62,9 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
   options.seed = config.seed();
   options.weighs_rows = gossip.weights() == v1::Gossip::ROWS;
   // In these runs, a change does not grow with the number of steps.
-  options.weighs_steps = options.weighs_rows && !config.has_loop() &&
+  // One that Parley 0.6 began lacks equal_steps, and keeps its arithmetic.
+  options.weighs_steps = options.weighs_rows && config.has_equal_steps() &&
+                         !config.has_loop() &&
                          !DividesStepSize(config.local().step_size());
   options.equal_steps = options.weighs_steps && config.equal_steps();
   if (gossip.algorithm_case() != v1::Gossip::ALGORITHM_NOT_SET) {

@@ -127,8 +127,8 @@ void KeepMeanings(v1::RunConfig* config) {
   }
 }
 
-// Unsets what a new run gets by default, but the stored run began without.
-// `stored` has the defaults of its release, and `now` is the given run file.
+}  // namespace
+
 void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
                      v1::RunConfig* config) {
   if (!stored.has_equal_steps() && !now.has_equal_steps()) {
@@ -150,21 +150,6 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
     config->mutable_gossip()->clear_weights();
   }
 }
-
-// Says so if the run goes on with arithmetic that a later release has
-// corrected.
-void LogCorrections(const v1::RunConfig& stored) {
-  if (stored.gossip().weights() == v1::Gossip::ROWS &&
-      !stored.has_equal_steps() && !stored.local().has_gd() &&
-      !stored.local().sgd().has_steps()) {
-    LogWarning(
-        "the release that began this run counted rows twice if peers took "
-        "different numbers of steps; from now on, gossip.weights corrects for "
-        "the steps");
-  }
-}
-
-}  // namespace
 
 void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
                   const v1::RunConfig& now, v1::RunConfig* config) {
@@ -238,7 +223,6 @@ absl::StatusOr<v1::RunConfig> UpgradeStoredRun(const std::string& folder,
   if (filled.ok()) {
     KeepNumbers(filled->written, now, &config);
     DropNewDefaults(filled->written, now, &config);
-    LogCorrections(filled->written);
   }
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   KeepMeanings(&config);

@@ -34,6 +34,11 @@ void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
 // Restores each default that has changed since that release.
 void KeepDefaultsOf01(const v1::RunConfig& now, v1::RunConfig* config);
 
+// Unsets what a new run gets by default, but the stored run began without.
+// `stored` has the defaults of its release, and `now` is the given run file.
+void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
+                     v1::RunConfig* config);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_SETUP_STORED_RUN_H_

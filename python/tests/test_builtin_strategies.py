@@ -77,7 +77,8 @@ RULES = {
     "geometric_median {}": geometric_median,
     "fed_nova {}": fed_nova,
     "q_fed_avg { q: 1.5 lipschitz: 4 }": q_fed_avg,
-    "max_update_norm: 0.8": lambda d, examples, *_: np.average(bounded(d), 0, examples),
+    "": lambda d, examples, steps, _: np.average(d, 0, examples / steps),
+    "fed_avg {} max_update_norm: 0.8": lambda d, examples, *_: np.average(bounded(d), 0, examples),
     "median {} max_update_norm: 0.8": lambda d, *_: np.median(bounded(d), axis=0),
     "fed_nova {} max_update_norm: 0.8 plain { step_size: 0.5 }":
         lambda d, *rest: fed_nova(bounded(d), *rest) / 2,

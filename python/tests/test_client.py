@@ -12,6 +12,7 @@ import pytest
 
 import parley
 from conftest import BIN, wait_until, write_libsvm
+from tasks import moved
 
 ROUNDS, STEPS, STEP_SIZE, FEATURES = 12, 3, 0.1, 7
 
@@ -303,7 +304,7 @@ def test_progress_is_seen_by_those_who_watch(serve, clients):
                 if status.clients and status.clients[0].progress is not None:
                     seen.append(status.clients[0].progress)
                     break
-        return parley.Update(parameters, 1)
+        return parley.Update(moved(parameters), 1)
 
     clients.start(parley.Client(train, name="p1"), server.address)
     assert clients.join() == {"p1": None}

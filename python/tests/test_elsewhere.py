@@ -19,7 +19,8 @@ for module, names in ((os, "fork forkpty getpgid killpg register_at_fork setsid 
 for name in ("fcntl", "grp", "pwd", "resource", "termios"):
     sys.modules[name] = None
 import parley
-parley.Client(lambda parameters, task: parley.Update(parameters, 1), name="p1").run(sys.argv[1])
+parley.Client(lambda old, task: parley.Update({name: x + 1 for name, x in old.items()}, 1),
+              name="p1").run(sys.argv[1])
 try:
     parley.run(lambda parameters, task: None, start={"w": 1}, rounds=1)
 except FileNotFoundError as error:

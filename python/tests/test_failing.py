@@ -7,6 +7,7 @@ from parley import _proto
 from parley._dial import Dismissed
 from parley._machine import Machine
 from test_client import CUSTOM, NEVER_LOST, probe
+from tasks import moved
 
 
 @pytest.fixture
@@ -52,7 +53,7 @@ def test_what_never_worked_is_raised_at_once(serve, clients, tmp_path):
         if task.round == 2 and not broken:
             broken.append(task.round)
             raise OSError("the share is away for a moment")
-        return parley.Update(parameters, 1)
+        return parley.Update(moved(parameters), 1)
 
     clients.start(parley.Client(train, name="p1"), server.address)
     assert server.wait() == 0

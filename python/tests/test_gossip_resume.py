@@ -109,10 +109,10 @@ def test_patience_and_the_best_model():
     run = parley.run(climb, evaluate, **RUN, rounds=100, patience=2, best_by="score",
                      sets={"evaluation.every": 1})
     assert run.rounds == 5
-    np.testing.assert_allclose([run.best["w"][0], run.parameters["w"][0]], [3, 5])
+    np.testing.assert_allclose([run.parameters["w"][0], run.latest["w"][0]], [3, 5])
 
 
-def test_a_remote_result_needs_send_result(queue, clients):
+def test_a_remote_result_is_sent_unless_the_run_forbids_it(queue, clients):
     server = queue()
     np.savez("start.npz", w=np.zeros(7))
     peers = [parley.Client(train, name=f"p{i}", part=(i, 2)) for i in range(2)]
@@ -126,8 +126,8 @@ def test_a_remote_result_needs_send_result(queue, clients):
             wait_until(lambda: coordinator.run(name).state.over, "the run's end")
             return coordinator.run(name)
 
-        assert run("send_result: true").parameters["w"].any()
-        kept = run("")
+        assert run("").parameters["w"].any()
+        kept = run("send_result: false")
         for one in (kept, parley.load_run(kept.folder)):
             with pytest.raises(FileNotFoundError, match="send_result"):
                 one.parameters

@@ -13,6 +13,7 @@ import parley
 import pytest
 from conftest import BIN, wait_until
 from test_client import CUSTOM, NEVER_LOST, make_data, probe
+from tasks import moved
 
 ALONE = ["--set", "cohort.min=1"]
 PARTS = [make_data(seed, 30) for seed in range(4)]
@@ -82,7 +83,7 @@ def test_a_function_is_called_only_after_approval(tmp_path, clients):
 
     def train(parameters, task):
         rounds.append(task.round)
-        return parley.Update(parameters, examples=1)
+        return parley.Update(moved(parameters), examples=1)
 
     rounds = []
     (tmp_path / "site").write_text("approval {}")
@@ -206,11 +207,11 @@ def test_both_clients_give_the_same_bits(clients):
 
 
 def ring_average(start, rounds):
-    """D-SGD on a ring of four with Metropolis weights (arXiv 2306.02913), by direct calculation."""
+    """D-SGD on a ring of four with Metropolis weights, which trains first, by direct calculation."""
     mix = sum(np.roll(np.eye(4), shift, 0) for shift in (-1, 0, 1)) / 3
     w = np.tile(start, (4, 1))
     for _ in range(rounds):
-        w = mix @ w - 0.05 * np.array([gradient(w[i], i) for i in range(4)])
+        w = mix @ (w - 0.05 * np.array([gradient(w[i], i) for i in range(4)]))
     return w.mean(0)
 
 
@@ -378,7 +379,7 @@ def test_simulated_clients_are_not_checked_while_another_trains():
 
     def train(parameters, task):
         trained.set()
-        return parley.Update(parameters, examples=1)
+        return parley.Update(moved(parameters), examples=1)
 
     clients = [parley.Client(train, check=check) for _ in range(2)]
     parley.run(clients, start={"w": np.zeros(1)}, rounds=1, simulate=True)

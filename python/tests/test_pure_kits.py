@@ -9,6 +9,7 @@ from conftest import BIN, wait_until
 from grpc._cython import cygrpc
 from parley._dial import connection_hint
 from test_client import CUSTOM
+from tasks import moved
 
 # The grpcio of PyPI has BoringSSL built in. Debian's uses the system's OpenSSL.
 HAS_BORINGSSL = b"OPENSSL_internal" in pathlib.Path(cygrpc.__file__).read_bytes()
@@ -26,7 +27,7 @@ def certs(*words):
 
 
 def keep(parameters, task):
-    return parley.Update(parameters, examples=1)
+    return parley.Update(moved(parameters), examples=1)
 
 
 @pytest.fixture

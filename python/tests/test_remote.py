@@ -52,6 +52,7 @@ def coordinator():
 
     server = grpc.server(futures.ThreadPoolExecutor(2))
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("parley.v1.Admin", {
+        "Greet": handler("unary_unary", lambda *_: p.GreetReply(), p.GreetRequest),
         "GetStatus": handler("unary_unary", get_status, p.StatusRequest),
         "ReadFile": handler("unary_stream", read_file, p.ReadFileRequest)})])
     port = server.add_insecure_port("127.0.0.1:0")

@@ -45,6 +45,8 @@ def expected(name, old):
         following = math.ceil(math.log2(np.abs(weighted).max())) + 4
         step = (following if limit is None else limit) + 2 - (8 * old.itemsize - 1)
         total = np.rint(weighted / 2.0**step).astype("i8").sum(axis=0)
+        if name == "variance" and old.itemsize == 4:  # It also sends what the rounding has lost.
+            total = (weighted / 2.0**step).sum(axis=0)
         old, limit = (old + 2.0**step / sum(ROWS.values()) * total).astype(old.dtype), following
     return old
 

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 import parley
+from tasks import moved
 
 RNG = np.random.default_rng(0)
 
@@ -27,7 +28,8 @@ def results(client, of, **options):
 
 def assert_own_streams(draw):
     def train(parameters, task):
-        return parley.Update(parameters, 1, {f"{name}{task.part}": x for name, x in draw().items()})
+        return parley.Update(moved(parameters), 1,
+                             {f"{name}{task.part}": x for name, x in draw().items()})
 
     def numbers(run):
         return [x for record in run.metrics for name, x in sorted(record.items())
@@ -52,7 +54,7 @@ def test_clients_draw_different_numbers_from_pytorch():
 def test_the_callers_generators_and_those_of_one_client_are_left_alone():
     def site(seed):
         rng = np.random.default_rng(seed)
-        return lambda parameters, task: parley.Update(parameters, 1, {
+        return lambda parameters, task: parley.Update(moved(parameters), 1, {
             f"own{seed}": rng.random(), "global": np.random.rand()})
 
     np.random.seed(5)

@@ -7,6 +7,7 @@ import pytest
 
 import parley
 from parley import _proto
+from tasks import moved
 
 X = np.random.default_rng(0).normal(size=(30, 2)).astype("f4")
 Y = (X[:, 0] > X[:, 1] / 2).astype(int)
@@ -71,6 +72,7 @@ TABLE = {
     "data.held_out_by_class": alike("data { held_out: 0.5 held_out_by_class: true }",
                                     "data.held_out_by_class"),
     "data.prepare": alike("data { prepare { auto {} } }", "data.prepare"),
+    "equal_steps": alike("equal_steps: false", lambda run, _: not run.config.equal_steps),
     "aggregation": alike("aggregation { median {} }", other_model),
     "aggregation.scaffold": (f"aggregation {{ scaffold {{}} }} local {{ {STEPS} }}",
                              "aggregation.scaffold", other_model, "aggregation.scaffold"),
@@ -226,13 +228,14 @@ def test_the_best_model_may_be_chosen_by_a_measure_other_than_loss_and_accuracy(
     run = parley.run(add_one, lambda _, task: parley.Evaluation(1, {"auc": 1 / task.round}),
                      start={"w": np.float64(0)}, clients=1, rounds=3, simulate=True,
                      run="checkpoints { best_by: AUC }")
-    assert (run.best["w"], run.parameters["w"]) == (1, 3)
+    assert (run.best["w"], run.parameters["w"], run.latest["w"]) == (1, 1, 3)
 
 
 @pytest.mark.parametrize("simulate", [False, True])
 def test_a_client_keeps_its_settings(simulate):
     def train(parameters, task):
-        return parley.Update(parameters, 1, {task.client: task.rows.x[task.part, 0] + task.parts})
+        return parley.Update(moved(parameters), 1,
+                             {task.client: task.rows.x[task.part, 0] + task.parts})
 
     client = parley.Client(train, name="north", labels={"land": "no"}, part=(1, 2), target="y",
                            data=pandas.DataFrame({"x": [0.5, 1.125, 2.5, 3.125], "y": 1.5}),

@@ -241,7 +241,7 @@ def test_a_failed_aggregation_keeps_the_previous_model(tmp_path, uninterrupted, 
     ended = parley.load_run(tmp_path)
     assert ended.state.name == ("STOPPED" if wrong is interrupt else "FAILED")
     assert re.search(text or "Interrupt", ended.reason)
-    assert ended.parameters["w"][0] == uninterrupted.metrics[4]["test_set.w"]
+    assert ended.latest["w"][0] == uninterrupted.metrics[4]["test_set.w"]
     assert (tmp_path / "checkpoint-00000005").exists()
     assert_resumes(tmp_path, uninterrupted)
 

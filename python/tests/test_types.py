@@ -29,7 +29,8 @@ def test_a_start_file_gives_clients_its_types(serve, clients, tmp_path):
 def test_a_run_of_0_1_goes_on_in_float32_though_it_starts_from_float64(serve, clients, tmp_path):
     np.savez(tmp_path / "start.npz", w=np.zeros(2))
     text = f"""model {{ custom {{ name: "w" }} }} start {{ file: "{tmp_path}/start.npz" }}
-               cohort {{ min: 1 }} stop {{ rounds: 1000000 }} checkpoints {{ every: 1 }}"""
+               cohort {{ min: 1 }} stop {{ rounds: 1000000 }} checkpoints {{ every: 1 }}
+               aggregation {{ fed_avg {{}} leave_out_outliers: false }} equal_steps: false"""
     types = []
 
     def train(parameters, task):

@@ -57,10 +57,10 @@ def test_a_survey_with_an_unknown_field_is_not_answered():
 
 
 def test_a_client_announces_only_what_it_implements():
-    assert parley.Client(print)._hello.features == ["quiet", "content_split"]
+    assert parley.Client(print)._hello.features == ["quiet"]
     client = parley.Client(print, features=["local.adam_w"], data="csv:a,target=b")
     assert client._hello.features == [
-        "quiet", "content_split", "local.adam_w", "survey", "data.held_out_by_column",
+        "quiet", "local.adam_w", "survey", "data.held_out_by_column",
         "data.held_out_by_class", "data.prepare.codes"]
     with pytest.raises(ValueError, match="'local.clip' is not a field"):
         parley.Client(print, features=["local.clip"])

@@ -59,6 +59,13 @@ absl::StatusOr<ResumedRun> ResumeRun(const std::string& folder,
     PARLEY_ASSIGN_OR_RETURN(resumed.config,
                             UpgradeStoredRun(folder, run.written, run.config));
     PARLEY_RETURN_IF_ERROR(CheckDataHash(resumed.config, folder));
+  } else if (std::error_code error; std::filesystem::exists(
+                 absl::StrCat(folder, "/", kWrittenFile), error)) {
+    // The sites may have approved or rejected the run as it is stored.
+    if (const auto stored = ReadWrittenRun(absl::StrCat(folder, "/", kRunFile));
+        stored.ok()) {
+      DropNewDefaults(stored->written, run.written, &resumed.config);
+    }
   }
   return resumed;
 }

@@ -18,7 +18,7 @@ local { gd { steps: 10 } step_size { initial: 0.2 } }
 stop { rounds: 60 }
 """
 # The peers' mean stays near the optimum, and their loss stays finite.
-RING = "gossip { topology { ring {} } }"
+RING = "gossip { topology { ring {} } d_sgd { order: ADAPT_WHILE_COMMUNICATING } }"
 WHILE_RUNNING, AT_THE_END = "training seems to diverge", "training was diverging"
 
 
@@ -26,8 +26,9 @@ class DivergenceTest(PeersTest):
     def write_run(self, more):
         (self.folder / "run.textproto").write_text(RUN + more)
 
-    def simulate(self, *sets):
-        return self.parley("simulate", "run.textproto", *(f"--set={text}" for text in sets))
+    def simulate(self, *sets, code=0):
+        return self.parley("simulate", "run.textproto", *(f"--set={text}" for text in sets),
+                           code=code)
 
     def check_warned(self, said):
         for text in (WHILE_RUNNING, AT_THE_END, "drifting apart", "ADAPT_THEN_COMBINE"):
@@ -35,19 +36,19 @@ class DivergenceTest(PeersTest):
 
     def test_simulated_gossip(self):
         self.write_run(RING)
-        self.check_warned(self.simulate())
+        self.check_warned(self.simulate(code=1))
         self.assertNotIn("diverg", self.simulate("gossip.d_sgd.order=ADAPT_THEN_COMBINE"))
 
     def test_report_of_simulated_gossip(self):
         self.write_run(RING)
-        self.parley("simulate", "run.textproto", "--dir", "runs/ring")
+        self.parley("simulate", "run.textproto", "--dir", "runs/ring", code=1)
         self.parley("report", "runs/ring", "--out", "again.html")
         self.assertIn(AT_THE_END, (self.folder / "again.html").read_text())
-        self.assertRegex(self.parley("ls", "runs"), "ring +finished +60/60")
+        self.assertRegex(self.parley("ls", "runs"), "ring +failed +60/60")
 
     def test_gossip_with_a_coordinator(self):
         self.write_run(RING)
-        self.assertIn(AT_THE_END, self.parley("run", "run.textproto", "--dir", "run"))
+        self.assertIn(AT_THE_END, self.parley("run", "run.textproto", "--dir", "run", code=1))
         self.check_warned((self.folder / "run" / "log").read_text())
         self.assertIn(AT_THE_END, (self.folder / "run" / "report.html").read_text())
 
@@ -63,7 +64,7 @@ class DivergenceTest(PeersTest):
                      ["stop.rounds=20", "aggregation.plain.step_size=2.5"],
                      ["aggregation={fed_buff {size: 1 staleness_power: 0}}"]):
             with self.subTest(sets):
-                self.assertIn(AT_THE_END, self.simulate(*sets))
+                self.assertIn(AT_THE_END, self.simulate(*sets, code=1))
         for sets in ([], ["aggregation.momentum={}"], ["cohort.max=1", "local.sgd.steps=1"]):
             with self.subTest(sets):
                 self.assertNotIn("diverg", self.simulate(*sets))

@@ -23,8 +23,8 @@ class Released04Test(ReleasedCase):
     released = RELEASED
 
     def test_finished_trees_predict(self) -> None:
-        self.check_table("trees.predictions.csv", "predict", "trees", "new.csv")
-        self.check_table("trees.best.predictions.csv", "predict", "trees", "new.csv", "--best")
+        self.check_table("trees.predictions.csv", "predict", "trees", "new.csv", "--latest")
+        self.check_table("trees.best.predictions.csv", "predict", "trees", "new.csv")
         self.parley("report", "trees")
         self.assertIn("discharged", (self.folder / "trees/report.html").read_text())
 

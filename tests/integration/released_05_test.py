@@ -131,6 +131,7 @@ class Released05Test(ReleasedCase):
             self.check_table(f"{run}.record.csv", "record", "--dir", f"state/{run}/0", "--csv")
         # The peers that were interrupted take part in another run.
         with Server(BIN, self.folder / "gossip.textproto", self.folder / "again",
+                    "--set", "gossip.d_sgd.order=ADAPT_WHILE_COMMUNICATING",
                     "--log", self.folder / "server.log") as server:
             peers = [self.start(f"peer-{i}", "parley-client", "--server", server.address, "--name",
                                 f"client-000{i + 1}", "--data", f"part:{i}",

@@ -434,7 +434,9 @@ def run(bin_dir, folder, name, clients, rogues):
             for client in honest.values():
                 client.kill()
     assert codes == [0, 0, 0], codes
-    return server.rounds(), pathlib.Path(folder, name, "model.safetensors").read_bytes()
+    model = pathlib.Path(folder, name, "model.safetensors").read_bytes()
+    # The header has the run's warnings, which name the rogues.
+    return server.rounds(), model[8 + int.from_bytes(model[:8], "little"):]
 
 
 def await_rounds(server, count):

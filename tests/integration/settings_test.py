@@ -67,6 +67,7 @@ WARNING = "warning"  # The run goes ahead, and says that the setting has no effe
 SETTINGS = [
     ('name="other"', stored("status.json", '"run":"other"'), ()),
     ('tags=["a"]', stored("run.textproto", 'tags: "a"'), ()),
+    ("equal_steps=false", stored("run.textproto", "equal_steps: false"), ()),
     ("model.features=7", None, ALL),
     ("model.classes=3", model, EXPORTS),
     ('model.positive_class="0"', model, EXPORTS),

@@ -64,7 +64,7 @@ class StrategiesTest(GuardTest):
         for rule, text in (("krum { faulty: 1 }", "1 of 7 in a round; no round completes with "
                                                   "fewer than 5"),
                            ("median {}", "3 of 7 in a round"),
-                           ("trimmed_mean {}", "tolerates no faulty client with 7 clients")):
+                           ("trimmed_mean {}", "1 of 7 in a round")):
             self.write("run.textproto", RUN + f"aggregation {{ {rule} }}")
             output = self.call("parley explain run.textproto").stdout
             self.assertIn(text, output)

@@ -29,8 +29,9 @@ class IdleTrainer final : public Trainer {
   explicit IdleTrainer(absl::Duration time) : time_(time) {}
 
   absl::StatusOr<TrainResult> Train(const TrainTask&,
-                                    ParameterVector&) override {
+                                    ParameterVector& w) override {
     absl::SleepFor(time_);
+    w.As<float>()[0] += 1;  // A run that changes nothing fails.
     return TrainResult{.examples = 1, .local_steps = 0, .metrics = {}};
   }
   absl::StatusOr<TrainResult> Evaluate(const TrainTask&,

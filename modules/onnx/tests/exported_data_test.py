@@ -55,7 +55,7 @@ class ExportedDataTest(unittest.TestCase):
         np.savez(self.folder / "rows.npz", **arrays)
         (self.folder / "run.textproto").write_text(
             f"model {{ {model} }} data {{ {data} }} {more} "
-            "local { sgd { batch_size: 1 } step_size { initial: 1e-12 } } stop { rounds: 1 }")
+            "local { sgd { batch_size: 1 } step_size { initial: 3e-7 } } stop { rounds: 1 }")
 
     def simulate(self, model, data=ARRAYS, more="", **arrays):
         """Returns the record of a round that hardly moves the model."""
