@@ -45,8 +45,11 @@ void OverrideForCoordinator(v1::RunConfig* config) {
   const bool averages = by_rows || aggregation->has_uniform() ||
                         aggregation->has_fed_nova() ||
                         aggregation->has_q_fed_avg();
-  if (averages && !config->has_privacy() && !config->has_faults() &&
-      !aggregation->has_max_update_norm()) {
+  // Near a separating model, one honest site may have all the remaining loss.
+  const bool studies_margin = config->diagnostics().has_direction_gap() ||
+                              config->local().step_size().has_loss_normalised();
+  if (averages && !studies_margin && !config->has_privacy() &&
+      !config->has_faults() && !aggregation->has_max_update_norm()) {
     DEFAULT(aggregation, leave_out_outliers, true);
   }
 }

@@ -76,13 +76,6 @@ std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   return wait;
 }
 
-CohortSelector::CohortSelector(RoundContext* context)
-    : context_(*context), cohort_(context->options.config.cohort()) {
-  if (NeedsItsSites(context->options.config)) {
-    cohort_.set_min_to_continue(std::max(1, cohort_.min()));
-  }
-}
-
 const v1::RoundOpened* CohortSelector::Earlier(int64_t round) const {
   const auto it = context_.options.opened.find(round);
   return it == context_.options.opened.end() || it->second.cohort().empty()
@@ -100,6 +93,7 @@ int32_t CohortSelector::Floor() const {
   if (cohort_.has_min_to_continue()) return cohort_.min_to_continue();
   const v1::Data& data = context_.options.config.data();
   const int32_t min = std::max(1, cohort_.min());
+  if (NeedsItsSites(context_.options.config)) return min;
   // A minimum below the number of clients is a deliberate floor.
   if (min < (data.has_train() ? data.partition().parts() : most_registered_)) {
     return min;
@@ -309,6 +303,9 @@ PhasePolicy CohortSelector::PolicyFor(int32_t needed) const {
   if (cohort_.too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED) {
     const bool stated = cohort_.quorum() < 1 || cohort_.has_min_to_continue();
     policy.enough = stated ? policy.quorum : ShareOf(kEnough, needed);
+    if (NeedsItsSites(context_.options.config)) {
+      policy.enough = std::max(policy.enough, std::min(needed, cohort_.min()));
+    }
     // The other sites' loops stand still while a round waits.
     if (context_.options.config.has_loop()) policy.quorum = policy.enough;
   }

@@ -26,7 +26,8 @@ std::string AwaitedText(RoundContext& context);
 // Not thread-safe.
 class CohortSelector {
  public:
-  explicit CohortSelector(RoundContext* context);
+  explicit CohortSelector(RoundContext* context)
+      : context_(*context), cohort_(context->options.config.cohort()) {}
 
   // Returns what the round has to wait for, if anything.
   std::optional<step::Wait> Gate(int64_t round);
@@ -57,7 +58,7 @@ class CohortSelector {
   void DropLaggingMembers(int64_t round, std::vector<std::string>& members);
 
   RoundContext& context_;
-  v1::Cohort cohort_;  // With the default of min_to_continue.
+  const v1::Cohort& cohort_;
   int64_t most_registered_ = 0;
   std::set<std::string> loop_sites_;  // Those that a loop has selected.
   absl::Time first_registration_ = absl::InfiniteFuture();

@@ -162,7 +162,8 @@ class SecureClient(Client):
             field for name in sorted(task.values)
             for field in (name, struct.pack("<d", task.values[name]))))
         context = ss.digest("parley context", work, mask.purpose, *(
-            field for scale in mask.scales for field in (scale.step, scale.limit)))
+            field for scale in mask.scales for field in (scale.step, scale.limit)),
+                            *["void"] * mask.may_void)
         keys = self.sums[mask.roster].mask_keys(mask, context)
         answer.secure.binding = self.sums[mask.roster].binding
 
@@ -176,10 +177,11 @@ class SecureClient(Client):
             (scale,), (payload,) = mask.scales, task.payloads
             first, bins = scale.limit - 36, 64
             numbers, clipped = ss.integers(update, weight, scale.limit, scale.step)
-            counts |= {"state_lost": [0], "clipped": [int(clipped)]}
+            counts |= {"state_lost": [0], "void" if mask.may_void else "clipped": [int(clipped)]}
+            discarded = [(os.urandom(32), 1)] if mask.may_void and clipped else []
             reals = {"weight": [ss.real(weight)], "scalar:loss": [ss.real(weight * loss)]}
             self.updates[task.task.SerializeToString()] = ss.mask_payload(
-                payload.name, numbers, old.itemsize, keys)
+                payload.name, numbers, old.itemsize, keys + discarded)
             payload.masked = True
             answer.payloads.append(payload)
         counts["exponents:0"] = [int(i == np.clip(exponent - first, 0, bins - 1))

@@ -16,10 +16,8 @@ from conformance_test import (FEATURES, HERE, RUN, STEP_SIZE, STEPS, Server, Tes
                               expected_model, make_data, make_stubs, read_safetensors, write_libsvm)
 
 ROWS = {"native-1": 60, "native-2": 35, "python": 25, "lost": 45}
-# The Python clients lack the feature void_sums, so every round measures its range first.
 STEPS_OF_PYTHON = ["1 setup", "1 setup", "1 range", "1 unmask", "1 train", "1 unmask",
-                   "2 range", "2 confirm", "2 unmask", "2 train", "2 unmask",
-                   "3 range", "3 unmask", "3 train", "3 unmask"]
+                   "2 train", "2 confirm", "2 unmask", "3 train", "3 unmask"]
 
 
 def first_loss(x, t):

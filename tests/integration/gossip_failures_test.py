@@ -133,7 +133,8 @@ class GossipFailuresTest(unittest.TestCase):
     def test_transfer_may_outlast_the_timeout(self) -> None:
         rows = "{ regression { rows: 8 features: 1000 } }"
         rounds = self.simulate("", "--link=1kb/s,0ms", f"--set=data.train={rows}",
-                               f"--set=data.test={rows}", peers=4, rounds=3)
+                               f"--set=data.test={rows}", "--set=local.step_size.initial=1e-4",
+                               peers=4, rounds=3)
         self.assertAlmostEqual(rounds[-1]["elapsed_seconds"], 3 * 32, delta=0.1)
         self.assertIn("; 0 of 12 transfers", self.said)
 

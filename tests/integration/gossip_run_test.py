@@ -29,7 +29,7 @@ class GossipRunTest(PeersTest):
         run = pathlib.Path(self.write(3, f"exact_average {{}} outer {step}",
                                       extra="precision: FLOAT64"))
         self.parley("run", run, "--dir", "gossip")
-        run.write_text(re.sub("gossip .*", f"aggregation {{ uniform {{}} momentum {step} }}",
+        run.write_text(re.sub("gossip .*", f"aggregation {{ momentum {step} }}",
                               run.read_text()))
         self.parley("simulate", run, "--dir", "federated")
         models = []
@@ -47,9 +47,8 @@ class GossipRunTest(PeersTest):
                 out = self.parley("run", run, "--dir", "run")
                 self.parley("simulate", run, "--dir", "sim")
                 ran, simulated = rounds_of(self.folder / "run"), rounds_of(self.folder / "sim")
-                self.assertEqual(
-                    (self.folder / "run/model.safetensors").read_bytes(),
-                    (self.folder / "sim/model.safetensors").read_bytes(), out)
+                self.assertEqual(self.tensors_in("run/model.safetensors"),
+                                 self.tensors_in("sim/model.safetensors"), out)
                 self.assertEqual([r["round"] for r in ran], list(range(1, 9)))
                 for a, b in zip(ran, simulated):
                     self.assertAlmostEqual(a["train_loss"], b["train_loss"], places=9)

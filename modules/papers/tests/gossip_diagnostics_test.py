@@ -73,8 +73,8 @@ class GossipDiagnosticsTest(PeersTest):
         for gossip in (RING, "push_sum {} average_every: 3", RING + " choco {}",
                        "exact_average {}"):
             with self.subTest(gossip):
-                plain = (self.made("simulate", self.write(4, gossip))
-                         / "model.safetensors").read_bytes()
+                plain = self.tensors_in(self.made("simulate", self.write(4, gossip))
+                                        / "model.safetensors")
                 run = self.write(4, gossip + KEEP, extra=asking())
                 ran, simulated = self.made("run", run), self.made("simulate", run)
                 self.assertEqual(list(measured(ran)), [1, 2, 4, 6, 8])
@@ -83,7 +83,7 @@ class GossipDiagnosticsTest(PeersTest):
                                  [f"ensemble/end/{name(i)}.safetensors" for i in range(4)])
                 self.assertEqual(kept(ran), kept(simulated))
                 for folder in (ran, simulated):
-                    self.assertEqual((folder / "model.safetensors").read_bytes(), plain)
+                    self.assertEqual(self.tensors_in(folder / "model.safetensors"), plain)
 
     def test_the_first_peer_of_a_list_writes_them(self) -> None:
         simulated = self.made("simulate",

@@ -361,7 +361,8 @@ class QueueTest(FitTest):
 
             self.clients["west"].terminate()
             wait_until(lambda: re.search(r"west +left", self.parley("sites", address)))
-            self.assertIn("3 sites", self.parley("fit", "bwt ~ age", *births))
+            self.assertIn("west is not connected", self.parley("fit", "bwt ~ age", *births, code=1))
+            self.assertIn("3 sites", self.parley("fit", "bwt ~ age", *births, "--min-sites", "3"))
             self.assertRegex(self.notes, "warning.*west")
 
     def test_a_hidden_covariate_and_a_hidden_identifier(self) -> None:

@@ -115,7 +115,7 @@ class ProvenanceTest(unittest.TestCase):
         self.assertIn("Rows: not counted", self.parley("summary", "run").stdout)
 
     def test_a_run_without_a_survey_warns_of_unchecked_outcomes(self) -> None:
-        (self.folder / "rows.csv").write_text("age,died,left\n" + "1,0,1\n2,1,0\n" * 20)
+        (self.folder / "rows.csv").write_text("age,died,left\n" + "1,0,1\n2,1,0\n3,1,1\n" * 20)
         server = self.serve('model { logistic {} features: 1 } data { columns: "age" } '
                             "local { gd {} step_size { initial: 1 } } cohort { min: 2 } "
                             "stop { rounds: 1 }")

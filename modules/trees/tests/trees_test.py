@@ -144,7 +144,8 @@ class TreesTest(SiteCase):
             self.assertEqual((shown["hash"], shown["round"]), (best["model_hash"], best["round"]))
             refusal = self.parley("model", "show", str(source), "--latest", code=1)
             self.assertIn("omit --latest", refusal)
-        for source in (run, run / "model.safetensors", self.folder / "last.safetensors"):
+        self.assertEqual(self.hash_of(run), best["model_hash"])
+        for source in (run / "model.safetensors", self.folder / "last.safetensors"):
             self.assertEqual(self.hash_of(source), lines[-1]["model_hash"])
         self.assertIn("not marked", self.parley("model", "show", "last.safetensors", "--best",
                                                 code=1))
