@@ -124,14 +124,15 @@ def drift_by_flower(strategy_class, clients, **options):
 
 
 class Recording(NumPyClient):
-    """Returns its parameters unchanged. It has neither get_parameters nor evaluate."""
+    """Adds 1 to its first array. It has neither get_parameters nor evaluate."""
 
     def __init__(self, metrics=None):
         self.calls, self._metrics = [], metrics or {}
 
     def fit(self, parameters, config):
         self.calls.append((parameters, dict(config)))
-        return parameters, 1, self._metrics
+        first, *rest = parameters
+        return [np.asarray(first + first.dtype.type(1)), *rest], 1, self._metrics
 
 
 def message_app(train, mods=None):
@@ -199,6 +200,7 @@ def test_arrays_keep_their_types_and_shapes(settings):
               np.array([True, False]), np.arange(3, dtype=np.uint8), np.array([0.1])]
     flower = Recording()
     run_here(parley.flower.client(flower, parameters=arrays), rounds=2, run=settings)
+    arrays[0] += 1
     for received, sent in zip(flower.calls[1][0], arrays):
         assert (received.dtype, received.shape) == (sent.dtype, sent.shape)
         assert np.array_equal(received, sent)
@@ -278,7 +280,10 @@ def counting_app():
         record = context.state.setdefault("calls", ConfigRecord({"count": 0}))
         record["count"] += 1
         context.state["last"] = message.content["arrays"]
-        return {**echo(message), "metrics": MetricRecord({"num-examples": 1, **record})}
+        moved = {name: Array(array.numpy() + 1)
+                 for name, array in message.content["arrays"].items()}
+        return {"arrays": ArrayRecord(moved),
+                "metrics": MetricRecord({"num-examples": 1, **record})}
 
     return message_app(train)
 

@@ -186,7 +186,7 @@ def test_a_script_is_told_what_to_do(call):
 
 
 @pytest.mark.parametrize("strategy, flags", [
-    ("FedProx", ["--secure-sum", "--set", "seed=2"]), ("FedAvgM", ["--own-round"]),
+    ("FedProx", ["--own-round", "--secure-sum"]), ("FedAvgM", ["--own-round"]),
     ("FedMedian", ["--own-round"]), ("FedTrimmedAvg", ["--own-round"])])
 def test_parleys_own_round_gives_flowers_result(strategy, flags):
     said = run("--clients=4", *flags, "-c", f'strategy="{strategy}"')

@@ -498,25 +498,19 @@ def test_adaptive_clipping_finds_flowers_norm():
     assert "totals of norm_bit, so" in grid.warnings[0]
 
 
-def returning(arrays, is_older=False):
+def returning(arrays):
     """Returns the means of arrays(node) as a strategy gets them, and the run's warnings."""
     class Keeps(stock.FedAvg):
         def aggregate_train(self, server_round, replies):
             self.got = replies[0].content["arrays"]
             return super().aggregate_train(server_round, replies)
 
-    class Mixed(Summing):
-        def _seal(self, reply):
-            if is_older and reply.metadata.src_node_id == 3:
-                del reply.content["outline"]["places"]
-            return super()._seal(reply)
-
     def reply(message):
         node = message.metadata.dst_node_id
         return Message(RecordDict({"arrays": ArrayRecord(arrays(node)),
                                    "m": MetricRecord({"num-examples": node})}), reply_to=message)
 
-    grid, strategy = Mixed(reply), Keeps(fraction_evaluate=0)
+    grid, strategy = Summing(reply), Keeps(fraction_evaluate=0)
     grid.play(lambda grid: strategy.start(grid, ArrayRecord([np.zeros(1)]), 1))
     return strategy.got.to_numpy_ndarrays(), grid.warnings
 
@@ -542,10 +536,8 @@ def test_digits_give_back_any_number():
 def test_lost_precision_is_a_warning_or_an_error():
     _, warnings = returning(lambda node: [np.ones(2), np.zeros(2), np.full(2, 1e-25)])
     assert len(warnings) == 1 and "lost digits of arrays[2]" in warnings[0]
-    got, warnings = returning(lambda node: [np.ones(2), np.full(2, -1e9)], is_older=True)
+    got, warnings = returning(lambda node: [np.ones(2), np.full(2, -1e9)])
     assert got[0] == pytest.approx([1, 1]) and not warnings
-    with pytest.raises(UsageError, match="needs Parley 0.6"):
-        returning(lambda node: [np.ones(2), np.full(2, -1e38)], is_older=True)
     with pytest.raises(UsageError, match="lost digits"):  # Its digits would show that node's value.
         returning(lambda node: [np.ones(2), np.full(2, 1e30 if node == 3 else 1)])
     got, warnings = returning(lambda node: [np.array([-np.inf, 3]), np.array([1.6e7]),
@@ -770,7 +762,7 @@ def test_a_site_sends_no_value_in_the_clear_and_answers_only_one_kind_of_questio
         outline = Outline.from_content((about or held).public.content)
         weighting = Weighting(**{"by": "metrics[num-examples]", **weighting})
         return held.term(Question(outline.model, outline.message, layout_of(outline.fields), [],
-                                  number, weighting, places).encode(), weights)
+                                  number, weighting, places or {}).encode(), weights)
 
     assert "Ann" not in hold(client(fails=[5])).public.error.reason
     reply = client(lambda node: "w", about=lambda node: {"name": "Ann", "rows": b"Ann" * node})

@@ -210,7 +210,8 @@ class ResultsTest(GuardTest):
             self.assertRegex(page.evaluate("document.getElementById('dates').innerText"),
                              r"^Submitted 2.* by ann\s+Ended 2")
             links = page.evaluate(LINKS)
-            self.assertEqual(len(links), 2 if name in ("fit", "training") else 1, name)
+            self.assertEqual(len(links), 2 if name in ("fit", "training", "gossip") else 1,
+                             name)
             for link in links:
                 stored = self.cwd / link.replace("/run/", "runs/")
                 self.assertEqual(self.get(link)[0], 401)
