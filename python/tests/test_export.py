@@ -332,7 +332,7 @@ def evaluated(folder, model, loss, x, y):
         model { exported { path: "net.onnx" } }
         data { train { arrays { path: "rows.npz" } } test { arrays { path: "rows.npz" } }
                partition { parts: 2 } }
-        local { sgd { batch_size: 2 } step_size { initial: 1e-12 } } stop { rounds: 1 }""")
+        local { sgd { batch_size: 8 steps: 1 } step_size { initial: 2e-6 } } stop { rounds: 1 }""")
     subprocess.run([f"{BIN}/parley", "simulate", "run.textproto", "--dir", "run"], cwd=folder,
                    check=True)
     return json.loads((folder / "run/metrics.jsonl").read_text().splitlines()[-1])["test_set"]

@@ -382,7 +382,7 @@ def test_a_late_lightning_site_catches_up_with_unfreezing_and_a_nan_loss_is_name
     ]).fit(module := Net(), torch.utils.data.DataLoader(rows(16), 4))
     assert module.layers[0].weight.requires_grad
     assert module.rates == pytest.approx([0.004, 0.003, 0.002, 0.001])
-    assert alone.wait() == 0 and "a loss was NaN" in alone.rounds()[0]["warnings"][0]
+    assert alone.wait() == 0 and "a loss was NaN" in alone.rounds()[0]["warnings"][0]["text"]
 
 
 def test_weight_averaging_causes_a_warning(alone, caplog):
@@ -410,6 +410,8 @@ def test_a_site_that_misses_the_end_gets_the_result(queue, fork):
 
 def test_a_restarted_plain_loop_warns_of_its_own_rate_and_outlasts_one_cycle(alone, caplog):
     optimizer = torch.optim.SGD((model := Net()).parameters(), 0.1)
+    for parameter in model.parameters():
+        parameter.grad = torch.ones_like(parameter)
     for warns in (False, True):
         with parley.torch.Site(model, optimizer):
             for _ in range(4):
@@ -478,7 +480,8 @@ def test_a_short_script_completes_the_run_at_its_exit_and_its_exit_code_counts()
     done = subprocess.run(
         [f"{BIN}/parley", "run", "run.textproto", "--dir", "run", "--", sys.executable, "-c",
          "import parley, torch; m = torch.nn.Linear(1, 1); o = torch.optim.SGD(m.parameters()); "
-         "parley.torch.Site(m, o); o.step(); exit(3)"], capture_output=True, text=True)
+         "parley.torch.Site(m, o); m(torch.ones(1)).backward(); o.step(); exit(3)"],
+        capture_output=True, text=True)
     assert done.returncode == 1 and "the script of" in done.stderr
     assert json.loads(pathlib.Path("run/status.json").read_text())["state"] == "finished"
 

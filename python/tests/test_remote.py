@@ -73,7 +73,7 @@ def test_a_remote_run_is_as_one_in_a_folder(coordinator):
         run.report
     with pytest.raises(PermissionError, match="viewer may not read"):
         coordinator.run("secret")
-    with pytest.raises(RuntimeError, match="older version"):
+    with pytest.raises(RuntimeError, match="0.6 or earlier"):
         coordinator.stop()
 
 

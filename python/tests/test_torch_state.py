@@ -316,7 +316,7 @@ def test_a_model_that_cannot_take_part_is_refused(make, why):
 def test_the_line_in_the_refusal_converts_a_pytorch_start_file(file, spec, tmp_path):
     saved = nn.Linear(4, 2).bfloat16()
     torch.save(saved.state_dict(), file)
-    client = parley.Client(lambda parameters, task: parley.Update(parameters, 1))
+    client = parley.Client(lambda old, task: parley.Update({**old, "bias": old["bias"] + 1}, 1))
 
     def run(path):
         return parley.run(client, clients=1, rounds=1, simulate=True, run=(

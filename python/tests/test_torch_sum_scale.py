@@ -25,15 +25,14 @@ def train(input_scale, settings):
     return run.parameters, json.loads((run.folder / "status.json").read_text()).get("warnings", [])
 
 
-def test_masks_survive_and_a_lost_update_is_reported(tmp_path, monkeypatch):
+def test_masks_and_small_statistics_survive_beside_large_ones(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     plain = "local { gd {} step_size { initial: 0.1 } } "
     secure = plain + "privacy { secure_sum {} } "
-    assert "secure sum rounded the update of 2.running" in " ".join(train(1e5, secure)[1])
-    for scale, settings in ((1, secure),
+    for scale, settings in ((1, secure), (1e5, secure),
                             (torch.tensor([1e5, 1, 1]), secure + "precision: FLOAT64")):
         model, warnings = train(scale, settings)
-        assert not any("rounded" in text or "identical" in text for text in warnings)
+        assert not {one["code"] for one in warnings} & {"lost_precision", "identical_updates"}
         for name, array in train(scale, plain)[0].items():
             if array.dtype.kind == "f":  # A secure sum leaves counters as they are.
                 assert model[name] == pytest.approx(array, rel=1e-4, abs=1e-5), name

@@ -61,6 +61,6 @@ def test_a_client_announces_only_what_it_implements():
     client = parley.Client(print, features=["local.adam_w"], data="csv:a,target=b")
     assert client._hello.features == [
         "quiet", "local.adam_w", "survey", "data.held_out_by_column",
-        "data.held_out_by_class", "data.prepare.codes"]
+        "data.held_out_by_class", "data.prepare", "data.prepare.codes"]
     with pytest.raises(ValueError, match="'local.clip' is not a field"):
         parley.Client(print, features=["local.clip"])

@@ -26,6 +26,7 @@ parley_process_tests(check outbound personal pictures released_02 secure_sum set
 set(with_package
   integration.outbound.test_no_telemetry_and_no_other_address
   integration.released_05.test_python_loop_continues_from_its_task_state
+  integration.released_06.test_installed_app_runs_again
   integration.versions.test_the_python_package_refuses_other_programs_and_coordinators)
 set_property(TEST ${with_package} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${with_package} APPEND PROPERTY

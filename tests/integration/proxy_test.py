@@ -105,7 +105,8 @@ class ProxyTest(SiteTest):
         self.write("certs/coordinator.bundle",
                    self.read(f"certs/{HOST}.pem") + self.read(f"certs/{HOST}.key"))
         self.check_call("parley certs add south")
-        self.write("ring.textproto", RUN.replace("hidden: 1000", "hidden: 50") + "gossip {}")
+        self.write("ring.textproto", RUN.replace("hidden: 1000", "hidden: 50")
+                   + "gossip { send_result: false }")
         server, address = self.serve("--run-file ring.textproto --dir run --listen 127.0.0.1:0")
         # This line carries all that the coordinator gets, without the outer encryption.
         line = self.enterContext(CutLine(int(address.rpartition(":")[2])))

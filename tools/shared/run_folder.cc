@@ -145,7 +145,11 @@ absl::StatusOr<RecordedRun> ReadRunInFolder(const std::string& folder) {
   absl::StatusOr<RecordedRun> recorded = ReadRecordedRun(folder);
   if (!absl::IsNotFound(recorded.status())) return recorded;
   const auto status = ReadFinalStatus(folder);
-  if (!status.ok() || status->state() != v1::FINISHED) return recorded;
+  if (!status.ok()) return recorded;
+  // A simulation that has diverged has failed after its last round.
+  if (status->state() != v1::FINISHED &&
+      status->cause().code() != v1::Cause::DIVERGED)
+    return recorded;
   const auto file = ReadWrittenRun(absl::StrCat(folder, "/", kRunFile));
   if (!file.ok() || !file->written.has_gossip()) return recorded;
   RecordedRun run;

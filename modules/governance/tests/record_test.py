@@ -204,7 +204,7 @@ class RecordTest(SiteCase):
         os.environ["PARLEY_BIN"] = str(self.bin)
         self.serve()
         self.start(sys.executable, "-c", f"""import parley
-parley.Client(lambda old, task: parley.Update({name: x + 1 for name, x in old.items()}, examples=5),
+parley.Client(lambda old, task: parley.Update({{key: x + 1 for key, x in old.items()}}, examples=5),
               name="north").run(
     "{self.address}", state="north", flags=["--http", "127.0.0.1:0"])""")
         run = self.submit("own", """cohort { min: 1 } evaluation { every: 0 } start { zeros {} }

@@ -7,6 +7,7 @@ usage: direction_test.py BIN_DIR EXAMPLES
 import contextlib
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import unittest
@@ -80,7 +81,8 @@ class DirectionTest(unittest.TestCase):
     def test_a_coordinator_that_comes_back_goes_on_measuring(self):
         text = EXAMPLE.read_text().replace("rounds: 1000", "rounds: 400")
         # Step sizes that come from what clients answered, also before the end.
-        text = text.replace("over_steps", "loss_normalised")
+        text = re.sub(r"initial: [\d.]+", "initial: 0.02",
+                      text.replace("over_steps", "loss_normalised"))
         run_file = self.folder / "run.textproto"
         run_file.write_text(text + "checkpoints { every: 7 }\n")
         want = self.simulate(run_file)

@@ -71,7 +71,8 @@ class HeadersTest(QuerySitesCase):
         offers = self.parley(f"sites {self.address}")
         for header in NAMED:
             self.assertIn(header.replace(",", ", "), offers)
-        self.assertEqual(offers.count("First, Last"), 4, offers)
+        # The query's input has an unconfirmed header, so its columns are not offered.
+        self.assertEqual(offers.count("First, Last"), 3, offers)
 
     def test_a_header_that_disappears_is_in_no_answer_or_error(self):
         dataset = self.file("t", "name,sex,illness\n" + BARE["text"])

@@ -131,12 +131,12 @@ class QueriesTest(QuerySitesCase):
         self.assertIn("SQL: WHERE id < 60", result()[1])
         self.assertEqual(self.lines(f"fit y~x {self.address} --study plan")[0]["rows"], 60)
 
-        result = ask("SELECT x, y, z FROM rows")
+        result = ask("SELECT x, y FROM rows")
         self.approve("a", "s")
-        self.assertIn("no such column: z", result()[1])
+        self.assertIn("120 rows", result()[1])
 
         self.parley("approve --dir a/state s --withdraw")
-        result = ask("SELECT x, y, z FROM rows")
+        result = ask("SELECT x, y FROM rows")
         self.parley("approve --dir a/state s --reject")
         self.assertIn("has rejected the study's plan", result()[1])
 
@@ -152,8 +152,8 @@ class QueriesTest(QuerySitesCase):
 
     def test_a_plans_sql_has_the_limits_of_its_inputs(self):
         self.rows(60)
-        self.site("a", 'approval {} dataset { name: "rows" duckdb: "FROM raw" }' + SITE.replace(
-            '"rows"', '"raw" hidden: true limits { unit_column: "id" }'))
+        self.site("a", SITE.replace('"rows"', '"raw" hidden: true limits { unit_column: "id" }')
+                  + 'approval {} dataset { name: "rows" duckdb: "FROM raw" }')
         for sql, error in (("SELECT raw.* FROM rows, raw", "raw does not exist"),
                            ("SELECT x, y FROM rows", "unit_column")):
             self.write("plan", PLAN % sql)
