@@ -207,7 +207,7 @@ def test_both_clients_give_the_same_bits(clients):
 
 
 def ring_average(start, rounds):
-    """D-SGD on a ring of four with Metropolis weights, which trains first, by direct calculation."""
+    """Training and then mixing on a ring of four with Metropolis weights, computed directly."""
     mix = sum(np.roll(np.eye(4), shift, 0) for shift in (-1, 0, 1)) / 3
     w = np.tile(start, (4, 1))
     for _ in range(rounds):

@@ -74,7 +74,7 @@ PARLEY_FUZZ(fit) {
   }
   Tape tape(input);
   const v1::RunConfig config = RunToFit(tape.Below(3));
-  const bool has_site_effects = tape.Below(4) < 3;
+  (void)tape.Below(4);  // The seeds have an unused choice here.
   const FitDesign design = FitDesignOf(config);
   const FitAnalyses analyses(&config, &design);
   v1::NewtonState state = FirstNewtonState(design);
@@ -99,7 +99,7 @@ PARLEY_FUZZ(fit) {
       return;
     } else if (*step) {
       const absl::StatusOr<v1::Fit> fit = FitOf(config, state, *at, **step);
-      if (fit.ok()) analyses.Start(*fit, *at, **step, has_site_effects, state);
+      if (fit.ok()) analyses.Start(*fit, *at, **step, state);
     }
     PARLEY_CHECK(IsStateOf(design, state) && analyses.IsValid(state));
   }

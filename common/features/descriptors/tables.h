@@ -79,7 +79,7 @@ inline Feature Constraint(Setting setting, Claims needs, Claims removes = {}) {
 // Describes an option that changes nothing but what a client must support.
 inline Feature ClientOption(Setting setting, Capability capability) {
   Feature feature = Constraint(std::move(setting), {});
-  feature.capability = std::move(capability);
+  feature.capability = capability;
   return feature;
 }
 

@@ -107,7 +107,8 @@ class ExportedTest(unittest.TestCase):
         gossip = ["--set", "gossip={}"]
         self.parley("run", "run.textproto", "--dir", "run", *gossip)
         self.parley("simulate", "run.textproto", "--dir", "sim", *gossip)
-        self.assertEqual(*(rounds_of(self.folder / one)[-1]["model_hash"] for one in ("run", "sim")))
+        self.assertEqual(*(rounds_of(self.folder / one)[-1]["model_hash"]
+                           for one in ("run", "sim")))
         out = self.parley("run", "run.textproto", "--dir", "no", "--set",
                           "gossip={decent_lam {}}", code=2)
         self.assertIn("this gossip algorithm would corrupt", out)

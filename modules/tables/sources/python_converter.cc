@@ -8,13 +8,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "common/base/printable.h"
+#include "common/wire/failure.h"
 #include "modules/tables/csv/typed_csv.h"
 
 namespace parley {
 namespace {
 
 constexpr char kTableScripts[] =
-#include "common/wire/failure.h"
 #include "table_scripts.inc"
     ;
 

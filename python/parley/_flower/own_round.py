@@ -169,7 +169,8 @@ class _OwnRound:
             _refuse("train_config or evaluate_config contains bytes")
         run["cohort"].update(max=trained if trained < nodes else 0, deadline_seconds=timeout or 0,
                              quorum=0.5)
-        aggregation = _AGGREGATIONS[type(strategy)](strategy) | {"leave_out_outliers": False}
+        aggregation = _AGGREGATIONS[type(strategy)](strategy)
+        aggregation["leave_out_outliers"] = False
         if "trimmed_mean" in aggregation and strategy.beta * trained < 1:
             aggregation["trimmed_mean"]["trim"] = 0  # Flower then trims nothing.
         run.update(aggregation=aggregation, equal_steps=False, stop={"rounds": rounds},

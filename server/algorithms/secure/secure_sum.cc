@@ -362,7 +362,7 @@ step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
   phase.members = std::move(members);
   phase.serves = request_.phase;
   phase.is_final = [this](const v1::TaskFailed& failure) {
-    if (const v1::Cause cause = failure.cause();
+    if (const v1::Cause& cause = failure.cause();
         cause.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS ||
         cause.code() == v1::Cause::SUM_WITH_OTHER_RESULT) {
       conflicts_[failure.task().client()] = cause;
