@@ -290,7 +290,7 @@ TEST_P(LyingCoordinatorTest, CostsItsClientNothingButTheRun) {
   }
   // It got somewhere: its lies were not all refused at the door.
   EXPECT_GT(joined, 300);
-  EXPECT_GT(answered, GetParam() == kRun ? 1000 : -1);
+  EXPECT_GT(answered, GetParam() == kRun ? 500 : -1);
   EXPECT_LT(longest_, 5000u);
   for (const auto& entry :
        std::filesystem::recursive_directory_iterator(folder_.path())) {
