@@ -17,6 +17,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
+#include "common/features/class_shares.h"
 #include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
 
@@ -240,8 +241,9 @@ class GossipDriver::Impl {
     TrainTask task;
     task.round = round;
     task.client = options_.machine.hello.name();
-    if (options_.algorithm.equal_steps && steps_ > 0)
-      task.values[kEqualStepsValue] = steps_;
+    if (options_.algorithm.equal_steps && common_.steps > 0)
+      task.values[kEqualStepsValue] = common_.steps;
+    AddClassShares(common_.class_shares, task.values);
     if (seams_.checkpoints != nullptr) {
       task.state_round = round - 1;
       task.keep_state_rounds = {machine_.checkpoint_round(), last_saved_,
@@ -255,13 +257,16 @@ class GossipDriver::Impl {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
       if (result.ok()) state_->LimitStep(has_changed ? 1 : 4);
       return [this, fingerprint = state_->Fingerprint(task.round),
-              result = std::move(result)] {
+              norms = state_->norms(), result = std::move(result)] {
         round_.fingerprint = fingerprint;
         if (result.ok()) round_.trained = *result;
         const int64_t steps =
             options_.algorithm.weighs_steps ? round_.trained.local_steps : 0;
-        Handle(gossip_event::Trained{result.status(), round_.trained.examples,
-                                     static_cast<double>(steps)});
+        Handle(gossip_event::Trained{
+            result.status(),
+            {round_.trained.examples, static_cast<double>(steps), norms.change,
+             ClassSharesIn(round_.trained.metrics)},
+            norms.model});
       };
     });
   }
@@ -291,7 +296,8 @@ class GossipDriver::Impl {
     rows_vary_ |=
         options_.machine.rows > 0 || e.rows != round_.trained.examples;
     if (!rows_vary_) e.rows = 0;
-    steps_ = e.steps;
+    common_ = e.common;
+    round_.left_out = e.left_out;
     ChangeState([this, e] { state_->Weigh(e); });
   }
   void Perform(gossip_effect::Fold& e) {
@@ -489,7 +495,7 @@ class GossipDriver::Impl {
   absl::Time round_began_;
   int64_t last_saved_ = 0;  // It may not be in the store yet.
   bool rows_vary_ = false;
-  double steps_ = options_.machine.steps;  // As in the latest Weigh.
+  CommonValues common_ = options_.machine.common;  // As in the latest Weigh.
   absl::Time now_ =
       absl::InfinitePast();  // The machines' time, without outages.
   absl::Duration outage_;

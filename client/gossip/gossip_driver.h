@@ -49,6 +49,7 @@ struct GossipRound {
   AverageDirectionReport measured = {};  // by RoundWatcher::AfterRound
   bool evaluation_follows = false;       // on_evaluation is called next.
   uint64_t fingerprint = 0;              // As in PeerReport.
+  bool left_out = false;                 // Likewise.
 };
 
 struct GossipDriverOptions {
@@ -56,9 +57,9 @@ struct GossipDriverOptions {
   // flows and average_every.
   GossipMachineOptions machine;
   AlgorithmOptions algorithm;
-  SharedStrings addresses;  // of all peers
-  ParameterVector start;    // this peer's initial model
-  int64_t graph_epoch = 0;  // of the first schedule
+  SharedStrings addresses;     // of all peers
+  ParameterVector start;       // this peer's initial model
+  int64_t graph_epoch = 0;     // of the first schedule
   std::string scratch_folder;  // As for PeerState.
   // The checkpoint in GossipDriverSeams::checkpoints to start from, if any.
   std::optional<v1::PeerCheckpoint> resumes_from;

@@ -18,6 +18,20 @@
 
 namespace parley {
 
+// As PeerRows.Size in peer.proto.
+struct PeerSize {
+  double rows = 0;
+  double steps = 0;
+  double norm = 0;
+  std::vector<double> class_shares = {};
+};
+
+// What the peers agree on after their first training. 0 or empty means unknown.
+struct CommonValues {
+  double steps = 0;
+  std::vector<double> class_shares = {};
+};
+
 // Who takes part from a round on, as the one who writes epochs says.
 struct GossipMembership {
   int64_t epoch = 0;
@@ -59,8 +73,8 @@ struct Prepared {};
 // Answers Train.
 struct Trained {
   absl::Status status;
-  double rows = 0;   // TrainResult::examples
-  double steps = 0;  // TrainResult::local_steps, or 0 if they do not matter
+  PeerSize size = {};
+  double model_norm = 0;  // Before the steps, if `size` has a norm.
 };
 // Answers Fold, KeepDoubt, TakeModel, OpenAllToAll and SumSegment: the staging
 // buffer is free again.
@@ -169,8 +183,10 @@ struct Prepare {
 // Multiplies the change that the local steps have made (gossip.weights).
 struct Weigh {
   double factor;
+  double statistics_factor;  // For running statistics and counters.
   double rows;       // of this peer, for its checkpoints
-  double steps = 0;  // The peers' common number, or 0 if it is unknown.
+  CommonValues common = {};
+  bool left_out = false;  // The change is an outlier, so the factors are 0.
 };
 // Adds what was staged to what the round mixes in, with the edge's weight;
 // `omega` came with it. Of an average: the segment of this step.

@@ -16,10 +16,6 @@
 
 namespace parley {
 
-struct PeerSize {
-  double rows = 0;
-  double steps = 0;  // 0 if they are unknown.
-};
 using PeerSizes = std::map<int, PeerSize>;  // By index.
 
 struct GossipMachineOptions {
@@ -59,8 +55,7 @@ struct GossipMachineOptions {
   // By what a peer's rows are divided to weigh its local change.
   enum class RowWeights { kNone, kLargest, kMean } weights = RowWeights::kNone;
   double rows = 0;  // Of this peer, if its checkpoint states them.
-  // As in gossip_effect::Weigh, if the checkpoint states them.
-  double steps = 0;
+  CommonValues common = {};  // As far as the checkpoint states them.
   // If it is set, the peers of one process share this table. Passing it on
   // would take messages in proportion to the square of their number.
   std::shared_ptr<PeerSizes> shared_sizes = nullptr;

@@ -93,9 +93,8 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
   GossipRun run;
   PARLEY_ASSIGN_OR_RETURN(run.spec, ModelSpecOf(config));
   GossipDriverOptions& node = run.node;
-  node.algorithm = AlgorithmOptionsOf(config);
+  node.algorithm = AlgorithmOptionsOf(config, run.spec);
   node.graph_epoch = membership.graph_epoch.value_or(membership.epoch);
-  node.algorithm.tensors = TravellingSpec(run.spec).tensors();
   PARLEY_ASSIGN_OR_RETURN(
       run.schedule,
       Schedule::Create(

@@ -75,17 +75,18 @@ v1::PeerReport ReportOf(const GossipRound& round, const PeerState& state,
   report.set_gone_flow_omega(books.gone.omega);
   report.set_neighbour_distance(round.neighbour_distance);
   report.set_seconds(absl::ToDoubleSeconds(round.elapsed));
-  const int64_t elements = state.x().elements();
+  report.set_left_out(round.left_out);
+  const std::vector<ElementRange>& learned = state.learned();
   const std::vector<double> sent =
-      SketchOf(state.sent(), elements, sketch_seed, kMixingSketchNumbers);
+      SketchOf(state.sent(), learned, sketch_seed, kMixingSketchNumbers);
   std::vector<double> mixed =
-      SketchOf(state.mixed(), elements, sketch_seed, kMixingSketchNumbers);
+      SketchOf(state.mixed(), learned, sketch_seed, kMixingSketchNumbers);
   for (int i = 0; i < kMixingSketchNumbers; ++i) mixed[i] += sent[i];
   report.mutable_sent_sketch()->Add(sent.begin(), sent.end());
   report.mutable_mixed_sketch()->Add(mixed.begin(), mixed.end());
   if (state.omega() != 0) {  // else it has no model
     for (const double x :
-         SketchOf(state.x(), elements, sketch_seed, kModelSketchNumbers)) {
+         SketchOf(state.x(), learned, sketch_seed, kModelSketchNumbers)) {
       report.add_model_sketch(x / state.omega());
     }
   }

@@ -9,6 +9,7 @@
 #include "client/gossip/vectors.h"
 #include "common/base/status_macros.h"
 #include "common/files/scratch_file.h"
+#include "common/model/range_norm.h"
 #include "common/wire/failure.h"
 #include "common/wire/fingerprint.h"
 
@@ -39,11 +40,17 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
       traits_(TraitsOf(options)),
       fused_(HoldsAverage(options) && !options.weighs_rows),
       holds_average_(HoldsAverage(options)),
+      measures_norms_(options.leaves_out_outliers),
+      learned_(options.statistics.empty()
+                   ? std::vector<ElementRange>{{0, start.elements()}}
+                   : options.learned),
+      statistics_(options.statistics),
       self_(self),
       peers_(peers),
       x_(std::move(start)),
       delta_(x_.dtype(), x_.elements()) {
   if (options.equal_steps) equal_steps_ = 0;
+  class_shares_.resize(options.pooled_classes);
   added_ = balance();
   if (joins) TakeNothing();
   if (traits_.pairs) {
@@ -78,6 +85,7 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   if (!std::exchange(delta_is_model_, false) || !fuses || !summary_) {
     ScaleInto(1 / omega_, x, &delta_);
   }
+  if (measures_norms_) norms_.model = NormIn(delta_, learned_);
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
                           trainer->Train(task, delta_));
   if (delta_.dtype() != x_.dtype() || delta_.elements() != x_.elements()) {
@@ -96,6 +104,7 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
     return DivergedError(
         "parameters are infinite or NaN; try a smaller step size");
   }
+  if (measures_norms_) norms_.change = NormIn(delta_, learned_);
   return result;
 }
 
@@ -109,8 +118,24 @@ void PeerState::LimitStep(double factor) {
 
 void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
   rows_ = weigh.rows;
-  if (equal_steps_) equal_steps_ = weigh.steps;
-  if (weigh.factor != 1) ScaleBy(weigh.factor, &delta_);
+  if (equal_steps_) equal_steps_ = weigh.common.steps;
+  if (weigh.common.class_shares.size() == class_shares_.size()) {
+    class_shares_ = weigh.common.class_shares;
+  }
+  for (const ElementRange range : learned_) {
+    ScaleRange(weigh.factor, range, &delta_);
+  }
+  for (const ElementRange range : statistics_) {
+    ScaleRange(weigh.statistics_factor, range, &delta_);
+  }
+}
+
+CommonValues PeerState::common() const {
+  CommonValues common = {.steps = equal_steps_.value_or(0)};
+  if (std::ranges::any_of(class_shares_, [](double one) { return one > 0; })) {
+    common.class_shares = class_shares_;
+  }
+  return common;
 }
 
 // ------------------------------------------------------------------ rounds
@@ -134,6 +159,11 @@ void PeerState::Prepare(int64_t round, bool plain) {
     CopyInto(x_, sent_.get());
   } else if (!trained_sum_) {
     algorithm_->Prepare(round, x_, delta_, sent_.get());
+    if (!traits_.trains_first || traits_.edge_states) return;
+    for (const auto& [begin, end] : statistics_) {  // See AverageStatistics.
+      CopyRange(x_, begin, end, sent_.get(), begin);
+      AddRange(delta_, begin, end, sent_.get(), begin);
+    }
   } else if (TrainerMapsDelta()) {
     CopyInto(delta_, sent_.get());
   } else {
@@ -301,7 +331,34 @@ void PeerState::MixChange() {
       added_.sum += (gain - 1) * SumOf(mixed);
     }
     algorithm_->Mix(&delta_, *sent_, &mixed, &x_);
+    AverageStatistics(mixed);
   }
+}
+
+// Momentum, tracking and a change that is added to another model than its own
+// can all make a running variance negative. So such tensors only ever become
+// weighted means of values that some peer has had.
+void PeerState::AverageStatistics(const ParameterVector& mixed) {
+  if (statistics_.empty() || traits_.edge_states) return;
+  const double before = SumOf(x_);
+  for (const ElementRange range : statistics_) {
+    const auto [begin, end] = range;
+    if (traits_.pairs) {
+      // x has the change. This gives the mean of x without it and of the
+      // trained value.
+      AddRange(base_, begin, end, &x_, begin);
+      ScaleRange(0.5, range, &x_);
+      continue;
+    }
+    CopyRange(mixed, begin, end, &x_, begin);
+    if (!traits_.trains_first) {
+      // This gives the mean of the mixed value and the trained one.
+      AddRange(delta_, begin, end, &x_, begin);
+      ScaleRange(0.5, range, &x_);
+    }
+    AddRange(*sent_, begin, end, &x_, begin);
+  }
+  added_.sum += SumOf(x_) - before;
 }
 
 void PeerState::TakeModel() {
@@ -398,6 +455,7 @@ void PeerState::Visit(StateVisitor& visitor) {
   visitor.Number(&omega_);
   visitor.Number(&rows_);
   if (equal_steps_) visitor.Number(&*equal_steps_);
+  for (double& share : class_shares_) visitor.Number(&share);
   visitor.Number(&best_round_);
   visitor.Vector(&x_);
   algorithm_->Visit(visitor);

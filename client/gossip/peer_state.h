@@ -100,8 +100,15 @@ class PeerState {
   // in the checkpoint, the algorithm continues as in a new epoch.
   void OnLoaded(int64_t next_round, bool same);
   double rows() const { return rows_; }  // As in the latest Weigh.
-  // With equal_steps, the number of local steps once they are known; else 0.
-  double equal_steps() const { return equal_steps_.value_or(0); }
+  CommonValues common() const;  // Likewise, as far as the run uses them.
+  // Of the learned parameters in the latest Train, or 0 if nothing needs them.
+  struct Norms {
+    double model = 0;
+    double change = 0;
+  };
+  Norms norms() const { return norms_; }
+  // The ranges of x without running statistics and counters.
+  const std::vector<ElementRange>& learned() const { return learned_; }
 
   // Where the payload of a step is to be put, and where it comes from. Both
   // stay valid whatever happens to the state. What an edge brings is mixed in
@@ -166,6 +173,7 @@ class PeerState {
   // The two cases of Mix: mixed_ holds the peers' total, or a change of sent_.
   void MixMean();
   void MixChange();
+  void AverageStatistics(const ParameterVector& mixed);
   // Whether delta_ is shared with a trainer in another process.
   bool TrainerMapsDelta() const { return delta_.descriptor() >= 0; }
   double MeanOmega() const;
@@ -179,6 +187,9 @@ class PeerState {
   // algorithm's bits.
   const bool fused_;
   const bool holds_average_;  // As HoldsAverage.
+  const bool measures_norms_;
+  const std::vector<ElementRange> learned_;
+  const std::vector<ElementRange> statistics_;
   int self_;
   int peers_;
 
@@ -208,6 +219,9 @@ class PeerState {
 
   double rows_ = 0;
   std::optional<double> equal_steps_;  // Only if the run has that setting.
+  std::vector<double>
+      class_shares_;  // Likewise; all are 0 until they are known.
+  Norms norms_;
   std::shared_ptr<ParameterVector> average_, best_;
   int64_t best_round_ = 0;
 

@@ -4,12 +4,22 @@
 #include <cmath>
 #include <utility>
 
+#include "common/features/class_shares.h"
+#include "common/wire/failure.h"
+
 namespace parley {
 namespace {
 
 using RowWeights = GossipMachineOptions::RowWeights;
 
 constexpr double kMaxRows = 1e15;
+
+bool IsValid(const PeerSize& size) {
+  const auto is_share = [](double share) { return share >= 0 && share <= 1; };
+  return size.rows > 0 && size.rows <= kMaxRows && size.steps <= kMaxRows &&
+         size.class_shares.size() <= kMaxPooledClasses &&
+         std::ranges::all_of(size.class_shares, is_share);
+}
 
 }  // namespace
 
@@ -21,17 +31,19 @@ RowWeigher::RowWeigher(const GossipMachineOptions& options)
       saved_rows_(options.rows),
       is_shared_(options.shared_sizes != nullptr),
       rows_(is_shared_ ? options.shared_sizes : std::make_shared<PeerSizes>()),
-      common_steps_(options.steps) {}
+      name_(options.hello.name()),
+      common_(options.common) {}
 
 std::optional<v1::PeerMessage> RowWeigher::OnTrained(
     const gossip_event::Trained& trained, absl::Time now) {
-  if (weights_ == RowWeights::kNone || !(trained.rows > 0)) return std::nullopt;
+  latest_ = trained.size;
+  model_norm_ = trained.model_norm;
+  ++trainings_;
+  if (weights_ == RowWeights::kNone || !(latest_.rows > 0)) return std::nullopt;
   deadline_ = std::min(deadline_, now + patience_);
-  own_steps_ = trained.steps;
-  const double rows =
-      saved_rows_ > 0 ? saved_rows_ : std::min(trained.rows, kMaxRows);
-  const auto [own, added] =
-      rows_->emplace(self_, PeerSize{rows, trained.steps});
+  PeerSize first = latest_;
+  first.rows = saved_rows_ > 0 ? saved_rows_ : std::min(first.rows, kMaxRows);
+  const auto [own, added] = rows_->try_emplace(self_, std::move(first));
   return added && !is_shared_ ? MessageOf({*own}) : std::nullopt;
 }
 
@@ -42,13 +54,14 @@ std::optional<v1::PeerMessage> RowWeigher::All() const {
 std::optional<v1::PeerMessage> RowWeigher::Merge(const v1::PeerRows& received) {
   if (weights_ == RowWeights::kNone) return std::nullopt;
   PeerSizes news;
-  for (const auto& [peer, rows] : received.rows()) {
-    const auto steps = received.steps().find(peer);
-    PeerSize size = {.rows = rows};
-    if (steps != received.steps().end() && steps->second <= kMaxRows)
-      size.steps = steps->second;
-    if (peer >= 0 && peer < peers_ && peer != self_ && rows > 0 &&
-        rows <= kMaxRows && rows_->emplace(peer, size).second) {
+  for (const auto& [peer, told] : received.peers()) {
+    const PeerSize size = {
+        told.rows(),
+        told.steps(),
+        told.norm(),
+        {told.class_shares().begin(), told.class_shares().end()}};
+    if (peer >= 0 && peer < peers_ && peer != self_ && IsValid(size) &&
+        rows_->emplace(peer, size).second) {
       news[peer] = size;
     }
   }
@@ -77,43 +90,90 @@ absl::Time RowWeigher::WakeAt(absl::Time now) const {
   return polls ? std::min(deadline_, now + absl::Milliseconds(100)) : deadline_;
 }
 
-// Dividing by the mean makes an exact average equal FedAvg. With gossip, such
-// factors above 1 overshoot if there is much local work.
-std::optional<gossip_effect::Weigh> RowWeigher::Weigh() {
-  const auto own = rows_->find(self_);
-  if (own == rows_->end()) return std::nullopt;
-  deadline_ = absl::InfinitePast();
-  double sum = 0, largest = 0, steps = 0, most_steps = 0;
-  bool knows_steps = true;
+void RowWeigher::AgreeOnValues() {
+  double rows = 0, steps = 0, most_steps = 0;
+  std::vector<double> shares(latest_.class_shares.size());
+  bool knows_steps = true, knows_shares = true;
   for (const auto& [peer, size] : *rows_) {
-    sum += size.rows;
-    largest = std::max(largest, size.rows);
+    rows += size.rows;
     steps += size.steps;
     most_steps = std::max(most_steps, size.steps);
     knows_steps = knows_steps && size.steps >= 1;
+    knows_shares = knows_shares && size.class_shares.size() == shares.size();
+    for (size_t i = 0; knows_shares && i < shares.size(); ++i) {
+      shares[i] += size.rows * size.class_shares[i];
+    }
   }
-  if (common_steps_ == 0 && knows_steps) {
+  if (common_.steps == 0 && knows_steps) {
     // Either way, the peers' average advances by about their mean steps.
-    common_steps_ = weights_ == RowWeights::kMean
+    common_.steps = weights_ == RowWeights::kMean
                         ? std::ceil(steps / static_cast<double>(rows_->size()))
                         : most_steps;
+  }
+  if (common_.class_shares.empty() && knows_shares) {
+    for (double& share : shares) share /= rows;
+    common_.class_shares = std::move(shares);
+  }
+}
+
+// The others' later changes are not known, so their first ones stand for them.
+bool RowWeigher::IsOutlier() const {
+  // Of two changes, nobody can tell which is wrong.
+  if (rows_->size() < 3 ||
+      !CouldRuinModel(latest_.norm, model_norm_, largest_norm_)) {
+    return false;
+  }
+  const auto size_of = [](const PeerSize& one) {
+    return SizeOfUpdate(one.norm, one.steps, one.rows);
+  };
+  return std::ranges::none_of(*rows_, [&](const auto& other) {
+    return other.first != self_ &&
+           VouchesFor(size_of(other.second), size_of(latest_));
+  });
+}
+
+// Dividing by the mean makes an exact average equal FedAvg. With gossip, such
+// factors above 1 overshoot if there is much local work.
+absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
+  const auto own = rows_->find(self_);
+  if (own == rows_->end()) return std::nullopt;
+  deadline_ = absl::InfinitePast();
+  AgreeOnValues();
+  const double rows = own->second.rows;
+  if (IsOutlier()) {
+    if (outliers_.Add(trainings_)) {
+      return DivergedError(OutlierFailure(name_, "gossip.leave_out_outliers"));
+    }
+    return gossip_effect::Weigh{0, 0, rows, common_, /*left_out=*/true};
+  }
+  largest_norm_ = std::max(largest_norm_, latest_.norm);
+  double sum = 0, largest = 0;
+  for (const auto& [peer, size] : *rows_) {
+    sum += size.rows;
+    largest = std::max(largest, size.rows);
   }
   const double unit = weights_ == RowWeights::kMean
                           ? sum / static_cast<double>(rows_->size())
                           : largest;
-  double factor = own->second.rows / unit;
+  const double share = rows / unit;
+  double factor = share;
   // The change then counts as if the peer had taken the common number of steps.
-  if (common_steps_ > 0 && own_steps_ > 0) factor *= common_steps_ / own_steps_;
-  return gossip_effect::Weigh{factor, own->second.rows, common_steps_};
+  if (common_.steps > 0 && latest_.steps > 0) {
+    factor *= common_.steps / latest_.steps;
+  }
+  return gossip_effect::Weigh{factor, share, rows, common_};
 }
 
 std::optional<v1::PeerMessage> RowWeigher::MessageOf(const PeerSizes& rows) {
   if (rows.empty()) return std::nullopt;
   v1::PeerMessage message;
-  v1::PeerRows& told = *message.mutable_rows();
   for (const auto& [peer, size] : rows) {
-    (*told.mutable_rows())[peer] = size.rows;
-    if (size.steps > 0) (*told.mutable_steps())[peer] = size.steps;
+    v1::PeerRows::Size& told = (*message.mutable_rows()->mutable_peers())[peer];
+    told.set_rows(size.rows);
+    told.set_steps(size.steps);
+    told.set_norm(size.norm);
+    told.mutable_class_shares()->Assign(size.class_shares.begin(),
+                                        size.class_shares.end());
   }
   return message;
 }

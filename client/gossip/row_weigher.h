@@ -4,14 +4,17 @@
 
 #include <map>
 #include <optional>
+#include <string>
 
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/gossip/gossip_events.h"
 #include "client/gossip/gossip_parts.h"
+#include "common/features/outliers.h"
 
 namespace parley {
 
-// A peer's rows and steps are those that its first local training reports.
+// A peer's sizes are those that its first local training reports.
 // Every peer passes what it learns on to its neighbours, so no coordinator is
 // needed. Pure, and without effect if the run has equal weights.
 class RowWeigher {
@@ -32,10 +35,13 @@ class RowWeigher {
   bool IsReady(absl::Time now) const;
   absl::Time WakeAt(absl::Time now) const;
   // Returns the effect that weighs it, if one is needed. Requires IsReady.
-  std::optional<gossip_effect::Weigh> Weigh();
+  // Returns an error if this peer's changes keep being outliers.
+  absl::StatusOr<std::optional<gossip_effect::Weigh>> Weigh();
 
  private:
   static std::optional<v1::PeerMessage> MessageOf(const PeerSizes& rows);
+  void AgreeOnValues();
+  bool IsOutlier() const;
 
   const GossipMachineOptions::RowWeights weights_;
   const absl::Duration patience_;
@@ -44,8 +50,13 @@ class RowWeigher {
   const double saved_rows_;  // From the checkpoint, or 0.
   bool is_shared_;           // As GossipMachineOptions::shared_sizes.
   std::shared_ptr<PeerSizes> rows_;
-  double own_steps_ = 0;  // In the latest training.
-  double common_steps_;   // It is fixed once it is known.
+  const std::string name_;
+  PeerSize latest_;        // Of this peer's latest training.
+  double model_norm_ = 0;  // Likewise.
+  int64_t trainings_ = 0;
+  double largest_norm_ = 0;  // Of this peer's changes that have counted.
+  OutlierRounds outliers_;
+  CommonValues common_;  // Each is fixed once it is known.
   absl::Time deadline_ = absl::InfiniteFuture();
 };
 

@@ -158,6 +158,15 @@ void AddRange(const ParameterVector& x, int64_t begin, int64_t end,
   });
 }
 
+void ScaleRange(double w, ElementRange range, ParameterVector* y) {
+  if (w == 1) return;
+  ForDType(y->dtype(), [&](auto zero) {
+    using T = decltype(zero);
+    KernelsFor<T>().scale(range.end - range.begin, static_cast<T>(w),
+                          y->As<T>().data() + range.begin);
+  });
+}
+
 void CopyRange(const ParameterVector& x, int64_t begin, int64_t end,
                ParameterVector* y, int64_t to_begin) {
   const int64_t size = static_cast<int64_t>(SizeOf(x.dtype()));

@@ -68,6 +68,7 @@ void AddRange(const ParameterVector& x, int64_t begin, int64_t end,
               ParameterVector* y, int64_t to_begin);
 void CopyRange(const ParameterVector& x, int64_t begin, int64_t end,
                ParameterVector* y, int64_t to_begin);
+void ScaleRange(double w, ElementRange range, ParameterVector* y);
 
 // In double, in one pass.
 Comparison Compare(double v, const ParameterVector& a, double w,

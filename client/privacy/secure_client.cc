@@ -14,10 +14,12 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/features/aggregation_traits.h"
+#include "common/features/outliers.h"
 #include "common/features/pooled_answer.h"
 #include "common/features/step_weights.h"
 #include "common/privacy/sum_names.h"
 #include "common/wire/checksum.h"
+#include "common/wire/failure.h"
 #include "google/protobuf/io/coded_stream.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 
@@ -116,6 +118,37 @@ NoiseSharing SharingOf(const SumMember& member) {
   // One client, or a twentieth of many, may tell the coordinator its noise.
   const int32_t colluders = graph.complete() ? 1 : graph.size / 20;
   return {graph.survivors - colluders, graph.size, member.keys().mask_key()};
+}
+
+// Adds the update's size to the tally, or declines a sum that it would ruin.
+absl::Status AddNorms(const v1::SecureTask::Mask& request,
+                      const v1::UpdateReady& update, Tally& tally) {
+  UpdateSize own =
+      SizeOfUpdate(update.norm(), static_cast<double>(update.local_steps()),
+                   update.weight());
+  UpdateSize others = {};
+  std::vector<ExactSum> entry(own.size());
+  const bool knows_others = std::cmp_equal(request.norms_size(), own.size());
+  for (size_t i = 0; i < own.size(); ++i) {
+    // A coordinator that tries many limits learns only these powers of two.
+    if (own[i] > 0) own[i] = std::exp2(std::round(std::log2(own[i])));
+    entry[i].Add(own[i]);
+    if (!knows_others) continue;
+    // The others' part of the sum may be too small to show in it.
+    others[i] =
+        std::max(request.norms(static_cast<int>(i)) - own[i], 0x1p-60 * own[i]);
+  }
+  tally.SetReals(kNormsEntry, entry);
+  const bool stands_out =
+      knows_others ? !VouchesFor(others, own) : request.earlier_norm() > 0;
+  if (request.purpose() == kRangePurpose || !stands_out ||
+      !CouldRuinModel(own[0], update.model_norm(), request.earlier_norm())) {
+    return absl::OkStatus();
+  }
+  return WithCause(absl::FailedPreconditionError(
+                       "its update is far larger than all others together; "
+                       "check the scale of its data"),
+                   v1::Cause::OUTLIER);
 }
 
 }  // namespace
@@ -315,8 +348,15 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   const auto unscaled = static_cast<uint32_t>(
       output.payloads.empty() ? 0 : HashOf(tally, output));
   const bool keeps = !config_.has_loop();  // The repeat stage has the update.
+  if (measures) tally = MeasureRange(output);
+  if (task.kind() == v1::TRAIN && config_.aggregation().leave_out_outliers()) {
+    if (absl::Status declined = AddNorms(request, output.answer, tally);
+        !declined.ok()) {
+      if (keeps) kept_.emplace(work, std::move(output));  // For a "range" sum.
+      return declined;
+    }
+  }
   if (measures) {
-    tally = MeasureRange(output);
     if (keeps) kept_.emplace(work, std::move(output));
   } else {
     if (may_void && keeps) kept_.emplace(work, CopyOf(output));

@@ -83,6 +83,7 @@ void PeerMetrics::OnRound(const GossipRound& round, const PeerState& state,
   RoundReport report;
   report.round = round.round;
   report.asked = report.counted = {name_};
+  if (round.left_out) report.refused.push_back(LeftOut(name_));
   report.metrics = round.trained.metrics;
   if (const auto loss = report.metrics.extract("loss")) {
     report.train_loss = loss.mapped();
@@ -175,8 +176,9 @@ void PeerMetrics::LogProgress(const RoundReport& report,
   log_at_ = now + kLogEvery;
   LogInfo(
       absl::StrFormat("round %d/%d", report.round, rounds_),
-      report.train_loss ? absl::StrFormat("  loss %.4g", *report.train_loss)
-                        : "",
+      report.train_loss
+          ? absl::StrFormat("  local loss %.4g", *report.train_loss)
+          : "",
       "  model exchanges ", round.used_edges,
       round.lost_edges > 0 ? absl::StrCat(", failed ", round.lost_edges) : "");
 }

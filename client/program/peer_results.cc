@@ -77,6 +77,11 @@ absl::Status PeerResults::SaveAverage(const ParameterVector& average,
     if (alone) return absl::OkStatus();
   }
   FileNotes notes;
+  if (alone && best_round > 0) {
+    notes[kUnfinishedNote] = absl::StrCat(
+        "this site missed the run's best round, ", best_round,
+        ", so this model is not the result; get that from another site");
+  }
   if (alone && round < config.stop().rounds())
     notes[kRoundNote] = absl::StrCat(round);
   return Save(*this, average, path, notes);

@@ -18,7 +18,8 @@ namespace parley {
 struct PeerResults {
   // Saves the final average, which is that of `round`, and the `best` model if
   // that is not null. Outside a run's folder, the best model takes the place of
-  // the average.
+  // the average. If there is a `best_round` but no such model, readers refuse
+  // the average there.
   absl::Status SaveAverage(const ParameterVector& average, int64_t round,
                            const ParameterVector* best,
                            int64_t best_round) const;

@@ -294,6 +294,7 @@ class RendezvousPeer final : public PeerHost {
   }
 
   void Judge(const v1::PeerVerdict& verdict) override {
+    best_round_ = verdict.best_round();
     node_->Judge({verdict.round(), verdict.best_round()});
   }
 
@@ -434,16 +435,18 @@ class RendezvousPeer final : public PeerHost {
       const std::shared_ptr<const ParameterVector>& average,
       const std::shared_ptr<const ParameterVector>& best, v1::PeerDone* done) {
     const int64_t round = node_->machine().rounds();
+    int64_t best_round = settings_.keeps_best() ? best_round_ : 0;
     if (best != nullptr) {
-      done->set_best_round(node_->state().best_round());
+      best_round = node_->state().best_round();
+      done->set_best_round(best_round);
       done->set_best_hash(best->Hash());
     } else if (settings_.keeps_best()) {
       LogWarning(
-          "this peer does not have the best round's model, and saves the last "
-          "average");
+          "this peer does not have the best round's model, so the one that it "
+          "saves is not the run's result");
     }
     PARLEY_RETURN_IF_ERROR(
-        results_.SaveAverage(*average, round, best.get(), done->best_round()));
+        results_.SaveAverage(*average, round, best.get(), best_round));
     if (results_.config.gossip().send_result()) {
       sent_average_ = average;
       sent_best_ = best;
@@ -487,6 +490,7 @@ class RendezvousPeer final : public PeerHost {
   std::unique_ptr<RoundWatcher> watcher_;
   std::unique_ptr<GossipDriver> node_;
   ParameterVector own_;  // before the average; of the node's sequence, then End
+  int64_t best_round_ = 0;  // As in the latest verdict.
   // With gossip.send_result; set before `on_done_`, and read only after it.
   std::shared_ptr<const ParameterVector> sent_average_, sent_best_;
 

@@ -246,7 +246,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   }
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<LocalMethod<T>> method,
                           MakeLocalMethod(options));
-  if (options.start_loss) {
+  if (options.start_loss || options.start_loss_round > 0) {
     method = std::make_unique<StartLossMethod<T>>(options, std::move(method));
   }
   std::unique_ptr<LocalMethod<T>> personal_method;

@@ -11,6 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
+#include "common/config/local_options.h"
+#include "common/features/class_shares.h"
 #include "common/kernels/kernels.h"
 #include "common/wire/failure.h"
 #include "common/wire/protocol.h"
@@ -39,6 +41,7 @@ class Steps final : public LocalMethod<T> {
         told->second >= 1) {
       solver.steps = static_cast<int64_t>(std::min(told->second, 1e12));
     }
+    solver.class_weights = ClassWeightsIn(task, solver.class_weights);
     const int64_t steps = parley::PlannedSteps(solver, source_.rows());
     PARLEY_ASSIGN_OR_RETURN(const double step_size,
                             TaskStepSize(options_, task, steps));
@@ -52,10 +55,24 @@ class Steps final : public LocalMethod<T> {
         TrainResult result,
         ResultOfSteps<T>(local, source_.rows(), step_size, w));
     result.step_size = step_size;
+    if (!options_.class_rows.empty() && ClassSharesIn(task.values).empty()) {
+      AddClassShares(OwnShares(task.min_batch_rows), result.metrics);
+    }
     return result;
   }
 
  private:
+  // A site's rules may forbid it to tell a count below `min_rows`.
+  std::vector<double> OwnShares(int64_t min_rows) const {
+    std::vector<double> shares;
+    for (const int64_t rows : options_.class_rows) {
+      const int64_t told = rows < min_rows ? min_rows / 2 : rows;
+      shares.push_back(static_cast<double>(told) /
+                       static_cast<double>(source_.rows()));
+    }
+    return shares;
+  }
+
   absl::StatusOr<LocalResult> Take(const TrainTask& task,
                                    LocalSolverOptions solver, double step_size,
                                    Rng& rng, absl::Span<T> w,
@@ -110,6 +127,13 @@ template absl::StatusOr<double> TaskStepSize(
     const BuiltinTrainerOptions<float>&, const TrainTask&, int64_t);
 template absl::StatusOr<double> TaskStepSize(
     const BuiltinTrainerOptions<double>&, const TrainTask&, int64_t);
+
+std::vector<double> ClassWeightsIn(const TrainTask& task,
+                                   std::vector<double> own) {
+  const std::vector<double> shares = ClassSharesIn(task.values);
+  if (shares.empty() || shares.size() != own.size()) return own;
+  return BalancingWeights(shares);
+}
 
 bool GoesOn(const TrainTask& task, int64_t done, int64_t of) {
   if (task.fraction != nullptr) {

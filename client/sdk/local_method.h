@@ -64,6 +64,11 @@ struct TrainerHooks {
       make_linear_method;
 };
 
+// Returns the weights that balance the pooled classes if the task has their
+// shares, and otherwise the client's `own`.
+std::vector<double> ClassWeightsIn(const TrainTask& task,
+                                   std::vector<double> own);
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_SDK_LOCAL_METHOD_H_

@@ -23,14 +23,19 @@ class StartLossMethod final : public LocalMethod<T> {
                   std::unique_ptr<LocalMethod<T>> method)
       : model_(options.model),
         train_(options.train),
-        class_weights_(options.solver.class_weights.begin(),
-                       options.solver.class_weights.end()),
+        class_weights_(options.solver.class_weights),
+        only_round_(options.start_loss ? 0 : options.start_loss_round),
         method_(std::move(method)) {}
 
   int64_t PlannedSteps() const override { return method_->PlannedSteps(); }
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     absl::Span<T> w) override {
+    if (only_round_ > 0 && task.round != only_round_) {
+      return method_->Train(task, w);
+    }
+    const std::vector<double> weights = ClassWeightsIn(task, class_weights_);
+    const std::vector<T> class_weights(weights.begin(), weights.end());
     constexpr int64_t kRowsAtOnce = 1024;
     Workspace<T> workspace;
     EvalSums sums;
@@ -41,7 +46,7 @@ class StartLossMethod final : public LocalMethod<T> {
       const Dataset<T> rows =
           train_.Slice(row, std::min(row + kRowsAtOnce, train_.rows()));
       Batch<T> batch = rows.All();
-      if (!class_weights_.empty()) batch.class_weight = class_weights_.data();
+      if (!class_weights.empty()) batch.class_weight = class_weights.data();
       sums.Add(model_->Evaluate(w, batch, workspace));
       PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
     }
@@ -53,7 +58,8 @@ class StartLossMethod final : public LocalMethod<T> {
  private:
   const std::shared_ptr<const Model<T>> model_;
   const Dataset<T> train_;
-  const std::vector<T> class_weights_;
+  const std::vector<double> class_weights_;
+  const int64_t only_round_;  // 0 stands for all rounds.
   const std::unique_ptr<LocalMethod<T>> method_;
 };
 

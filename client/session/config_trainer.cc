@@ -12,11 +12,13 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
+#include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
 #include "common/data/splits/stable_split.h"
+#include "common/features/class_shares.h"
 #include "common/features/dp_plan.h"
 #include "common/features/personal.h"
 #include "common/features/rules/validate.h"
@@ -84,6 +86,15 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFor(const v1::RunConfig& config,
   }
   PARLEY_ASSIGN_OR_RETURN(options.solver.class_weights,
                           ClassWeightsOf(config, data.class_rows));
+  if (own && config.local().pooled_classes() && !config.privacy().has_dp()) {
+    if (options.solver.class_weights.size() > kMaxPooledClasses) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "BALANCED cannot pool the counts of over ", kMaxPooledClasses,
+          " classes; list the weights in local.class_weights"));
+    }
+    options.class_rows = data.class_rows;
+    options.class_rows.resize(options.solver.class_weights.size());
+  }
   return MakeBuiltinTrainer(std::move(options));
 }
 
@@ -190,6 +201,12 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   options.measures = Measures(config);
   options.seed = config.seed();
   options.start_loss = config.aggregation().has_q_fed_avg();
+  // Without an evaluation, nothing else tells the loss of the shared model.
+  if (!HasEvaluation(config) && !config.has_gossip() &&
+      !config.has_personal() && !config.privacy().has_dp() &&
+      config.stop().rounds() > 1) {
+    options.start_loss_round = config.stop().rounds();
+  }
   options.corrected = config.aggregation().has_scaffold();
   options.evaluate_on_train =
       config.evaluation().only() && config.data().held_out() == 0;

@@ -235,6 +235,12 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
                 : ""),
         "secure_sum");
   }
+  if (site.gossip().keep_result() && config.gossip().send_result()) {
+    return RefusedBySite(
+        "this site does not let a gossip run's result reach the coordinator; "
+        "set gossip { send_result: false }",
+        "gossip.keep_result");
+  }
   // OfferReview holds such a run.
   if (site.approve_exact_analyses() && IsExactAnalysis(config)) {
     return absl::OkStatus();

@@ -34,6 +34,13 @@ v1::MergeRule MergeRuleOf(const v1::Custom& custom, const std::string& tensor) {
   return IsRunningStatistic(tensor) ? v1::BUFFER : v1::MEAN;
 }
 
+bool HasLocalTensors(const v1::Custom& custom) {
+  return std::ranges::any_of(custom.spec().tensors(), [&](const auto& tensor) {
+    return tensor.merge() == v1::LOCAL ||
+           MergeRuleOf(custom, tensor.name()) == v1::LOCAL;
+  });
+}
+
 // Creates the messages that a run has even if its file omits them.
 void AddImpliedMessages(v1::RunConfig* config) {
   v1::Data* data = config->mutable_data();
@@ -76,9 +83,11 @@ void OverrideForRounds(v1::RunConfig* config) {
   // roll their state back by one round only.
   const bool repeats = evaluation->custom() || config->stop().has_patience() ||
                        config->checkpoints().has_best_by_metric();
-  // The devices of earlier rounds have left, so those cannot be repeated.
+  // The devices of earlier rounds have left, so those cannot be repeated. Nor
+  // can the rounds that have changed LOCAL tensors.
   if (!config->has_gossip() &&
-      (repeats || config->has_privacy() || ChecksIn(*config))) {
+      (repeats || HasLocalTensors(config->model().custom()) ||
+       config->has_privacy() || ChecksIn(*config))) {
     DEFAULT(config->mutable_checkpoints(), every, 1);
   }
 }
@@ -199,6 +208,7 @@ void DeriveDefaults(v1::RunConfig* config) {
     config->mutable_local()->mutable_sgd()->set_epochs(1);
   }
   if (!config->has_gossip()) DeriveServer(config);
+  DeriveBestRound(config);
   if (config->gossip().has_clipped_gossip() &&
       !config->gossip().clipped_gossip().has_radius()) {
     DEFAULT(config->mutable_gossip()->mutable_clipped_gossip(), faulty, 1);

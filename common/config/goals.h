@@ -55,6 +55,16 @@ bool ChoosesBest(const v1::RunConfig& config);
 // If it does, its results take precedence over those of the clients.
 bool EvaluatesCentrally(const v1::RunConfig& config);
 
+inline bool HasEvaluation(const v1::RunConfig& config) {
+  return EvaluatesCentrally(config) || config.evaluation().held_out();
+}
+
+// Returns whether the held-out rows rank the rounds in place of a test set.
+inline bool PrefersHeldOut(const v1::RunConfig& config) {
+  return config.checkpoints().best_by_held_out() &&
+         config.evaluation().held_out();
+}
+
 // Removes stop.patience, evaluation.custom, the settings that need them, parts
 // of privacy.dp, and what gossip peers get as PeerSettings. Only the
 // coordinator acts on these.

@@ -57,15 +57,18 @@ absl::StatusOr<std::vector<double>> ClassWeightsOf(
     return std::vector<double>();
   }
   class_rows.resize(classes);
+  return BalancingWeights({class_rows.begin(), class_rows.end()});
+}
+
+std::vector<double> BalancingWeights(const std::vector<double>& counts) {
   double rows = 0, with_rows = 0;
-  for (const int64_t count : class_rows) {
-    rows += static_cast<double>(count);
+  for (const double count : counts) {
+    rows += count;
     with_rows += count > 0 ? 1 : 0;
   }
   std::vector<double> weights;
-  for (const int64_t count : class_rows) {
-    weights.push_back(
-        count == 0 ? 1 : rows / (with_rows * static_cast<double>(count)));
+  for (const double count : counts) {
+    weights.push_back(count > 0 ? rows / (with_rows * count) : 1);
   }
   return weights;
 }

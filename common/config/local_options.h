@@ -26,6 +26,9 @@ bool HasClassWeights(const v1::LocalAlgorithm& local);
 absl::StatusOr<std::vector<double>> ClassWeightsOf(
     const v1::RunConfig& config, std::vector<int64_t> class_rows);
 
+// Returns BALANCED's weights for classes with these counts or shares.
+std::vector<double> BalancingWeights(const std::vector<double>& counts);
+
 // Returns whether the step size is divided by the client's number of steps.
 inline bool DividesStepSize(const v1::StepSize& step_size) {
   return step_size.has_over_steps() || step_size.has_loss_normalised();

@@ -55,10 +55,6 @@ DType DTypeOf(const v1::RunConfig& config);
 absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
                                             const DataFacts& facts);
 
-struct ElementRange {
-  int64_t begin = 0, end = 0;
-};
-
 // Returns which of the transmitted parameters are buffers (merged by BUFFER, or
 // an exported model's), as disjoint ranges in ascending order.
 std::vector<ElementRange> BuffersOf(const v1::RunConfig& config,

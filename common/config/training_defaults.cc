@@ -4,6 +4,7 @@
 
 #include "common/config/default_macros.h"
 #include "common/config/local_options.h"
+#include "common/config/run_queries.h"
 #include "common/config/workload.h"
 
 namespace parley {
@@ -28,7 +29,17 @@ bool MayEvenOutSteps(const v1::RunConfig& config) {
          !config.wire().overlap();
 }
 
+// The first round must show all sites' counts, and the second must get them.
+void PoolClasses(v1::RunConfig* config) {
+  if (config->local().class_weight() == v1::LocalAlgorithm::BALANCED &&
+      !config->data().has_train() && !config->privacy().has_dp() &&
+      !config->wire().overlap() && !SamplesClients(*config)) {
+    DEFAULT(config->mutable_local(), pooled_classes, true);
+  }
+}
+
 void OverrideForCoordinator(v1::RunConfig* config) {
+  PoolClasses(config);
   v1::Aggregation* const aggregation = config->mutable_aggregation();
   const bool is_open =
       aggregation->strategy_case() == v1::Aggregation::STRATEGY_NOT_SET;
@@ -48,7 +59,7 @@ void OverrideForCoordinator(v1::RunConfig* config) {
   // Near a separating model, one honest site may have all the remaining loss.
   const bool studies_margin = config->diagnostics().has_direction_gap() ||
                               config->local().step_size().has_loss_normalised();
-  if (averages && !studies_margin && !config->has_privacy() &&
+  if (averages && !studies_margin && !config->privacy().has_dp() &&
       !config->has_faults() && !aggregation->has_max_update_norm()) {
     DEFAULT(aggregation, leave_out_outliers, true);
   }
@@ -98,6 +109,8 @@ void OverrideForGossip(v1::RunConfig* config) {
   }
   if (gossip->weights() == v1::Gossip::ROWS) {
     DEFAULT(config, equal_steps, MayEvenOutSteps(*config));
+    if (!config->has_faults()) DEFAULT(gossip, leave_out_outliers, true);
+    PoolClasses(config);
   }
 }
 
@@ -109,6 +122,16 @@ void OverrideForTraining(v1::RunConfig* config) {
   if (workload.answers == Workload::Answers::kUpdates && workload.has_model &&
       !config->evaluation().only()) {
     OverrideForCoordinator(config);
+  }
+}
+
+void DeriveBestRound(v1::RunConfig* config) {
+  const v1::Evaluation& evaluation = config->evaluation();
+  // With privacy.dp, the held-out rows' results are noised.
+  if (evaluation.test_set() && evaluation.held_out() && !evaluation.only() &&
+      config->data().held_out() > 0 && !ChecksIn(*config) &&
+      !config->privacy().has_dp()) {
+    DEFAULT(config->mutable_checkpoints(), best_by_held_out, true);
   }
 }
 

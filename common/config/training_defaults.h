@@ -11,6 +11,9 @@ namespace parley {
 // would refuse stays off.
 void OverrideForTraining(v1::RunConfig* config);
 
+// Chooses the rows that rank the rounds, after the defaults of `evaluation`.
+void DeriveBestRound(v1::RunConfig* config);
+
 // Sets CHOCO's consensus step, after the defaults of its compressor.
 void DeriveConsensusStep(v1::Choco* choco);
 

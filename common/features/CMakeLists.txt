@@ -8,6 +8,7 @@ add_library(parley_features STATIC
   dp_plan.cc
   fragments.cc
   gossip_algorithm.cc
+  outliers.cc
   step_weights.cc
   personal.cc
   pooled_answer.cc

@@ -10,6 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/config/local_options.h"
+#include "common/config/model_options.h"
+#include "common/features/pooled_answer.h"
+#include "common/wire/spec.h"
 
 namespace parley {
 namespace {
@@ -100,6 +103,20 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
     options.outer = {.step_size = gossip.outer().step_size(),
                      .momentum = gossip.outer().momentum(),
                      .nesterov = gossip.outer().nesterov()};
+  }
+  return options;
+}
+
+AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config,
+                                    const ParameterSpec& spec) {
+  AlgorithmOptions options = AlgorithmOptionsOf(config);
+  options.tensors = TravellingSpec(spec).tensors();
+  const SumLayout layout = SumLayoutOf(config, spec);
+  options.learned = RangesOf(layout, /*learned=*/true);
+  options.statistics = RangesOf(layout, /*learned=*/false);
+  options.leaves_out_outliers = config.gossip().leave_out_outliers();
+  if (config.local().pooled_classes()) {
+    options.pooled_classes = StatedFacts(config.model()).classes;
   }
   return options;
 }

@@ -43,6 +43,12 @@ struct AlgorithmOptions {
   bool weighs_rows = false;                    // gossip.weights: ROWS
   bool weighs_steps = false;  // Those weights correct for unequal steps.
   bool equal_steps = false;
+  bool leaves_out_outliers = false;
+  int64_t pooled_classes = 0;  // Their number, with local.pooled_classes.
+  // The ranges of the learned parameters, and of the running statistics and
+  // counters. The former may be empty if the latter are.
+  std::vector<ElementRange> learned = {};
+  std::vector<ElementRange> statistics = {};
 };
 
 // Every algorithm must set each field that has no default.
@@ -74,6 +80,9 @@ struct AlgorithmTraits {
 
 // `config` must have its defaults filled in.
 AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config);
+// The same, with what follows from the model.
+AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config,
+                                    const ParameterSpec& spec);
 
 // Returns the oneof case that options.kind names. Aborts if there is none.
 v1::Gossip::AlgorithmCase AlgorithmOf(const AlgorithmOptions& options);

@@ -100,6 +100,14 @@ SumLayout SumLayoutOf(const v1::RunConfig& config, const ParameterSpec& spec) {
   return layout;
 }
 
+std::vector<ElementRange> RangesOf(const SumLayout& layout, bool learned) {
+  std::vector<ElementRange> ranges;
+  for (const auto& [begin, end, group] : layout.ranges) {
+    if ((group == 0) == learned) ranges.push_back({begin, end});
+  }
+  return ranges;
+}
+
 absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
                                     const v1::UpdateReady& answer, Tally own) {
   PARLEY_RETURN_IF_ERROR(CheckPooled(config, answer));

@@ -23,11 +23,15 @@ inline constexpr char kClientsEntry[] = "clients";  // The counts {1, 0}.
 inline constexpr char kClippedEntry[] = "clipped";  // 1 if it scaled down.
 inline constexpr char kUnitEntry[] = "unit";        // Of a fixed grid.
 inline constexpr char kRemaindersEntry[] = "remainders";
-std::string ExponentsEntry(int scale);  // Of CountExponent.
+inline constexpr char kNormsEntry[] = "norms";  // An UpdateSize.
+std::string ExponentsEntry(int scale);          // Of CountExponent.
 
 // Buffers have a group of their own, because they change on another scale than
 // the learned parameters. COPY tensors are not summed.
 SumLayout SumLayoutOf(const v1::RunConfig& config, const ParameterSpec& spec);
+
+// Returns the ranges of the learned parameters, or those of all other tensors.
+std::vector<ElementRange> RangesOf(const SumLayout& layout, bool learned);
 
 // Covers the answer's weight, scalars, measures, lost state and tally. Nothing
 // else of it leaves the client. Returns InvalidArgument if the coordinator

@@ -20,6 +20,7 @@ add_library(parley_model STATIC
   parameters.cc
   risk_sets.cc
   scratch.cc
+  range_norm.cc
   sketch.cc
 )
 # These have names of their own for the same things.

@@ -25,6 +25,10 @@ constexpr DType DTypeOf() {
   return std::is_same_v<T, float> ? DType::kFloat32 : DType::kFloat64;
 }
 
+struct ElementRange {
+  int64_t begin = 0, end = 0;
+};
+
 // How the coordinator merges a tensor; see MergeRule in model.proto.
 enum class MergeRule { kMean, kLocal, kCopy };
 

@@ -12,9 +12,10 @@ uint64_t Draw(uint64_t seed, uint64_t i) {
 }
 
 template <typename T>
-void Add(absl::Span<const T> x, uint64_t seed, std::vector<double>* out) {
+void Add(absl::Span<const T> x, ElementRange range, uint64_t seed,
+         std::vector<double>* out) {
   const auto numbers = static_cast<uint64_t>(out->size());
-  for (size_t i = 0; i < x.size(); ++i) {
+  for (int64_t i = range.begin; i < range.end; ++i) {
     const uint64_t draw = Draw(seed, i);
     const uint64_t place = ((draw >> 32) * numbers) >> 32;
     (*out)[place] += (draw & 1) != 0 ? static_cast<double>(x[i])
@@ -24,14 +25,16 @@ void Add(absl::Span<const T> x, uint64_t seed, std::vector<double>* out) {
 
 }  // namespace
 
-std::vector<double> SketchOf(const ParameterVector& x, int64_t elements,
+std::vector<double> SketchOf(const ParameterVector& x,
+                             const std::vector<ElementRange>& ranges,
                              uint64_t seed, int numbers) {
   std::vector<double> sketch(numbers);
-  const auto count = static_cast<size_t>(elements);
-  if (x.dtype() == DType::kFloat32) {
-    Add(x.As<float>().subspan(0, count), seed, &sketch);
-  } else {
-    Add(x.As<double>().subspan(0, count), seed, &sketch);
+  for (const ElementRange range : ranges) {
+    if (x.dtype() == DType::kFloat32) {
+      Add(x.As<float>(), range, seed, &sketch);
+    } else {
+      Add(x.As<double>(), range, seed, &sketch);
+    }
   }
   return sketch;
 }

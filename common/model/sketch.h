@@ -10,11 +10,12 @@
 
 namespace parley {
 
-// Each of the first `elements` of x goes, with a sign, to one of `numbers`
+// Each element of x in `ranges` goes, with a sign, to one of `numbers`
 // places; both are drawn by (seed, index). So E‖S·x‖² = ‖x‖², with a relative
 // standard deviation of at most sqrt(2/numbers) (Charikar, Chen and
 // Farach-Colton 2002; Thorup and Zhang 2004), and S·(x − y) = S·x − S·y.
-std::vector<double> SketchOf(const ParameterVector& x, int64_t elements,
+std::vector<double> SketchOf(const ParameterVector& x,
+                             const std::vector<ElementRange>& ranges,
                              uint64_t seed, int numbers);
 
 }  // namespace parley

@@ -1,5 +1,6 @@
 #include "common/report/evaluations.h"
 
+#include <cmath>
 #include <optional>
 #include <utility>
 
@@ -58,6 +59,8 @@ EvaluationReport MeanOf(const std::vector<ClientEvaluation>& evaluations) {
   for (const ClientEvaluation& evaluation : evaluations) {
     const double weight = evaluation.examples;
     if (evaluation.loss) Add(weight, *evaluation.loss, loss);
+    // A client leaves out a loss that is not finite.
+    if (!evaluation.loss && weight > 0) loss.first = NAN;
     if (evaluation.accuracy) Add(weight, *evaluation.accuracy, accuracy);
     for (const auto& [name, value] : evaluation.measures) {
       Add(weight, value, measures[name]);

@@ -83,7 +83,8 @@ std::string ToText(const BestRound& best) {
 
 RoundRanking::RoundRanking(const v1::RunConfig& config)
     : name_(std::make_shared<std::string>(RankingMeasure(config).name)),
-      central_(EvaluatesCentrally(config)),
+      held_out_(PrefersHeldOut(config)),
+      central_(EvaluatesCentrally(config) && !held_out_),
       sites_(config) {
   MeasureKind by = RankingMeasure(config);
   by.name = name_->c_str();
@@ -92,6 +93,7 @@ RoundRanking::RoundRanking(const v1::RunConfig& config)
 }
 
 bool RoundRanking::Add(const RoundReport& report) {
+  if (held_out_ && report.has_test_scores()) return Add(WithoutTestSet(report));
   // The clients' results cannot be compared with the coordinator's.
   if (central_ ? report.test_set.empty() : report.quality().empty()) {
     return false;
@@ -125,7 +127,8 @@ bool RoundRanking::Add(const RoundReport& report) {
 void RoundRanking::Resume(BestRound best, const RoundReport* report) {
   best.by = best_.by;
   peak_ = best_ = std::move(best);
-  sites_.Add(report != nullptr ? *report : RoundReport());
+  const RoundReport known = report != nullptr ? *report : RoundReport();
+  sites_.Add(held_out_ ? WithoutTestSet(known) : known);
   sites_.KeepLatest();
 }
 

@@ -46,6 +46,7 @@ class RoundRanking {
  private:
   std::shared_ptr<const std::string> name_;  // Of `by_`.
   std::shared_ptr<const MeasureKind> by_;
+  bool held_out_;  // As PrefersHeldOut.
   bool central_;
   SameSites sites_;
   // The round with the best result. If noise hides that a later round is worse,

@@ -197,6 +197,7 @@ struct RoundReport {
   const EvaluationReport& mean_evaluation() const {
     return peers.empty() ? held_out : peers;
   }
+  bool has_test_scores() const { return !test_set.empty() || !peers.empty(); }
   // What tells best how good the run's model is.
   const EvaluationReport& quality() const {
     return test_set.empty() ? mean_evaluation() : test_set;
@@ -204,6 +205,18 @@ struct RoundReport {
 
   bool operator==(const RoundReport&) const = default;
 };
+
+// Returns the round as a run without a test set would have reported it.
+inline RoundReport WithoutTestSet(RoundReport report) {
+  report.test_set = {};
+  if (!report.peers.empty()) report.evaluations.clear();
+  report.peers = {};
+  return report;
+}
+
+// In RunStatus.measures of a run without an evaluation: the mean loss of the
+// clients' own models during their steps.
+inline constexpr char kLocalLoss[] = "local_loss";
 
 }  // namespace parley
 

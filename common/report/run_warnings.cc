@@ -23,6 +23,8 @@ namespace {
 
 // Differences below this are rounding errors.
 constexpr double kRoundingError = 1e-6;
+// A classifier with so many times the loss of a guess is useless.
+constexpr double kHugeLoss = 10;
 
 // Returns each class's share of the rows of a confusion matrix.
 std::vector<double> ClassShares(const std::vector<int64_t>& confusion) {
@@ -64,6 +66,12 @@ std::string CompareWithShares(const EvaluationReport& found, double accuracy,
 }
 
 }  // namespace
+
+Refusal LeftOut(const std::string& peer) {
+  return {peer,
+          "its update was left out, because it was far larger than all others",
+          NameOfCause(v1::Cause::OUTLIER)};
+}
 
 RunWarnings::RunWarnings(const v1::RunConfig& config)
     : classes_(StatedFacts(config.model()).classes),
@@ -224,12 +232,25 @@ std::string RunWarnings::JudgeNoised() const {
 
 void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   // A best round is from before the divergence.
-  if (status.state() != v1::FINISHED || has_faults_ || chosen() != nullptr ||
-      !divergence_.HasDiverged()) {
+  if (status.state() != v1::FINISHED || has_faults_ || chosen() != nullptr) {
+    return;
+  }
+  // A loss that is huge from the first round on never grows.
+  const double guess = std::log(static_cast<double>(classes_));
+  const bool is_huge = has_cross_entropy_ && classes_ >= 2 && round_ >= 2 &&
+                       train_loss_.value_or(0) > kHugeLoss * guess;
+  if (divergence_.HasDiverged()) {
+    status.set_detail(divergence_.Verdict().value_or(""));
+  } else if (is_huge) {
+    status.set_detail(absl::StrFormat(
+        "training has diverged: its loss is %.4g, but equal class "
+        "probabilities give %.4g; try a smaller step size, and check the scale "
+        "of each site's data",
+        *train_loss_, guess));
+  } else {
     return;
   }
   status.set_state(v1::FAILED);
-  status.set_detail(divergence_.Verdict().value_or(""));
   status.mutable_cause()->set_code(v1::Cause::DIVERGED);
 }
 

@@ -18,6 +18,10 @@
 
 namespace parley {
 
+// Returns how a round's report names a gossip peer that has discarded its own
+// change as an outlier.
+Refusal LeftOut(const std::string& peer);
+
 // Takes a run's rounds in order, and warns if training diverges, if the final
 // model is worse than a constant predictor, if `stop` or `checkpoints.best_by`
 // names a measure that no evaluation reported, or if the best round was chosen

@@ -14,6 +14,7 @@
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
 #include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/config/weights_column.h"
 #include "common/data/csv/csv_number.h"
 #include "common/data/index_base.h"
@@ -67,6 +68,12 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
   // Without a list each client's columns stand in the order of their names,
   // unless data.train has another one that did not fit into the run.
   const auto complete_csv = [&](CsvOptions& csv) {
+    // No survey compares the devices' columns.
+    if (ChecksIn(config) && ComparesColumns(config)) {
+      return absl::InvalidArgumentError(
+          "the devices' CSV files could have different columns: list them in "
+          "data.columns in the run file");
+    }
     csv.columns = {data.columns().begin(), data.columns().end()};
     csv.by_name = data.by_name() && !data.has_train();
     csv.maker = MakerOf(config);

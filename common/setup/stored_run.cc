@@ -139,7 +139,21 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
       !now.aggregation().has_leave_out_outliers()) {
     config->mutable_aggregation()->clear_leave_out_outliers();
   }
+  if (config->has_local() && !stored.local().has_pooled_classes() &&
+      !now.local().has_pooled_classes()) {
+    config->mutable_local()->clear_pooled_classes();
+  }
+  if (config->has_checkpoints() &&
+      !stored.checkpoints().has_best_by_held_out() &&
+      !now.checkpoints().has_best_by_held_out()) {
+    config->mutable_checkpoints()->clear_best_by_held_out();
+    if (config->checkpoints().ByteSizeLong() == 0) config->clear_checkpoints();
+  }
   if (!config->has_gossip()) return;
+  if (!stored.gossip().has_leave_out_outliers() &&
+      !now.gossip().has_leave_out_outliers()) {
+    config->mutable_gossip()->clear_leave_out_outliers();
+  }
   // Parley 0.6 could not tell false from unset, and stored neither.
   if (!stored.gossip().has_send_result() && !now.gossip().send_result()) {
     config->mutable_gossip()->clear_send_result();

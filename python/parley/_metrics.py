@@ -23,9 +23,12 @@ class Metrics(list[Record]):
 
     @property
     def loss(self) -> float | None:
-        """The latest evaluation loss, or else the last round's training loss, or None."""
+        """The latest evaluation loss. Without one, it is the shared model's training loss at the
+        start of the last round, or else the clients' own loss in that round, or None."""
         evaluated = self.latest("loss")
-        return self[-1].get("train_loss") if evaluated is None and self else evaluated
+        if evaluated is not None or not self:
+            return evaluated
+        return self[-1].get("metrics.start_loss", self[-1].get("train_loss"))
 
     @property
     def accuracy(self) -> float | None:

@@ -12,6 +12,7 @@ import numpy as np
 import torch
 import xxhash
 
+from . import _proto
 from ._memory import cold_copy
 from ._torch_entries import constant_keys, extra_keys, load_state
 from ._wire import Array, Parameters
@@ -108,6 +109,7 @@ class SharedState:
         self._digests = self._digest(tensors)
         self._overwritten = False  # a run has replaced tensors since the digests were taken
         self._watching = True
+        self._rounded = False  # whether the run sends its model in bfloat16
 
     def model_params(self) -> dict[str, str]:
         """Returns the fingerprint of the frozen parameters, if there are any."""
@@ -117,6 +119,7 @@ class SharedState:
 
     def check(self, config: Any) -> None:
         """Raises ValueError if the run was made for other frozen parameters."""
+        self._rounded = config.wire.down == _proto.ENCODING_BFLOAT16
         custom = config.model.custom
         if not custom.spec.tensors:
             return
@@ -166,7 +169,12 @@ class SharedState:
             raise ValueError(f"the run lacks trainable tensors: {listed(missing)}. Unfreeze or add "
                              "layers before the run starts")
         self._overwritten |= not covered.isdisjoint(self._frozen)
-        tensors.load(parameters)
+        tensors.load({name: values for name, values in parameters.items()
+                      if not self._keeps_own(tensors, name, values)})
+
+    def _keeps_own(self, tensors: Tensors, name: str, values: Array) -> bool:
+        own = tensors.dense.get(tensors.keys.get(name, name))
+        return self._rounded and own is not None and is_rounded_table(name, own, values)
 
     def trained(self, parameters: Parameters) -> Parameters:
         """Returns the model's values of a task's parameters, whose arrays it may overwrite."""
@@ -174,7 +182,8 @@ class SharedState:
         if self._watching:
             self._watching = False
             self._warn_of_changes(tensors, tensors.covered_by(parameters))
-        return {name: _store(_real(tensors.dense[tensors.keys[name]]), given)
+        return {name: given if self._keeps_own(tensors, name, given)
+                else _store(_real(tensors.dense[tensors.keys[name]]), given)
                 for name, given in parameters.items() if name in tensors.keys}
 
     def complete(self, parameters: Mapping[str, Any]) -> dict[str, Any]:
@@ -206,6 +215,21 @@ class SharedState:
             _log.warning("these tensors have changed since the client was created, but do not "
                          "travel, so each site keeps its own: %s. To average a frozen parameter, "
                          "start the run from parley.torch.read(model)", listed(changed))
+
+
+def is_rounded_table(name: str, own: torch.Tensor, values: Array) -> bool:
+    """Returns whether values that came in bfloat16 stand for the model's own table of integers.
+
+    Raises ValueError if they are other integers, which that encoding may have rounded.
+    """
+    if own.is_floating_point() or own.is_complex() or own.dim() == 0 or not own.numel():
+        return False
+    if np.abs(values).max() < 256:  # bfloat16 holds these exactly.
+        return False
+    if np.array_equal(to_array(own.float().bfloat16()), values):
+        return True
+    raise ValueError(f"wire.down is bfloat16, which rounds the integers in {name}, and this "
+                     "model's own differ from the run's; remove wire.down")
 
 
 def fingerprint(digests: Mapping[str, str]) -> dict[str, str]:

@@ -17,7 +17,9 @@ from ._job import Task
 from ._torch_batches import NO_BATCH, Batches, is_stream, length_of
 from ._torch_cursor import Cursor
 from ._torch_objective import map_tensors
+from ._torch_precision import FullPrecision
 from ._torch_state import Tensors, tensor_like
+from ._wire import Parameters
 
 MakeOptimizer = Union[Callable[..., torch.optim.Optimizer], torch.optim.Optimizer, None]
 
@@ -150,6 +152,8 @@ class Plan:
         local, size = task.config.local, batches.size()
         self._rows = size[1] if size else None
         self._unbounded = length_of(loader) is None or is_stream(loader) and not size
+        # Whether another pass over the loader is finite, and takes no batches from the training.
+        self.rereads = not self._unbounded and not is_stream(loader)
         equal = int(task.values.get("local_steps", 0)) if task.config.equal_steps else 0
         if local.HasField("gd"):
             self._joined, self._rows = batches.joined()
@@ -221,7 +225,7 @@ class Stepper:
     """Takes the steps of one round, starting from the model's present parameters."""
 
     def __init__(self, model: torch.nn.Module, make: MakeOptimizer, task: Task,
-                 steps: int | None) -> None:
+                 steps: int | None, parameters: Parameters) -> None:
         """Raises ValueError if the run file contradicts the optimizer."""
         self._local = task.config.local
         self.optimizer = _optimizer(model, make, task.config)
@@ -242,6 +246,13 @@ class Stepper:
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
         closure = inspect.signature(self.optimizer.step).parameters.get("closure")
         self._needs_closure = closure is not None and closure.default is closure.empty
+        # These optimizers compute gradients within their step, in the model's own types.
+        plain = not self._needs_closure and not hasattr(self.optimizer, "_step_skip_queue")
+        self._precise = FullPrecision(model, parameters if plain else {})
+
+    def full_precision(self) -> contextlib.AbstractContextManager[None]:
+        """Within this block, 16-bit parameters have the float32 values that the steps gave them."""
+        return self._precise.swapped_in(self.optimizer)
 
     def step(self, first: Callable[[], torch.Tensor], again: Callable[[], torch.Tensor]) -> None:
         """Both functions compute the batch's loss. Optimizers such as LBFGS call `again`."""
@@ -250,7 +261,8 @@ class Stepper:
             self.optimizer.step(lambda: self._differentiate(next(losses)()))
         else:
             self._differentiate(first())
-            self.optimizer.step()
+            with self.full_precision():
+                self.optimizer.step()
 
     def _differentiate(self, loss: torch.Tensor) -> torch.Tensor:
         self._model.zero_grad()

@@ -165,17 +165,20 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             if plan.start is not None and isinstance(seed, Secret):
                 # A secure sum may repeat a secret, but other batches must get other noise.
                 stack.enter_context(seeded(derive(seed, plan.start), streams + noise_streams))
-            if task.config.aggregation.HasField("q_fed_avg"):
+            if task.config.aggregation.HasField("q_fed_avg") or (
+                    _lacks_shared_loss(task) and not private and plan.rereads):
                 start = measure(loader, parameters, task, plan.read_ahead()).metrics()
                 prepare(parameters, training=True)
-            stepper = Stepper(model, optimizer, task, plan.steps)
+            stepper = Stepper(model, optimizer, task, plan.steps, parameters)
             stack.enter_context(continuing(stepper.optimizer, task))
             for batch in plan:
                 task.check()
                 stepper.step(functools.partial(error_of, batch),
                              functools.partial(objective, batch, contextlib.nullcontext()))
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
-        return Update(shared.trained(parameters), examples=plan.rows(meter.rows),
+        with stepper.full_precision():
+            trained = shared.trained(parameters)
+        return Update(trained, examples=plan.rows(meter.rows),
                       metrics=metrics, local_steps=meter.batches,
                       step_size=stepper.step_size)
 
@@ -196,6 +199,15 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    model_params=shared.model_params(), adds_noise=private, private=rows,
                    preload=_preload if place is None or place.type == "cpu" else None,
                    sgd={name: value for name, value in sgd.items() if value is not None})
+
+
+def _lacks_shared_loss(task: Task) -> bool:
+    """Returns whether this is the last round of a run that never evaluates its shared model."""
+    config = task.config
+    evaluation = config.evaluation
+    if evaluation.held_out or evaluation.test_set or config.HasField("gossip"):
+        return False
+    return bool(task.round == config.stop.rounds > 1 and not config.privacy.HasField("dp"))
 
 
 def _preload() -> None:

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/features/aggregation_traits.h"
+#include "common/features/class_shares.h"
 #include "common/wire/protocol.h"
 #include "server/round/totals.h"
 
@@ -42,11 +43,17 @@ NextValues FirstValues(const v1::RunConfig& config) {
 NextValues NextValuesOf(const v1::RunConfig& config,
                         const v1::RoundCommitted& round,
                         const NextValues& before) {
-  if (config.equal_steps() &&
-      !config.local().step_size().has_loss_normalised()) {
-    return before.empty() ? EqualStepsAfter(round) : before;
+  if (!config.local().step_size().has_loss_normalised()) {
+    // These values stay as they are once they are known.
+    NextValues next = before;
+    if (config.equal_steps() && !next.contains(kEqualStepsValue)) {
+      next.merge(EqualStepsAfter(round));
+    }
+    if (config.local().pooled_classes() && ClassSharesIn(next).empty()) {
+      AddClassShares(ClassSharesIn(WeightedMeans(round, v1::TRAIN)), next);
+    }
+    return next;
   }
-  if (!config.local().step_size().has_loss_normalised()) return {};
   // It goes with weighted means alone (common/features/rules/local_rules.cc).
   const std::optional<double> log_loss =
       LogLossOf(round, TraitsOf(config.aggregation()).clients_alike);

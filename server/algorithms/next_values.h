@@ -10,9 +10,9 @@
 
 namespace parley {
 
-// Holds kLogLoss with local.step_size.loss_normalised, or kEqualStepsValue once
-// equal_steps has one. The functions are pure, so resumed and replayed runs
-// agree.
+// Holds kLogLoss with local.step_size.loss_normalised, and otherwise the common
+// steps and the classes' shares once they are known. The functions are pure, so
+// resumed and replayed runs agree.
 using NextValues = std::map<std::string, double>;
 
 // Returns the values for the first round, which assume a loss of 1.

@@ -145,24 +145,21 @@ ProgramStep TrainingProgram::AfterPhase(Round& round,
 }
 
 std::optional<step::End> TrainingProgram::CheckOutliers(const Round& round) {
-  constexpr int kTimes = 3, kWithinRounds = 10;
+  if (const v1::TaskOutcome* const total = TotalOf(round.record, v1::TRAIN)) {
+    largest_norm_ = std::max(largest_norm_, total->norm());
+  }
   for (const v1::TaskOutcome& outcome : round.record.outcomes()) {
     if (outcome.counted())
       largest_norm_ = std::max(largest_norm_, outcome.norm());
-    if (outcome.cause().code() != v1::Cause::OUTLIER) continue;
-    std::vector<int64_t>& rounds = outliers_[outcome.client()];
-    std::erase_if(rounds, [&round](int64_t earlier) {
-      return earlier <= round.number - kWithinRounds;
-    });
-    rounds.push_back(round.number);
-    if (rounds.size() < kTimes) continue;
+    if (outcome.cause().code() != v1::Cause::OUTLIER ||
+        !outliers_[outcome.client()].Add(round.number)) {
+      continue;
+    }
     return step::End{
         v1::FAILED,
         absl::StrCat(
-            "round ", round.number, ": the update of ", outcome.client(),
-            " has been far larger than all others ", kTimes,
-            " times; check the scale and the units of its data, or set "
-            "aggregation.leave_out_outliers to false if they are right",
+            "round ", round.number, ": ",
+            OutlierFailure(outcome.client(), "aggregation.leave_out_outliers"),
             HowToResume(context_, round.number)),
         v1::Cause::OUTLIER};
   }

@@ -6,8 +6,8 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <vector>
 
+#include "common/features/outliers.h"
 #include "server/algorithms/client_states.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/evaluation.h"
@@ -61,8 +61,7 @@ class TrainingProgram : public RoundProgram {
   int64_t selected_ = 0;  // The latest round that has had a cohort.
   Evaluation evaluation_;
   NextValues next_values_;
-  // By client, the recent rounds in which its update was an outlier.
-  std::map<std::string, std::vector<int64_t>> outliers_;
+  std::map<std::string, OutlierRounds> outliers_;
   double largest_norm_ = context_.options.checkpoint.largest_norm();
   bool evaluating_ = false;
   bool asynchronous_ = false;

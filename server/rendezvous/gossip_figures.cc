@@ -70,7 +70,9 @@ void GossipFigures::Take(const RoundReport& report) {
 }
 
 void GossipFigures::WriteTo(v1::RunStatus* status) const {
-  if (loss_) status->set_loss(*loss_);
+  if (loss_ && !found_.contains("loss")) {
+    (*status->mutable_measures())[kLocalLoss] = *loss_;
+  }
   if (epsilon_) status->set_epsilon(*epsilon_);
   SetEvaluation(EvaluationOf(found_), status);
   if (distance_) status->set_consensus_distance(*distance_);

@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
 #include "common/features/run_gossip.h"
 #include "common/report/gossip_facts.h"
 #include "server/rendezvous/rendezvous_machine_impl.h"
@@ -348,9 +349,9 @@ void RendezvousMachine::Impl::EndIfDiverged() {
   if (pause_.empty() || peers_.done() > 0 ||
       absl::c_none_of(diverged_, is_member))
     return;
-  // If only a few sites diverge, they may yet correct their own data.
+  // A run that may go on without a few sites lets them correct their data.
   const v1::Data& data = options_.config.data();
-  if (!data.has_train() &&
+  if (!data.has_train() && !NeedsItsSites(options_.config) &&
       2 * std::ssize(diverged_) <= data.partition().parts()) {
     return;
   }

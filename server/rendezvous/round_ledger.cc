@@ -10,6 +10,7 @@
 #include "common/report/gossip_watch.h"
 #include "common/report/loop_figures.h"
 #include "common/report/measured_peers.h"
+#include "common/report/run_warnings.h"
 #include "common/wire/peer_metric_names.h"
 #include "server/rendezvous/peer_evaluations.h"
 
@@ -201,6 +202,7 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
           {average.confusion().begin(), average.confusion().end()});
     }
     told.counted.push_back(names_[peer]);
+    if (report.left_out()) told.refused.push_back(LeftOut(names_[peer]));
     if (report.scalars().contains(kStepSeconds) &&
         told.training.size() < kMaxEvaluations) {
       told.training.push_back(

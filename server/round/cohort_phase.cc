@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
-#include "server/round/outliers.h"
+#include "common/features/outliers.h"
 
 namespace parley {
 
@@ -141,14 +141,21 @@ void CohortPhase::FoldPrefix() {
 }
 
 bool CohortPhase::IsSuspect(size_t i) const {
-  if (!screens_ ||
-      !CouldRuinModel(tasks()[i].answer, *spec().largest_earlier_norm))
+  const v1::UpdateReady& update = tasks()[i].answer;
+  if (!screens_ || !CouldRuinModel(update.norm(), update.model_norm(),
+                                   *spec().largest_earlier_norm)) {
     return false;
+  }
+  const auto size_of = [](const v1::UpdateReady& one) {
+    return SizeOfUpdate(one.norm(), static_cast<double>(one.local_steps()),
+                        one.weight());
+  };
   for (size_t j = 0; j < tasks().size(); ++j) {
     const Slot& other = tasks()[j];
     const bool has_answer =
         other.state == State::kAnnounced || other.state == State::kComplete;
-    if (j != i && has_answer && VouchesFor(other.answer, tasks()[i].answer))
+    if (j != i && has_answer &&
+        VouchesFor(size_of(other.answer), size_of(update)))
       return false;
   }
   return true;

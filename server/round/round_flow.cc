@@ -5,13 +5,16 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/map_lookup.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/features/client_state.h"
+#include "common/model/start_loss.h"
 #include "common/wire/failure.h"
 #include "server/round/cohort_phase.h"
 #include "server/round/round_summary.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {
@@ -344,6 +347,13 @@ void RoundFlow::Commit() {
     // The training loss is all that such a run knows.
     if (const auto loss = Summarize(report, 0).train_loss)
       latest_measures_["loss"] = *loss;
+  } else if (!HasEvaluation(config_)) {
+    const auto means = WeightedMeans(report.round, v1::TRAIN);
+    if (const auto loss = FindValue(means, kStartLoss)) {
+      latest_measures_["loss"] = *loss;
+    } else if (const auto local = FindValue(means, "loss")) {
+      latest_measures_[kLocalLoss] = *local;
+    }
   }
   if (watch_.needs_rounds()) {
     watch_.Add(Summarize(

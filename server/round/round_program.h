@@ -87,7 +87,7 @@ struct RunPhase {
   Accumulator* accumulator = nullptr;
   PhasePolicy policy;
   std::optional<Buffering> buffering;
-  // If it is set, the phase leaves out an outlier (outliers.h).
+  // If it is set, the phase leaves out an outlier (common/features/outliers.h).
   std::optional<double> largest_earlier_norm;
 
   // If the program needs only the sum of the answers, this names that sum in

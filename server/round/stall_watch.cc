@@ -91,9 +91,10 @@ bool StallWatch::Diverged() const {
   if (phase == nullptr || phase->tasks().last_cause() != v1::Cause::DIVERGED) {
     return false;
   }
-  // If only a few sites diverge, they may yet correct their own data.
+  // A run that may go on without a few sites lets them correct their data.
   const size_t failing = phase->Failing().size();
-  return context_.options.config.data().has_train()
+  const v1::RunConfig& config = context_.options.config;
+  return config.data().has_train() || NeedsItsSites(config)
              ? failing > 0
              : 2 * failing > phase->spec().members.size();
 }

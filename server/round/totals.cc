@@ -1,6 +1,7 @@
 #include "server/round/totals.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "common/model/direction.h"
@@ -22,8 +23,10 @@ std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
     return {total->scalars().begin(), total->scalars().end()};
   }
   std::map<std::string, std::pair<double, double>> sums;
+  bool lacks_loss = false;
   for (const v1::TaskOutcome& outcome : round.outcomes()) {
     if (!outcome.counted() || outcome.kind() != kind) continue;
+    lacks_loss = lacks_loss || !outcome.scalars().contains("loss");
     for (const auto& [name, value] : outcome.scalars()) {
       if (sums.size() >= kMaxRoundMetrics && !sums.contains(name)) continue;
       sums[name].first += outcome.weight() * value;
@@ -32,6 +35,11 @@ std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
   }
   std::map<std::string, double> means;
   for (const auto& [name, sum] : sums) means[name] = sum.first / sum.second;
+  // Clients leave out a loss that is not finite, and the others' loss is not
+  // that of the run.
+  if (lacks_loss && kind == v1::EVALUATE && means.contains("loss")) {
+    means["loss"] = NAN;
+  }
   return means;
 }
 

@@ -19,12 +19,14 @@ MetricWatch::MetricWatch(const v1::RunConfig& config)
                                               : ""),
       metric_(RankingMeasure(config).name),
       lower_(RankingMeasure(config).lower),
-      central_(EvaluatesCentrally(config)),
+      held_out_(PrefersHeldOut(config)),
+      central_(EvaluatesCentrally(config) && !held_out_),
       patience_(config.stop().patience()),
       has_goals_(!GoalsOf(config.stop()).empty()),
       sites_(config) {}
 
 void MetricWatch::Add(const RoundReport& report) {
+  if (held_out_ && report.has_test_scores()) return Add(WithoutTestSet(report));
   const SameSites::Numbers metrics =
       NumbersOf(central_ ? report.test_set : report.held_out);
   if (metrics.empty()) return;

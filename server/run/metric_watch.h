@@ -44,6 +44,7 @@ class MetricWatch {
   std::string setting_;  // That needs the metric.
   std::string metric_;
   bool lower_ = false;
+  bool held_out_ = false;  // As PrefersHeldOut.
   bool central_ = false;
   int64_t patience_ = 0;  // 0 if there is no limit.
   bool has_goals_ = false;

@@ -1,7 +1,7 @@
 # The programs as a user runs them. tests/suites/table.py puts these tests into suites.
 
 # Federated runs and queues.
-parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
+parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit own_data programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
 parley_process_tests(advice cores reconnect signals)
 

@@ -222,7 +222,11 @@ std::string FormatQuality(std::optional<double> loss,
                           std::optional<double> accuracy,
                           const std::map<std::string, double>& measures) {
   std::vector<std::string> parts;
-  if (loss) parts.push_back("loss " + FormatLoss(*loss, measures));
+  if (loss) {
+    parts.push_back("loss " + FormatLoss(*loss, measures));
+  } else if (const auto local = FindValue(measures, kLocalLoss)) {
+    parts.push_back("local loss " + FormatLoss(*local, {}));
+  }
   if (accuracy)
     parts.push_back("accuracy " + FormatAccuracy(*accuracy, measures));
   return absl::StrJoin(parts, "  ");

@@ -19,6 +19,7 @@
 #include "common/config/privacy_text.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
+#include "common/model/start_loss.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
 #include "common/setup/load.h"
@@ -189,6 +190,9 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
         run.loss = quality.loss;
         run.accuracy = quality.accuracy;
         run.measures = quality.measures;
+      } else if (!HasEvaluation(config) &&
+                 report.metrics.contains(kStartLoss)) {
+        run.loss = report.metrics.at(kStartLoss);
       }
       if (!report.held_out.empty()) run.held_out = report.held_out;
       // Of those the journal has no rounds.

@@ -10,33 +10,43 @@ namespace {
 template <typename T>
 void AddAs(double scale, absl::Span<const T> v, absl::Span<const T> w,
            std::vector<double>* first, std::vector<double>* sum,
-           double* squares) {
+           const std::vector<ElementRange>& ranges, double* squares) {
   const bool begins = first->empty();
   if (begins) {
     first->resize(v.size());
     sum->assign(v.size(), 0);
   }
-  double total = 0;
-  for (size_t i = 0; i < v.size(); ++i) {
-    const double x = scale * (static_cast<double>(v[i]) +
-                              (w.empty() ? 0 : static_cast<double>(w[i])));
-    if (begins) (*first)[i] = x;
-    const double d = x - (*first)[i];
-    (*sum)[i] += d;
-    total += d * d;
+  const auto add = [&](int64_t begin, int64_t end) {
+    double total = 0;
+    for (int64_t i = begin; i < end; ++i) {
+      const double x = scale * (static_cast<double>(v[i]) +
+                                (w.empty() ? 0 : static_cast<double>(w[i])));
+      if (begins) (*first)[i] = x;
+      const double d = x - (*first)[i];
+      (*sum)[i] += d;
+      total += d * d;
+    }
+    return total;
+  };
+  int64_t done = 0;
+  for (const auto& [begin, end] : ranges) {
+    add(done, begin);
+    *squares += add(begin, end);
+    done = end;
   }
-  *squares += total;
+  add(done, std::ssize(v));
 }
 
 }  // namespace
 
 void ConsensusMeter::Add(int64_t elements, double scale,
                          const ParameterVector& v, const ParameterVector* w) {
+  if (ranges_.empty()) ranges_ = {{0, elements}};
   const auto add = [&](auto zero) {
     using T = decltype(zero);
     AddAs<T>(scale, v.As<T>().first(elements),
              w == nullptr ? absl::Span<const T>() : w->As<T>().first(elements),
-             &first_, &sum_, &squares_);
+             &first_, &sum_, ranges_, &squares_);
   };
   v.dtype() == DType::kFloat32 ? add(float{}) : add(double{});
   ++count_;
@@ -46,7 +56,9 @@ double ConsensusMeter::trace() const {
   if (count_ == 0) return 0;
   const double m = static_cast<double>(count_);
   double shift = 0;
-  for (const double s : sum_) shift += s / m * (s / m);
+  for (const auto& [begin, end] : ranges_) {
+    for (int64_t i = begin; i < end; ++i) shift += sum_[i] / m * (sum_[i] / m);
+  }
   return std::max(0.0, squares_ / m - shift);
 }
 

@@ -3,6 +3,7 @@
 #define PARLEY_TOOLS_SIM_CONSENSUS_METER_H_
 
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "common/model/parameters.h"
@@ -13,6 +14,10 @@ namespace parley {
 // differences to the first vector, so that little cancels. Thread-compatible.
 class ConsensusMeter {
  public:
+  // Makes trace() cover only these elements. Call it before Add.
+  void Restrict(std::vector<ElementRange> ranges) {
+    ranges_ = std::move(ranges);
+  }
   // Adds scale·v or scale·(v + w), its first `elements` numbers.
   void Add(int64_t elements, double scale, const ParameterVector& v,
            const ParameterVector* w = nullptr);
@@ -23,6 +28,7 @@ class ConsensusMeter {
   ParameterVector Mean(DType dtype) const;
 
  private:
+  std::vector<ElementRange> ranges_;
   int64_t count_ = 0;
   double squares_ = 0;
   std::vector<double> first_;

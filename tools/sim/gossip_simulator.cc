@@ -177,6 +177,10 @@ class Recorder {
     if (told.round > last_round_) return AddFinalAverage(peer, told);
     OpenRound& round = rounds_[told.round];
     const int64_t n = state.x().elements();
+    for (ConsensusMeter* meter : {&round.models, &round.sent, &round.mixed}) {
+      if (meter->count() == 0) meter->Restrict(state.learned());
+    }
+    if (told.left_out) round.report.refused.push_back(LeftOut(names_[peer]));
     // With push-sum, a returning peer has no model until a share reaches it.
     const bool has_model = state.omega() != 0;
     if (has_model) round.models.Add(n, 1 / state.omega(), state.x());
@@ -583,8 +587,7 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
   PARLEY_RETURN_IF_ERROR(recorder.Open());
 
   const int64_t rounds = config.stop().rounds();
-  world.algorithm = AlgorithmOptionsOf(config);
-  world.algorithm.tensors = model.shared.tensors();
+  world.algorithm = AlgorithmOptionsOf(config, model.spec);
   world.rounds = rounds;
   world.average_every = config.gossip().average_every();
   world.final_average = peers <= kMostAveragingPeers;

@@ -35,7 +35,7 @@ absl::Status RestoreState(CheckpointStore& store, GossipDriverOptions& options,
                        from->names_hash() == now.names_hash());
     machine.resumes = true;
     machine.rows = state.rows();
-    machine.steps = state.equal_steps();
+    machine.common = state.common();
   } else if (!machine.joins && now.round() == 0) {
     // Training goes on without checkpoints, as it does if a later one fails.
     const auto file = store.Write(now, visit);

@@ -202,7 +202,9 @@ void GossipMachine::On(const gossip_event::Trained& event) {
 void GossipMachine::MaybeEndTraining() {
   if (!awaits_weight_ || !weigher_.IsReady(now_)) return;
   awaits_weight_ = false;
-  if (const auto weigh = weigher_.Weigh()) context_.Emit(*weigh);
+  const auto weigh = weigher_.Weigh();
+  if (!weigh.ok()) return On(gossip_event::Trained{weigh.status()});
+  if (*weigh) context_.Emit(**weigh);
   trained_ = true;
   if (options_.trains_first && phase_ == Phase::kRound) {
     context_.Emit(gossip_effect::Prepare{round()});

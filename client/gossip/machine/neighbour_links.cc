@@ -128,7 +128,7 @@ bool NeighbourLinks::OnMessage(int peer, const v1::PeerMessage& message) {
   }
   // A neighbour that knows its own rows has a model to copy. It may wait for
   // this peer's rows before it states a round.
-  if (message.rows().rows().contains(peer)) RecordRound(neighbours_[peer], 1);
+  if (message.rows().peers().contains(peer)) RecordRound(neighbours_[peer], 1);
   if (message.has_leave()) {
     Neighbour& n = neighbours_[peer];
     n.left = true;

@@ -259,8 +259,10 @@ void PairwiseMachine::Advance() {
   if (between_steps_) BeginNextStep();
   if (phase_ == Phase::kSteps && !between_steps_ && trained_ && !want_ &&
       !mixing_ && weigher_.IsReady(now_)) {
+    const auto weigh = weigher_.Weigh();
+    if (!weigh.ok()) return On(gossip_event::Trained{weigh.status()});
     mixing_ = true;
-    if (const auto weigh = weigher_.Weigh()) Do(*weigh);
+    if (*weigh) Do(**weigh);
     Do(gossip_effect::Mix{step_});
   }
   StartExchange();

@@ -323,7 +323,6 @@ std::vector<Feature> AggregationFeatures() {
           {"aggregation.leave_out_outliers",
            [](Run r) { return r.aggregation().leave_out_outliers(); }},
           {{kModelUpdates, "it compares updates"},
-           {kIndividualUpdates, kReadsEachUpdate},
            {kNoiselessReports, "it needs each update's exact size"},
            {kSynchronousRounds, "it compares the updates of one round"}}),
 

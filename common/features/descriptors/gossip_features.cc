@@ -28,7 +28,8 @@ std::string ModelsToPeers(const Request& request) {
       " of the model, which can reveal a small model, to "
       "the coordinator.",
       gossip.weights() == v1::Gossip::ROWS
-          ? " The number of rows, also to every peer."
+          ? " The number of rows and the size of the first update, also to "
+            "every peer."
           : "",
       gossip.send_result()
           ? " At the end, the peers' average model, and that of any best "

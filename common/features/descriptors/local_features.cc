@@ -30,6 +30,10 @@ std::string PersonalModel(const Request& request) {
           : ".");
 }
 
+std::string SentClassShares(const Request& request) {
+  return request.trains ? "The share of each class in the training rows." : "";
+}
+
 Feature ClassWeights(Setting setting, Claims needs) {
   needs.push_back({kBuiltinLoss, "it changes the loss", "", WithoutNewton});
   return {.setting = std::move(setting),
@@ -159,6 +163,17 @@ std::vector<Feature> LocalFeatures() {
       ClassWeights({"local.class_weights",
                     [](Run r) { return r.local().class_weights_size() > 0; }},
                    {}),
+
+      {.setting = {"local.pooled_classes",
+                   [](Run r) { return r.local().pooled_classes(); }},
+       .needs = Claims{{kModelUpdates, "it concerns local training"},
+                       {kNoiselessReports, "it sends exact class counts"},
+                       {kSynchronousRounds, "it pools one round's counts"}},
+       .removes = kNone,
+       .capability = kNone,
+       .sends = Disclosures{{Topic::kStrategy, SentClassShares}},
+       .keeps_state = kNone,
+       .cost = kNone},
 
       {.setting = {"local.keep_optimizer_state",
                    [](Run r) { return r.local().keep_optimizer_state(); }},

@@ -63,6 +63,18 @@ void CheckStrategyRules(const v1::RunConfig& config, Complaints& complaints) {
                         "must not be true with loop, with wire.overlap, or in "
                         "a gossip run without weights: ROWS");
   }
+  const bool weighs_peers = config.gossip().weights() == v1::Gossip::ROWS;
+  if (config.gossip().leave_out_outliers() && !weighs_peers) {
+    complaints.Conflict("gossip.leave_out_outliers", "requires weights: ROWS");
+  }
+  if (config.local().pooled_classes() &&
+      (config.local().class_weight() != v1::LocalAlgorithm::BALANCED ||
+       config.wire().overlap() || (config.has_gossip() && !weighs_peers))) {
+    complaints.Conflict("local.pooled_classes",
+                        "requires class_weight: BALANCED, and must not be true "
+                        "with wire.overlap or in a gossip run without "
+                        "weights: ROWS");
+  }
   if (config.has_gossip()) return;  // It refuses every aggregation.
   const v1::Aggregation& aggregation = config.aggregation();
   if (features::StrategyOf(aggregation).robustness->minimum != nullptr) {

@@ -207,13 +207,14 @@ std::string CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
                         "one of them may have a spreadsheet's serial numbers "
                         "in place of dates; export dates as 2026-12-23");
   }
-  if (scaled) {
+  // In a column that is centred near 0, only the deviations show the unit.
+  if (scaled || (times(spread) > 30 && usual.IsMeasurement())) {
     return absl::StrCat(
         found, "they may use different units",
         SiteRemedy(
             own.site, *own.origins, "scale",
             {absl::StrFormat("FACTOR (the exact conversion factor, about %.3g)",
-                             factor)}));
+                             scaled ? factor : spread)}));
   }
   if (apart < 5) return "";
   return absl::StrCat(found,

@@ -9,9 +9,11 @@ from typing import Any
 
 import torch
 
+from .. import _proto
 from .._dial import Path
 from .._tensors import map_safetensors, write_safetensors
-from .._torch_state import FINGERPRINT, Tensors, digest_of, listed, run_name, to_array
+from .._torch_state import (FINGERPRINT, Tensors, digest_of, is_rounded_table, listed, run_name,
+                            to_array)
 from .._wire import Array, Spec
 from .frozen import check_frozen, notes_on
 from .ranks import Ranks, is_finite, is_sharded, whole
@@ -69,9 +71,11 @@ class Weights:
         self._digests = {_name(key): digest_of(whole(tensors.state[key])) for key in self._frozen}
         self._staying = {key: tensors.state[key] for key in self._frozen}
         self.elements = sum(tensors.state[key].numel() for key in first)
+        self._rounded = False  # whether the run sends its model in bfloat16
 
     def check(self, config: Any, spec: Spec) -> None:
         """Raises ValueError unless the run is for this model."""
+        self._rounded = config.wire.down == _proto.ENCODING_BFLOAT16
         names = [tensor.name for tensor in spec.tensors]
         keys = {self._keys.get(name) for name in names}
         staying = [key for key in self._frozen if key not in keys]
@@ -122,17 +126,17 @@ class Weights:
     def load_file(self, spec: Spec, path: Path | None) -> None:
         """Takes all of the run's tensors from a .safetensors file."""
         arrays = {} if path is None else map_safetensors(path)
-        self._merge(spec, 0, spec.elements, 0, lambda name, _: arrays[name].reshape(-1))
+        self._merge(spec, 0, spec.elements, 0, lambda name, _: arrays[name].reshape(-1), False)
 
     def load(self, spec: Spec, model: Array | None, begin: int, end: int, keep: float) -> None:
         """Takes these elements of the run's model, and keeps the share `keep` of its own."""
         self._merge(spec, begin, end, keep,
-                    lambda _, offset: None if model is None else model[offset:])
+                    lambda _, offset: None if model is None else model[offset:], self._rounded)
 
     def store(self, spec: Spec, model: Array | None, begin: int, end: int,
               out: Array | None) -> None:
         """Writes its own values of these elements to the front of `out`, which may be `model`."""
-        for _, tensor, offset, first, last in self._parts(spec, begin, end):
+        for name, tensor, offset, first, last in self._parts(spec, begin, end):
             own = whole(tensor).reshape(-1)
             if model is None or out is None:
                 continue
@@ -143,6 +147,9 @@ class Weights:
                     start = torch.from_numpy(model[offset + a:offset + b])
                     change = own[a:b].cpu().to(start.dtype).sub_(start.to(own.dtype))
                     torch.add(start, change, out=target)
+                elif self._rounded and tensor.dim() and is_rounded_table(
+                        name, own[a:b], model[offset + a:offset + b]):
+                    target.copy_(torch.from_numpy(model[offset + a:offset + b]))
                 else:
                     target.copy_(own[a:b])
 
@@ -151,11 +158,14 @@ class Weights:
             all(is_finite(p) for p in self.model.parameters() if p.requires_grad)))
 
     def _merge(self, spec: Spec, begin: int, end: int, keep: float,
-               source: Callable[[str, int], Any]) -> None:
+               source: Callable[[str, int], Any], rounded: bool) -> None:
         for name, tensor, offset, first, last in self._parts(spec, begin, end):
             with self._ranks.editing(tensor) as own:
                 for a, b in _pieces(first, last) if self._ranks.rank == 0 else ():
                     values = torch.from_numpy(source(name, offset)[a:b])
+                    if rounded and tensor.dim() and is_rounded_table(
+                            name, own[a:b], values.numpy()):
+                        continue
                     if not own.is_floating_point():
                         values = values.round()
                     elif keep:

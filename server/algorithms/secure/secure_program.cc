@@ -111,7 +111,8 @@ class SecureProgram final : public RoundProgram {
     if (Scales() > 0 && !SharesNoise(config_)) {
       const bool known = std::ssize(limits_) == Scales() &&
                          (measured_ == round.number ||
-                          (!phase_.new_range && voided_ != round.number));
+                          (!phase_.new_range && voided_ != round.number &&
+                           declined_ != round.number));
       if (round.recorded != nullptr) {
         request.scales = round.recorded->scales();
       } else if (known || sum_.IsStored(round, phase_.purpose)) {
@@ -121,6 +122,9 @@ class SecureProgram final : public RoundProgram {
         request.purpose = kRangePurpose;
       }
     }
+    request.may_measure =
+        measured_ != round.number && declined_ != round.number;
+    if (measured_ == round.number) request.norms = norms_;
     summing_ = true;
     return Follow(round, sum_.Start(round, std::move(request)));
   }
@@ -135,6 +139,10 @@ class SecureProgram final : public RoundProgram {
       return Finish(round, *opened);
     }
     const auto& failed = std::get<SecureSum::Failed>(step);
+    if (failed.needs_range) {
+      declined_ = round.number;
+      return StartSum(round, phase_.members);
+    }
     if (failed.retry && begins_) return Begin(round);
     if (failed.awaited > 0 && begins_) {
       return step::Wait{
@@ -185,6 +193,10 @@ class SecureProgram final : public RoundProgram {
     const v1::SealedSum& sum = opened.sum;
     const bool measured = sum.purpose() == kRangePurpose;
     if (measured || !sum.scales().empty()) AdaptLimits(round, opened);
+    norms_.clear();
+    for (const ExactSum& norm : opened.tally.Reals(kNormsEntry)) {
+      norms_.push_back(norm.ToDouble());
+    }
     if (measured || opened.is_void) {
       if (opened.is_void) voided_ = round.number;
       std::vector<std::string> members;
@@ -238,6 +250,7 @@ class SecureProgram final : public RoundProgram {
     total.set_counted(true);
     total.set_weight(answer.weight());
     total.set_local_steps(answer.local_steps());
+    if (!norms_.empty()) total.set_norm(norms_[0]);
     *total.mutable_scalars() = answer.scalars();
     total.set_state_lost(answer.state_lost());
     if (Scales() == 0) return absl::OkStatus();
@@ -287,9 +300,11 @@ class SecureProgram final : public RoundProgram {
   std::vector<int32_t> saved_limits_;  // As of the latest update of the model.
   int64_t measured_ = 0;               // The round whose range was measured.
   int64_t voided_ = 0;                 // The latest round with a void sum.
-  uint64_t model_hash_ = 0;            // The model that those two are about.
-  int64_t selected_ = 0;  // The round whose fragment limits_ is for.
+  int64_t declined_ = 0;     // The latest one in which a sum needed a range.
+  uint64_t model_hash_ = 0;  // The model of the first two.
+  int64_t selected_ = 0;     // The round whose fragment limits_ is for.
   std::vector<double> factors_;
+  std::vector<double> norms_;  // Of the latest sum.
   bool warned_of_failure_ = false;
 };
 

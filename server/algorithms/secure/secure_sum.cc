@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/features/dp_plan.h"
+#include "common/features/outliers.h"
 #include "common/features/pooled_answer.h"
 #include "common/privacy/sum_names.h"
 #include "server/algorithms/attendance.h"
@@ -364,7 +365,8 @@ step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
   phase.is_final = [this](const v1::TaskFailed& failure) {
     if (const v1::Cause& cause = failure.cause();
         cause.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS ||
-        cause.code() == v1::Cause::SUM_WITH_OTHER_RESULT) {
+        cause.code() == v1::Cause::SUM_WITH_OTHER_RESULT ||
+        cause.code() == v1::Cause::OUTLIER) {
       conflicts_[failure.task().client()] = cause;
       return true;
     }
@@ -447,6 +449,12 @@ void SecureSum::AskForMasks(step::RunPhase& phase) {
   secure.mutable_mask()->set_purpose(request_.purpose);
   *secure.mutable_mask()->mutable_scales() = scales_;
   secure.mutable_mask()->set_may_void(request_.may_void);
+  if (!exact_) {  // Nobody may decline a sum whose clients are fixed.
+    secure.mutable_mask()->mutable_norms()->Assign(request_.norms.begin(),
+                                                   request_.norms.end());
+    secure.mutable_mask()->set_earlier_norm(
+        wanted.largest_earlier_norm.value_or(0));
+  }
   phase.customize = [this](const std::string& client, v1::Task& task) {
     if (request_.phase->customize) request_.phase->customize(client, task);
     if (follows_up_) return;
@@ -470,6 +478,14 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
   const Outcomes outcomes(recorded.begin() + first_outcome_, recorded.end());
   recorded.DeleteSubrange(first_outcome_, outcomes.size());
   if (stage_ > Stage::kMasks) return AfterRevealing(round, outcome);
+  const bool has_outlier = absl::c_any_of(conflicts_, [](const auto& conflict) {
+    return conflict.second.code() == v1::Cause::OUTLIER;
+  });
+  if (has_outlier && request_.may_measure) {
+    Failed failed = Fail(/*retry=*/true);
+    failed.needs_range = true;
+    return failed;
+  }
 
   members_.clear();
   for (const v1::TaskOutcome& task : outcomes) {
@@ -492,6 +508,15 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
       refusals_[name] = reason;
       if (!conflicts_.contains(name)) continue;
       const v1::Cause& conflict = conflicts_[name];
+      // The others are too few for this round, and a retry would be the same.
+      if (conflict.code() == v1::Cause::OUTLIER) {
+        return step::End{
+            v1::FAILED,
+            absl::StrCat(request_.phase->title, ": ",
+                         OutlierFailure(name, "aggregation.leave_out_outliers"),
+                         HowToResume(context_, round.number)),
+            conflict.code()};
+      }
       // A device's rows may well change, and other devices can take over.
       if (context_.fleet && exact_) continue;
       // Clients remember more of the earlier models than `bindings_` does.

@@ -39,6 +39,8 @@ class SecureSum {
     std::vector<int32_t> limits = {};
     Scales scales = {};
     bool may_void = false;
+    std::vector<double> norms = {};  // As in SecureTask.Mask.
+    bool may_measure = false;        // The round has had no "range" sum.
   };
   struct Opened {
     v1::SealedSum sum;
@@ -54,6 +56,9 @@ class SecureSum {
     int32_t awaited = 0;  // It takes this many more clients to start.
     PhaseOutcome outcome = {};
     Outcomes outcomes = {};
+    // A client has declined, because its update is far beyond the earlier ones.
+    // A "range" sum can show whether the others' updates have grown too.
+    bool needs_range = false;
   };
   using Step = std::variant<ProgramStep, Opened, Failed>;
 

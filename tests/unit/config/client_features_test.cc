@@ -210,7 +210,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.held_out_by_content", "model.class_names", "data.columns",
       "data.by_name",
       // Every client of this protocol applies these.
-      "equal_steps", "gossip.weights", "gossip.send_result"};
+      "equal_steps", "gossip.weights", "gossip.send_result",
+      "gossip.leave_out_outliers", "local.pooled_classes"};
   const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);

@@ -136,6 +136,8 @@ const std::map<std::string, Texts>& Examples() {
       {"aggregation.krum", {"aggregation { krum { faulty: 1 } }"}},
       {"aggregation.leave_out_outliers",
        {"aggregation { leave_out_outliers: true }"}},
+      {"local.pooled_classes",
+       {"local { class_weight: BALANCED pooled_classes: true }"}},
       {"equal_steps", {"equal_steps: true local { sgd {} }"}},
       {"aggregation.max_update_norm", {"aggregation { max_update_norm: 1 }"}},
       {"aggregation.plain", {"aggregation { plain { step_size: 0.5 } }"}},

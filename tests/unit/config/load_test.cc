@@ -222,9 +222,10 @@ TEST(LoadTest, UnknownNamesAreErrorsWithASuggestion) {
             "has fraction, min, min_to_continue, max, over_selection, "
             "deadline_seconds, quorum, "
             "too_few, clients, label, expected, check_in_seconds");
-  EXPECT_EQ(ErrorsAdding("checkpoints { xyz { a: 1 } }"),
-            "x.textproto:8: Checkpoints has no field xyz; it has every, keep, "
-            "best, best_by, best_by_metric, withhold_final_model");
+  EXPECT_EQ(
+      ErrorsAdding("checkpoints { xyz { a: 1 } }"),
+      "x.textproto:8: Checkpoints has no field xyz; it has every, keep, "
+      "best, best_by, best_by_metric, withhold_final_model, best_by_held_out");
   EXPECT_EQ(ErrorsWith("softmax {}", "mlp { activation: RELO }"),
             "x.textproto:1: Mlp.Activation has no value RELO; did you mean "
             "RELU? It has RELU, TANH");

@@ -135,7 +135,7 @@ TEST(RoundRankingTest, DoesNotFollowALossThatRisesWithinTheNoise) {
 TEST(SameSitesTest, ARoundWithoutAFiniteLossAtASiteIsWorse) {
   Rounds run;
   run.Add({{"a", {1}}, {"b", {NAN}}});
-  EXPECT_THAT(run.ranking.Caveat(), HasSubstr("lacks 1 of 2 sites"));
+  EXPECT_EQ(run.best(), 0);
   run.Add({{"a", {1}}, {"b", {9}}});
   EXPECT_EQ(run.best(), 2);
   run.Add({{"a", {0.5}}, {"b", {NAN}}}, 20);

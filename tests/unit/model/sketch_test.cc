@@ -28,7 +28,8 @@ TEST(SketchTest, TellsTheSquaredNormWithoutBias) {
   const double truth = SquaredNorm(x.As<double>());
   double sum = 0, squares = 0;
   for (int seed = 0; seed < kSeeds; ++seed) {
-    const double told = SquaredNorm(SketchOf(x, 300, seed, kNumbers)) / truth;
+    const double told =
+        SquaredNorm(SketchOf(x, {{0, 300}}, seed, kNumbers)) / truth;
     sum += told;
     squares += told * told;
   }
@@ -44,15 +45,16 @@ TEST(SketchTest, IsLinearAndTakesTheFirstElementsAlone) {
   for (int i = 0; i < 100; ++i) {
     z.As<double>()[i] = x.As<double>()[i] - 2 * y.As<double>()[i];
   }
-  const auto a = SketchOf(x, 100, 7, 8), b = SketchOf(y, 100, 7, 8),
-             c = SketchOf(z, 100, 7, 8);
+  const auto a = SketchOf(x, {{0, 100}}, 7, 8),
+             b = SketchOf(y, {{0, 100}}, 7, 8),
+             c = SketchOf(z, {{0, 100}}, 7, 8);
   for (int i = 0; i < 8; ++i) EXPECT_NEAR(c[i], a[i] - 2 * b[i], 1e-12);
   ParameterVector longer(DType::kFloat64, 150);
   for (int i = 0; i < 150; ++i) {
     longer.As<double>()[i] = i < 100 ? x.As<double>()[i] : 9;
   }
-  EXPECT_EQ(SketchOf(longer, 100, 7, 8), a);
-  EXPECT_NE(SketchOf(x, 100, 8, 8), a);
+  EXPECT_EQ(SketchOf(longer, {{0, 100}}, 7, 8), a);
+  EXPECT_NE(SketchOf(x, {{0, 100}}, 8, 8), a);
 }
 
 }  // namespace

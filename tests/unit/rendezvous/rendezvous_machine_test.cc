@@ -324,7 +324,7 @@ TEST(RendezvousMachineTest, ARoundIsToldOnceAllHaveReportedIt) {
   world.Advance(absl::Milliseconds(100));
   EXPECT_EQ(world.status->round(), 2);
   EXPECT_EQ(world.status->done(), 1);
-  EXPECT_DOUBLE_EQ(world.status->loss(), 3);
+  EXPECT_DOUBLE_EQ(world.status->measures().at(kLocalLoss), 3);
 }
 
 TEST(RendezvousMachineTest, WhomARoundWaitsForIsSaid) {

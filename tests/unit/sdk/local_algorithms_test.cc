@@ -85,6 +85,8 @@ TEST(LocalAlgorithmsTest, EachOptionChangesTheSteps) {
     if (field.number() == v1::LocalAlgorithm::kKeepOptimizerStateFieldNumber) {
       continue;
     }
+    // The same holds for this one and own_data_test.py.
+    if (field.name() == "pooled_classes") continue;
     SCOPED_TRACE(field.name());
     // Weights of classes depend on the data.
     if (field.number() == v1::LocalAlgorithm::kClassWeightFieldNumber ||

@@ -106,9 +106,45 @@ TEST_F(PooledTest, TextbookFedAvgMissesThatFit) {
 
 TEST_F(PooledTest, ASiteWithAnotherUnitFailsTheRun) {
   WriteSites(1, /*unit=*/1000);
-  ASSERT_OK_AND_ASSIGN(const SimulatorResult result, Train(""));
-  EXPECT_EQ(result.status.state(), v1::FAILED);
-  EXPECT_THAT(result.status.detail(), HasSubstr("scale"));
+  for (const char* mode : {"", "privacy { secure_sum {} }", "gossip {}",
+                           "gossip { ad_psgd {} }"}) {
+    SCOPED_TRACE(mode);
+    const absl::StatusOr<SimulatorResult> result = Train(mode);
+    if (result.ok()) EXPECT_EQ(result->status.state(), v1::FAILED);
+    EXPECT_THAT(result.ok() ? result->status.detail()
+                            : std::string(result.status().message()),
+                HasSubstr("the update of client-0003 is far larger"));
+  }
+}
+
+TEST_F(PooledTest, TheGuardLeavesHonestRunsAlone) {
+  WriteSites(2);
+  for (const auto& [mode, off] :
+       {std::pair("privacy { secure_sum {} }",
+                  "aggregation.leave_out_outliers=false"),
+        std::pair("gossip {}", "gossip.leave_out_outliers=false")}) {
+    ASSERT_OK_AND_ASSIGN(const SimulatorResult guarded, Train(mode));
+    ASSERT_OK_AND_ASSIGN(const SimulatorResult plain, Train(mode, {off}));
+    EXPECT_EQ(guarded.model.Hash(), plain.model.Hash()) << mode;
+  }
+}
+
+// The test set is from another distribution, so its best round is an early one.
+TEST_F(PooledTest, HeldOutRowsChooseTheBestRoundRatherThanTheTestSet) {
+  WriteSites(3);
+  const std::string test = ::testing::TempDir() + "/pooled_test_set.csv";
+  std::ofstream(test) << "x,y\n1,0\n-1,0\n2,0\n";
+  for (const char* mode : {"", "gossip {}"}) {
+    SCOPED_TRACE(mode);
+    std::vector<std::string> settings = {
+        "data.held_out=0.2", "stop.patience=2",
+        absl::StrCat("data.test.csv={path: '", test, "' target: 'y'}")};
+    ASSERT_OK_AND_ASSIGN(const SimulatorResult result, Train(mode, settings));
+    EXPECT_GT(result.status.round(), 10);
+    settings.push_back("checkpoints.best_by_held_out=false");
+    ASSERT_OK_AND_ASSIGN(const SimulatorResult former, Train(mode, settings));
+    EXPECT_EQ(former.status.round(), 3);
+  }
 }
 
 TEST_F(PooledTest, ARunThatDivergesSlowlyFails) {

@@ -20,6 +20,7 @@
 #include "common/config/workload.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
+#include "common/model/start_loss.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/metrics_log.h"
 #include "common/report/result_files.h"
@@ -36,7 +37,11 @@ namespace parley {
 namespace {
 
 std::string RoundLine(const RoundReport& round, int64_t rounds) {
-  const EvaluationReport& quality = round.quality();
+  EvaluationReport quality = round.quality();
+  if (quality.empty()) {
+    quality.loss = FindValue(round.metrics, kStartLoss);
+    if (round.train_loss) quality.measures[kLocalLoss] = *round.train_loss;
+  }
   const std::string direction =
       FormatDirection(FindValue(round.direction, "gap"),
                       FindValue(round.direction, "log_loss"));
@@ -47,8 +52,7 @@ std::string RoundLine(const RoundReport& round, int64_t rounds) {
   std::string line = absl::StrCat("round ", round.round, "/",
                                   std::max<int64_t>(rounds, round.round));
   for (const std::string& part :
-       {FormatQuality(quality.loss ? quality.loss : round.train_loss,
-                      quality.accuracy, quality.measures),
+       {FormatQuality(quality.loss, quality.accuracy, quality.measures),
         FormatPersonal(round.held_out), FormatEpsilon(round.epsilon), direction,
         mixing}) {
     if (!part.empty()) absl::StrAppend(&line, "  ", part);

@@ -1,0 +1,110 @@
+"""With default settings, a PyTorch model ends where the pooled rows would take it."""
+
+import numpy as np
+import pytest
+
+import parley
+from tasks import call
+
+torch = pytest.importorskip("torch", reason="PyTorch is not installed")
+nn, data = torch.nn, torch.utils.data
+
+
+@pytest.fixture(autouse=True)
+def in_a_new_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    torch.manual_seed(0)
+
+
+def client_of(model, x, y, step=0.02, loss=None, **options):
+    loader = data.DataLoader(data.TensorDataset(x, y), 16, shuffle=True)
+    return parley.torch.client(model, loss or nn.MSELoss(), loader,
+                               optimizer=lambda p: torch.optim.SGD(p, lr=step), **options)
+
+
+def unequal_sites():
+    """The smaller a site is, the higher is its intercept."""
+    sites = []
+    for rows, intercept in ((320, 0), (64, 2), (32, 3)):
+        x = torch.randn(rows, 1)
+        sites.append((x, x + intercept + 0.1 * torch.randn(rows, 1)))
+    return sites
+
+
+@pytest.mark.parametrize("run", ["", "privacy { secure_sum {} }", "gossip {}"])
+def test_every_row_counts_once(run):
+    sites = unequal_sites()
+    clients = [client_of(nn.Linear(1, 1), x, y, step=0.005) for x, y in sites]
+    result = parley.run(clients, rounds=60, run=run or None)
+    x, y = (torch.cat(part).numpy() for part in zip(*sites))
+    slope, intercept = np.polyfit(x[:, 0], y[:, 0], 1)
+    assert result.parameters["weight"].item() == pytest.approx(slope, abs=0.08)
+    assert result.parameters["bias"].item() == pytest.approx(intercept, abs=0.08)
+
+
+def test_the_loss_without_an_evaluation_is_that_of_the_shared_model():
+    sites = unequal_sites()
+    clients = [client_of(nn.Linear(1, 1), x, y, step=0.2) for x, y in sites]
+    result = parley.run(clients, rounds=6)
+    model = nn.Linear(1, 1)
+    parley.torch.write(model, result.parameters)
+    x, y = (torch.cat(part) for part in zip(*sites))
+    assert result.loss == pytest.approx(nn.functional.mse_loss(model(x), y).item(), rel=0.05)
+    assert result.metrics[-1]["train_loss"] < result.loss / 2
+
+
+@pytest.mark.parametrize("algorithm", [
+    "d_sgd { order: ADAPT_WHILE_COMMUNICATING }", "gradient_tracking {}", "decent_lam {}"])
+def test_gossip_only_averages_running_statistics(algorithm):
+    clients, variances = [], []
+    for scale in (0.1, 0.3, 1, 3):
+        x = scale * torch.randn(64, 1)
+        variances.append(x.var().item())
+        model = nn.Sequential(nn.BatchNorm1d(1, momentum=0.9), nn.Linear(1, 1))
+        model[0].running_var.fill_(1000)
+        clients.append(client_of(model, x, x / scale, step=0.001))
+    run = f"gossip {{ topology {{ ring {{}} }} {algorithm} }}"
+    result = parley.run(clients, rounds=25, run=run)
+    assert min(variances) < result.parameters["0.running_var"].item() < max(variances)
+    assert result.metrics[-1]["metrics.consensus"] < 0.01
+
+
+def test_small_steps_add_up_in_a_bfloat16_model():
+    changes = []
+    x = torch.randn(64, 4).bfloat16()
+    for dtype in (torch.float32, torch.bfloat16):
+        model = nn.Linear(4, 1, bias=False)
+        nn.init.ones_(model.weight)
+        client = client_of(model.to(dtype), x.to(dtype), torch.zeros(64, 1, dtype=dtype), step=1e-4)
+        changes.append(call(client, "train").parameters["weight"] - 1)
+        assert model.weight.dtype == dtype
+    np.testing.assert_allclose(changes[1], changes[0], rtol=0.02)
+
+
+class Lookup(nn.Module):
+    def __init__(self, first):
+        super().__init__()
+        self.linear = nn.Linear(1, 1)
+        self.register_buffer("indices", torch.arange(first, first + 600))
+        self.first = first
+
+    def forward(self, x):
+        assert self.indices.equal(torch.arange(self.first, self.first + 600))
+        return self.linear(x)
+
+
+def test_bfloat16_transfers_keep_a_table_of_indices():
+    x = torch.randn(32, 1)
+    wire = "wire { down: ENCODING_BFLOAT16 up: ENCODING_BFLOAT16 }"
+    result = parley.run(client_of(Lookup(0), x, x), clients=2, rounds=3, run=wire)
+    np.testing.assert_array_equal(result.parameters["indices"], np.arange(600))
+    with pytest.raises(ValueError, match="rounds the integers in indices"):
+        parley.run([client_of(Lookup(first), x, x) for first in (0, 7)], rounds=1, run=wire)
+
+
+def test_a_loss_that_is_not_finite_is_not_left_out_of_the_mean():
+    x = torch.randn(32, 1)
+    clients = [client_of(nn.Linear(1, 1), x, x, test=data.DataLoader(data.TensorDataset(x, y), 16))
+               for y in (x, x * np.nan)]
+    result = parley.run(clients, rounds=2)
+    assert not np.isfinite(result.metrics[-1].get("held_out.loss") or np.nan)

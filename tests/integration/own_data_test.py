@@ -1,0 +1,80 @@
+#!/usr/bin/python3
+"""Sites with their own, very different files end at the model of the pooled rows.
+
+usage: own_data_test.py BIN_DIR
+"""
+
+import pathlib
+import sys
+import unittest
+
+import numpy as np
+from sklearn.linear_model import LogisticRegression
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from peers import PATIENCE, PeersTest, status_of  # noqa: E402
+
+PeersTest.BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+RUN = """model { logistic {} } cohort { min: 3 } stop { rounds: 300 }
+local { gd {} step_size { initial: 0.5 } class_weight: BALANCED }
+"""
+
+
+class OwnDataTest(PeersTest):
+    def setUp(self):
+        super().setUp()
+        random = np.random.default_rng(1)
+        self.x, self.y = [], []
+        # Where the class is common, x is high for both classes.
+        sites = ((300, 0.03, -1), (200, 0.1, 0), (100, 0.6, 1))
+        for site, (rows, share, shift) in enumerate(sites):
+            y = random.random(rows) < share
+            x = random.normal(size=rows) + shift + 0.5 * y
+            np.savetxt(self.folder / f"{site}.csv", np.c_[x, y], "%.6g", ",", header="x,y",
+                       comments="")
+            self.x.extend(x)
+            self.y.extend(y)
+
+    def start_sites(self, server):
+        return [self.join(site, server.address, data=f"csv:{self.folder}/{site}.csv,target=y")
+                for site in range(3)]
+
+    def write_run(self, name, more):
+        (self.folder / f"{name}.textproto").write_text(RUN + more)
+        return self.folder / f"{name}.textproto", self.folder / name
+
+    def test_balanced_classes_use_the_pooled_counts(self):
+        pooled = LogisticRegression(C=1e9, class_weight="balanced").fit(np.c_[self.x], self.y)
+        for name, more in (("plain", ""), ("secure", "privacy { secure_sum {} }"),
+                           ("gossip", "gossip { exact_average {} }")):
+            with self.subTest(name), self.serve(*self.write_run(name, more)) as server:
+                for site in self.start_sites(server):
+                    self.assertEqual(site.wait(PATIENCE), 0)
+                self.assertEqual(server.wait(), 0)
+                self.parley("model", "export", name, f"{name}.npz")
+                with np.load(self.folder / f"{name}.npz") as model:
+                    np.testing.assert_allclose([model["weight"].item(), model["bias"].item()],
+                                               [pooled.coef_.item(), pooled.intercept_.item()],
+                                               atol=0.01)
+
+    def test_a_site_with_another_unit_fails_the_run(self):
+        rows = np.loadtxt(self.folder / "2.csv", delimiter=",", skiprows=1) * [3000, 1]
+        np.savetxt(self.folder / "2.csv", rows, "%.6g", ",", header="x,y", comments="")
+        for name, more in (("secure", "privacy { secure_sum {} }"), ("gossip", "gossip {}")):
+            with self.subTest(name), self.serve(*self.write_run(name, more)) as server:
+                self.start_sites(server)
+                self.assertEqual(server.wait(), 1)
+                self.assertIn("the update of client-0003 is far larger",
+                              status_of(self.folder / name)["detail"])
+
+    def test_a_site_can_keep_a_gossip_result_from_the_coordinator(self):
+        (self.folder / "site.textproto").write_text("gossip { keep_result: true }")
+        with self.serve(*self.write_run("gossip", "gossip {}")) as server:
+            site = self.join(0, server.address, "--site", self.folder / "site.textproto",
+                             data=f"csv:{self.folder}/0.csv,target=y")
+            self.assertNotEqual(site.wait(PATIENCE), 0)
+            self.assertIn("send_result: false", self.log(0))
+
+
+if __name__ == "__main__":
+    unittest.main()
