@@ -159,11 +159,6 @@ void PeerState::Prepare(int64_t round, bool plain) {
     CopyInto(x_, sent_.get());
   } else if (!trained_sum_) {
     algorithm_->Prepare(round, x_, delta_, sent_.get());
-    if (!traits_.trains_first || traits_.edge_states) return;
-    for (const auto& [begin, end] : statistics_) {  // See AverageStatistics.
-      CopyRange(x_, begin, end, sent_.get(), begin);
-      AddRange(delta_, begin, end, sent_.get(), begin);
-    }
   } else if (TrainerMapsDelta()) {
     CopyInto(delta_, sent_.get());
   } else {
@@ -331,32 +326,21 @@ void PeerState::MixChange() {
       added_.sum += (gain - 1) * SumOf(mixed);
     }
     algorithm_->Mix(&delta_, *sent_, &mixed, &x_);
-    AverageStatistics(mixed);
+    AverageStatistics();
   }
 }
 
-// Momentum, tracking and a change that is added to another model than its own
-// can all make a running variance negative. So such tensors only ever become
-// weighted means of values that some peer has had.
-void PeerState::AverageStatistics(const ParameterVector& mixed) {
-  if (statistics_.empty() || traits_.edge_states) return;
+// These algorithms add a change to another model than the one that it was made
+// from, which can make a running variance negative. So such tensors become the
+// mean of the mixed value and the trained one.
+void PeerState::AverageStatistics() {
+  if (statistics_.empty() || traits_.trains_first) return;
   const double before = SumOf(x_);
   for (const ElementRange range : statistics_) {
-    const auto [begin, end] = range;
-    if (traits_.pairs) {
-      // x has the change. This gives the mean of x without it and of the
-      // trained value.
-      AddRange(base_, begin, end, &x_, begin);
-      ScaleRange(0.5, range, &x_);
-      continue;
-    }
-    CopyRange(mixed, begin, end, &x_, begin);
-    if (!traits_.trains_first) {
-      // This gives the mean of the mixed value and the trained one.
-      AddRange(delta_, begin, end, &x_, begin);
-      ScaleRange(0.5, range, &x_);
-    }
-    AddRange(*sent_, begin, end, &x_, begin);
+    // x holds the mixed value plus the change.
+    AddRange(traits_.pairs ? base_ : *sent_, range.begin, range.end, &x_,
+             range.begin);
+    ScaleRange(0.5, range, &x_);
   }
   added_.sum += SumOf(x_) - before;
 }

@@ -173,7 +173,7 @@ class PeerState {
   // The two cases of Mix: mixed_ holds the peers' total, or a change of sent_.
   void MixMean();
   void MixChange();
-  void AverageStatistics(const ParameterVector& mixed);
+  void AverageStatistics();
   // Whether delta_ is shared with a trainer in another process.
   bool TrainerMapsDelta() const { return delta_.descriptor() >= 0; }
   double MeanOmega() const;

@@ -59,7 +59,9 @@ void OverrideForCoordinator(v1::RunConfig* config) {
   // Near a separating model, one honest site may have all the remaining loss.
   const bool studies_margin = config->diagnostics().has_direction_gap() ||
                               config->local().step_size().has_loss_normalised();
-  if (averages && !studies_margin && !config->privacy().has_dp() &&
+  // A fleet's secure sum could not go on with the devices that remain.
+  const bool is_bound = ChecksIn(*config) && config->privacy().has_secure_sum();
+  if (averages && !studies_margin && !is_bound && !config->privacy().has_dp() &&
       !config->has_faults() && !aggregation->has_max_update_norm()) {
     DEFAULT(aggregation, leave_out_outliers, true);
   }

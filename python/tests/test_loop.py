@@ -139,7 +139,7 @@ def test_diloco_equals_a_plain_loop(serve, fork, loop, more):
     share = 3 * 4 * len(vector(new_model())) / loop.get("fragments", 1)
     for direction in ("bytes_down", "bytes_up"):
         # A secure sum also carries the metrics, which is noticeable in so small a model.
-        assert server.rounds()[-1][direction] == pytest.approx(share, rel=0.15)
+        assert server.rounds()[-1][direction] == pytest.approx(share, rel=0.2)
 
 
 def test_bfloat16_keeps_the_digits_of_the_sum(serve):

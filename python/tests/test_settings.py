@@ -144,6 +144,8 @@ TABLE = {
     "local.exact_prox": alike("local { exact_prox {} }", "local.exact_prox"),
     "local.class_weight": alike(f"local {{ {STEPS} class_weight: BALANCED }}",
                                 "local.class_weight"),
+    "local.pooled_classes": alike(f"local {{ {STEPS} pooled_classes: true }}",
+                                  "local.pooled_classes"),
     "local.class_weights": alike(f"local {{ {STEPS} class_weights: [1, 2] }}",
                                  "local.class_weights"),
 }

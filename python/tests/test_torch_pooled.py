@@ -53,8 +53,7 @@ def test_the_loss_without_an_evaluation_is_that_of_the_shared_model():
     assert result.metrics[-1]["train_loss"] < result.loss / 2
 
 
-@pytest.mark.parametrize("algorithm", [
-    "d_sgd { order: ADAPT_WHILE_COMMUNICATING }", "gradient_tracking {}", "decent_lam {}"])
+@pytest.mark.parametrize("algorithm", ["d_sgd { order: ADAPT_WHILE_COMMUNICATING }", "d_sgd {}"])
 def test_gossip_only_averages_running_statistics(algorithm):
     clients, variances = [], []
     for scale in (0.1, 0.3, 1, 3):

@@ -155,6 +155,8 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
   }
 
   pipeline.optimizer = MakeServerOptimizer(aggregation, model.start);
+  pipeline.travels_rounded = config.wire().up() == v1::ENCODING_BFLOAT16 ||
+                             config.wire().down() == v1::ENCODING_BFLOAT16;
   if (config.privacy().has_dp()) {
     pipeline.filters.push_back(
         std::make_unique<VarianceReflector>(model.shared));

@@ -11,6 +11,16 @@
 #include "common/wire/protocol.h"
 
 namespace parley {
+namespace {
+
+double InBfloat16(double value) {
+  uint16_t bits = 0;
+  Bfloat16KernelsForCpu().from_double(1, &value, &bits);
+  Bfloat16KernelsForCpu().to_double(1, &bits, &value);
+  return value;
+}
+
+}  // namespace
 
 ModelStore::ModelStore(ParameterSpec spec, ParameterVector start,
                        AggregationPipeline pipeline)
@@ -119,6 +129,10 @@ absl::Status ModelStore::UpdateModel(int64_t round,
                          absl::Span<const double> block) {
     if (rule == MergeRule::kCopy) {
       for (size_t i = 0; i < block.size(); ++i) {
+        // A table of indices that comes back unchanged must stay exact.
+        if (pipeline_.travels_rounded &&
+            InBfloat16(model[begin + i]) == block[i])
+          continue;
         model[begin + i] = static_cast<T>(block[i]);
       }
     } else {

@@ -39,6 +39,7 @@ struct AggregationPipeline {
   // If there are several fragments, `filters` is empty or has one for each,
   // which sees only that fragment.
   std::vector<Fragment> fragments = {};
+  bool travels_rounded = false;  // The wire has bfloat16 in either direction.
 };
 
 // It holds the model, the states and what the pipeline's stages keep.

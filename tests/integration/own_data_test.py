@@ -65,12 +65,12 @@ class OwnDataTest(PeersTest):
                 self.start_sites(server)
                 self.assertEqual(server.wait(), 1)
                 self.assertIn("the update of client-0003 is far larger",
-                              status_of(self.folder / name)["detail"])
+                              status_of(self.folder / name)["reason"])
 
     def test_a_site_can_keep_a_gossip_result_from_the_coordinator(self):
         (self.folder / "site.textproto").write_text("gossip { keep_result: true }")
         with self.serve(*self.write_run("gossip", "gossip {}")) as server:
-            site = self.join(0, server.address, "--site", self.folder / "site.textproto",
+            site = self.join(0, server.address, "--site-file", self.folder / "site.textproto",
                              data=f"csv:{self.folder}/0.csv,target=y")
             self.assertNotEqual(site.wait(PATIENCE), 0)
             self.assertIn("send_result: false", self.log(0))

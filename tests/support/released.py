@@ -142,4 +142,6 @@ class ReleasedCase(unittest.TestCase):
         """Allows for columns that later releases add, and expects no values in `emptied`."""
         then, now = rows_of((self.released / name).read_text()), rows_of(self.parley(*words))
         then = [row | dict.fromkeys(emptied, "") for row in then]
-        self.assertEqual([{key: row[key] for key in then[0]} for row in now], then)
+        now = [{key: row[key] for key in then[0]} for row in now]
+        # A record orders the runs of one second by their files' times, which git does not keep.
+        (self.assertCountEqual if words[0] == "record" else self.assertEqual)(now, then)

@@ -30,10 +30,10 @@ class DSgd final : public Algorithm {
     AddScaled(1, missed, x);
   }
 
-  double LocalSum(const ParameterVector& delta, const ParameterVector& sent,
-                  const ParameterVector& x) const override {
+  double LocalSum(const ParameterVector& delta, const ParameterVector&,
+                  const ParameterVector&) const override {
     if (momentum_ == 0) return SumOf(delta);
-    return combine_ ? SumOf(sent) - SumOf(x)
+    return combine_ ? SumOf(velocity_)
                     : momentum_ * SumOf(velocity_) + SumOf(delta);
   }
 

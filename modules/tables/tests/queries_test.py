@@ -158,8 +158,11 @@ class QueriesTest(QuerySitesCase):
                            ("SELECT x, y FROM rows", "unit_column")):
             self.write("plan", PLAN % sql)
             fit = self.start("fit.log", f"parley fit y~x {self.address} --study plan")
-            self.approve("a", "s")
-            self.assertEqual(fit.wait(120), 1)
+            # The command finds some faults itself if the site has already joined.
+            self.wait_until(lambda: fit.poll() is not None or self.lines("approve --dir a/state"))
+            if fit.poll() is None:
+                self.approve("a", "s")
+            self.assertIn(fit.wait(120), (1, 2))
             self.assertIn(error, self.read("fit.log"))
 
     def test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again(self):
