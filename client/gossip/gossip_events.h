@@ -186,6 +186,7 @@ struct Weigh {
   double statistics_factor;  // For running statistics and counters.
   double rows;       // of this peer, for its checkpoints
   CommonValues common = {};
+  double largest_norm = 0;  // Of this peer's changes that have counted.
   bool left_out = false;  // The change is an outlier, so the factors are 0.
 };
 // Adds what was staged to what the round mixes in, with the edge's weight;

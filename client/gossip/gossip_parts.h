@@ -55,6 +55,7 @@ struct GossipMachineOptions {
   // By what a peer's rows are divided to weigh its local change.
   enum class RowWeights { kNone, kLargest, kMean } weights = RowWeights::kNone;
   double rows = 0;  // Of this peer, if its checkpoint states them.
+  double largest_norm = 0;   // Likewise, as in gossip_effect::Weigh.
   CommonValues common = {};  // As far as the checkpoint states them.
   // If it is set, the peers of one process share this table. Passing it on
   // would take messages in proportion to the square of their number.

@@ -118,6 +118,7 @@ void PeerState::LimitStep(double factor) {
 
 void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
   rows_ = weigh.rows;
+  largest_norm_ = weigh.largest_norm;
   if (equal_steps_) equal_steps_ = weigh.common.steps;
   if (weigh.common.class_shares.size() == class_shares_.size()) {
     class_shares_ = weigh.common.class_shares;
@@ -440,6 +441,7 @@ void PeerState::Visit(StateVisitor& visitor) {
   visitor.Number(&rows_);
   if (equal_steps_) visitor.Number(&*equal_steps_);
   for (double& share : class_shares_) visitor.Number(&share);
+  if (measures_norms_) visitor.Number(&largest_norm_);
   visitor.Number(&best_round_);
   visitor.Vector(&x_);
   algorithm_->Visit(visitor);

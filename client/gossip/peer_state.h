@@ -100,6 +100,7 @@ class PeerState {
   // in the checkpoint, the algorithm continues as in a new epoch.
   void OnLoaded(int64_t next_round, bool same);
   double rows() const { return rows_; }  // As in the latest Weigh.
+  double largest_norm() const { return largest_norm_; }  // Likewise.
   CommonValues common() const;  // Likewise, as far as the run uses them.
   // Of the learned parameters in the latest Train, or 0 if nothing needs them.
   struct Norms {
@@ -221,6 +222,7 @@ class PeerState {
   std::optional<double> equal_steps_;  // Only if the run has that setting.
   std::vector<double>
       class_shares_;  // Likewise; all are 0 until they are known.
+  double largest_norm_ = 0;
   Norms norms_;
   std::shared_ptr<ParameterVector> average_, best_;
   int64_t best_round_ = 0;

@@ -32,6 +32,7 @@ RowWeigher::RowWeigher(const GossipMachineOptions& options)
       is_shared_(options.shared_sizes != nullptr),
       rows_(is_shared_ ? options.shared_sizes : std::make_shared<PeerSizes>()),
       name_(options.hello.name()),
+      largest_norm_(options.largest_norm),
       common_(options.common) {}
 
 std::optional<v1::PeerMessage> RowWeigher::OnTrained(
@@ -42,6 +43,8 @@ std::optional<v1::PeerMessage> RowWeigher::OnTrained(
   if (weights_ == RowWeights::kNone || !(latest_.rows > 0)) return std::nullopt;
   deadline_ = std::min(deadline_, now + patience_);
   PeerSize first = latest_;
+  // A resumed peer reports no shares, but a peer that begins anew needs some.
+  if (first.class_shares.empty()) first.class_shares = common_.class_shares;
   first.rows = saved_rows_ > 0 ? saved_rows_ : std::min(first.rows, kMaxRows);
   const auto [own, added] = rows_->try_emplace(self_, std::move(first));
   return added && !is_shared_ ? MessageOf({*own}) : std::nullopt;
@@ -91,13 +94,12 @@ absl::Time RowWeigher::WakeAt(absl::Time now) const {
 }
 
 void RowWeigher::AgreeOnValues() {
-  double rows = 0, steps = 0, most_steps = 0;
+  double rows = 0, steps = 0;
   std::vector<double> shares(latest_.class_shares.size());
   bool knows_steps = true, knows_shares = true;
   for (const auto& [peer, size] : *rows_) {
     rows += size.rows;
     steps += size.steps;
-    most_steps = std::max(most_steps, size.steps);
     knows_steps = knows_steps && size.steps >= 1;
     knows_shares = knows_shares && size.class_shares.size() == shares.size();
     for (size_t i = 0; knows_shares && i < shares.size(); ++i) {
@@ -105,10 +107,7 @@ void RowWeigher::AgreeOnValues() {
     }
   }
   if (common_.steps == 0 && knows_steps) {
-    // Either way, the peers' average advances by about their mean steps.
-    common_.steps = weights_ == RowWeights::kMean
-                        ? std::ceil(steps / static_cast<double>(rows_->size()))
-                        : most_steps;
+    common_.steps = std::ceil(steps / static_cast<double>(rows_->size()));
   }
   if (common_.class_shares.empty() && knows_shares) {
     for (double& share : shares) share /= rows;
@@ -144,7 +143,8 @@ absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
     if (outliers_.Add(trainings_)) {
       return DivergedError(OutlierFailure(name_, "gossip.leave_out_outliers"));
     }
-    return gossip_effect::Weigh{0, 0, rows, common_, /*left_out=*/true};
+    return gossip_effect::Weigh{
+        0, 0, rows, common_, largest_norm_, /*left_out=*/true};
   }
   largest_norm_ = std::max(largest_norm_, latest_.norm);
   double sum = 0, largest = 0;
@@ -161,7 +161,7 @@ absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
   if (common_.steps > 0 && latest_.steps > 0) {
     factor *= common_.steps / latest_.steps;
   }
-  return gossip_effect::Weigh{factor, share, rows, common_};
+  return gossip_effect::Weigh{factor, share, rows, common_, largest_norm_};
 }
 
 std::optional<v1::PeerMessage> RowWeigher::MessageOf(const PeerSizes& rows) {

@@ -54,7 +54,7 @@ class RowWeigher {
   PeerSize latest_;        // Of this peer's latest training.
   double model_norm_ = 0;  // Likewise.
   int64_t trainings_ = 0;
-  double largest_norm_ = 0;  // Of this peer's changes that have counted.
+  double largest_norm_;  // Of this peer's changes that have counted.
   OutlierRounds outliers_;
   CommonValues common_;  // Each is fixed once it is known.
   absl::Time deadline_ = absl::InfiniteFuture();

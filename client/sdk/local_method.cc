@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -62,13 +63,23 @@ class Steps final : public LocalMethod<T> {
   }
 
  private:
-  // A site's rules may forbid it to tell a count below `min_rows`.
+  // A site's rules may forbid it to tell a count below `min_rows`. The largest
+  // class makes up the difference, or else the total would reveal that count.
   std::vector<double> OwnShares(int64_t min_rows) const {
+    std::vector<int64_t> counts = options_.class_rows;
+    int64_t& largest = *std::ranges::max_element(counts);
+    for (int64_t& count : counts) {
+      if (&count == &largest || count >= min_rows) continue;
+      largest += count - min_rows / 2;
+      count = min_rows / 2;
+    }
+    if (largest < min_rows) std::ranges::fill(counts, 1);
+    const auto rows = static_cast<double>(
+        std::accumulate(counts.begin(), counts.end(), int64_t{0}));
     std::vector<double> shares;
-    for (const int64_t rows : options_.class_rows) {
-      const int64_t told = rows < min_rows ? min_rows / 2 : rows;
-      shares.push_back(static_cast<double>(told) /
-                       static_cast<double>(source_.rows()));
+    shares.reserve(counts.size());
+    for (const int64_t count : counts) {
+      shares.push_back(static_cast<double>(count) / rows);
     }
     return shares;
   }

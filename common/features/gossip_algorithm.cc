@@ -92,6 +92,9 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
       options.faulty = gossip.clipped_gossip().faulty();
       break;
     case v1::Gossip::kGradientTracking:
+      options.combine =
+          gossip.gradient_tracking().order() == v1::DSgd::ADAPT_THEN_COMBINE;
+      break;
     case v1::Gossip::kD2:
     case v1::Gossip::kPushSum:
     case v1::Gossip::kAdPsgd:

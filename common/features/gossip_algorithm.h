@@ -23,7 +23,7 @@ struct OuterStepOptions {
 // Gossip and determines which parameters apply. Names must have static storage.
 struct AlgorithmOptions {
   absl::string_view kind = "d_sgd";
-  bool combine = false;  // d_sgd: adapt then combine
+  bool combine = false;  // d_sgd, gradient_tracking: adapt then combine
   double momentum = 0;   // d_sgd, decent_lam, clipped_gossip
   // For choco: the compressor's field name in message Choco, the fraction of
   // elements that top and random send, γ, and the seed for random indices.

@@ -154,6 +154,11 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
       !now.gossip().has_leave_out_outliers()) {
     config->mutable_gossip()->clear_leave_out_outliers();
   }
+  if (config->gossip().has_gradient_tracking() &&
+      stored.gossip().gradient_tracking().order() == 0 &&
+      now.gossip().gradient_tracking().order() == 0) {
+    config->mutable_gossip()->mutable_gradient_tracking()->clear_order();
+  }
   // Parley 0.6 could not tell false from unset, and stored neither.
   if (!stored.gossip().has_send_result() && !now.gossip().send_result()) {
     config->mutable_gossip()->clear_send_result();

@@ -1,5 +1,6 @@
 #include "server/algorithms/next_values.h"
 
+#include <algorithm>
 #include <cmath>
 #include <optional>
 #include <set>
@@ -49,7 +50,12 @@ NextValues NextValuesOf(const v1::RunConfig& config,
     if (config.equal_steps() && !next.contains(kEqualStepsValue)) {
       next.merge(EqualStepsAfter(round));
     }
-    if (config.local().pooled_classes() && ClassSharesIn(next).empty()) {
+    const bool lacks_site =
+        std::ranges::any_of(round.outcomes(), [](const v1::TaskOutcome& one) {
+          return one.kind() == v1::TRAIN && !one.counted();
+        });
+    if (config.local().pooled_classes() && ClassSharesIn(next).empty() &&
+        !lacks_site) {
       AddClassShares(ClassSharesIn(WeightedMeans(round, v1::TRAIN)), next);
     }
     return next;

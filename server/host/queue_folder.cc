@@ -17,6 +17,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_text.h"
+#include "common/config/workload.h"
 #include "common/features/rules/rules.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
@@ -221,18 +222,22 @@ absl::StatusOr<v1::RunConfig> QueueFolder::Reopen(
     const std::string& run) const {
   const std::string folder = FolderOf(run);
   PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, LoadQueuedRun(folder));
-  if (!config.has_gossip()) {
+  // A run from a backup may have spent more privacy than its journal shows.
+  if (!config.has_gossip() &&
+      (config.privacy().has_dp() ||
+       WorkloadOf(config).answers != Workload::Answers::kUpdates)) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "a queue resumes only stopped gossip runs; start a new run from this "
-        "one's model with --set start.run=",
+        "a queue resumes only training runs without privacy.dp, and gossip "
+        "runs; "
+        "submit this one again, or start from its model with --set start.run=",
         folder));
   }
   const auto outline = ReadRunOutline(folder);
-  if (!outline.ok() || !outline->membership) {
+  if (!outline.ok() || (config.has_gossip() && !outline->membership)) {
     return absl::FailedPreconditionError(absl::StrCat(
         "run ", run, " ended before it began; submit its run file again"));
   }
-  if (!AnyKeepsCheckpoints(*outline->membership)) {
+  if (config.has_gossip() && !AnyKeepsCheckpoints(*outline->membership)) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the peers of run ", run,
         " kept no checkpoints, for which they need Parley 0.6 and a folder"));

@@ -322,11 +322,11 @@ void RoundFlow::On(const event::Observed& observed) {
 
 void RoundFlow::Commit() {
   effect::ReportRound& report = progress_.report;
+  const bool repeat = MustRepeatEvaluation();
   if (report.test_set) {
     EndSection(kMeasuringSection);
     round_.measures = *report.test_set;
   }
-  const bool repeat = MustRepeatEvaluation();
   for (const auto& [name, value] : round_.measures) {
     latest_measures_[name] = value;
   }
@@ -410,6 +410,7 @@ bool RoundFlow::MustRepeatEvaluation() const {
       !EvaluationIsDue(config_, round_, progress_.changed)) {
     return false;
   }
+  if (PrefersHeldOut(config_) && round_.measures.empty()) return true;
   return EvaluatesCentrally(config_) ? !progress_.report.test_set
                                      : round_.measures.empty();
 }

@@ -29,7 +29,7 @@ SEEDS = (2, 3, 4)
 STEPS = tuple(2.0 ** power for power in range(-5, 3))
 DATA = {"similar": "iid {}", "different": "shards { per_part: 2 }"}
 RING = "topology { ring {} }"
-ORDERS = ("d_sgd {}", "d_sgd { order: ADAPT_THEN_COMBINE }")
+ORDERS = ("d_sgd { order: ADAPT_WHILE_COMMUNICATING }", "d_sgd {}")
 # The variants of each method, among which the tuning chooses.
 METHODS = {
     "FedAvg": [""],

@@ -100,6 +100,24 @@ class QueueTest(unittest.TestCase):
         lines = (folder / "metrics.jsonl").read_text().splitlines()
         return [json.loads(line)["model_hash"] for line in lines]
 
+    def test_a_stopped_run_is_resumed_to_the_same_model(self):
+        file = self.write("a", 1, LONG)
+        self.server()
+        clients = self.clients()
+        self.await_listening()
+        self.submit(file)
+        self.wait_until(lambda: len(self.metrics("a-1")) >= 5)
+        suspend(clients[0])
+        self.parley("stop", self.address, "--run", "a-1")
+        self.watch("a-1", code=3)
+        clients[0].send_signal(signal.SIGCONT)
+        self.assertLess(len(self.metrics("a-1")), LONG)
+        # The request is refused for the moment in which the run is still closing.
+        self.wait_until(lambda: subprocess.run(
+            [BIN / "parley", "submit", "--resume", "a-1", self.address]).returncode == 0)
+        self.watch("a-1")
+        self.assertEqual(self.hashes("a-1"), self.hashes_alone(file))
+
     def test_runs_share_the_clients_and_come_to_the_same_models(self):
         a, b = self.write("a", 1, 5, 'tags: "base"'), self.write("b", 2, 4)
         want_a, want_b = self.hashes_alone(a), self.hashes_alone(b)

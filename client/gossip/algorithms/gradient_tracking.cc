@@ -2,6 +2,7 @@
 // Δ in place of −η·gradient: y ← W·y + Δ − Δ of the last round, which sums up
 // to what all peers' local steps do; x ← W·x + y. Sends x and y. When peers
 // come or go the sums differ for good: all begin anew with y = Δ.
+// By default x ← W·(x + y) instead, which tolerates far larger local steps.
 #include "client/gossip/algorithms/algorithms.h"
 #include "client/gossip/vectors.h"
 
@@ -10,8 +11,8 @@ namespace {
 
 class GradientTracking final : public Algorithm {
  public:
-  GradientTracking(DType dtype, int64_t elements)
-      : y_(dtype, elements), last_(dtype, elements) {}
+  GradientTracking(bool combine, DType dtype, int64_t elements)
+      : combine_(combine), y_(dtype, elements), last_(dtype, elements) {}
 
   void Prepare(int64_t, const ParameterVector& x, const ParameterVector& delta,
                ParameterVector* sent) override {
@@ -22,6 +23,7 @@ class GradientTracking final : public Algorithm {
     CopyInto(delta, &last_);
     const int64_t n = x.elements();
     CopyInto(x, sent);
+    if (combine_) AddRange(y_, 0, n, sent, 0);
     CopyRange(y_, 0, n, sent, n);
   }
 
@@ -68,6 +70,7 @@ class GradientTracking final : public Algorithm {
   }
 
  private:
+  const bool combine_;
   ParameterVector y_;
   ParameterVector last_;  // Δ of the last round
   double local_sum_ = 0;  // of y, as it grew, and of x, which takes it in
@@ -76,9 +79,9 @@ class GradientTracking final : public Algorithm {
 
 }  // namespace
 
-std::unique_ptr<Algorithm> MakeGradientTracking(const AlgorithmOptions&,
+std::unique_ptr<Algorithm> MakeGradientTracking(const AlgorithmOptions& options,
                                                 DType dtype, int64_t elements) {
-  return std::make_unique<GradientTracking>(dtype, elements);
+  return std::make_unique<GradientTracking>(options.combine, dtype, elements);
 }
 
 }  // namespace parley

@@ -35,6 +35,7 @@ absl::Status RestoreState(CheckpointStore& store, GossipDriverOptions& options,
                        from->names_hash() == now.names_hash());
     machine.resumes = true;
     machine.rows = state.rows();
+    machine.largest_norm = state.largest_norm();
     machine.common = state.common();
   } else if (!machine.joins && now.round() == 0) {
     // Training goes on without checkpoints, as it does if a later one fails.

@@ -155,7 +155,7 @@ class QueriesTest(QuerySitesCase):
         self.site("a", SITE.replace('"rows"', '"raw" hidden: true limits { unit_column: "id" }')
                   + 'approval {} dataset { name: "rows" duckdb: "FROM raw" }')
         for sql, error in (("SELECT raw.* FROM rows, raw", "raw does not exist"),
-                           ("SELECT x, y FROM rows", "unit_column")):
+                           ("SELECT x, y FROM rows", "must have id|unit_column")):
             self.write("plan", PLAN % sql)
             fit = self.start("fit.log", f"parley fit y~x {self.address} --study plan")
             # The command finds some faults itself if the site has already joined.
@@ -163,7 +163,7 @@ class QueriesTest(QuerySitesCase):
             if fit.poll() is None:
                 self.approve("a", "s")
             self.assertIn(fit.wait(120), (1, 2))
-            self.assertIn(error, self.read("fit.log"))
+            self.assertRegex(self.read("fit.log"), error)
 
     def test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again(self):
         self.rows(60)

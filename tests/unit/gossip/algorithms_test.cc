@@ -131,6 +131,20 @@ TEST(Algorithms, GradientTrackingTracksTheMeanGradient) {
   }
 }
 
+TEST(Algorithms, GradientTrackingCanTrainFirst) {
+  Matrix y, last;
+  Compare({.topology = {.kind = "ring"},
+           .algorithm = {.kind = "gradient_tracking", .combine = true},
+           .rounds = 40},
+          [&](const Matrix& w, Matrix* x) {
+            const Matrix g = Gradients(*x);
+            y = y.empty() ? g : y + g - last;
+            last = g;
+            *x = w * (*x - kEta * y);
+            y = w * y;
+          });
+}
+
 // Assran et al. 2019, algorithm 1, with the weights that go out.
 TEST(Algorithms, PushSum) {
   for (const TopologyOptions& topology : AllTopologies()) {

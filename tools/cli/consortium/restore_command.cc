@@ -205,9 +205,10 @@ absl::StatusOr<std::string> RestoreQueue(const RestoreRequest& request,
                      : "- These runs may have continued after the backup, "
                        "so they are now stopped; submit them again: ",
       absl::StrJoin(runs, ", "), ".\n",
-      request.resume ? ""
-                     : "  `parley submit --resume RUN` continues a gossip run "
-                       "that had begun.\n");
+      request.resume
+          ? ""
+          : "  `parley submit --resume RUN` continues a training run "
+            "that had begun.\n");
 }
 
 absl::StatusOr<std::string> RestoreAuthority(const RestoreRequest& request,

@@ -145,7 +145,7 @@ int SubmitCommand(int argc, const char* const* argv) {
             "Add a tag to the run, for parley ls --tag; may be\n"
             "repeated.");
   flags.Add("resume", &resume, "",
-            "Take FILE as the name of a stopped or failed gossip run, and\n"
+            "Take FILE as the name of a stopped or failed training run, and\n"
             "queue that run again. It continues from its checkpoints.");
   flags.Add("watch", &watch, "", "Show the run's progress until it ends.");
   flags.Add("json", &json, "",
