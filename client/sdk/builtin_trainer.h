@@ -46,8 +46,10 @@ struct BuiltinTrainerOptions {
   bool equal_steps = false;        // A task may state the number of steps.
   bool start_loss = false;         // Training also reports "start_loss".
   int64_t start_loss_round = 0;    // It does so in this round in any case.
-  // With local.pooled_classes, the number of training rows of each class.
-  std::vector<int64_t> class_rows = {};
+  bool pools_classes = false;      // As local.pooled_classes, for its own data.
+  // Whether class weights change the size of the update rather than of its
+  // steps.
+  bool weighs_update = false;
   bool evaluate_on_train = false;  // In place of `held_out`.
   // The noised steps of a round with row-level differential privacy, or 0. If
   // it is set, the trainer works only through AsPrivate, and needs no rows.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <numeric>
 #include <optional>
 #include <string>
@@ -13,6 +14,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/local_options.h"
+#include "common/data/splits/partitioned.h"
 #include "common/features/class_shares.h"
 #include "common/kernels/kernels.h"
 #include "common/wire/failure.h"
@@ -28,7 +30,14 @@ template <typename T>
 class Steps final : public LocalMethod<T> {
  public:
   explicit Steps(BuiltinTrainerOptions<T> options)
-      : options_(std::move(options)), source_(options_.train) {}
+      : options_(std::move(options)), source_(options_.train) {
+    const size_t classes = options_.solver.class_weights.size();
+    if (classes == 0) return;
+    class_rows_ =
+        CountClassRows(options_.model->target_kind(),
+                       static_cast<int64_t>(classes), options_.train.targets());
+    class_rows_.resize(classes);
+  }
 
   int64_t PlannedSteps() const override {
     return parley::PlannedSteps(options_.solver, source_.rows());
@@ -43,30 +52,57 @@ class Steps final : public LocalMethod<T> {
       solver.steps = static_cast<int64_t>(std::min(told->second, 1e12));
     }
     solver.class_weights = ClassWeightsIn(task, solver.class_weights);
+    // A site whose rows are all of a rare class would take huge steps, and
+    // reach its own optimum with the weight of its few rows. So it steps with
+    // weights whose mean is 1, and multiplies its change by their former mean.
+    const double mean_weight = MeanWeight(task, solver.class_weights);
+    for (double& weight : solver.class_weights) weight /= mean_weight;
+    std::vector<T> start;
+    if (mean_weight != 1) start.assign(w.begin(), w.end());
     const int64_t steps = parley::PlannedSteps(solver, source_.rows());
     PARLEY_ASSIGN_OR_RETURN(const double step_size,
                             TaskStepSize(options_, task, steps));
     Rng rng(options_.seed, task.client, task.round, "batches");
     int64_t taken = 0;
     PARLEY_ASSIGN_OR_RETURN(
-        const LocalResult local,
+        LocalResult local,
         Take(task, solver, step_size, rng, w,
              [&task, &taken, steps] { return GoesOn(task, taken++, steps); }));
+    for (size_t i = 0; i < start.size(); ++i) {
+      w[i] = start[i] + static_cast<T>(mean_weight) * (w[i] - start[i]);
+    }
+    local.mean_loss *= mean_weight;
+    local.first_loss *= mean_weight;
     PARLEY_ASSIGN_OR_RETURN(
         TrainResult result,
         ResultOfSteps<T>(local, source_.rows(), step_size, w));
     result.step_size = step_size;
-    if (!options_.class_rows.empty() && ClassSharesIn(task.values).empty()) {
+    if (options_.pools_classes && ClassSharesIn(task.values).empty()) {
       AddClassShares(OwnShares(task.min_batch_rows), result.metrics);
     }
     return result;
   }
 
  private:
+  double MeanWeight(const TrainTask& task,
+                    const std::vector<double>& weights) const {
+    // SCAFFOLD's correction and Ditto's pull are in units of the true gradient.
+    if (!options_.weighs_update || weights.empty() ||
+        task.gradient_correction != nullptr || task.pull_towards != nullptr) {
+      return 1;
+    }
+    return std::inner_product(weights.begin(), weights.end(),
+                              class_rows_.begin(), 0.0, std::plus(),
+                              [](double weight, int64_t rows) {
+                                return weight * static_cast<double>(rows);
+                              }) /
+           static_cast<double>(source_.rows());
+  }
+
   // A site's rules may forbid it to tell a count below `min_rows`. The largest
   // class makes up the difference, or else the total would reveal that count.
   std::vector<double> OwnShares(int64_t min_rows) const {
-    std::vector<int64_t> counts = options_.class_rows;
+    std::vector<int64_t> counts = class_rows_;
     int64_t& largest = *std::ranges::max_element(counts);
     for (int64_t& count : counts) {
       if (&count == &largest || count >= min_rows) continue;
@@ -117,6 +153,7 @@ class Steps final : public LocalMethod<T> {
 
   const BuiltinTrainerOptions<T> options_;
   DatasetSource<T> source_;
+  std::vector<int64_t> class_rows_;  // If the classes have weights.
 };
 
 }  // namespace

@@ -92,8 +92,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFor(const v1::RunConfig& config,
           "BALANCED cannot pool the counts of over ", kMaxPooledClasses,
           " classes; list the weights in local.class_weights"));
     }
-    options.class_rows = data.class_rows;
-    options.class_rows.resize(options.solver.class_weights.size());
+    options.pools_classes = true;
   }
   return MakeBuiltinTrainer(std::move(options));
 }
@@ -198,6 +197,10 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
     return StepSizeOf(step_size, round, local_steps);
   };
   options.equal_steps = config.equal_steps();
+  // Runs that an earlier release began have none of these.
+  options.weighs_update = config.equal_steps() ||
+                          config.local().pooled_classes() ||
+                          config.aggregation().has_pooled();
   options.measures = Measures(config);
   options.seed = config.seed();
   options.start_loss = config.aggregation().has_q_fed_avg();

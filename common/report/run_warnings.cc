@@ -250,6 +250,11 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   } else {
     return;
   }
+  for (const auto& [site, rounds] : outliers_) {
+    absl::StrAppend(status.mutable_detail(),
+                    ". First check the scale of the data at ", site,
+                    ", whose update was far larger than all others");
+  }
   status.set_state(v1::FAILED);
   status.mutable_cause()->set_code(v1::Cause::DIVERGED);
 }

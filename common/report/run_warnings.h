@@ -37,6 +37,10 @@ class RunWarnings {
 
   Warnings Get() const;
 
+  // The scores of the run's result, which is its best round if it has chosen
+  // one.
+  const EvaluationReport& scores() const { return last_; }
+
   // Turns a finished run into a failed one if its result has diverged.
   void FailIfDiverged(v1::RunStatus& status) const;
 

@@ -78,7 +78,9 @@ bool EndedWithModel(const std::string& folder) {
   const auto text = (*file)->Read(0, (*file)->size());
   if (!text.ok()) return false;
   const auto status = ReadStatusJson(*text);
-  return status.ok() && status->state() != v1::FAILED;
+  // The file of a diverged run says that it is no result.
+  return status.ok() && (status->state() != v1::FAILED ||
+                         status->cause().code() == v1::Cause::DIVERGED);
 }
 
 // When the run's first model comes.

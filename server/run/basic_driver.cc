@@ -453,6 +453,8 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
   status_.set_detail(e.reason);
   if (e.state == v1::FAILED) status_.mutable_cause()->set_code(e.cause);
   if (!options_.is_replay) warnings_->FailIfDiverged(status_);
+  if (warnings_->chosen() != nullptr)
+    SetEvaluation(warnings_->scores(), &status_);
   if (awaits_room_) TellWatchers();
 }
 

@@ -57,6 +57,25 @@ class OwnDataTest(PeersTest):
                                                [pooled.coef_.item(), pooled.intercept_.item()],
                                                atol=0.01)
 
+    def test_a_small_site_that_has_only_the_rare_class_counts_in_full(self):
+        random = np.random.default_rng(2)
+        sites = []
+        for site, (rows, events, shift) in enumerate(((2500, 12, 0), (1500, 10, 0), (40, 40, 1))):
+            y = np.arange(rows) < events
+            sites.append(np.c_[random.normal(size=rows) + shift + 0.3 * y, y])
+            np.savetxt(self.folder / f"{site}.csv", sites[-1], "%.6g", ",", header="x,y",
+                       comments="")
+        x, y = np.vstack(sites).T
+        run, folder = self.write_run("sgd", "")
+        run.write_text(RUN.replace("gd {}", "sgd {}").replace("0.5", "0.01"))
+        with self.serve(run, folder) as server:
+            self.start_sites(server)
+            self.assertEqual(server.wait(), 0)
+        self.parley("model", "export", "sgd", "sgd.npz")
+        pooled = LogisticRegression(C=1e9, class_weight="balanced").fit(np.c_[x], y)
+        with np.load(self.folder / "sgd.npz") as model:
+            self.assertAlmostEqual(model["bias"].item(), pooled.intercept_.item(), delta=0.15)
+
     def test_a_site_with_another_unit_fails_the_run(self):
         rows = np.loadtxt(self.folder / "2.csv", delimiter=",", skiprows=1) * [3000, 1]
         np.savetxt(self.folder / "2.csv", rows, "%.6g", ",", header="x,y", comments="")

@@ -92,6 +92,7 @@ SETTINGS = [
     ("local.weight_decay=0.1", model, ()),
     ("local.proximal=0.5", model, ()),
     ("local.class_weight=BALANCED", model, EXPORTS),
+    ("local.pooled_classes=true", None, ALL),  # It requires BALANCED.
     ("local.class_weights=[1, 3]", model, EXPORTS),
     ("local.clip_norm=0.01", model, ()),
     ("local.adam_w={}", model, ()),

@@ -209,7 +209,12 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
                        ? WarningsIn(status->warnings())
                        : warnings.Get();
     run.advice = warnings.loop().Advice();
-    if (const BestRound* best = warnings.chosen()) run.chosen = ToText(*best);
+    if (const BestRound* best = warnings.chosen()) {
+      run.chosen = ToText(*best);
+      run.loss = warnings.scores().loss;
+      run.accuracy = warnings.scores().accuracy;
+      run.measures = warnings.scores().measures;
+    }
     if (run.epsilon && !NotCovered(config).empty()) {
       run.warnings.push_back(PublicWarning("not_covered", "privacy.dp",
                                            "the epsilon does not cover ",

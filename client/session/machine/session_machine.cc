@@ -9,6 +9,7 @@
 #include "client/session/machine/message_check.h"
 #include "client/tasks/failure_marks.h"
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 #include "common/wire/failure.h"
 #include "common/wire/offer.h"
 
@@ -16,7 +17,7 @@ namespace parley {
 
 using session_internal::LinkState;
 
-// Marks the status of a peer whose run has been stopped or has failed.
+// Marks the status of a client whose run has been stopped or has failed.
 constexpr char kMayResume[] = "parley/may-resume";
 
 bool MayBeTemporary(const absl::Status& status) {
@@ -329,8 +330,12 @@ void SessionMachine::OnGoodbye(const std::string& run,
   absl::Status status =
       WithCause(absl::FailedPreconditionError(text), v1::Cause::DISMISSED);
   // The run may also have ended while the peer was reconnecting.
-  if (run_.config().has_gossip() &&
-      (link_.Is(LinkState::kJoined) || goodbye.more_runs())) {
+  const bool is_peer = run_.config().has_gossip();
+  const bool has_trained =
+      !run_.name().empty() &&
+      WorkloadOf(run_.config()).answers == Workload::Answers::kUpdates;
+  if ((is_peer && link_.Is(LinkState::kJoined)) ||
+      ((is_peer || has_trained) && goodbye.more_runs())) {
     status.SetPayload(kMayResume, {});
   }
   Exit(link_.exit_status().ok() ? status : link_.exit_status());

@@ -211,7 +211,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.by_name",
       // Every client of this protocol applies these.
       "equal_steps", "gossip.weights", "gossip.send_result",
-      "gossip.leave_out_outliers", "local.pooled_classes"};
+      "gossip.leave_out_outliers", "gossip.gradient_tracking.order",
+      "local.pooled_classes"};
   const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);

@@ -60,7 +60,7 @@ void PrintResult(const RunSummary& run) {
                FormatSpan(absl::Seconds(run.seconds)), FormatSize(run.bytes_up),
                FormatSize(run.bytes_down));
   if (!run.chosen.empty()) {
-    absl::PrintF("  chosen   %s; the line above is about the last round\n",
+    absl::PrintF("  chosen   %s; the result is that round's\n",
                  VisibleText(run.chosen));
   }
   if (const std::string personal = FormatPersonal(run.held_out);
