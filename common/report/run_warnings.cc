@@ -232,7 +232,11 @@ std::string RunWarnings::JudgeNoised() const {
 
 void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   // A best round is from before the divergence.
-  if (status.state() != v1::FINISHED || has_faults_ || chosen() != nullptr) {
+  if (has_faults_ || chosen() != nullptr) return;
+  if (status.state() != v1::FINISHED) {
+    // It has ended for another reason, but its model is no result either.
+    if (divergence_.HasDiverged())
+      status.mutable_cause()->set_code(v1::Cause::DIVERGED);
     return;
   }
   // A loss that is huge from the first round on never grows.

@@ -41,7 +41,8 @@ class RunWarnings {
   // one.
   const EvaluationReport& scores() const { return last_; }
 
-  // Turns a finished run into a failed one if its result has diverged.
+  // Turns a finished run into a failed one if its result has diverged. A run
+  // that has ended otherwise then gets only that cause.
   void FailIfDiverged(v1::RunStatus& status) const;
 
   // Those among them that the rounds have stated, and so hold during the run.

@@ -86,6 +86,18 @@ class OwnDataTest(PeersTest):
                 self.assertIn("the update of client-0003 is far larger",
                               status_of(self.folder / name)["reason"])
 
+    def test_a_run_that_is_stopped_after_it_has_diverged_predicts_nothing(self):
+        for name, more in (("plain", ""), ("secure", "privacy { secure_sum {} }")):
+            run, folder = self.write_run(name, more)
+            run.write_text("model { linear_regression {} } cohort { min: 3 } stop { rounds: 99 } "
+                           "local { gd {} step_size { initial: 50 } } " + more)
+            with self.subTest(name), self.serve(run, folder) as server:
+                self.start_sites(server)
+                self.wait_until(lambda: len(server.rounds()) >= 15)
+                self.parley("stop", server.address)
+                self.assertNotEqual(server.wait(), 0)
+                self.assertIn("diverged", self.parley("predict", name, "0.csv", code=1))
+
     def test_a_site_can_keep_a_gossip_result_from_the_coordinator(self):
         (self.folder / "site.textproto").write_text("gossip { keep_result: true }")
         with self.serve(*self.write_run("gossip", "gossip {}")) as server:

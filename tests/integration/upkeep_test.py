@@ -7,6 +7,7 @@ usage: upkeep_test.py BIN_DIR
 import json
 import os
 import pathlib
+import re
 import resource
 import shutil
 import subprocess
@@ -191,7 +192,8 @@ class UpkeepTest(GuardTest):
                          [f"old-{i}" for i in range(1152, 1202)])
 
     def test_direct_connections_under_ordinary_file_limits(self):
-        self.write("a.textproto", SHORT.replace("softmax {}", "mlp { hidden: 40000 }"))
+        wide = SHORT.replace("softmax {}", "mlp { hidden: 40000 }")
+        self.write("a.textproto", re.sub(r"initial: [\d.]+", "initial: 0.0001", wide))
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         for i, limit in enumerate(sorted({min(n, hard) for n in (1024, 4096, 20000)})):
             with self.subTest(limit), open(self.cwd / "server.log", "w") as log:
