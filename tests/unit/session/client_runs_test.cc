@@ -206,17 +206,21 @@ TEST_F(ClientRunsTest, WaitsForTheNextRunBesideThoseItIsIn) {
   EXPECT_THAT(Excepted(2), ElementsAre("run-1", "run-2"));
   Goodbye(0, "run-1", true);
   EXPECT_FALSE(Open(0));
-  Goodbye(1, "run-2", false);  // stopped
-  EXPECT_FALSE(Open(1));
-  EXPECT_TRUE(Open(2));
   EXPECT_EQ(links_.size(), 3);  // one waits already
+  // A stopped run may be resumed, so a session that will retry it takes over.
+  Goodbye(1, "run-2", false);
+  clock_.Advance(absl::Seconds(1));
+  Settle();
+  EXPECT_FALSE(Open(1));
+  EXPECT_FALSE(Open(2));
+  ASSERT_EQ(links_.size(), 4);
   EXPECT_FALSE(done_);
-  Register(2, "run-3", true);
-  EXPECT_THAT(Excepted(3), ElementsAre("run-2", "run-3"));
+  Register(3, "run-3", true);
+  EXPECT_THAT(Excepted(4), ElementsAre("run-2", "run-3"));
   Stop();
   ASSERT_TRUE(done_);
   EXPECT_OK(*done_);
-  EXPECT_TRUE(Left(2));
+  EXPECT_TRUE(Left(3));
 }
 
 TEST_F(ClientRunsTest, EachRunIsLeftInItsOwnTime) {
