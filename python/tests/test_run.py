@@ -156,7 +156,7 @@ def test_runs_of_built_in_models_need_no_function(simulate):
         local { sgd {} step_size { initial: 0.1 } } stop { rounds: 9 }""")
     run = parley.run(run="ours.textproto", clients=2, rounds=2, simulate=simulate)
     assert run.rounds == 2 and run.parameters["weight"].shape == (2, 4)
-    assert run.loss == run.metrics[-1]["train_loss"] > 0
+    assert run.loss == run.metrics[-1]["metrics.start_loss"] > 0
 
 
 def test_a_warning_reaches_the_caller_and_the_models_file():

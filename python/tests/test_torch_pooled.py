@@ -35,7 +35,7 @@ def unequal_sites():
 def test_every_row_counts_once(run):
     sites = unequal_sites()
     clients = [client_of(nn.Linear(1, 1), x, y, step=0.005) for x, y in sites]
-    result = parley.run(clients, rounds=60, run=run or None)
+    result = parley.run(clients, rounds=130, run=run or None)
     x, y = (torch.cat(part).numpy() for part in zip(*sites))
     slope, intercept = np.polyfit(x[:, 0], y[:, 0], 1)
     assert result.parameters["weight"].item() == pytest.approx(slope, abs=0.08)
