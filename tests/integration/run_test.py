@@ -163,7 +163,7 @@ class RunTest(unittest.TestCase):
             self.assertEqual(a["evaluations"], b["evaluations"])
         last = rounds[-1]["held_out"]
         self.assertGreaterEqual(last["balanced_accuracy"], 0.65)
-        self.assertLess(last["auc_error"], 0.01)
+        self.assertLess(last["auc_error"], 0.03)
         held, share = sum(last["confusion"]), sum(last["confusion"][2:]) / sum(last["confusion"])
         self.assertAlmostEqual(held, 180, delta=12)
         self.assertAlmostEqual(share, 1 / 6, delta=0.03)

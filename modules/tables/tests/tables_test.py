@@ -7,6 +7,7 @@ usage: tables_test.py BIN_DIR
 import io
 import json
 import pathlib
+import re
 import subprocess
 import sys
 import unittest
@@ -219,7 +220,9 @@ class TablesTest(unittest.TestCase):
         table = patients(1)[["marker", "age", "y"]].assign(y=lambda t: (t.y == "sick") * 1)
         self.write("a.csv", table)
         self.write("b.csv", table.rename(columns={"age": "years"}))
-        run = "model { logistic {} features: 2 } " + TRAIN
+        # The ages are not scaled, so a usual step size would diverge.
+        run = "model { logistic {} features: 2 } " + re.sub(r"initial: [\d.]+", "initial: 0.001",
+                                                            TRAIN)
         server, clients = self.serve(run + " cohort { min: 2 }", "run", "csv:a.csv,target=y",
                                      "csv:b.csv,target=y")
         self.await_log("run", "site-1 has no column age")
