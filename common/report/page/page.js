@@ -149,7 +149,7 @@ function lineSpecs(runs) {
     {id: "clients", title: "Number of clients", format: "count", zero: true, stepped: true, lines: lines([
       ["connected", (run) => run.connected], ["selected", (run) => run.asked],
       ["update aggregated", (run) => run.counted]])},
-    ...names("metrics").filter((name) =>
+    ...names("metrics").filter((name) => !shown.every(({run}) => isReportedOnce(run, name)) &&
       !(GOSSIP_METRICS.includes(name) && shown.some(({run}) => isGossip(run)))).map((name) => (
       {id: `metric/${name}`,
        title: `${own(METRIC_TITLES, name) ?? shorten(name, 40)}, mean over the ${gossip ? OWN_MODELS : "clients"}`,
@@ -158,6 +158,12 @@ function lineSpecs(runs) {
   const filled = specs.filter((spec) => spec.lines.length > 0);
   for (const spec of filled) if (spec.stacked) spec.lines[0].first = true;
   return filled;
+}
+
+// The classes' shares and the last round's start_loss make no curve.
+function isReportedOnce(run, name) {
+  return /^(start_loss|class_share\.\d+)$/.test(name) &&
+    (own(run.metrics, name) ?? []).filter((value) => value !== null).length < 2;
 }
 
 function totalSeconds(run) {

@@ -101,7 +101,8 @@ class DecentralizationExportedTest(unittest.TestCase):
         # The protocol averages the statistics, but computes the same weights.
         self.parley("simulate", cell / "written.textproto", "--dir", "protocol")
         for name, values in tensors(self.folder / "protocol/model.safetensors").items():
-            self.assertEqual(np.array_equal(values, model[name]), "running" not in name, name)
+            is_statistic = "running" in name or "num_batches" in name
+            self.assertEqual(np.array_equal(values, model[name]), not is_statistic, name)
 
     def test_peers_start_from_permutations_of_the_exported_weights(self):
         self.assertIn("start.random.per_peer requires gossip",

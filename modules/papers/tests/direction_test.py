@@ -68,7 +68,7 @@ class DirectionTest(unittest.TestCase):
         want = self.simulate(EXAMPLE, *rounds)
         out = self.parley("run", EXAMPLE, *rounds, "--dir", "run")
         self.assertEqual(measured(self.folder / "run"), want)
-        self.assertRegex(out, r"round \d+/60  gap [\d.]+  log-loss -[\d.]+  ↑")
+        self.assertRegex(out, r"round \d+/60  .*loss \S+  gap [\d.]+  log-loss -[\d.]+  ↑")
         self.assertIn("are separable with margin", out)
         told = {r for r, (_, direction) in want.items() if direction is not None}
         self.assertLess(len(told), ROUNDS)

@@ -29,7 +29,7 @@ CURVES = 'survival { time: "days" times: [100, 200, 400] by: "arm" }'
 CURVE_FLAGS = ["--time", "days", "--times", "100,200,400", "--by", "arm"]
 WEIGHTS = ["--derive", "w=60 / age", "--weights", "w"]
 ONLY = f"describe {{ {CURVES} }} cohort {{ min: 3 }}"
-TRAIN = "model { logistic {} } local { gd {} step_size { initial: 0.1 } } stop { rounds: 2 }"
+TRAIN = "model { logistic {} } local { gd {} step_size { initial: 1e-4 } } stop { rounds: 2 }"
 SECURE = " privacy { secure_sum {} }"
 # statsmodels 0.15.0's survdiff(days, died, arm, strata=site).
 LOG_RANK = [30.4018599551, 2.50218831099e-07]
