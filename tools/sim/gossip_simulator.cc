@@ -272,6 +272,9 @@ class Recorder {
     status_.set_clients(status_.asked());
     figures_.WriteTo(&status_);
     warnings_.FailIfDiverged(status_);
+    if (warnings_.chosen() != nullptr) {
+      SetEvaluation(warnings_.scores(), &status_);
+    }
     if (options_.folder.empty()) return absl::OkStatus();
     const std::string& folder = options_.folder;
     PARLEY_RETURN_IF_ERROR(

@@ -267,13 +267,15 @@ TEST_F(ClientRunsTest, TheNextCoordinatorMayHaveARunThatWasOver) {
   Register(0, "run-1", true);
   Register(1, "run-2", true);
   Goodbye(0, "run-1", false);  // failed, and perhaps nothing of it was written
-  links_[2].session->listener->OnClosed(absl::UnavailableError("gone"));
+  clock_.Advance(absl::Seconds(1));  // Another session takes over the waiting.
+  Settle();
+  links_[3].session->listener->OnClosed(absl::UnavailableError("gone"));
   Settle();
   clock_.Advance(absl::Seconds(1));
   Settle();
-  EXPECT_THAT(ExceptedNow(2), ElementsAre("run-2"));
-  Register(2, "run-1", true);
-  EXPECT_THAT(Excepted(3), ElementsAre("run-2", "run-1"));
+  EXPECT_THAT(ExceptedNow(3), ElementsAre("run-2"));
+  Register(3, "run-1", true);
+  EXPECT_THAT(Excepted(4), ElementsAre("run-2", "run-1"));
 }
 
 TEST_F(ClientRunsTest, EndsWhenItIsSentAwayFromTheDoor) {
