@@ -19,6 +19,7 @@ add_library(parley_client_gossip STATIC
   gossip_run.cc
   hello_check.cc
   machine/all_to_all.cc
+  machine/attendance.cc
   machine/average_ledger.cc
   machine/average_round.cc
   machine/checkpoint_ballot.cc
@@ -38,6 +39,8 @@ add_library(parley_client_gossip STATIC
   membership.cc
   mixing_sink.cc
   number_chunks.cc
+  pairwise/pairwise_copier.cc
+  pairwise/pairwise_end.cc
   pairwise/pairwise_exchange.cc
   pairwise/pairwise_links.cc
   pairwise/pairwise_machine.cc

@@ -33,6 +33,7 @@ GossipMachineOptions ForTheAverage(GossipMachineOptions options) {
   options.start_wait = std::min(
       options.start_wait, GossipMachine::kAloneAfter * options.edge_timeout);
   options.resumes = options.saves = false;
+  options.follows_pairs = true;
   options.settings.Clear();
   return options;
 }
@@ -102,6 +103,18 @@ class GossipDriver::Impl {
           gossip_event::Accepted{number, std::move(origin.certificate_name)});
     });
     return listener;
+  }
+
+  bool HasWorked() {
+    sequence_.Post([this] {
+      uint64_t chunks = 0;
+      for (const auto& [number, connection] : links_)
+        chunks += connection->link->chunks();
+      const bool has_moved = std::exchange(chunks_, chunks) < chunks;
+      has_worked_ =
+          has_moved || training_.busy() || mixing_.busy() || saving_.busy();
+    });
+    return has_worked_;
   }
 
   const PeerState& state() const { return *state_; }
@@ -340,6 +353,7 @@ class GossipDriver::Impl {
     ChangeState([this, e] { state_->CloseAverage(e.applied); });
   }
   void Perform(gossip_effect::Mix& e) {
+    if (pairs_) machine_.CountPairwiseStep();
     std::optional<EndedRound> ended;
     if (seams_.watcher != nullptr && e.round <= machine_.rounds()) {
       ended = {e.round, machine_.rounds(), machine_.names(), addresses_[0]};
@@ -500,6 +514,8 @@ class GossipDriver::Impl {
       absl::InfinitePast();  // The machines' time, without outages.
   absl::Duration outage_;
   bool is_leaving_ = false;
+  uint64_t chunks_ = 0;  // Of all links, as of the last HasWorked.
+  std::atomic<bool> has_worked_ = true;
   LogBudget log_budget_;
   WakeTimer timer_;
 
@@ -588,6 +604,7 @@ void GossipDriver::Stop(std::string reason, bool restarts) {
 void GossipDriver::Leave(std::string reason) {
   impl_->Post(gossip_event::LeaveRequested{std::move(reason)});
 }
+bool GossipDriver::HasWorked() { return impl_->HasWorked(); }
 PeerLinkListener* GossipDriver::Accept(PeerOrigin origin,
                                        std::unique_ptr<PeerLink> link) {
   return impl_->Accept(std::move(origin), std::move(link));

@@ -131,6 +131,9 @@ class GossipDriver final : public PeerAcceptor {
   // These pass on what the coordinator says. Thread-safe.
   void Judge(gossip_event::Judged verdict);
   void SetMinimum(gossip_event::MinimumChanged minimum);
+  // Returns whether the peer was computing at the previous call, or had moved
+  // data since the one before. Thread-safe.
+  bool HasWorked();
 
   PeerLinkListener* Accept(PeerOrigin origin,
                            std::unique_ptr<PeerLink> link) override;

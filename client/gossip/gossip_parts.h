@@ -44,12 +44,19 @@ struct GossipMachineOptions {
   absl::Duration epoch_wait = absl::ZeroDuration();
   // The peer starts from its checkpoint of the round before `first_round`.
   bool resumes = false;
+  // The machine only computes the final average, after a PairwiseMachine.
+  bool follows_pairs = false;
+  // The peer fails instead of continuing with another peer's model.
+  bool needs_own_state = false;
   bool saves = false;  // It has a place for checkpoints.
   // The number of rounds by which its trainer must know of a checkpoint.
   int checkpoint_notice = 0;
   // How much longer than edge_timeout a round waits for a connected neighbour.
   absl::Duration training_wait = {};
   v1::PeerSettings settings = {};
+  // If it is set, the peers tell each other how many rounds they have missed.
+  // It is the number that this peer has trained before `first_round`.
+  std::optional<int64_t> trained_rounds = {};
   int64_t evaluate_every = 0;  // evaluation.every
   bool holds_average = false;  // As HoldsAverage.
   // By what a peer's rows are divided to weigh its local change.

@@ -7,7 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "client/gossip/gossip_parts.h"
 #include "client/gossip/hello_check.h"
-#include "client/gossip/pairwise/pairwise_parts.h"
+#include "client/gossip/pairwise/pairwise_links.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 

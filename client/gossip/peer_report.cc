@@ -53,7 +53,7 @@ PeerBooks BooksOf(int peer, const PeerState& state) {
 }
 
 v1::PeerReport ReportOf(const GossipRound& round, const PeerState& state,
-                        int64_t epoch, uint64_t sketch_seed) {
+                        int64_t epoch, std::optional<uint64_t> sketch_seed) {
   const PeerBooks books = BooksOf(/*peer=*/0, state);
   v1::PeerReport report;
   report.set_round(round.round);
@@ -76,17 +76,21 @@ v1::PeerReport ReportOf(const GossipRound& round, const PeerState& state,
   report.set_neighbour_distance(round.neighbour_distance);
   report.set_seconds(absl::ToDoubleSeconds(round.elapsed));
   report.set_left_out(round.left_out);
+  if (!sketch_seed) {
+    report.add_sent_sketch(books.norm);
+    return report;
+  }
   const std::vector<ElementRange>& learned = state.learned();
   const std::vector<double> sent =
-      SketchOf(state.sent(), learned, sketch_seed, kMixingSketchNumbers);
+      SketchOf(state.sent(), learned, *sketch_seed, kMixingSketchNumbers);
   std::vector<double> mixed =
-      SketchOf(state.mixed(), learned, sketch_seed, kMixingSketchNumbers);
+      SketchOf(state.mixed(), learned, *sketch_seed, kMixingSketchNumbers);
   for (int i = 0; i < kMixingSketchNumbers; ++i) mixed[i] += sent[i];
   report.mutable_sent_sketch()->Add(sent.begin(), sent.end());
   report.mutable_mixed_sketch()->Add(mixed.begin(), mixed.end());
   if (state.omega() != 0) {  // else it has no model
     for (const double x :
-         SketchOf(state.x(), learned, sketch_seed, kModelSketchNumbers)) {
+         SketchOf(state.x(), learned, *sketch_seed, kModelSketchNumbers)) {
       report.add_model_sketch(x / state.omega());
     }
   }

@@ -4,6 +4,7 @@
 #define PARLEY_CLIENT_GOSSIP_PEER_REPORT_H_
 
 #include <cstdint>
+#include <optional>
 
 #include "client/gossip/gossip_driver.h"
 #include "client/gossip/peer_state.h"
@@ -20,9 +21,10 @@ PeerBooks BooksOf(int peer, const PeerState& state);
 inline constexpr int kMixingSketchNumbers = 256;
 inline constexpr int kModelSketchNumbers = 1024;
 
-// All but the evaluation.
+// Returns the report without its evaluation. Without a `sketch_seed`, it has no
+// sketches either, except for the norm that the audit takes from one.
 v1::PeerReport ReportOf(const GossipRound& round, const PeerState& state,
-                        int64_t epoch, uint64_t sketch_seed);
+                        int64_t epoch, std::optional<uint64_t> sketch_seed);
 
 }  // namespace parley
 

@@ -2,6 +2,7 @@
 
 #include <cstdlib>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -201,6 +202,13 @@ class ListedPeer {
     if (config.has_loop()) node.scratch_folder = part_.folder;
     node.machine.settings =
         PeerSettingsOf(config, static_cast<int>(node.addresses.size()));
+    // These algorithms keep a sum over all peers at zero. Only a coordinator's
+    // new peer list could restore it after a peer has gone or lost its state.
+    if (config.gossip().has_gradient_tracking() || config.gossip().has_d2()) {
+      node.machine.settings.set_minimum_peers(
+          static_cast<int>(node.addresses.size()));
+      node.machine.needs_own_state = true;
+    }
     // There are no epochs, but a link that breaks in the average at the end
     // comes back, as a peer may: it is tried again.
     node.machine.epoch_wait = 2 * node.machine.edge_timeout;
@@ -213,9 +221,11 @@ class ListedPeer {
     restarts_ = false;
     LogStart(node);
     PARLEY_ASSIGN_OR_RETURN(
-        metrics_, PeerMetrics::Open(config, hello_.name(), part_.folder,
-                                    point_.joins_after.value_or(
-                                        node.machine.first_round - 1)));
+        metrics_, PeerMetrics::Open(
+                      config, hello_.name(), part_.folder,
+                      point_.joins_after.value_or(node.machine.first_round - 1),
+                      node.resumes_from.has_value()));
+    node.machine.trained_rounds = metrics_->earlier_rounds();
     evaluator_.emplace(config, hello_.name(), &trainer_, &work_,
                        node.machine.settings.evaluates_average());
     node.log = said_.log();
@@ -251,7 +261,6 @@ class ListedPeer {
           "this peer had no checkpoint as recent as the others', so it "
           "continued from another peer's model";
       LogWarning(loss_);
-      WarnOfTracking();
     } else if (node.resumes_from && node.machine.hello.has_resume_point()) {
       LogInfo("resuming after round ", point_.round);
     }
@@ -291,7 +300,6 @@ class ListedPeer {
     if (!text.empty()) LogInfo("this peer ", text);
   }
   void OnRound(const GossipRound& round, const PeerState& state) {
-    if (round.lost_edges > 0) WarnOfTracking();
     if (part_.record_round) part_.record_round(round.bytes_sent);
     metrics_->OnRound(round, state, Averaged(), *evaluator_);
   }
@@ -313,17 +321,13 @@ class ListedPeer {
     node_->Stop("the peers are going back to a checkpoint", /*restarts=*/true);
   }
 
-  // These algorithms keep a sum over all peers at zero. It is restored if all
-  // go back to a checkpoint, or by a coordinator's new peer list.
-  void WarnOfTracking() {
-    const v1::Gossip& gossip = part_.config.gossip();
-    if (!gossip.has_gradient_tracking() && !gossip.has_d2()) return;
-    if (std::exchange(warned_of_tracking_, true)) return;
-    LogWarning(
-        "an exchange with a neighbour failed; unless all peers resume from a "
-        "checkpoint before it, a peer that has died or restarted makes "
-        "gradient_tracking and d2 converge to a wrong model without a "
-        "coordinator: start a new run, or use a coordinator or d_sgd");
+  void WarnOfAbsences() const {
+    const GossipMachine& machine = node_->machine();
+    std::map<std::string, int64_t> counted;
+    for (const auto& [peer, missed] : machine.absences().missed_rounds())
+      counted[machine.names()[peer]] = machine.rounds() - missed;
+    if (!counted.empty())
+      LogWarning(MissedRoundsText(counted, machine.rounds()));
   }
 
   bool Averaged() const {
@@ -344,6 +348,7 @@ class ListedPeer {
         },
         [this] { return signals_->Wait(absl::Seconds(1)) == 0; }));
     for (const Warning& warning : metrics_->Finish()) LogWarning(warning.text);
+    WarnOfAbsences();
     if (!loss_.empty()) LogWarning(loss_);
     if (!columns_warning_.empty()) LogWarning(columns_warning_);
     const bool robust = TraitsOf(AlgorithmOptionsOf(part_.config)).robust;
@@ -381,7 +386,6 @@ class ListedPeer {
   // While a node runs, these belong to its sequence.
   ResumePoint point_;
   bool restarts_ = false;
-  bool warned_of_tracking_ = false;
   std::string columns_warning_;
   std::string loss_;  // What the latest start has lost.
 
@@ -416,8 +420,10 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   PARLEY_RETURN_IF_ERROR(CheckPeers(part.membership, flags.peers_file));
   PARLEY_ASSIGN_OR_RETURN(part.index,
                           FindPeer(part.membership, flags.index, name));
-  part.listen = flags.listen.empty() ? part.membership.peers[part.index].address
-                                     : flags.listen;
+  part.listen =
+      flags.listen.empty()
+          ? ListenAddressFor(part.membership.peers[part.index].address)
+          : flags.listen;
   if (absl::Status status = CheckAddress(part.listen); !status.ok()) {
     return absl::InvalidArgumentError(
         absl::StrCat("--listen: ", status.message()));

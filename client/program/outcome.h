@@ -34,7 +34,8 @@ class Outcome {
   // which says whether that takes a while, as it hands something over; where it
   // does not, or at a second signal, it has a moment, then the process ends,
   // with success: nothing is lost by that. At a second one it is told to `stop`
-  // for the same reason, the first signal's name. `beat` is called meanwhile.
+  // for the same reason, the first signal's name. SIGTERM needs no second one:
+  // the work has ten seconds then. `beat` is called meanwhile.
   End Wait(ServiceBeat& beat,
            absl::FunctionRef<bool(const std::string& reason)> leave, Ask stop);
 
@@ -46,7 +47,8 @@ class Outcome {
     MutexLock lock(mu_);
     return status_;
   }
-  int WaitForSignal(ServiceBeat& beat);  // 0: the work is over
+  // Returns 0 if the work is over first, and SIGTERM after `limit`.
+  int WaitForSignal(ServiceBeat& beat, absl::Duration limit);
 
   StopSignals* const signals_;
   Mutex mu_;

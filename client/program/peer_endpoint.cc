@@ -9,6 +9,7 @@
 #include "client/rpc/peer_service.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
+#include "common/rpc/proxy.h"
 #include "common/topology/topology.h"
 
 namespace parley {
@@ -33,15 +34,19 @@ class GrpcPeerEndpoint final : public PeerEndpoint {
   absl::StatusOr<std::string> Listen(const std::string& server,
                                      PeerAcceptor* acceptor) override {
     acceptor_ = acceptor;
+    // Perhaps only the proxy can resolve the coordinator's name.
+    const std::optional<HttpProxy> proxy = ProxyFor(server);
+    const std::string next_hop = proxy ? JoinAddress(proxy->address) : server;
     std::string listen = listen_;
     if (listen.empty()) {
-      PARLEY_ASSIGN_OR_RETURN(const std::string host, LocalHostTowards(server));
+      PARLEY_ASSIGN_OR_RETURN(const std::string host,
+                              LocalHostTowards(next_hop));
       listen = absl::StrCat(host, ":0");
     }
     PARLEY_ASSIGN_OR_RETURN(
         server_,
         PeerServer::Start(
-            {.address = listen,
+            {.address = ListenAddressFor(listen),
              .security = dial_.security,
              .lookahead_bytes = dial_.lookahead_bytes,
              .max_connections = kSpareConnections},
@@ -53,7 +58,7 @@ class GrpcPeerEndpoint final : public PeerEndpoint {
                            ? absl::StrCat("[", told.host, "]")
                            : told.host;
     if (told.host.empty() || told.host == "0.0.0.0" || told.host == "::") {
-      PARLEY_ASSIGN_OR_RETURN(host, LocalHostTowards(server));
+      PARLEY_ASSIGN_OR_RETURN(host, LocalHostTowards(next_hop));
     }
     return absl::StrCat(
         host, ":",

@@ -65,6 +65,7 @@ class PeerEvaluator {
   Findings Evaluate(int64_t round, const ParameterVector& model,
                     bool on_held_out = true);
 
+  bool is_evaluating() const { return waiting_ > 0; }
   // What waits is told without an evaluation.
   void Stop() { stopped_ = true; }
 

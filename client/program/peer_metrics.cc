@@ -54,7 +54,7 @@ void LogEvaluation(int64_t round, const char* what,
 
 absl::StatusOr<std::unique_ptr<PeerMetrics>> PeerMetrics::Open(
     const v1::RunConfig& config, std::string name, const std::string& folder,
-    int64_t round) {
+    int64_t round, bool resumes) {
   const std::string path = absl::StrCat(folder, "/", kMetricsFile);
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<MetricsLog> log,
                           MetricsLog::Open(path));
@@ -63,9 +63,14 @@ absl::StatusOr<std::unique_ptr<PeerMetrics>> PeerMetrics::Open(
       new PeerMetrics(config, std::move(name), std::move(log)));
   metrics->elapsed_ = absl::Seconds(seconds);
   // The warnings are about the whole run, as far as it is readable.
+  int64_t last = 0;
   ForEachRound(path, [&](const RoundReport& report) {
     metrics->warnings_.Add(report);
+    ++metrics->earlier_rounds_;
+    last = report.round;
   }).IgnoreError();
+  // A crash may have lost the last lines before the checkpoint.
+  if (resumes) metrics->earlier_rounds_ += round - last;
   return metrics;
 }
 

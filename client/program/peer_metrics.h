@@ -23,16 +23,19 @@ namespace parley {
 // Writes a line for each round, and logs the progress now and then.
 class PeerMetrics {
  public:
-  // Continues the file in `folder` after `round`. Returns any error of the file
-  // system.
+  // Continues the file in `folder` after `round`, whose checkpoint the peer has
+  // if it `resumes`. Returns any error of the file system.
   static absl::StatusOr<std::unique_ptr<PeerMetrics>> Open(
       const v1::RunConfig& config, std::string name, const std::string& folder,
-      int64_t round);
+      int64_t round, bool resumes);
 
   // Call it on the node's sequence; the line is written on `evaluator`'s. If
   // `averaged`, the state has the average that the run ends with.
   void OnRound(const GossipRound& round, const PeerState& state, bool averaged,
                PeerEvaluator& evaluator);
+
+  // Returns in how many of the rounds up to Open's this peer has trained.
+  int64_t earlier_rounds() const { return earlier_rounds_; }
 
   // Once the evaluator is gone, writes the lines that a full disk has kept
   // back, and returns the warnings about the run.
@@ -52,6 +55,7 @@ class PeerMetrics {
   const std::string name_;
   const int64_t rounds_;
   const int64_t classes_;  // Of the model, or 0.
+  int64_t earlier_rounds_ = 0;
   // Of the evaluator's sequence.
   GossipPrivacy privacy_;
   RunWarnings warnings_;

@@ -25,6 +25,7 @@
 #include "common/base/status_macros.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/features/run_gossip.h"
+#include "common/files/file_io.h"
 #include "common/measures/model_measures.h"
 #include "common/report/measured_peers.h"
 #include "common/topology/schedule.h"
@@ -123,7 +124,8 @@ class RendezvousPeer final : public PeerHost {
     work_.reset();
     control_.reset();
     own_ = ParameterVector();
-    stopped_ = false;
+    stopped_ = finishes_ = false;
+    seconds_without_room_ = 0;
     refusal_ = absl::OkStatus();
     PARLEY_ASSIGN_OR_RETURN(GossipRun run,
                             MakeGossipRun(config, members, setup.name));
@@ -145,6 +147,10 @@ class RendezvousPeer final : public PeerHost {
       // The coordinator removes a peer whose loop has stalled.
       run.node.machine.training_wait = absl::Minutes(10);
     }
+    // A run that needs all peers waits for a slow one. If that hangs instead,
+    // the coordinator's deadline ends the wait.
+    needs_all_ = settings_.minimum_peers() >= setup.membership.member_size();
+    if (needs_all_) run.node.machine.training_wait = absl::InfiniteDuration();
     trainer_.emplace(setup.trainer);
     evaluator_.emplace(config, setup.name, &*trainer_, work,
                        settings_.evaluates_average());
@@ -159,8 +165,7 @@ class RendezvousPeer final : public PeerHost {
                     notify(v1::SiteNotice::CANNOT_SAVE,
                            "is waiting for disk space to save the model");
                   }
-                  absl::SleepFor(absl::Seconds(1));
-                  return !stopped_;
+                  return WaitForRoom();
                 }};
     const bool pairs = config.gossip().has_ad_psgd();
     if (const int64_t last = setup.membership.last_round();
@@ -311,8 +316,17 @@ class RendezvousPeer final : public PeerHost {
     return piece;
   }
 
+  bool IsWorking() override {
+    const bool is_finishing = finishes_ && seconds_without_room_ == 0;
+    return node_->HasWorked() || evaluator_->is_evaluating() || is_finishing;
+  }
+
   void Leave(const std::string& reason) override {
-    if (node_->pairwise() != nullptr) return Stop(reason);  // nothing to give
+    // Pairs have nothing to hand over. Neither has a peer without which the run
+    // cannot go on, since all will resume from a checkpoint when it returns.
+    const bool will_resume =
+        needs_all_ && checkpoints_ != nullptr && !results_.config.has_loop();
+    if (node_->pairwise() != nullptr || will_resume) return Stop(reason);
     node_->Leave(reason);
   }
 
@@ -340,6 +354,23 @@ class RendezvousPeer final : public PeerHost {
           "secure_sum.sites");
     }
     return absl::OkStatus();
+  }
+
+  // Returns whether the coordinator will keep a copy that this site can fetch.
+  bool CanFetchResult() const {
+    const v1::RunConfig& config = results_.config;
+    return config.gossip().send_result() && results_.save_model.empty() &&
+           !config.checkpoints().withhold_final_model() &&
+           !TraitsOf(AlgorithmOptionsOf(config)).robust;
+  }
+
+  // Returns false if the peer is not to try saving its model again.
+  bool WaitForRoom() {
+    constexpr int kPatienceSeconds = 5;
+    if (++seconds_without_room_ > kPatienceSeconds && CanFetchResult())
+      return false;
+    absl::SleepFor(absl::Seconds(1));
+    return !stopped_;
   }
 
   void Follow(const v1::Membership& membership) {
@@ -390,6 +421,7 @@ class RendezvousPeer final : public PeerHost {
   }
 
   void End(const absl::Status& status) {
+    finishes_ = true;
     absl::StatusOr<v1::PeerDone> done =
         status.ok() ? Finish() : absl::StatusOr<v1::PeerDone>(status);
     if (options_.at_work != nullptr) --*options_.at_work;
@@ -445,8 +477,10 @@ class RendezvousPeer final : public PeerHost {
           "this peer does not have the best round's model, so the one that it "
           "saves is not the run's result");
     }
-    PARLEY_RETURN_IF_ERROR(
-        results_.SaveAverage(*average, round, best.get(), best_round));
+    const absl::Status saved =
+        results_.SaveAverage(*average, round, best.get(), best_round);
+    done->set_unsaved(IsDiskFull(saved) && CanFetchResult());
+    if (!done->unsaved()) PARLEY_RETURN_IF_ERROR(saved);
     if (results_.config.gossip().send_result()) {
       sent_average_ = average;
       sent_best_ = best;
@@ -486,6 +520,7 @@ class RendezvousPeer final : public PeerHost {
   v1::PeerSettings settings_;
   PeerResults results_;
   int64_t since_ = 0;
+  bool needs_all_ = false;  // The run cannot continue without any member.
   absl::AnyInvocable<void(absl::StatusOr<v1::PeerDone>) &&> on_done_;
   std::unique_ptr<RoundWatcher> watcher_;
   std::unique_ptr<GossipDriver> node_;
@@ -496,6 +531,8 @@ class RendezvousPeer final : public PeerHost {
 
   absl::Status refusal_;  // It is set before `stopped_`.
   std::atomic<bool> stopped_ = false;
+  std::atomic<bool> finishes_ = false;  // It saves and evaluates the result.
+  std::atomic<int> seconds_without_room_ = 0;
 };
 
 }  // namespace

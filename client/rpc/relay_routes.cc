@@ -43,8 +43,7 @@ void RelayRoutes::KeepOpen(const std::string& peer, Path& path) {
     if (peer.empty() && path.dialled != nullptr)
       failure_ = path.dialled->status();
     // A coordinator is expected back at any moment, unless it has refused.
-    const bool backs_off = !peer.empty() || absl::IsUnimplemented(failure_) ||
-                           absl::IsPermissionDenied(failure_);
+    const bool backs_off = !peer.empty() || absl::IsPermissionDenied(failure_);
     path.delay = backs_off ? std::min(2 * path.delay, absl::Minutes(1) / kTick)
                            : kTicksPerSecond;
     path.dial_at = now_ + path.delay;
@@ -95,9 +94,9 @@ void RelayRoutes::Tick(const std::set<std::string>& peers) {
   KeepOpen("", hub);
 
   constexpr int kMaxRefusals = 30 * kTicksPerSecond;
-  const bool refuses =
-      absl::IsUnimplemented(failure_) || absl::IsPermissionDenied(failure_) ||
-      absl::IsNotFound(failure_) || absl::IsFailedPrecondition(failure_);
+  const bool refuses = absl::IsPermissionDenied(failure_) ||
+                       absl::IsNotFound(failure_) ||
+                       absl::IsFailedPrecondition(failure_);
   refusals_ = is_down && refuses ? refusals_ + 1 : 0;
   if (refusals_ == kMaxRefusals && waiting_ticks_ > 0)
     LogWarning("the coordinator no longer relays: ", failure_.message());

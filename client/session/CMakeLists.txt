@@ -22,9 +22,11 @@ add_library(parley_client_session STATIC
   machine/task_transfers.cc
   machine/wait_reporter.cc
   model_file.cc
+  owed_results.cc
   personal_setup.cc
   private_peer.cc
   run_data.cc
+  scale_check.cc
   session_driver.cc
   session_setup.cc
   site.cc

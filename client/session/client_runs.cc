@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/machine/session_machine.h"
+#include "client/session/owed_results.h"
 #include "client/session/session_setup.h"
 #include "common/base/lifetime.h"
 #include "common/base/mutex.h"
@@ -16,13 +17,25 @@
 #include "common/wire/protocol.h"
 
 namespace parley {
+namespace {
+
+// One file for all runs, as with --save-model, would not show which is there.
+SessionDriverOptions WithOwedResults(SessionDriverOptions options) {
+  if (options.saves_final_model && options.save_model.empty() &&
+      !options.state_folder.empty() && !options.once) {
+    options.owed_results = std::make_shared<OwedResults>(options.state_folder);
+  }
+  return options;
+}
+
+}  // namespace
 
 // All but Start, Stop, Leave and the destructor runs on the sequence.
 class ClientRuns::Impl {
  public:
   Impl(SessionDriverOptions options, ClientRunsSeams seams,
        TrainerFactory factory)
-      : options_(std::move(options)),
+      : options_(WithOwedResults(std::move(options))),
         seams_(std::move(seams)),
         factory_(std::move(factory)),
         sequence_(seams_.control) {}

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/session/hooks.h"
+#include "client/session/scale_check.h"
 #include "client/session/site_workload.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -141,6 +142,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
        HooksOf<SessionHooks>().tables.warnings(own_data, config)) {
     LogWarning(label, warning.text);
   }
+  PARLEY_RETURN_IF_ERROR(CheckScale(config, data->train.All()));
   return MakeFor<T>(config, *std::move(data), /*own=*/true);
 }
 

@@ -102,6 +102,20 @@ absl::Status DownloadFinalModel(CoordinatorTransport& transport,
   return SyncFolder(std::filesystem::absolute(path, error).parent_path());
 }
 
+absl::Status DownloadReport(CoordinatorTransport& transport,
+                            const std::string& state_folder,
+                            const v1::RunConfig& config,
+                            const std::function<bool()>& goes_on) {
+  std::string json;
+  PARLEY_RETURN_IF_ERROR(
+      ReadResultFile(transport, config.name(), v1::RUN_FILE_SITE_RESULTS,
+                     kMaxResultBytes, goes_on, [&](absl::string_view bytes) {
+                       absl::StrAppend(&json, bytes);
+                       return absl::OkStatus();
+                     }));
+  return SaveResults(state_folder, config, json);
+}
+
 }  // namespace
 
 std::string FinalModelPath(const std::string& save_model,
@@ -198,20 +212,47 @@ FinalModelOutcome ReceiveResults(CoordinatorTransport& transport,
                                  const std::string& state_folder,
                                  const v1::RunConfig& config,
                                  const std::function<bool()>& goes_on) {
-  std::string json;
-  absl::Status status =
-      ReadResultFile(transport, config.name(), v1::RUN_FILE_SITE_RESULTS,
-                     kMaxResultBytes, goes_on, [&](absl::string_view bytes) {
-                       absl::StrAppend(&json, bytes);
-                       return absl::OkStatus();
-                     });
-  if (status.ok()) status = SaveResults(state_folder, config, json);
+  const absl::Status status =
+      DownloadReport(transport, state_folder, config, goes_on);
   if (!status.ok()) {
     return {LogLevel::kWarning,
             "no report was saved: " + Printable(status.message())};
   }
   return {.text = absl::StrCat("saved the report and its tables to ",
                                ResultsStem(state_folder, config.name()), ".*")};
+}
+
+std::vector<FinalModelOutcome> ReceiveOwedResults(
+    CoordinatorTransport& transport, const SessionDriverOptions& options,
+    absl::Time now, const std::function<bool()>& goes_on) {
+  std::vector<FinalModelOutcome> outcomes;
+  const std::string& state = options.state_folder;
+  for (const OwedResults::Debt& debt : options.owed_results->TakeDue(now)) {
+    const std::string& run = debt.config.name();
+    absl::Status status;
+    if (debt.lacks_model) {
+      status =
+          DownloadFinalModel(transport, options, run, options.max_model_bytes,
+                             FinalModelPath("", state, run), "", goes_on);
+    }
+    if (status.ok() && debt.lacks_report)
+      status = DownloadReport(transport, state, debt.config, goes_on);
+    // NotFound means that the run has not finished, and PermissionDenied that
+    // its results are not for this site.
+    if (status.ok() || absl::IsPermissionDenied(status))
+      options.owed_results->Forget(run);
+    if (status.ok()) {
+      outcomes.push_back(
+          {.text = absl::StrCat("saved the results of run ", run, " to ",
+                                ResultsStem(state, run), ".*")});
+    } else if (!absl::IsNotFound(status) && !absl::IsCancelled(status) &&
+               !absl::IsPermissionDenied(status)) {
+      outcomes.push_back({LogLevel::kWarning,
+                          absl::StrCat("cannot save the results of run ", run,
+                                       ": ", Printable(status.message()))});
+    }
+  }
+  return outcomes;
 }
 
 }  // namespace parley

@@ -4,10 +4,12 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/session/coordinator_transport.h"
+#include "client/session/owed_results.h"
 #include "client/session/session_driver.h"
 #include "common/base/log.h"
 #include "common/model/parameters.h"
@@ -57,6 +59,11 @@ FinalModelOutcome ReceiveResults(CoordinatorTransport& transport,
                                  const std::string& state_folder,
                                  const v1::RunConfig& config,
                                  const std::function<bool()>& goes_on);
+
+// Downloads what `options.owed_results` has due, and returns the log's lines.
+std::vector<FinalModelOutcome> ReceiveOwedResults(
+    CoordinatorTransport& transport, const SessionDriverOptions& options,
+    absl::Time now, const std::function<bool()>& goes_on);
 
 }  // namespace parley
 

@@ -52,6 +52,9 @@ class PeerHost {
   virtual void Judge(const v1::PeerVerdict& verdict) = 0;
   // Returns no data unless the peer is done and the run has gossip.send_result.
   virtual v1::ResultPiece ReadResult(const v1::ResultRequest& request) = 0;
+  // Returns whether a peer that has begun is computing or moving data, as
+  // opposed to waiting. It may lag by one call.
+  virtual bool IsWorking() { return true; }
   // Hands over what the peer has, and ends.
   virtual void Leave(const std::string& reason) = 0;
   virtual void Stop(const std::string& reason) = 0;

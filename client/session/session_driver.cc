@@ -32,6 +32,7 @@
 #include "common/config/run_queries.h"
 #include "common/features/client_features.h"
 #include "common/report/html_report.h"
+#include "common/wire/failure.h"
 #include "common/wire/spec.h"
 #include "common/wire/warnings.h"
 
@@ -164,6 +165,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     kPort,
     kRows,
     kResults,
+    kOwed,
     kFleetModel,
     kFinalModel
   };
@@ -188,8 +190,13 @@ class SessionDriver::Impl final : private Oversight::Session {
     }
   }
   void Handle(SessionEvent event) override {
-    if (const auto* received = std::get_if<session_event::Received>(&event))
-      oversight_->OnMessage(received->message);
+    if (const auto* received = std::get_if<session_event::Received>(&event)) {
+      const v1::ServerMessage& message = received->message;
+      oversight_->OnMessage(message);
+      // A session that has no run gets a notice every few seconds.
+      if (!joined_ && (message.has_notice() || message.goodbye().run_over()))
+        FetchOwedResults();
+    }
     Step(std::move(event));
     if (options_.board && exit_) options_.board->Remove(this);
     if (options_.board && !exit_) options_.board->Set(this, machine_.Status());
@@ -217,6 +224,11 @@ class SessionDriver::Impl final : private Oversight::Session {
     // They are repeated, because a coordinator may crash before it stores them.
     if (announces || e.message.has_peer_reports())
       AddPublicWarnings(warnings_, e.message.mutable_warnings());
+    if (e.message.has_heartbeat()) {
+      e.message.mutable_heartbeat()->set_working(
+          working_ || transfer_ ||
+          (peer_ == Peer::kRuns && seams_.peer->IsWorking()));
+    }
     if (e.message.has_heartbeat() && bench_ && position_ != nullptr) {
       if (const auto at = position_->Get())
         e.message.mutable_heartbeat()->set_loop_position(*at);
@@ -227,6 +239,13 @@ class SessionDriver::Impl final : private Oversight::Session {
             : Attachments();
     const bool recorded = oversight_->Record(e.message, attached.tally);
     if (announces) may_upload_ = recorded;
+    // The machine has to know of that failure, so that it tries the run again.
+    if (!recorded && e.message.has_surveyed()) {
+      return Post(session_event::Surveyed{
+          survey_,
+          Marked(absl::ResourceExhaustedError(e.message.surveyed().failure()),
+                 kPublicMark)});
+    }
     ClientSession& session = *connection_->session;
     if (!announces || !recorded) return session.Send(std::move(e.message));
     session.SendWith(std::move(e.message), attached);
@@ -254,6 +273,32 @@ class SessionDriver::Impl final : private Oversight::Session {
               };
             });
   }
+  void FetchOwedResults() {
+    if (options_.owed_results == nullptr) return;
+    RunWork(Kind::kOwed, [this, now = seams_.clock->Now()]() -> Closure {
+      auto outcomes = ReceiveOwedResults(*seams_.transport, options_, now,
+                                         [this] { return !stopped_; });
+      return [this, outcomes = std::move(outcomes)] {
+        for (const auto& outcome : outcomes) Say(outcome.level, outcome.text);
+        FinishIfQuiet();
+      };
+    });
+  }
+  void Serve(const v1::RunConfig& config) {
+    if (!options_.saves_final_model) return;
+    const bool is_new = !served_ || served_->name() != config.name();
+    if (is_new) ReleaseOwedResults();
+    served_ = config;
+    if (options_.owed_results && !ChecksIn(config) && is_new)
+      options_.owed_results->Hold(config);
+  }
+  void ReleaseOwedResults() {
+    if (options_.owed_results == nullptr || !served_) return;
+    options_.owed_results->Release(served_->name());
+    // A run that was stopped or has failed is noted again if it is resumed.
+    if (exit_ && CauseOf(*exit_).code() == v1::Cause::DISMISSED)
+      options_.owed_results->Forget(served_->name());
+  }
   void Perform(session_effect::FetchResults& e) {
     if (e.fleet) return FetchFleetModel(e.run, *e.fleet);
     if (!served_ || served_->name() != e.run || !options_.save_model.empty() ||
@@ -266,11 +311,15 @@ class SessionDriver::Impl final : private Oversight::Session {
                          [this] { return !stopped_; });
       return [this, outcome] {
         Say(outcome.level, outcome.text);
+        if (!joined_) ReleaseOwedResults();  // The session waits for more runs.
         FinishIfQuiet();
       };
     });
   }
   void Perform(session_effect::Exit& e) {
+    if (e.final_model == v1::Goodbye::WITHHELD && options_.owed_results &&
+        served_)
+      options_.owed_results->Forget(served_->name());
     exit_ = std::move(e.status);
     ends_ = true;
     oversight_->Stop();
@@ -278,7 +327,8 @@ class SessionDriver::Impl final : private Oversight::Session {
       if (item.kind == Kind::kPeer) peer_ = Peer::kNone;
     }
     std::erase_if(backlog_, [](const WorkItem& item) {
-      return item.kind != Kind::kResults && item.kind != Kind::kFleetModel;
+      return item.kind != Kind::kResults && item.kind != Kind::kOwed &&
+             item.kind != Kind::kFleetModel;
     });
     if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
     if (!served_ && !fetches_model_) return connection_.reset();
@@ -345,10 +395,8 @@ class SessionDriver::Impl final : private Oversight::Session {
           session_event::TrainerMade{trainer, Marked(joins, kPublicMark)});
     }
     spec_ = *std::move(spec);
-    if (options_.saves_final_model) {
-      joined_ = e.registered;
-      served_ = config;
-    }
+    if (options_.saves_final_model) joined_ = e.registered;
+    Serve(config);
     site_ = std::make_shared<const v1::Site>(options->site);
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_, options = *std::move(options),
@@ -399,7 +447,8 @@ class SessionDriver::Impl final : private Oversight::Session {
   }
 
   void Perform(session_effect::Survey& e) {
-    if (options_.saves_final_model) served_ = e.request.config();
+    survey_ = e.survey;
+    Serve(e.request.config());
     v1::Registered run;
     *run.mutable_config() = e.request.config();
     run.set_run_id(e.request.run_id());
@@ -741,6 +790,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     if (has_loop_ && bench_) bench_->trainer->AsLoop()->End(*exit_);
     bench_.reset();
     spares_.reset();
+    ReleaseOwedResults();
     Done done = std::exchange(done_, nullptr);
     lifetime_.End();
     std::move(done)(*exit_);
@@ -765,6 +815,7 @@ class SessionDriver::Impl final : private Oversight::Session {
   std::unique_ptr<Connection> connection_;
   std::unique_ptr<Oversight> oversight_;
   bool may_upload_ = true;  // The last announced result is in the record.
+  uint64_t survey_ = 0;     // The number of the latest request.
   ParameterSpec spec_;
   bool has_loop_ = false;                   // The joined run has `loop`.
   const LoopPosition* position_ = nullptr;  // It belongs to bench_.

@@ -34,6 +34,7 @@
 
 namespace parley {
 
+class OwedResults;
 class RowHistory;
 class SessionBoard;
 
@@ -53,6 +54,7 @@ struct SessionDriverOptions {
   // Whether to download the final model of a run that finishes, to `save_model`
   // unless that has a personal model, and otherwise into `state_folder`.
   bool saves_final_model = false;
+  std::shared_ptr<OwedResults> owed_results;  // It may be null.
   // If it is not null, the initial values of the run's personal layers.
   std::shared_ptr<const ParameterVector> personal_start;
   // Whether short tasks may run on other threads than those of `work`. A user's

@@ -187,14 +187,19 @@ std::string RunWarnings::CompareWithConstant() const {
 
 std::string RunWarnings::MissedRounds() const {
   if (!site_rounds_) return "";
+  return MissedRoundsText(*site_rounds_, counted_rounds_);
+}
+
+std::string MissedRoundsText(const std::map<std::string, int64_t>& counted,
+                             int64_t rounds) {
   std::string sites;
-  for (const auto& [site, rounds] : *site_rounds_) {
-    if (rounds == counted_rounds_) continue;
-    absl::StrAppend(&sites, sites.empty() ? "" : ", ", site, " (", rounds, ")");
+  for (const auto& [site, count] : counted) {
+    if (count == rounds) continue;
+    absl::StrAppend(&sites, sites.empty() ? "" : ", ", site, " (", count, ")");
   }
   if (sites.empty()) return "";
-  return absl::StrCat("these sites counted in only some of the ",
-                      counted_rounds_, " rounds: ", sites);
+  return absl::StrCat("these sites counted in only some of the ", rounds,
+                      " rounds: ", sites);
 }
 
 std::string RunWarnings::JudgeNoised() const {

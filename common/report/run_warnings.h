@@ -87,6 +87,11 @@ class RunWarnings {
   std::map<std::string, int64_t> outliers_;  // By site, the number of rounds.
 };
 
+// Names the sites that have `counted` in fewer than all `rounds`, or returns an
+// empty string.
+std::string MissedRoundsText(const std::map<std::string, int64_t>& counted,
+                             int64_t rounds);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_REPORT_RUN_WARNINGS_H_

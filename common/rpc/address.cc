@@ -28,6 +28,31 @@ HostAndPort SplitAddress(absl::string_view address) {
   return {std::string(host), std::string(address.substr(colon + 1))};
 }
 
+std::string JoinAddress(const HostAndPort& address) {
+  return absl::StrContains(address.host, ':')
+             ? absl::StrCat("[", address.host, "]:", address.port)
+             : absl::StrCat(address.host, ":", address.port);
+}
+
+std::string ListenAddressFor(const std::string& address) {
+  const HostAndPort parts = SplitAddress(address);
+  // Whoever writes these means the loopback interface.
+  if (IsLoopback(address) || absl::EndsWith(parts.host, ".localhost"))
+    return address;
+  addrinfo* found = nullptr;
+  if (getaddrinfo(parts.host.c_str(), nullptr, nullptr, &found) != 0)
+    return address;
+  bool is_loopback = true;
+  for (const addrinfo* at = found; at != nullptr; at = at->ai_next) {
+    char host[NI_MAXHOST] = "";
+    getnameinfo(at->ai_addr, at->ai_addrlen, host, sizeof(host), nullptr, 0,
+                NI_NUMERICHOST);
+    is_loopback &= IsLoopback(JoinAddress({host, parts.port}));
+  }
+  freeaddrinfo(found);
+  return is_loopback ? absl::StrCat(":", parts.port) : address;
+}
+
 absl::Status CheckAddress(absl::string_view address) {
   if (absl::StartsWith(address, "unix:")) return absl::OkStatus();
   const std::string port = SplitAddress(address).port;

@@ -42,6 +42,14 @@ std::string PeerHostOf(int socket);
 // dialled there. Loopback for what IsLoopback. Unavailable: it is not reached.
 absl::StatusOr<std::string> LocalHostTowards(const std::string& address);
 
+// The inverse of SplitAddress.
+std::string JoinAddress(const HostAndPort& address);
+
+// Returns where to listen so that other machines can connect to `address`.
+// Debian maps a machine's own name to loopback. For such a name, the result
+// means all interfaces; otherwise it is `address`.
+std::string ListenAddressFor(const std::string& address);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_RPC_ADDRESS_H_

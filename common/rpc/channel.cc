@@ -59,7 +59,7 @@ absl::StatusOr<std::shared_ptr<grpc::Channel>> Dial(
   if (!options.expected_name.empty() && !options.security.tls.empty()) {
     args.SetSslTargetNameOverride(options.expected_name);
   }
-  if (!GoesByProxy(address)) args.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+  SetProxy(address, args);
   return grpc::CreateCustomChannel(address, credentials, args);
 }
 

@@ -88,6 +88,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
   PARLEY_ASSIGN_OR_RETURN(
       server->listener_,
       Listener::Open(addresses, options.max_connections, options.owner_only));
+  if (!options.keepalive) server->listener_->KeepStalledConnections();
   std::unique_ptr<Listener::Acceptor> acceptor =
       builder.experimental().AddExternalConnectionAcceptor(
           ExternalType::FROM_FD, credentials);

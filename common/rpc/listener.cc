@@ -280,8 +280,10 @@ bool Listener::Accept(int listener) {
     // gRPC sets it where it dials or accepts itself. Its own keepalive does not
     // do: the time for an answer begins once a ping is written, and a client
     // that vanished in mid-download leaves no room for one.
-    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &kKeepaliveTimeoutMs,
-               sizeof(kKeepaliveTimeoutMs));
+    if (drops_stalled_) {
+      setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &kKeepaliveTimeoutMs,
+                 sizeof(kKeepaliveTimeoutMs));
+    }
     sorter_->Add({.fd = fd, .listener = listener});
   }
   return true;

@@ -47,6 +47,10 @@ class Listener {
   // About so many connections can be open at once.
   int room() const { return room_; }
 
+  // Keeps connections whose other end stops reading for long. Call it before
+  // Start.
+  void KeepStalledConnections() { drops_stalled_ = false; }
+
   // Once the gRPC server that the acceptor is of has started. Direct
   // connections go to `tickets`; null: they are closed. Enrolments go to
   // `enrolment` if it is not null.
@@ -72,6 +76,7 @@ class Listener {
   IssuedTickets* tickets_ = nullptr;
   OnRefusal on_refusal_;
   std::unique_ptr<ConnectionSorter> sorter_;
+  bool drops_stalled_ = true;
   bool told_of_no_room_ = false;  // for direct connections
   std::vector<int> listeners_;
   std::set<std::string> bound_;  // The bytes of their socket addresses.

@@ -140,7 +140,7 @@ absl::StatusOr<v1::MemberCredentials> CallEnrol(
       kEnrolmentPrefix, absl::StrContains(host, ':') ? "invalid" : host));
   arguments.SetMaxReceiveMessageSize(
       static_cast<int>(DialOptions().max_message_bytes));
-  if (!GoesByProxy(address)) arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+  SetProxy(address, arguments);
   v1::Enrolment::Stub stub(grpc::CreateCustomChannel(
       address, MakeEnrolmentChannelCredentials(host, authority, placeholder),
       arguments));

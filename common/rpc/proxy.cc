@@ -20,23 +20,41 @@ namespace {
 
 constexpr absl::string_view kForAll = "grpc_proxy";
 
-// Returns the environment variable that names a proxy, or "" if none does. As
-// in gRPC, a variable that is set but empty hides the later ones.
-absl::string_view ProxyVariable() {
-  for (const absl::string_view name :
-       {kForAll, {"https_proxy"}, {"http_proxy"}}) {
-    const char* const value = std::getenv(name.data());
-    if (value != nullptr) return *value != '\0' ? name : "";
+// Returns the first of these environment variables that is set, in lower or in
+// upper case. As in gRPC, one that is empty hides the later ones.
+std::string FirstSet(std::initializer_list<absl::string_view> names) {
+  for (const absl::string_view lower : names) {
+    for (std::string name :
+         {std::string(lower), absl::AsciiStrToUpper(lower)}) {
+      if (std::getenv(name.c_str()) != nullptr) return name;
+    }
   }
   return "";
 }
 
-const char* ExceptionsVariable() {
-  return std::getenv("no_grpc_proxy") != nullptr ? "no_grpc_proxy" : "no_proxy";
+// Returns the environment variable that names a proxy, or "" if none does.
+std::string ProxyVariable() {
+  const std::string name =
+      FirstSet({kForAll, "https_proxy", "http_proxy", "all_proxy"});
+  return name.empty() || *std::getenv(name.c_str()) == '\0' ? "" : name;
+}
+
+// Returns the proxy's URL without its scheme, or nullopt if that is not HTTP.
+std::optional<absl::string_view> HttpProxyIn(const std::string& variable) {
+  absl::string_view url =
+      absl::StripAsciiWhitespace(std::getenv(variable.c_str()));
+  if (absl::StartsWithIgnoreCase(url, "http://")) url.remove_prefix(7);
+  if (absl::StrContains(url, "://")) return std::nullopt;
+  return url.substr(0, url.find_first_of("/?#"));
+}
+
+std::string ExceptionsVariable() {
+  const std::string name = FirstSet({"no_grpc_proxy", "no_proxy"});
+  return name.empty() ? "no_proxy" : name;
 }
 
 bool IsListed(absl::string_view host) {
-  const char* const list = std::getenv(ExceptionsVariable());
+  const char* const list = std::getenv(ExceptionsVariable().c_str());
   if (list == nullptr) return false;
   for (absl::string_view end : absl::StrSplit(list, ',')) {
     end = absl::StripAsciiWhitespace(end);
@@ -96,18 +114,16 @@ std::string PercentDecoded(absl::string_view text) {
 }  // namespace
 
 bool GoesByProxy(absl::string_view address) {
-  const absl::string_view variable = ProxyVariable();
+  const std::string variable = ProxyVariable();
   if (variable.empty() || IsLoopback(address)) return false;
   const std::string host = SplitAddress(address).host;
-  return !IsListed(host) && (variable == kForAll || !IsNear(host));
+  if (IsListed(host) || !HttpProxyIn(variable)) return false;
+  return absl::EqualsIgnoreCase(variable, kForAll) || !IsNear(host);
 }
 
 std::optional<HttpProxy> ProxyFor(absl::string_view address) {
   if (!GoesByProxy(address)) return std::nullopt;
-  absl::string_view url = std::getenv(ProxyVariable().data());
-  // gRPC ignores other schemes, and connects directly.
-  if (!absl::ConsumePrefix(&url, "http://")) return std::nullopt;
-  url = url.substr(0, url.find_first_of("/?#"));
+  absl::string_view url = *HttpProxyIn(ProxyVariable());
   HttpProxy proxy;
   if (const size_t at = url.rfind('@'); at != url.npos) {
     proxy.credentials = PercentDecoded(url.substr(0, at));
@@ -120,8 +136,15 @@ std::optional<HttpProxy> ProxyFor(absl::string_view address) {
   return proxy;
 }
 
+void SetProxy(absl::string_view address, grpc::ChannelArguments& arguments) {
+  if (!GoesByProxy(address))
+    return arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+  arguments.SetString(GRPC_ARG_HTTP_PROXY,
+                      absl::StrCat("http://", *HttpProxyIn(ProxyVariable())));
+}
+
 std::string ProxyHint(absl::string_view address) {
-  const absl::string_view variable = ProxyVariable();
+  const std::string variable = ProxyVariable();
   if (variable.empty() || IsLoopback(address)) return "";
   const std::string host = SplitAddress(address).host;
   if (GoesByProxy(address)) {
@@ -130,6 +153,10 @@ std::string ProxyHint(absl::string_view address) {
                         " to bypass it");
   }
   if (IsListed(host)) return "";
+  if (!HttpProxyIn(variable)) {
+    return absl::StrCat("; the proxy in ", variable,
+                        " is not used, because only http:// proxies work");
+  }
   return absl::StrCat("; the proxy in ", variable,
                       " is not used for local-network addresses; set ", kForAll,
                       " to force a proxy");

@@ -1,7 +1,9 @@
-// HTTP proxies. gRPC uses the first of grpc_proxy, https_proxy and http_proxy
-// that is set.
+// HTTP proxies. The first of grpc_proxy, https_proxy, http_proxy and all_proxy
+// that is set counts, in lower or upper case, with or without "http://".
 #ifndef PARLEY_COMMON_RPC_PROXY_H_
 #define PARLEY_COMMON_RPC_PROXY_H_
+
+#include <grpcpp/support/channel_arguments.h>
 
 #include <optional>
 #include <string>
@@ -24,6 +26,9 @@ struct HttpProxy {
 
 // Returns the proxy through which gRPC reaches `address`, if there is one.
 std::optional<HttpProxy> ProxyFor(absl::string_view address);
+
+// Makes a channel to `address` use that proxy, or none.
+void SetProxy(absl::string_view address, grpc::ChannelArguments& arguments);
 
 // Returns a suffix for connection errors that names the relevant proxy
 // variable, or "" if there is none.

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from os import PathLike
 from typing import Any, Protocol, Union
 
-from ._proxy import goes_by_proxy, is_loopback, proxy_hint
+from ._proxy import goes_by_proxy, is_loopback, proxy_hint, proxy_url
 from ._version import VERSION
 from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES, PROTOCOL_VERSION
 
@@ -157,7 +157,9 @@ def dial(address: str, credentials: Any) -> Any:
         ("grpc.service_config_disable_resolution", 1),
         ("grpc.min_reconnect_backoff_ms", 10000),
     ]
-    if not goes_by_proxy(address):
+    if goes_by_proxy(address):
+        options.append(("grpc.http_proxy", proxy_url()))
+    else:
         options.append(("grpc.enable_http_proxy", 0))
     if credentials is None:
         return grpc.insecure_channel(address, options)

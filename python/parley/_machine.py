@@ -378,7 +378,7 @@ class Machine(JobMachine):
                    and self._job.stage is Stage.WORKING)
         fraction = self.driver.fraction() if working else None
         if self._job is None or fraction is None:
-            self._send(heartbeat=_proto.Heartbeat())
+            self._send(heartbeat=_proto.Heartbeat(working=self._job is not None))
         else:
             self._send(progress=_proto.TaskProgress(task=self._job.task, fraction=fraction))
 

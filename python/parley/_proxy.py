@@ -25,14 +25,24 @@ def is_loopback(address: str) -> bool:
         return False
 
 
+def _first_set(*names: str) -> str:
+    """Returns the first variable that is set, in either case. An empty one hides later ones."""
+    return next((n for name in names for n in (name, name.upper()) if n in os.environ), "")
+
+
 def _variable() -> str:
-    """The one that names a proxy; one that is set to nothing hides those after it."""
-    name = next((n for n in (_FOR_ALL, "https_proxy", "http_proxy") if n in os.environ), "")
+    name = _first_set(_FOR_ALL, "https_proxy", "http_proxy", "all_proxy")
     return name if os.environ.get(name) else ""
 
 
+def proxy_url() -> str:
+    """Returns the proxy's URL, or "" if there is none that speaks HTTP."""
+    scheme, _, rest = os.environ.get(_variable(), "").strip().rpartition("://")
+    return f"http://{rest}" if rest and scheme.lower() in ("", "http") else ""
+
+
 def _exceptions() -> str:
-    return "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"
+    return _first_set("no_grpc_proxy", "no_proxy") or "no_proxy"
 
 
 def _is_listed(host: str) -> bool:
@@ -50,8 +60,8 @@ def _is_near(host: str) -> bool:
 def goes_by_proxy(address: str) -> bool:
     """Private addresses, names in .local and those without a dot only do by grpc_proxy."""
     variable, host = _variable(), host_of(address)
-    return (variable != "" and not is_loopback(address) and not _is_listed(host)
-            and (variable == _FOR_ALL or not _is_near(host)))
+    return (proxy_url() != "" and not is_loopback(address) and not _is_listed(host)
+            and (variable.lower() == _FOR_ALL or not _is_near(host)))
 
 
 def proxy_hint(address: str, why: str) -> str:
@@ -64,5 +74,7 @@ def proxy_hint(address: str, why: str) -> str:
                 "to connect directly")
     if _is_listed(host):
         return ""
+    if not proxy_url():
+        return f"; the proxy in {variable} was not used, because only http:// proxies work"
     return (f"; the proxy in {variable} was not used because {host} is on a local network; "
             f"set {_FOR_ALL} to use a proxy for this host")

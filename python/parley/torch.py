@@ -205,7 +205,9 @@ def _lacks_shared_loss(task: Task) -> bool:
     """Returns whether this is the last round of a run that never evaluates its shared model."""
     config = task.config
     evaluation = config.evaluation
-    if evaluation.held_out or evaluation.test_set or config.HasField("gossip"):
+    if evaluation.held_out or evaluation.test_set or evaluation.custom:
+        return False
+    if config.HasField("gossip") or config.HasField("personal"):
         return False
     return bool(task.round == config.stop.rounds > 1 and not config.privacy.HasField("dp"))
 

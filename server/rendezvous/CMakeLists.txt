@@ -4,13 +4,18 @@ add_library(parley_server_rendezvous STATIC
   gossip_figures.cc
   gossip_judge.cc
   gossip_progress.cc
+  machine/end_watch.cc
+  machine/membership_keeper.cc
+  machine/membership_publisher.cc
+  machine/peer_desk.cc
+  machine/round_recorder.cc
+  machine/run_state.cc
+  machine/status_writer.cc
   peer_evaluations.cc
   peer_report_check.cc
   peer_table.cc
   rendezvous_driver.cc
   rendezvous_machine.cc
-  rendezvous_machine_membership.cc
-  rendezvous_machine_rounds.cc
   result_collector.cc
   resume_planner.cc
   round_ledger.cc

@@ -56,14 +56,18 @@ absl::Duration EpochKeeper::Pause(const Return& known) const {
   return std::min(kMostReturn, kReturn * (1 << std::min(known.times - 1, 20)));
 }
 
-// After a power cut the members may be gone too, although their leases still
-// run. A peer with a state folder then waits, so that all can resume together.
+// A peer with a state folder waits until it is known whether all can resume
+// together. That needs every member's checkpoints, and a sign of life, because
+// after a power cut the members may be gone although their leases still run.
 bool EpochKeeper::MayJoin(const PeerEntry& entry) const {
-  return !entry.keeps_checkpoints() ||
-         absl::c_any_of(peers_.entries(), [&entry](const PeerEntry& member) {
-           return !member.lost && member.has_model() &&
-                  member.heard_at > entry.heard_at;
-         });
+  if (!entry.keeps_checkpoints()) return true;
+  bool is_alive = false;
+  for (const PeerEntry& member : peers_.entries()) {
+    if (member.lost) continue;
+    if (!member.connected) return false;
+    is_alive |= member.has_model() && member.heard_at > entry.heard_at;
+  }
+  return is_alive;
 }
 
 const absl::Status& EpochKeeper::Fits(int peers) {

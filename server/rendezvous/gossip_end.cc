@@ -112,6 +112,11 @@ std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust, int minimum) {
     absl::StrAppend(&rounds, "; the average includes ", Printable(entry.name),
                     ", which may not have saved it");
   }
+  for (const PeerEntry& entry : peers.entries()) {
+    if (!entry.done || !entry.done->unsaved()) continue;
+    absl::StrAppend(&rounds, "; ", Printable(entry.name),
+                    " has no copy yet, because its disk is full");
+  }
   for (const auto& loss : notes.loss())
     absl::StrAppend(&rounds, "; ", loss.text());
   const bool has_best = absl::c_any_of(peers.entries(), [](const PeerEntry& e) {

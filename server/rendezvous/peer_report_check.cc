@@ -23,6 +23,7 @@ constexpr size_t kMaxAddress = 256;
 // Of a round: 2^53, so that sums of them stay whole numbers as doubles.
 constexpr uint64_t kMaxBytes = uint64_t{1} << 53;
 
+// A value may be NaN, as an honest peer's loss can be. It reaches the report.
 template <typename Scalars>
 absl::Status CheckScalars(const Scalars& scalars, int most = kMaxPeerScalars) {
   if (scalars.size() > static_cast<size_t>(most)) {
@@ -33,9 +34,6 @@ absl::Status CheckScalars(const Scalars& scalars, int most = kMaxPeerScalars) {
     if (name.empty() || name.size() > kMaxScalarName) {
       return absl::InvalidArgumentError(absl::StrCat(
           "a metric name must have 1 to ", kMaxScalarName, " bytes"));
-    }
-    if (!std::isfinite(value)) {
-      return absl::InvalidArgumentError("it has a metric that is not finite");
     }
   }
   return absl::OkStatus();

@@ -68,6 +68,7 @@ PeerEntry* PeerTable::Find(const std::string& name) {
 PeerTable::Change PeerTable::Register(const v1::Register& request,
                                       std::optional<int32_t> part,
                                       absl::Time time) {
+  ++revision_;
   PeerEntry now;
   now.name = request.name();
   now.part = part;
@@ -234,6 +235,7 @@ void PeerTable::Resume(std::vector<PeerEntry> members,
 }
 
 void PeerTable::EndAfter(int64_t round, std::string reason, bool stopped) {
+  ++revision_;
   last_round_ = round;
   notes_.set_end_reason(std::move(reason));
   notes_.set_stopped(stopped);
@@ -241,6 +243,7 @@ void PeerTable::EndAfter(int64_t round, std::string reason, bool stopped) {
 
 void PeerTable::NoteLoss(int64_t round, std::string text) {
   if (notes_.loss_size() > kMaxLosses) return;
+  ++revision_;
   v1::Membership::Notes::Loss& loss = *notes_.add_loss();
   loss.set_round(round);
   loss.set_text(notes_.loss_size() > kMaxLosses
@@ -249,6 +252,7 @@ void PeerTable::NoteLoss(int64_t round, std::string text) {
 }
 
 void PeerTable::Note(int64_t first_round) {
+  ++revision_;
   index_of_.clear();
   Epoch& epoch = epochs_[epoch_];
   epoch.first_round = first_round;

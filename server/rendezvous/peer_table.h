@@ -96,6 +96,8 @@ class PeerTable {
               bool exact);
   // Returns the membership as the journal has it.
   v1::Membership membership() const;
+  // It grows whenever membership() may have changed.
+  int64_t revision() const { return revision_; }
   int64_t graph_epoch() const { return graph_epoch_.value_or(epoch_); }
   int64_t epoch() const { return epoch_; }
   // Peers are told so with the membership. 0: after all rounds.
@@ -146,6 +148,7 @@ class PeerTable {
   const bool stays_;
   bool begun_ = false;
   int64_t epoch_ = 0;
+  int64_t revision_ = 0;
   std::optional<int64_t> graph_epoch_;
   int64_t last_round_ = 0;
   v1::Membership::Notes notes_;

@@ -86,6 +86,7 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
       std::exchange(enough_since_, absl::InfiniteFuture());
   // Under ad_psgd, each peer resumes by itself.
   if (config_.gossip().has_ad_psgd()) return std::nullopt;
+  if (std::optional<Plan> plan = DecideOnSpoiled(now)) return plan;
   // Peers that are done go back only for one that lacks the result.
   const bool ending = peers_.done() > 0;
   if ((ending && peers_.lost() == 0) ||
@@ -108,7 +109,8 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
       entry = &at_start.back();
     }
   }
-  if (std::optional<Plan> plan = FindWholeCut(present)) return plan;
+  if (auto plan = FindWholeCut(present); plan && AllowsRollback(*plan))
+    return plan;
 
   const int count = static_cast<int>(present.size());
   if (peers_.AnyHasModel() || ending || count < minimum) return std::nullopt;
@@ -136,11 +138,63 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
   return MakePlan(present, *cut);
 }
 
+// A training loop that is running cannot repeat its steps.
+bool ResumePlanner::CanRepeatRounds() const {
+  return !config_.has_loop() && !config_.gossip().has_ad_psgd() &&
+         absl::c_all_of(peers_.entries(),
+                        std::mem_fn(&PeerEntry::keeps_checkpoints));
+}
+
+void ResumePlanner::OnSpoiled(int64_t round, absl::Time now) {
+  if (!CanRepeatRounds() || lossy_epoch_ == peers_.epoch()) return;
+  if (!spoiled_) spoiled_ = {peers_.epoch(), round, now + absl::Seconds(1)};
+  spoiled_->round = std::min(spoiled_->round, round);
+}
+
+std::optional<ResumePlanner::Plan> ResumePlanner::DecideOnSpoiled(
+    absl::Time now) {
+  // A run that is being stopped takes the peers as they are.
+  if (spoiled_ &&
+      (spoiled_->epoch != peers_.epoch() || peers_.notes().stopped())) {
+    spoiled_.reset();
+  }
+  if (!spoiled_) return std::nullopt;
+  if (now < spoiled_->due) {
+    wake_at_ = spoiled_->due;
+    return std::nullopt;
+  }
+  const auto is_away = [](const PeerEntry& e) {
+    return e.lost || !e.connected;
+  };
+  // The others wait for it. Once they are done, they end without it instead.
+  if (peers_.done() == 0 && absl::c_any_of(peers_.entries(), is_away))
+    return std::nullopt;
+  std::optional<Plan> plan = PlanReturnOfAll();
+  spoiled_.reset();
+  // A link that keeps failing must not keep the run in the same rounds.
+  if (plan && MayReturn("", plan->cut)) return plan;
+  lossy_epoch_ = peers_.epoch();
+  return std::nullopt;
+}
+
+std::optional<ResumePlanner::Plan> ResumePlanner::PlanReturnOfAll() {
+  if (!CanRepeatRounds()) return std::nullopt;
+  Present present;
+  for (const PeerEntry& entry : peers_.entries()) {
+    if (entry.lost || !entry.connected) return std::nullopt;
+    present.push_back(&entry);
+  }
+  std::optional<Plan> plan = FindWholeCut(present);
+  if (plan && plan->members.size() != present.size()) return std::nullopt;
+  return plan;
+}
+
 std::optional<ResumePlanner::Plan> ResumePlanner::FindWholeCut(
-    const Present& present) {
+    const Present& present) const {
   const auto holders = HoldersOfCuts(present);
   for (auto it = holders.rbegin(); it != holders.rend(); ++it) {
     const auto& [id, entries] = *it;
+    if (spoiled_ && id.first >= spoiled_->round) continue;
     const v1::PeerCheckpoint& cut = *FindCheckpoint(*entries.front(), id);
     if (std::ssize(entries) != cut.peers()) continue;
     Plan plan = MakePlan(entries, cut);
@@ -149,9 +203,7 @@ std::optional<ResumePlanner::Plan> ResumePlanner::FindWholeCut(
       const v1::PeerCheckpoint& held = *plan.members[i].resumes_from;
       plan.exact &= held.index() == i && held.names_hash() == cut.names_hash();
     }
-    if (!plan.exact) continue;
-    if (!AllowsRollback(plan)) return std::nullopt;
-    return plan;
+    if (plan.exact) return plan;
   }
   return std::nullopt;
 }
@@ -181,12 +233,17 @@ bool ResumePlanner::AllowsRollback(const Plan& plan) {
     return false;
   // A training loop that is running cannot repeat its steps.
   if (returning.empty() || config_.has_loop()) return false;
-  for (const std::string& name : returning) {
-    Rollbacks& earlier = rollbacks_[name];
-    if (IdOf(earlier.cut) != IdOf(plan.cut)) earlier = {plan.cut};
-    if (earlier.count == kMaxRollbacks) return false;
-  }
-  for (const std::string& name : returning) ++rollbacks_[name].count;
+  return absl::c_all_of(returning, [&](const std::string& name) {
+    return MayReturn(name, plan.cut);
+  });
+}
+
+bool ResumePlanner::MayReturn(const std::string& cause,
+                              const v1::PeerCheckpoint& cut) {
+  Rollbacks& earlier = rollbacks_[cause];
+  if (IdOf(earlier.cut) != IdOf(cut)) earlier = {cut};
+  if (earlier.count == kMaxRollbacks) return false;
+  ++earlier.count;
   return true;
 }
 

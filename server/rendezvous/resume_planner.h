@@ -21,7 +21,8 @@ absl::Duration ReturnTime(const v1::RunConfig& config);
 // which gives the bits of an undisturbed run. If no peer has the model in
 // memory and no cut is whole, those that have returned resume from the best
 // one, and the rest copy their models. In all other cases a peer that returns
-// joins, which is EpochKeeper's concern. Pure; its caller changes the table.
+// joins, which is EpochKeeper's concern. Peers that all keep running go back
+// too, if a round was spoiled. Pure; its caller changes the table.
 class ResumePlanner {
  public:
   // Borrows both.
@@ -35,6 +36,13 @@ class ResumePlanner {
   };
   // A plan that is returned must be carried out.
   std::optional<Plan> Decide(int minimum, absl::Time now);
+  // Returns the latest cut of all members, if they are present and can repeat
+  // rounds. It must be carried out too.
+  std::optional<Plan> PlanReturnOfAll();
+  // Some peer has missed an exchange in `round` of the present epoch.
+  void OnSpoiled(int64_t round, absl::Time now);
+  // Returns whether Decide has yet to deal with such a round.
+  bool will_repeat() const { return spoiled_.has_value(); }
 
   // When Decide may return something else although nothing has happened.
   absl::Time wake_at() const { return wake_at_; }
@@ -48,13 +56,25 @@ class ResumePlanner {
     int count = 0;
   };
 
-  std::optional<Plan> FindWholeCut(const Present& present);
+  struct Spoiled {
+    int64_t epoch;
+    int64_t round;
+    absl::Time due;  // By then, the peers have listed their latest checkpoints.
+  };
+
+  bool CanRepeatRounds() const;
+  std::optional<Plan> DecideOnSpoiled(absl::Time now);
+  std::optional<Plan> FindWholeCut(const Present& present) const;
+  // Counts a return to `cut` against `cause`, unless it has had its share.
+  bool MayReturn(const std::string& cause, const v1::PeerCheckpoint& cut);
   bool AllowsRollback(const Plan& plan);
   std::optional<v1::PeerCheckpoint> FindBestCut(const Present& present) const;
 
   const v1::RunConfig& config_;
   const PeerTable& peers_;
   std::map<std::string, Rollbacks> rollbacks_;  // by the peer that caused them
+  std::optional<Spoiled> spoiled_;
+  int64_t lossy_epoch_ = -1;  // In which spoiled rounds are accepted.
   absl::Time enough_since_ = absl::InfiniteFuture();
   absl::Time wake_at_ = absl::InfiniteFuture();
   std::string obstacle_;

@@ -18,6 +18,7 @@
 #include "server/round/model_history.h"
 #include "server/round/round_machine.h"
 #include "server/run/outbox.h"
+#include "server/run/progress_watch.h"
 #include "server/run/step_watch.h"
 #include "server/selection/selection.h"
 #include "server/transfer/transfer_scheduler.h"
@@ -71,6 +72,7 @@ struct RoundContext {
   // Set if downloads are compressed, or if the run has `loop`.
   std::optional<ModelHistory> history;
   StepWatch steps{options.config};  // Only a run with `loop` feeds it.
+  ProgressWatch watch{options.config};
   // If it is set, the flow calls it before each RoundProgram::Begin, and waits
   // for the next event if it returns false.
   std::function<bool()> prepare_round;

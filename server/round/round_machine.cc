@@ -162,6 +162,7 @@ class RoundMachine::Impl {
   void RecordPart(const Client& client);
   void MaybeSortParts();
   void WatchSteps(const Client& client, const v1::ClientMessage& message);
+  void WatchProgress(const Client& client);
   void OnLeave(SessionId id, const std::string& name, const v1::Leave& leave);
   // Of a client that is not there. A replay's clients keep theirs.
   void YieldPart(const std::string& name) {
@@ -246,6 +247,9 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   MaybeSortParts();
   flow_.Advance();
   if (desk_ && desk_->Poll()) flow_.Advance();
+  context_.watch.OnPosition(flow_.round(), out_.now);
+  // Without a phase, the coordinator is working or waiting for clients itself.
+  if (flow_.running() == nullptr) context_.watch.OnWork(out_.now);
   if (auto end = stall_.Look()) flow_.Stop(*std::move(end));
   reporter_.ReportStatus();
   if (flow_.ended()) {
@@ -288,6 +292,8 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
   if (ended_ && !message.has_leave()) return;
   if (client->is_device) desk_->OnMessage(*client, message);
   if (context_.options.config.has_loop()) WatchSteps(*client, message);
+  if (!message.has_heartbeat() || message.heartbeat().working())
+    context_.watch.OnWork(out_.now);
   const auto owns = [&](const v1::TaskId& task) {
     const bool own = task.client() == client->name &&
                      task.run() == out_.run() && task.term() == out_.term();
@@ -302,6 +308,7 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
   };
   switch (message.kind_case()) {
     case v1::ClientMessage::kHeartbeat:
+      return WatchProgress(*client);
     case v1::ClientMessage::kSurveyed:  // to a question before the run
       break;
     case v1::ClientMessage::kProgress: {
@@ -343,6 +350,37 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
   }
 }
 
+// Acts if a client that owes an answer sends heartbeats while nobody works.
+// Rounds that lack clients are StallWatch's concern.
+void RoundMachine::Impl::WatchProgress(const Client& client) {
+  const auto is_awaited = [&client](const Phase* phase) {
+    return phase->IsBusy(client);
+  };
+  if (absl::c_none_of(flow_.phases(), is_awaited)) return;
+  const ProgressWatch::Action action = context_.watch.Poll(out_.now);
+  if (action == ProgressWatch::Action::kNone) return;
+  const std::string idle = context_.watch.Describe(out_.now);
+  if (action == ProgressWatch::Action::kGiveUp) {
+    return flow_.Stop(
+        {v1::FAILED,
+         absl::StrCat(idle, " (limits.unfit_seconds): ", flow_.WaitsFor(),
+                      HowToResume(context_, flow_.round()))});
+  }
+  out_.Warn(absl::StrCat(idle, ": ", flow_.WaitsFor()));
+  if (action == ProgressWatch::Action::kRemind) return;
+  // A round begins with the coordinator's model, so that is the state to go
+  // back to. Each client gets its task again when it reconnects.
+  std::vector<SessionId> awaited;
+  for (const auto& [id, session] : reception_.sessions().all()) {
+    const Client* const other = context_.registry.Find(session.client);
+    const auto owes = [other](Phase* phase) { return phase->IsBusy(*other); };
+    if (other != nullptr && absl::c_any_of(flow_.phases(), owes))
+      awaited.push_back(id);
+  }
+  for (const SessionId id : awaited)
+    reception_.End(id, absl::UnavailableError("the run makes no progress"));
+}
+
 void RoundMachine::Impl::WatchSteps(const Client& client,
                                     const v1::ClientMessage& message) {
   StepWatch& steps = context_.steps;
@@ -373,6 +411,7 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   const auto admission = reception_.Admit(id, session, request);
   if (!admission) return;
   Client& client = *admission->client;
+  context_.watch.OnWork(out_.now);
   if (admission->part_is_new) RecordPart(client);
   if (admission->kind != Admission::Kind::kResumed)
     context_.steps.Forget(client.name);
@@ -502,7 +541,7 @@ void RoundMachine::Impl::EndRun() {
 
 void RoundMachine::Impl::On(event::RunWritten& e) {
   const bool waits = e.state != v1::STOPPED && !hurries_;
-  v1::Goodbye goodbye = FarewellOf(e.state, e.reason, resumes_);
+  v1::Goodbye goodbye = FarewellOf(e.state, resumes_);
   if (goodbye.run_over() && !has_app()) {
     goodbye.set_final_model(
         context_.options.config.checkpoints().withhold_final_model()

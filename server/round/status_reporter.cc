@@ -15,6 +15,7 @@ constexpr int kMaxRowsWithAbsent = 300;
 }  // namespace
 
 bool StatusReporter::Blocked() const {
+  if (context_.watch.steps_aside()) return true;
   const bool refused = context_.registry.misfits().Unwilling() > 0;
   const bool long_ago = context_.out.now >= context_.gone_at + Phase::kPatience;
   if (const step::Wait* wait = flow_.wait()) {

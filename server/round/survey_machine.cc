@@ -10,7 +10,6 @@
 #include "common/config/survey_needs.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
-#include "server/run/farewell.h"
 
 namespace parley {
 namespace {
@@ -55,8 +54,6 @@ std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {
     TranslateIn(*received, out);
   } else if (const auto* closed = std::get_if<event::SessionClosed>(&event)) {
     tasks_.erase(closed->session);
-  } else if (auto* written = std::get_if<event::RunWritten>(&event)) {
-    if (written->state == v1::FAILED) written->reason = kFailureForSites;
   }
   if (now >= machine_timer_) machine_timer_ = absl::InfiniteFuture();
   for (RoundEffect& effect : machine_.Step(std::move(event), now)) {

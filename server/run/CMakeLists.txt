@@ -5,6 +5,7 @@ add_library(parley_server_run STATIC
   changed_rows.cc
   farewell.cc
   metric_watch.cc
+  progress_watch.cc
   reception.cc
   run_files.cc
   run_log.cc

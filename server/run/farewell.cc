@@ -1,28 +1,25 @@
 #include "server/run/farewell.h"
 
-#include "absl/strings/match.h"
 #include "common/config/run_queries.h"
 #include "common/features/client_state.h"
 
 namespace parley {
 namespace {
 
-// A reason quotes what a site has reported only after a colon or semicolon.
-std::string ReasonForSites(v1::RunState state, const std::string& reason) {
-  // This form names a signal, or what the coordinator's script was told.
-  const size_t from = absl::StartsWith(reason, "stopped:") ? 8 : 0;
-  const size_t details = reason.find_first_of(":;", from);
-  return state == v1::FAILED && details != reason.npos
-             ? kFailureForSites
-             : reason.substr(0, details);
+const char* ReasonForSites(v1::RunState state, bool resumes) {
+  if (state == v1::FINISHED) return "the run has finished";
+  if (state == v1::FAILED) {
+    return "the run has failed, for a reason that is in the coordinator's log";
+  }
+  return resumes ? "the coordinator has stopped, and the run can be resumed"
+                 : "the run was stopped";
 }
 
 }  // namespace
 
-v1::Goodbye FarewellOf(v1::RunState state, const std::string& reason,
-                       bool resumes) {
+v1::Goodbye FarewellOf(v1::RunState state, bool resumes) {
   v1::Goodbye goodbye;
-  goodbye.set_reason(ReasonForSites(state, reason));
+  goodbye.set_reason(ReasonForSites(state, resumes));
   goodbye.set_run_over(state == v1::FINISHED);
   if (resumes && state == v1::STOPPED) {
     goodbye.set_retry(true);

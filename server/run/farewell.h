@@ -18,15 +18,10 @@ inline constexpr absl::Duration kResumeWithin = absl::Minutes(10);
 // which redial at least every 15 s.
 inline constexpr absl::Duration kLinger = absl::Seconds(20);
 
-// Replaces a failure's reason that may reveal something about a site. A failed
-// survey always needs it, because its reason may begin with a site's columns.
-inline constexpr char kFailureForSites[] =
-    "the run has failed, for a reason that is in the coordinator's log";
-
 // If `resumes` is true, a stopped run tells its clients to reconnect later.
-// The Goodbye has only the part of `reason` that every site may learn.
-v1::Goodbye FarewellOf(v1::RunState state, const std::string& reason,
-                       bool resumes);
+// The Goodbye never has the run's own reason, which may quote a site's errors
+// or columns.
+v1::Goodbye FarewellOf(v1::RunState state, bool resumes);
 
 // Returns the offer that the run makes to all its members once it has finished,
 // or nothing if it has no devices or no model for them.

@@ -46,7 +46,6 @@ struct StopRequested {
 // is told to have ended.
 struct RunWritten {
   v1::RunState state;
-  std::string reason;
 };
 
 }  // namespace event

@@ -1,5 +1,6 @@
 #include "server/store/recorded_run.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -9,75 +10,108 @@
 
 namespace parley {
 
-absl::StatusOr<RecordedRun> RecordedRunOf(
-    absl::Span<const v1::JournalRecord> records) {
-  RecordedRun run;
-  bool opened = false;
-  PartHolders holders;
-  for (const v1::JournalRecord& record : records) {
-    holders.Take(record);
-    switch (record.kind_case()) {
-      case v1::JournalRecord::kRunOpened:
-        run.opened = record.run_opened();
-        run.ended.reset();
-        opened = true;
-        break;
-      case v1::JournalRecord::kRoundOpened: {
-        const int64_t round = record.round_opened().round();
-        run.rounds.erase(run.rounds.lower_bound(round), run.rounds.end());
-        run.rounds[round].opened = record.round_opened();
-        break;
-      }
-      case v1::JournalRecord::kRoundCommitted: {
-        const auto it = run.rounds.find(record.round_committed().round());
-        if (it == run.rounds.end()) {
-          return absl::InvalidArgumentError(absl::StrCat(
-              "the run's journal file is damaged: it records the end of round ",
-              record.round_committed().round(), " but not its start"));
-        }
-        it->second.committed = record.round_committed();
-        for (const auto& outcome : record.round_committed().outcomes()) {
-          if (outcome.kind() != v1::TRAIN || !outcome.counted()) continue;
-          v1::CohortMember& member = it->second.counted.emplace_back();
-          member.set_client(outcome.client());
-          member.set_staleness(outcome.staleness());
-          member.set_state_lost(outcome.state_lost());
-          if (const auto part = holders.PartOf(outcome.client())) {
-            member.set_part(*part);
-          }
-        }
-        break;
-      }
-      case v1::JournalRecord::kRunEnded:
-        run.ended = record.run_ended();
-        break;
-      case v1::JournalRecord::kMembership:
-        run.membership = record.membership();
-        break;
-      case v1::JournalRecord::kPartGiven:
-      case v1::JournalRecord::kDeviceSeen:
-      case v1::JournalRecord::kSurveyed:
-        break;
-      case v1::JournalRecord::KIND_NOT_SET:
-        break;  // of a newer version
+namespace {
+
+// Builds a RecordedRun from a journal's records, in their order.
+class RunReader {
+ public:
+  explicit RunReader(bool keeps_rounds) : keeps_rounds_(keeps_rounds) {}
+
+  void Take(const v1::JournalRecord& record) {
+    holders_.Take(record);
+    if (record.has_run_opened()) {
+      run_.opened = record.run_opened();
+      run_.ended.reset();
+      is_opened_ = true;
+    } else if (record.has_round_opened()) {
+      const int64_t round = record.round_opened().round();
+      run_.rounds.erase(run_.rounds.lower_bound(round), run_.rounds.end());
+      run_.rounds[round].opened = record.round_opened();
+      run_.committed_rounds = std::min(run_.committed_rounds, round - 1);
+    } else if (record.has_round_committed()) {
+      Commit(record.round_committed());
+    } else if (record.has_run_ended()) {
+      run_.ended = record.run_ended();
+    } else if (record.has_membership()) {
+      run_.membership = record.membership();
     }
   }
-  if (!opened) {
+
+  absl::StatusOr<RecordedRun> Finish() && {
+    PARLEY_RETURN_IF_ERROR(error_);
+    if (is_opened_) return std::move(run_);
     return absl::InvalidArgumentError(
         "the run never started: its journal file records no run");
   }
-  return run;
-}
 
-absl::StatusOr<RecordedRun> ReadRecordedRun(const std::string& folder) {
-  const absl::StatusOr<JournalContents> contents =
-      ReadJournal(absl::StrCat(folder, "/", kJournalFile));
-  if (absl::IsNotFound(contents.status())) {
+ private:
+  void Commit(const v1::RoundCommitted& committed) {
+    const auto it = run_.rounds.find(committed.round());
+    if (it == run_.rounds.end()) {
+      return error_.Update(absl::InvalidArgumentError(absl::StrCat(
+          "the run's journal file is damaged: it records the end of round ",
+          committed.round(), " but not its start")));
+    }
+    run_.committed_rounds = std::max(run_.committed_rounds, committed.round());
+    if (!keeps_rounds_) {
+      run_.rounds.erase(run_.rounds.begin(), it);
+      return;
+    }
+    it->second.committed = committed;
+    for (const auto& outcome : committed.outcomes()) {
+      if (outcome.kind() != v1::TRAIN || !outcome.counted()) continue;
+      v1::CohortMember& member = it->second.counted.emplace_back();
+      member.set_client(outcome.client());
+      member.set_staleness(outcome.staleness());
+      member.set_state_lost(outcome.state_lost());
+      if (const auto part = holders_.PartOf(outcome.client()))
+        member.set_part(*part);
+    }
+  }
+
+  const bool keeps_rounds_;
+  RecordedRun run_;
+  PartHolders holders_;
+  bool is_opened_ = false;
+  absl::Status error_;
+};
+
+absl::StatusOr<RecordedRun> ReadFolder(const std::string& folder,
+                                       bool keeps_rounds) {
+  RunReader reader(keeps_rounds);
+  v1::JournalRecord record;
+  const auto take = [&](absl::string_view bytes) {
+    if (record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+      reader.Take(record);
+  };
+  const absl::Status scanned =
+      ScanJournal(absl::StrCat(folder, "/", kJournalFile), take).status();
+  if (absl::IsNotFound(scanned)) {
     return absl::NotFoundError(
         absl::StrCat("there is no run in ", folder, "; see parley ls"));
   }
-  PARLEY_RETURN_IF_ERROR(contents.status());
-  return RecordedRunOf(contents->records);
+  PARLEY_RETURN_IF_ERROR(scanned);
+  return std::move(reader).Finish();
+}
+
+}  // namespace
+
+absl::StatusOr<RecordedRun> RecordedRunOf(
+    absl::Span<const v1::JournalRecord> records) {
+  RunReader reader(/*keeps_rounds=*/true);
+  for (const v1::JournalRecord& record : records) reader.Take(record);
+  return std::move(reader).Finish();
+}
+
+absl::StatusOr<RecordedRun> ReadRecordedRun(const std::string& folder) {
+  return ReadFolder(folder, /*keeps_rounds=*/true);
+}
+
+absl::StatusOr<RecordedRun> ReadRunWithoutRounds(const std::string& folder) {
+  PARLEY_ASSIGN_OR_RETURN(RecordedRun run,
+                          ReadFolder(folder, /*keeps_rounds=*/false));
+  run.rounds.clear();
+  return run;
 }
 
 absl::StatusOr<RunOutline> ReadRunOutline(const std::string& folder) {

@@ -27,6 +27,7 @@ struct RecordedRun {
   std::map<int64_t, RecordedRound> rounds;   // those that hold, by number
   std::optional<v1::RunEnded> ended;         // of the latest start
   std::optional<v1::Membership> membership;  // of a gossip run: the latest
+  int64_t committed_rounds = 0;
 };
 
 // A round opened again takes back what was said of it and of later ones.
@@ -36,6 +37,8 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
 
 // Of a run's folder. As ReadJournal and RecordedRunOf.
 absl::StatusOr<RecordedRun> ReadRecordedRun(const std::string& folder);
+// The same without `rounds`, in memory that does not grow with them.
+absl::StatusOr<RecordedRun> ReadRunWithoutRounds(const std::string& folder);
 
 // What a journal says beside its rounds.
 struct RunOutline {

@@ -97,7 +97,7 @@ absl::StatusOr<CoordinatorLocation> LocateCoordinator(
   }
   std::ifstream file(absl::StrCat(target, "/", kAddressFile));
   CoordinatorLocation found;
-  const auto recorded = ReadRecordedRun(target);
+  const auto recorded = ReadRunWithoutRounds(target);
   if (recorded.ok()) found.run = recorded->opened.run();
   if (IsRunning(target) && std::getline(file, found.address) &&
       !found.address.empty()) {

@@ -143,7 +143,7 @@ bool IsRunning(const std::string& folder) {
 }
 
 absl::StatusOr<RecordedRun> ReadRunInFolder(const std::string& folder) {
-  absl::StatusOr<RecordedRun> recorded = ReadRecordedRun(folder);
+  absl::StatusOr<RecordedRun> recorded = ReadRunWithoutRounds(folder);
   if (!absl::IsNotFound(recorded.status())) return recorded;
   const auto status = ReadFinalStatus(folder);
   if (!status.ok()) return recorded;
@@ -173,35 +173,31 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
   run.tags.assign(config.tags().begin(), config.tags().end());
   run.planned = config.stop().rounds();
   run.started = ModifiedAt(absl::StrCat(folder, "/", kRunFile));
-  const auto reports = ReadMetrics(absl::StrCat(folder, "/", kMetricsFile));
-  if (!reports.ok() && !absl::IsNotFound(reports.status())) {
-    return reports.status();
-  }
-  for (const auto& [number, round] : recorded.rounds) {
-    if (round.committed.has_value()) run.rounds = number;
-  }
-  if (reports.ok()) {
-    RunWarnings warnings(config);
-    for (const RoundReport& report : *reports) {
-      warnings.Add(report);
-      // A loss that is not finite is not in the file; the accuracy may be.
-      if (const EvaluationReport& quality = report.quality();
-          !quality.empty()) {
-        run.loss = quality.loss;
-        run.accuracy = quality.accuracy;
-        run.measures = quality.measures;
-      } else if (!HasEvaluation(config) &&
-                 report.metrics.contains(kStartLoss)) {
-        run.loss = report.metrics.at(kStartLoss);
-      }
-      if (!report.held_out.empty()) run.held_out = report.held_out;
-      // Of those the journal has no rounds.
-      if (config.has_gossip()) run.rounds = report.round;
-      run.epsilon = report.epsilon;
-      run.seconds = report.elapsed_seconds;
-      run.bytes_up += report.bytes_up;
-      run.bytes_down += report.bytes_down;
-    }
+  run.rounds = recorded.committed_rounds;
+  RunWarnings warnings(config);
+  const absl::Status read = ForEachRound(
+      absl::StrCat(folder, "/", kMetricsFile), [&](const RoundReport& report) {
+        warnings.Add(report);
+        // A loss that is not finite is not in the file; the accuracy may be.
+        if (const EvaluationReport& quality = report.quality();
+            !quality.empty()) {
+          run.loss = quality.loss;
+          run.accuracy = quality.accuracy;
+          run.measures = quality.measures;
+        } else if (!HasEvaluation(config) &&
+                   report.metrics.contains(kStartLoss)) {
+          run.loss = report.metrics.at(kStartLoss);
+        }
+        if (!report.held_out.empty()) run.held_out = report.held_out;
+        // Of those the journal has no rounds.
+        if (config.has_gossip()) run.rounds = report.round;
+        run.epsilon = report.epsilon;
+        run.seconds = report.elapsed_seconds;
+        run.bytes_up += report.bytes_up;
+        run.bytes_down += report.bytes_down;
+      });
+  if (!read.ok() && !absl::IsNotFound(read)) return read;
+  if (read.ok()) {
     // The status of a run that has ended also has those about its data.
     const auto status = ReadStatusJson(
         ReadWhole(absl::StrCat(folder, "/", kStatusFile)).value_or(""));

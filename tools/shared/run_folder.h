@@ -49,8 +49,8 @@ struct RunSummary {
   uint64_t size = 0;  // of the folder's files, in bytes
 };
 
-// Like ReadRecordedRun, but also reads a finished simulation of gossip, which
-// has no journal.
+// Like ReadRunWithoutRounds, but also reads a finished simulation of gossip,
+// which has no journal.
 absl::StatusOr<RecordedRun> ReadRunInFolder(const std::string& folder);
 
 // NotFound: the folder has no run. InvalidArgument: a file in it is

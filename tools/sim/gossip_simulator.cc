@@ -24,7 +24,6 @@
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
 #include "common/files/safetensors.h"
-#include "common/report/conservation.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_privacy.h"
 #include "common/report/gossip_watch.h"
@@ -42,6 +41,7 @@
 #include "server/rendezvous/gossip_figures.h"
 #include "server/rendezvous/gossip_judge.h"
 #include "server/rendezvous/peer_evaluations.h"
+#include "server/rendezvous/round_ledger.h"
 #include "server/round/run_model.h"
 #include "server/run/run_files.h"
 #include "server/store/run_store.h"
@@ -71,34 +71,11 @@ bool IsDisturbed(const SimulatorOptions& options) {
          options.speed_spread > 0 || options.links.bits_per_second > 0;
 }
 
-// What peers have sent and received.
-struct Traffic {
-  uint64_t up = 0, down = 0;
-  std::map<std::pair<int, int>, uint64_t> edges;
-
-  void Add(int peer, const GossipRound& told, const std::vector<int>& members,
-           bool with_edges) {
-    up += told.bytes_sent;
-    down += told.bytes_received;
-    if (!with_edges) return;
-    for (const auto& [to, bytes] : told.sent)
-      edges[{peer, members[to]}] += bytes;
-  }
-  void WriteTo(RoundReport* report) const {
-    report->bytes_up = up;
-    report->bytes_down = down;
-    report->edges.clear();
-    for (const auto& [edge, bytes] : edges)
-      report->edges.push_back({edge.first, edge.second, bytes});
-  }
-};
-
 // A round of all peers, while they come in.
 struct OpenRound {
   ConsensusMeter models, sent, mixed;
-  std::map<std::string, std::pair<double, double>> trained;  // sums and weights
   RoundReport report;
-  std::vector<PeerBooks> books;
+  size_t reports = 0;
   struct Found {
     PeerEvaluations::Numbers test_set, held_out;
     double rows = 0;  // held out
@@ -107,14 +84,13 @@ struct OpenRound {
   HeldOutMeasures measures = {};
   std::map<int, ParameterVector> to_measure = {};  // by peer
   ParameterVector first_model = {};                // of a robust algorithm
-  std::vector<double> rows = {};
-  Traffic traffic = {};
   bool averaged = false;     // Whether a peer has committed an exact average.
   int awaited_averages = 0;  // From the peers whose evaluation is to follow.
   std::shared_ptr<const ParameterVector> average = {};  // if they computed it
 };
 
-// Takes what the peers tell and makes a line of metrics of each round.
+// Makes a line of metrics of each round, with the coordinator's RoundLedger. It
+// adds what only a simulator can know, since it sees all models.
 class Recorder {
  public:
   Recorder(const SimulatorOptions& options, RunModel* model,
@@ -173,43 +149,30 @@ class Recorder {
   }
 
   void Add(int peer, const GossipRound& told, const PeerState& state,
-           absl::Duration elapsed, bool averaged) {
-    if (told.round > last_round_) return AddFinalAverage(peer, told);
+           absl::Duration elapsed, const GossipMachine& machine) {
+    FollowMembers(machine);
+    v1::PeerReport reported =
+        ReportOf(told, state, machine.epoch(), std::nullopt);
+    reported.set_round(std::min(told.round, last_round_ + 1));
+    // The losses and scores of faulty peers would hide those of the others.
+    const bool honest = !IsFaulty(options_.config, peer);
+    if (!honest) reported.clear_scalars();
+    ledger_.Add(names_[peer], std::move(reported), &machine.names());
+    if (told.round > last_round_) return;
     OpenRound& round = rounds_[told.round];
     const int64_t n = state.x().elements();
     for (ConsensusMeter* meter : {&round.models, &round.sent, &round.mixed}) {
       if (meter->count() == 0) meter->Restrict(state.learned());
     }
-    if (told.left_out) round.report.refused.push_back(LeftOut(names_[peer]));
+    ++round.reports;
     // With push-sum, a returning peer has no model until a share reaches it.
     const bool has_model = state.omega() != 0;
     if (has_model) round.models.Add(n, 1 / state.omega(), state.x());
-    round.averaged |= averaged;
+    round.averaged |= machine.committed_average() == told.round;
     if (mixes_what_it_sends_) {
       round.sent.Add(n, 1, state.sent());
       round.mixed.Add(n, 1, state.sent(), &state.mixed());
     }
-    // The losses and scores of faulty peers would hide those of the others.
-    const bool honest = !IsFaulty(options_.config, peer);
-    for (const auto& [name, value] : told.trained.metrics) {
-      if (!honest) break;
-      const double weight = WeightOfMetric(
-          name, options_.config.gossip().weights(), told.trained.examples);
-      round.trained[name].first += weight * value;
-      round.trained[name].second += weight;
-    }
-    round.traffic.Add(peer, told, members_, InFull());
-    round.report.metrics[kUsedEdges] += told.used_edges;
-    round.report.metrics[kLostEdges] += told.lost_edges;
-    const auto index =
-        std::ranges::lower_bound(members_, peer) - members_.begin();
-    round.books.push_back(BooksOf(static_cast<int>(index), state));
-    round.rows.push_back(told.trained.examples);
-    round.report.metrics[kNeighbourDistance] +=
-        told.neighbour_distance / static_cast<double>(members_.size());
-    if (round.report.seconds.empty()) round.report.seconds = {{"round", 0}};
-    double& seconds = round.report.seconds.front().second;
-    seconds = std::max(seconds, absl::ToDoubleSeconds(told.elapsed));
     if (honest && has_model && Evaluates(told.round) && InFull()) {
       const ParameterVector model = state.Model();
       OpenRound::Found& found = round.evaluations[names_[peer]];
@@ -249,9 +212,7 @@ class Recorder {
   // `note` says what is particular about the model.
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
     if (last_) {
-      last_->traffic.WriteTo(&last_->report);
-      if (average_seconds_)
-        last_->report.seconds.push_back({"average", *average_seconds_});
+      AddFinalAverage(last_->report);
       last_->report.model_hash = model.Hash();
       if (models_.size() > 1) last_->report.metrics[kModels] = models_.size();
       Evaluate(model, /*on_held_out=*/!robust_, &*last_);
@@ -308,12 +269,25 @@ class Recorder {
 
   bool InFull() const { return std::ssize(names_) <= kMostPeersInFull; }
 
-  // Its traffic counts in the last round, which may still be open.
-  void AddFinalAverage(int peer, const GossipRound& told) {
-    average_seconds_ = std::max(average_seconds_.value_or(0),
-                                absl::ToDoubleSeconds(told.elapsed));
-    (last_ ? *last_ : rounds_[last_round_])
-        .traffic.Add(peer, told, members_, InFull());
+  // A peer that returns has lost what it had, as after a restart.
+  void FollowMembers(const GossipMachine& machine) {
+    if (machine.epoch() <= epoch_) return;
+    epoch_ = machine.epoch();
+    std::set<std::string> names(machine.names().begin(), machine.names().end());
+    for (const std::string& name : names) {
+      if (!present_.contains(name)) ledger_.WriteOff(name, epoch_);
+    }
+    present_ = std::move(names);
+  }
+
+  // Its traffic and its time count in the last round.
+  void AddFinalAverage(RoundReport& report) {
+    std::optional<RoundReport> last = ledger_.TakeLast();
+    if (!last || last->round != report.round) return;
+    report.bytes_up = last->bytes_up;
+    report.bytes_down = last->bytes_down;
+    report.seconds = std::move(last->seconds);
+    if (InFull()) report.edges = std::move(last->edges);
   }
 
   void EvaluateHeldOut(int peer, const ParameterVector& model,
@@ -389,28 +363,16 @@ class Recorder {
     if (found.ok()) round.report.average_direction = *std::move(found);
   }
 
-  void Audit(OpenRound& round) {
-    for (const auto& [peer, books] : std::exchange(books_, {})) {
-      if (!std::ranges::binary_search(members_, peer)) written_off_.Add(books);
-    }
-    for (const PeerBooks& books : round.books)
-      books_[members_[books.peer]] = books;
-    round.report.metrics.merge(
-        AuditConservation(round.books, written_off_, in_step_));
-  }
-
   void MaybeClose(int64_t number) {
     OpenRound& round = rounds_[number];
-    if (round.books.size() < members_.size() || round.awaited_averages > 0)
-      return;
+    if (round.reports < members_.size() || round.awaited_averages > 0) return;
     RoundReport& report = round.report;
-    for (const int peer : members_) report.asked.push_back(names_[peer]);
-    report.counted = report.asked;
+    const double elapsed = report.elapsed_seconds;
+    report = *ledger_.Peek([](int64_t) { return std::vector<std::string>(); });
+    report.elapsed_seconds = elapsed;
+    report.asked = report.counted;
     report.clients = static_cast<int32_t>(members_.size());
-    for (const auto& [name, sum] : round.trained)
-      report.metrics.emplace(name, sum.first / sum.second);
-    if (const auto loss = report.metrics.extract("loss"))
-      report.train_loss = loss.mapped();
+    if (!InFull()) report.edges.clear();
     report.metrics[kConsensusDistance] = round.models.trace();
     if (round.sent.trace() > 0) {
       report.metrics[kContraction] =
@@ -420,13 +382,6 @@ class Recorder {
       report.metrics["rho"] =
           ContractionInRound(options_.config, report.round, *rho_);
     }
-    NoteUnequalRows(round.rows, &report);
-    if (!in_step_ && !IsLast(number) && rounds_.contains(last_round_)) {
-      report.metrics[kFinishedPeers] =
-          static_cast<double>(rounds_[last_round_].models.count());
-    }
-    round.traffic.WriteTo(&report);
-    Audit(round);
     tally_.Add(report, round.averaged);
     mean_ = robust_ ? std::move(round.first_model)
                     : round.models.Mean(model_.start.dtype());
@@ -442,9 +397,11 @@ class Recorder {
     }
     privacy_.Annotate(report, /*is_last=*/false);
     const bool shortened = Judge(report, model);
+    ledger_.EndAfter(last_round_);
     if (IsLast(number)) {
       last_ = std::move(round);
     } else {
+      ledger_.Pop();
       Tell(report);
     }
     rounds_.erase(number);
@@ -467,8 +424,6 @@ class Recorder {
   const MakeTrainer& make_trainer_;
   const std::vector<int>& members_;  // They change only while no round is open.
   FailureTally tally_;
-  std::map<int, PeerBooks> books_;  // Of the last closed round, by peer.
-  WrittenOffBooks written_off_;
   int64_t last_round_;
   std::string reached_;  // what it ends for before its rounds are done
   std::map<int, std::unique_ptr<Trainer>> trainers_;  // for held-out rows
@@ -481,7 +436,14 @@ class Recorder {
   GossipPrivacy privacy_{options_.config};
   ParameterVector best_;
   std::map<int, int64_t> evaluated_round_;  // The latest, by peer.
-  std::optional<double> average_seconds_;   // Of the final average.
+  RoundLedger ledger_{names_,
+                      last_round_,
+                      /*told=*/0,
+                      in_step_,
+                      options_.config.model(),
+                      options_.config.gossip().weights()};
+  int64_t epoch_ = 0;
+  std::set<std::string> present_{names_.begin(), names_.end()};  // In it.
   std::unique_ptr<MetricsLog> log_;
   std::map<int64_t, OpenRound> rounds_;
   std::optional<OpenRound> last_;  // waits for the run's model
@@ -644,7 +606,7 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
     const GossipMachine& machine = running->node(peer).machine();
     recorder.Keep(peer, told.round, machine.rounds(), state);
     recorder.Add(peer, told, state, running->world().Now() - absl::UnixEpoch(),
-                 machine.committed_average() == told.round);
+                 machine);
   };
   world.on_evaluation = [&](int peer,
                             std::shared_ptr<const ParameterVector> average) {

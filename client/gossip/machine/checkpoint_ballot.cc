@@ -88,17 +88,22 @@ void CheckpointBallot::OnLinkUp(int peer) {
   if (active_ && !links_.Get(peer).optional) links_.Send(peer, Message());
 }
 
-void CheckpointBallot::OnNewEpoch(bool peers_left) {
-  if (peers_left && std::exchange(may_hold_, false)) {
+void CheckpointBallot::HoldCut() {
+  if (std::exchange(may_hold_, false))
     held_until_ = context_.now + context_.absence_timeout();
-  }
+}
+
+void CheckpointBallot::OnNewEpoch(bool peers_left) {
+  // A lost exchange has started the hold, but the peer has been gone since.
+  may_hold_ |= peers_left && std::exchange(may_extend_hold_, false);
+  if (peers_left) HoldCut();
   Open({});
 }
 
 void CheckpointBallot::Open(v1::PeerBallot ballot) {
   const bool succeeded = ballot.stable() > ballot_.stable();
   if (succeeded) {
-    may_hold_ = true;
+    may_hold_ = may_extend_hold_ = true;
     slack_ /= 2;
   } else if (ballot.number() > 1) {
     slack_ = std::min(2 * slack_ + 1, kMaxSlack);

@@ -29,8 +29,10 @@ class CheckpointBallot {
   void OnSaved(const gossip_event::Saved& saved);
   void OnBallot(const v1::PeerBallot& received);
   void OnLinkUp(int peer);
-  // If `peers_left`, the present cut is kept for the absence timeout, so that
-  // the run can go back to it if they return.
+  // Keeps the present cut for the absence timeout, so that the coordinator can
+  // take the run back to it.
+  void HoldCut();
+  // Calls HoldCut if `peers_left`, because they may return.
   void OnNewEpoch(bool peers_left);
 
   // Votes, closes and broadcasts as far as that is due. A ballot needs at
@@ -57,7 +59,8 @@ class CheckpointBallot {
   absl::Time voted_at_ = absl::InfiniteFuture();
   absl::Time held_until_ = absl::InfinitePast();
   bool may_hold_ = true;  // Constant churn must not prevent all checkpoints.
-  int64_t slack_ = 0;     // Rounds added to a proposal; it grows with misses.
+  bool may_extend_hold_ = true;
+  int64_t slack_ = 0;  // Rounds added to a proposal; it grows with misses.
 
   int64_t ended_ = 0;   // The latest round that this process has ended.
   int64_t saving_ = 0;  // The latest for which it has emitted Save.

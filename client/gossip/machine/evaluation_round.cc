@@ -47,7 +47,9 @@ bool EvaluationRound::IsObstructed() const {
 }
 
 absl::Time EvaluationRound::Deadline() const {
-  return last_activity_ + 2 * context_.options.edge_timeout;
+  const absl::Time idle = last_activity_ + 2 * context_.options.edge_timeout;
+  // A peer on the other side of the ring may still be training.
+  return context_.epoch.next() ? idle : idle + context_.options.training_wait;
 }
 
 bool EvaluationRound::OnPayload(int peer) {

@@ -15,7 +15,10 @@ GossipMachine::GossipMachine(GossipMachineOptions options,
     : options_(std::move(options)),
       epoch_(options_, std::move(plan)),
       links_(&context_,
-             {.hello_round = [this] { return HasBegun() ? round() : 0; },
+             {.hello_round =
+                  [this] {
+                    return HasBegun() || options_.follows_pairs ? round() : 0;
+                  },
               .on_lost = absl::bind_front(&GossipMachine::OnLinkLost, this)},
              jitter) {}
 
@@ -91,12 +94,16 @@ void GossipMachine::On(const gossip_event::Received& event) {
 }
 
 void GossipMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
+  // That peer is still exchanging in pairs. It follows once it is dialled.
+  if (options_.follows_pairs && hello.round() < options_.first_round)
+    return links_.dialer().Drop(link);
   if (!links_.dialer().Fits(link, hello)) return;
   const int peer = hello.index();
   const bool restarted = links_.Establish(link, hello);
   edge_ledger_.OnLinkUp(peer, restarted);
   if (phase_ == Phase::kRound) edges_.OnLinkUp(peer);
   average_ledger_.OnLinkUp(peer);
+  attendance_.OnLinkUp(peer);
   shutdown_.OnLinkUp(peer);
   // A peer that is not a neighbour in the graph may be many rounds ahead.
   if (links_.Get(peer).optional) return;
@@ -112,6 +119,7 @@ void GossipMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
 void GossipMachine::OnMessage(int peer, const v1::PeerMessage& message) {
   // These do not show that the neighbour's round makes progress.
   if (message.has_ballot()) return ballot_.OnBallot(message.ballot());
+  if (message.has_absences()) return attendance_.Merge(message.absences());
   if (message.has_rows()) {
     links_.OnMessage(peer, message);
     if (auto news = weigher_.Merge(message.rows()))
@@ -303,6 +311,12 @@ void GossipMachine::AdvanceJoining() {
   if (ExitIfRefused()) return;
   if (options_.resumes && now_ >= barrier_.Deadline() && PauseIfTooFew())
     return;
+  if (options_.needs_own_state && (options_.joins || barrier_.restarted())) {
+    return Exit(absl::FailedPreconditionError(
+        "this peer has no checkpoint in common with the others, and without a "
+        "coordinator gradient_tracking and d2 would then converge to a wrong "
+        "model; start a new run, or use a coordinator or d_sgd"));
+  }
   if (!barrier_.Pass()) return;
   links_.dialer().BeginRun();
   // A peer that restarts while the others continue is like one that joins.
@@ -421,6 +435,7 @@ void GossipMachine::BeginRound() {
   }
   Enter(Phase::kRound);
   ApplySettlements();
+  attendance_.OnRoundBegun();
   prepared_ = trained_ = false;
   if (rounds_.HasSkipped() && !rounds_.IsFinal()) edges_.CancelSkippedRounds();
   averaging_ = rounds_.IsAverage();
@@ -440,6 +455,7 @@ void GossipMachine::EndRound() {
   // has handed over its share, the checkpoints would not form a cut.
   bool savable = !departure_.requested() && doubt(-1) != round();
   for (const auto& [peer, n] : links_.all()) savable &= doubt(peer) != round();
+  if (lost_edges() > 0) ballot_.HoldCut();
   ballot_.OnRoundEnded(savable);
   rounds_.CompleteRound();
   links_.AddPlanned();

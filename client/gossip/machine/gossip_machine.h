@@ -16,6 +16,7 @@
 //   EvaluationRound       an average that is only evaluated
 //   CheckpointBallot      when all peers save, and what they may delete
 //   RowWeigher            the peers' rows, by which they may be weighted
+//   Attendance            who has missed how many rounds
 //   Departure             leaving before the run ends
 //   Shutdown              retrying the final average, and exiting
 //
@@ -36,6 +37,7 @@
 #include "client/gossip/edge_plan.h"
 #include "client/gossip/gossip_events.h"
 #include "client/gossip/gossip_parts.h"
+#include "client/gossip/machine/attendance.h"
 #include "client/gossip/machine/average_round.h"
 #include "client/gossip/machine/checkpoint_ballot.h"
 #include "client/gossip/machine/edge_round.h"
@@ -100,6 +102,9 @@ class GossipMachine {
   bool IsEvaluated() const;
   // Returns the round of the next checkpoint, or 0 if none is agreed.
   int64_t checkpoint_round() const { return ballot_.round(); }
+  // With options.trained_rounds, returns the rounds that peers have missed.
+  const v1::PeerAbsences& absences() const { return attendance_.absences(); }
+  void CountPairwiseStep() { attendance_.OnStep(); }
 
  private:
   enum class Phase {
@@ -188,6 +193,7 @@ class GossipMachine {
                                       &average_ledger_, &barrier_};
   gossip_parts::EvaluationRound evaluation_{&context_, &links_, &staging_};
   gossip_parts::CheckpointBallot ballot_{&context_, &links_};
+  gossip_parts::Attendance attendance_{&context_, &links_};
   RowWeigher weigher_{options_};
   gossip_parts::Departure departure_;
   gossip_parts::Shutdown shutdown_{&context_, &links_, &edge_ledger_,

@@ -204,12 +204,13 @@ int NeighbourLinks::MostReachable() const {
   bool isolated = !neighbours_.empty();
   for (const auto& [peer, n] : neighbours_) {
     const bool away = n.left ? !n.completed : !n.up;
-    // An optional link that was never up says nothing about its peer.
-    if (away &&
-        (n.met || (!n.optional &&
-                   context_.now >= n.since + context_.options.edge_timeout))) {
+    if (n.optional) {
+      // No round needs that link, and losing it says nothing about its peer.
+      if (n.left && away) ++gone;
+    } else if (away && (n.met || context_.now >=
+                                     n.since + context_.options.edge_timeout)) {
       ++gone;
-    } else if (!n.optional) {
+    } else {
       isolated = false;
     }
   }

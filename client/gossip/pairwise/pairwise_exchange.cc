@@ -1,402 +1,361 @@
-// The pairwise machine's exchanges: who offers, who takes, what moves, and what
-// becomes of it.
+#include "client/gossip/pairwise/pairwise_exchange.h"
+
 #include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/gossip/pairwise/pairwise_machine.h"
 
-namespace parley {
+namespace parley::pairwise_parts {
+namespace {
 
-using Stage = pairwise_parts::Exchange::Stage;
+// A neighbour that answers may be waiting for others, so an offer or a request
+// to it lasts for this many edge timeouts instead of one.
+constexpr int kBusyTimeouts = 4;
 
-v1::PeerStep PairwiseMachine::StepOf(int64_t number) const {
+}  // namespace
+
+v1::PeerStep PairwiseExchange::StepOf(int64_t number) const {
   v1::PeerStep step;
-  step.set_epoch(options_.hello.epoch());
+  step.set_epoch(context_.options.hello.epoch());
   step.set_round(number);
   step.set_use(v1::EXCHANGE);
   return step;
 }
 
-bool PairwiseMachine::IsExchange(int peer, const v1::PeerStep& step) const {
+bool PairwiseExchange::IsCurrent(int peer, const v1::PeerStep& step) const {
   return exchange_ && exchange_->peer == peer &&
          SameStep(step, StepOf(exchange_->number));
 }
 
-// ----------------------------------------------------------------- messages
+void PairwiseExchange::Enqueue(int peer) {
+  if (std::ranges::count(queue_, peer) == 0) queue_.push_back(peer);
+}
 
-void PairwiseMachine::OnMessage(int peer, const v1::PeerMessage& message) {
-  Neighbour& n = neighbours_[peer];
-  n.heard = now_;
+void PairwiseExchange::Reject(int peer, absl::string_view what) {
+  links_.Close(peer, absl::StrCat("protocol error: the neighbour ", what));
+}
+
+void PairwiseExchange::OnLinkUp(int peer, uint64_t incarnation) {
+  Neighbour& n = links_.Get(peer);
+  if (n.doubt && n.incarnation != incarnation) {
+    context_.Warn(absl::StrCat(
+        context_.options.names[peer],
+        " restarted before confirming model exchange ", n.doubt->step.round(),
+        "; training continues, but only one of the two peers may have applied "
+        "that exchange"));
+    SettleDoubt(peer, false);
+  }
+  n.offered = 0;
+  if (Decides(peer)) {
+    links_.Send(peer, SettleMessage(v1::EXCHANGE, n.committed, n.decided));
+  } else if (want_ && want_->peer == peer) {
+    want_->since = context_.now;
+    links_.SendPairing(peer, v1::PeerPairing::ASK);
+  }
+}
+
+void PairwiseExchange::OnLinkLost(int peer) {
+  links_.Get(peer).offered = 0;
+  // The neighbour's request is gone with the link, and it will ask again.
+  if (!Decides(peer) || !want_ || want_->peer != peer) std::erase(queue_, peer);
+  if (exchange_ && exchange_->peer == peer) Abandon();
+}
+
+void PairwiseExchange::OnMessage(int peer, const v1::PeerMessage& message) {
   switch (message.kind_case()) {
     case v1::PeerMessage::kReady:
-      OthersBegan();
       return OnReady(peer, message.ready().step());
     case v1::PeerMessage::kBegin:
       return OnBegin(peer, message.begin());
     case v1::PeerMessage::kReceived:
-      if (!IsLower(peer) || !IsExchange(peer, message.received().step())) {
-        return;
-      }
+      if (!Decides(peer) || !IsCurrent(peer, message.received().step())) return;
       exchange_->received = true;
-      exchange_->moved = now_;
-      return Commit();
+      exchange_->moved = context_.now;
+      return MaybeCommit();
     case v1::PeerMessage::kDecision:
       return OnDecision(peer, message.decision());
     case v1::PeerMessage::kSettle:
       return OnSettle(peer, message.settle());
     case v1::PeerMessage::kPairing:
-      OthersBegan();
       return OnPairing(peer, message.pairing().kind());
-    case v1::PeerMessage::kRows:
-      if (auto news = weigher_.Merge(message.rows())) dialer_.Broadcast(*news);
-      return;
     case v1::PeerMessage::kLeave:
-      n.left = true;
-      // What it decided it has said before.
+      // It has sent its decisions before, so nothing remains in doubt.
       if (exchange_ && exchange_->peer == peer) exchange_->whole = false;
-      return LoseLink(peer, message.leave().reason());
-    case v1::PeerMessage::kGoodbye:
-      return LoseLink(peer, message.goodbye().reason());
+      return;
     default:
-      return;  // End, which PayloadEnded tells; kinds of a newer version
+      return;
   }
 }
 
-// An offer, or that this peer's is taken.
-void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
-  // The neighbour has reached the final average, and will propose it again.
-  if (step.use() == v1::ALL_TO_ALL) return;
-  Neighbour& n = neighbours_[peer];
-  if (!n.drawn || !SameStep(step, StepOf(step.round()))) {
-    return LoseLink(peer,
-                    "protocol error (is the other side a different Parley "
-                    "version?): received an unexpected Ready message");
-  }
-  if (IsLower(peer)) {
-    if (!IsExchange(peer, step) || exchange_->stage != Stage::kOffered) {
-      return LoseLink(
-          peer,
-          absl::StrCat("protocol error (is the other side a different Parley "
-                       "version?): the neighbour accepted exchange ",
-                       step.round(), ", which was not offered"));
+// The message is an offer, or takes this peer's.
+void PairwiseExchange::OnReady(int peer, const v1::PeerStep& step) {
+  Neighbour& n = links_.Get(peer);
+  if (!n.drawn || !SameStep(step, StepOf(step.round())))
+    return Reject(peer, "sent an unexpected Ready message");
+  if (Decides(peer)) {
+    if (!IsCurrent(peer, step) || exchange_->stage != Stage::kOffered) {
+      return Reject(peer, absl::StrCat("accepted exchange ", step.round(),
+                                       ", which was not offered"));
     }
     exchange_->stage = Stage::kMoving;
-    exchange_->moved = now_;
-    preparing_ = true;
-    return Do(gossip_effect::Prepare{std::min(step_, options_.rounds)});
+    exchange_->moved = context_.now;
+    return Prepare();
   }
   if (n.doubt || step.round() <= n.decided || n.offered > 0 ||
-      (exchange_ && exchange_->peer == peer &&
-       exchange_->stage != Stage::kClosing)) {
-    return LoseLink(
-        peer,
-        absl::StrCat("protocol error (is the other side a different Parley "
-                     "version?): the neighbour unexpectedly offered exchange ",
-                     step.round(), " after exchange ", n.decided));
+      IsIn(peer, Stage::kMoving)) {
+    return Reject(peer,
+                  absl::StrCat("unexpectedly offered exchange ", step.round(),
+                               " after exchange ", n.decided));
   }
   n.offered = step.round();
-  queue_.Add(peer);
-  if (exchange_) SendPairing(peer, v1::PeerPairing::WAIT);
+  Enqueue(peer);
+  if (exchange_) links_.SendPairing(peer, v1::PeerPairing::WAIT);
 }
 
-void PairwiseMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
-  if (begin.schedule_hash() != options_.hello.schedule_hash()) {
-    return LoseLink(
+void PairwiseExchange::OnBegin(int peer, const v1::PeerBegin& begin) {
+  if (begin.schedule_hash() != context_.options.hello.schedule_hash()) {
+    return links_.Close(
         peer,
         "the neighbour uses a different topology or averaging weights; use the "
         "same run file and Parley version on all peers");
   }
-  if (!IsExchange(peer, begin.step()) || exchange_->stage != Stage::kMoving ||
+  if (!IsCurrent(peer, begin.step()) || exchange_->stage != Stage::kMoving ||
       exchange_->begun) {
-    return LoseLink(
-        peer,
-        absl::StrCat("protocol error (is the other side a different Parley "
-                     "version?): received an unexpected model for exchange ",
-                     begin.step().round()));
+    return Reject(peer, absl::StrCat("sent an unexpected model for exchange ",
+                                     begin.step().round()));
   }
   if (begin.weight() != 1) {
-    return LoseLink(
-        peer, absl::StrCat(
-                  "protocol error (is the other side a different Parley "
-                  "version?): received a model with invalid averaging weight ",
-                  begin.weight()));
+    return Reject(peer,
+                  absl::StrCat("sent a model with invalid averaging weight ",
+                               begin.weight()));
   }
   exchange_->begun = true;
-  exchange_->moved = now_;
+  exchange_->moved = context_.now;
 }
 
-void PairwiseMachine::On(const gossip_event::PayloadEnded& event) {
-  const int peer = dialer_.PeerOf(event.link);
-  if (peer < 0) return;
-  if (!event.status.ok()) {
-    return LoseLink(peer, absl::StrCat("received invalid model data: ",
-                                       event.status.message()));
-  }
-  if (!exchange_ || exchange_->peer != peer || !exchange_->begun ||
-      exchange_->stage != Stage::kMoving || exchange_->whole) {
+void PairwiseExchange::OnPayload(int peer) {
+  if (!IsIn(peer, Stage::kMoving) || !exchange_->begun || exchange_->whole)
     return;
-  }
-  neighbours_[peer].heard = now_;
   exchange_->whole = true;
-  exchange_->moved = now_;
-  if (IsLower(peer)) return Commit();
-  Send(peer, ReceivedMessage(StepOf(exchange_->number)));
+  exchange_->moved = context_.now;
+  if (Decides(peer)) return MaybeCommit();
+  links_.Send(peer, ReceivedMessage(StepOf(exchange_->number)));
 }
 
-void PairwiseMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
-  if (IsLower(peer)) {
-    return LoseLink(peer,
-                    "protocol error (is the other side a different Parley "
-                    "version?): the neighbour confirmed a model exchange, "
-                    "which only the peer listed first may do");
-  }
-  Neighbour& n = neighbours_[peer];
-  if (!IsExchange(peer, decision.step()) || !decision.committed() ||
-      exchange_->stage != Stage::kMoving || !exchange_->whole) {
-    return LoseLink(
+void PairwiseExchange::OnActivity(int peer) {
+  if (exchange_ && exchange_->peer == peer) exchange_->moved = context_.now;
+}
+
+void PairwiseExchange::OnDecision(int peer, const v1::PeerDecision& decision) {
+  if (Decides(peer)) {
+    return Reject(
         peer,
-        absl::StrCat(
-            "protocol error (is the other side a different Parley version?): "
-            "the neighbour confirmed or cancelled model exchange ",
-            decision.step().round(), ", which is not complete"));
+        "confirmed a model exchange, which only the peer listed first "
+        "may do");
   }
+  if (!IsCurrent(peer, decision.step()) || !decision.committed() ||
+      exchange_->stage != Stage::kMoving || !exchange_->whole) {
+    return Reject(
+        peer, absl::StrCat("confirmed or cancelled model exchange ",
+                           decision.step().round(), ", which is not complete"));
+  }
+  Neighbour& n = links_.Get(peer);
   n.committed = n.decided = exchange_->number;
-  EndExchange(true);
+  End(true);
 }
 
-void PairwiseMachine::OnSettle(int peer, const v1::PeerSettle& settle) {
-  if (IsLower(peer) || settle.use() != v1::EXCHANGE) return;
-  Neighbour& n = neighbours_[peer];
+void PairwiseExchange::OnSettle(int peer, const v1::PeerSettle& settle) {
+  if (Decides(peer) || settle.use() != v1::EXCHANGE) return;
+  Neighbour& n = links_.Get(peer);
   if (n.doubt) {
     const int64_t number = n.doubt->step.round();
     if (number > settle.decided()) {
-      return LoseLink(
+      return links_.Close(
           peer,
           absl::StrCat(
               "will reconnect, because the neighbour has not yet confirmed or "
               "cancelled the interrupted model exchange number ",
               number));
     }
-    Outcome(peer, number == settle.committed());
+    SettleDoubt(peer, number == settle.committed());
   }
   n.committed = settle.committed();
   n.decided = settle.decided();
 }
 
-void PairwiseMachine::Outcome(int peer, bool committed) {
-  const Doubt doubt = *std::exchange(neighbours_[peer].doubt, std::nullopt);
-  Do(gossip_effect::Settle{peer, doubt.step, committed, 1});
+void PairwiseExchange::SettleDoubt(int peer, bool committed) {
+  const auto doubt = *std::exchange(links_.Get(peer).doubt, std::nullopt);
+  context_.Emit(gossip_effect::Settle{peer, doubt.step, committed, 1});
 }
 
-void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
-  Neighbour& n = neighbours_[peer];
-  const bool offered = exchange_ && exchange_->peer == peer &&
-                       exchange_->stage == Stage::kOffered;
-  switch (kind) {
-    case v1::PeerPairing::ASK:
-      if (!n.drawn || !IsLower(peer)) {
-        return LoseLink(peer,
-                        "protocol error (is the other side a different Parley "
-                        "version?): unexpected request for an exchange");
-      }
-      if (offered) return;  // it has not seen the offer yet
-      queue_.Add(peer);
-      if (exchange_) SendPairing(peer, v1::PeerPairing::WAIT);
-      return;
-    case v1::PeerPairing::WITHDRAW:
-      if (IsLower(peer)) return;
-      if (exchange_ && exchange_->peer == peer &&
-          exchange_->stage == Stage::kMoving) {
-        return LoseLink(peer,
-                        "protocol error (is the other side a different Parley "
-                        "version?): the neighbour withdrew an exchange "
-                        "that was already accepted");
-      }
-      n.offered = 0;
-      return queue_.Remove(peer);
-    case v1::PeerPairing::DONE:
-      n.done = true;
-      if (IsLower(peer) && !(want_ && want_->peer == peer)) queue_.Remove(peer);
-      return;
-    case v1::PeerPairing::ALL_DONE:
-      if (!OnRing(peer) || peer != Previous()) return;
-      // Back at the first peer: all are.
-      if (self_ == 0) {
-        go_ |= forwarded_;
-      } else {
-        token_ = true;
-      }
-      return;
-    case v1::PeerPairing::AVERAGE:
-      if (!OnRing(peer) || peer != Previous()) return;
-      if (!forwarded_) {
-        return LoseLink(peer,
-                        "protocol error (is the other side a different Parley "
-                        "version?): the neighbour started the final "
-                        "average before all "
-                        "peers were ready");
-      }
-      go_ = true;
-      return;
-    default:
-      return;  // WAIT, which shows that it lives; kinds of a newer version
+// WAIT needs no answer. It only shows that the neighbour is alive.
+void PairwiseExchange::OnPairing(int peer, v1::PeerPairing::Kind kind) {
+  Neighbour& n = links_.Get(peer);
+  if (kind == v1::PeerPairing::ASK) {
+    if (!n.drawn || !Decides(peer))
+      return Reject(peer, "sent an unexpected request for an exchange");
+    if (IsIn(peer, Stage::kOffered)) return;  // It has not seen the offer yet.
+    Enqueue(peer);
+    if (exchange_) links_.SendPairing(peer, v1::PeerPairing::WAIT);
+  } else if (kind == v1::PeerPairing::WITHDRAW && !Decides(peer)) {
+    if (IsIn(peer, Stage::kMoving))
+      return Reject(peer, "withdrew an exchange that was already accepted");
+    n.offered = 0;
+    std::erase(queue_, peer);
+  } else if (kind == v1::PeerPairing::DONE) {
+    n.done = true;
+    if (Decides(peer) && !(want_ && want_->peer == peer))
+      std::erase(queue_, peer);
   }
 }
 
-// -------------------------------------------------------------------- wants
-
-// The current step wants an exchange with `peer`.
-void PairwiseMachine::BeginWant(int peer) {
-  want_ = Want{peer, now_};
-  if (!IsLower(peer)) return SendPairing(peer, v1::PeerPairing::ASK);
-  if (exchange_ && exchange_->peer == peer &&
-      exchange_->stage == Stage::kOffered) {
+void PairwiseExchange::Want(int peer) {
+  want_ = Wish{peer, context_.now};
+  if (!Decides(peer)) return links_.SendPairing(peer, v1::PeerPairing::ASK);
+  if (IsIn(peer, Stage::kOffered)) {
     exchange_->wanted = true;
   } else {
-    queue_.Add(peer);
+    Enqueue(peer);
   }
 }
 
-void PairwiseMachine::LoseWant() {
-  const int peer = want_->peer;
-  want_.reset();
-  lost_.insert(peer);
-  if (IsLower(peer)) queue_.Remove(peer);
-}
-
-absl::Time PairwiseMachine::WantDeadline() const {
-  if (exchange_ && exchange_->wanted) return absl::InfiniteFuture();
-  const Neighbour& n = neighbours_.at(want_->peer);
-  if (Gone(n, 1)) return now_;
-  if (!n.up) return n.since + options_.edge_timeout;
-  const bool asks = !IsLower(want_->peer) && n.heard <= want_->since;
-  return want_->since + (asks ? 1 : kBusy) * options_.edge_timeout;
-}
-
-// ---------------------------------------------------------------- exchanges
-
-void PairwiseMachine::StartExchange() {
-  if (exchange_ || preparing_ || averages_ || go_ || phase_ == Phase::kOver) {
-    return;
-  }
-  const std::optional<int> next = queue_.Take([this](int p) {
-    const Neighbour& n = neighbours_.at(p);
-    return n.up && !n.doubt && (IsLower(p) || n.offered > 0);
+void PairwiseExchange::Advance() {
+  if (is_busy()) return;
+  const auto next = std::ranges::find_if(queue_, [this](int peer) {
+    const Neighbour& n = links_.Get(peer);
+    return n.up && !n.doubt && (Decides(peer) || n.offered > 0);
   });
-  if (!next) return;
+  if (next == queue_.end()) return;
   const int peer = *next;
-  Neighbour& n = neighbours_[peer];
-  const bool lower = IsLower(peer);
+  queue_.erase(next);
+  Neighbour& n = links_.Get(peer);
+  const bool offers = Decides(peer);
   exchange_ =
       Exchange{.peer = peer,
-               .number = lower ? n.decided + 1 : std::exchange(n.offered, 0),
-               .stage = lower ? Stage::kOffered : Stage::kMoving,
+               .number = offers ? n.decided + 1 : std::exchange(n.offered, 0),
+               .stage = offers ? Stage::kOffered : Stage::kMoving,
                .wanted = want_ && want_->peer == peer,
-               .since = now_,
-               .moved = now_};
+               .since = context_.now,
+               .moved = context_.now};
   const v1::PeerStep step = StepOf(exchange_->number);
-  Do(gossip_effect::Arm{n.link, peer, step});
-  Send(peer, ReadyMessage(step));
-  if (lower) return;
+  context_.Emit(gossip_effect::Arm{n.link, peer, step});
+  links_.Send(peer, ReadyMessage(step));
+  if (!offers) Prepare();
+}
+
+void PairwiseExchange::Prepare() {
   preparing_ = true;
-  Do(gossip_effect::Prepare{std::min(step_, options_.rounds)});
+  context_.Emit(
+      gossip_effect::Prepare{std::min(context_.step, context_.options.rounds)});
 }
 
-// What went before x was frozen for this exchange has been given up.
-void PairwiseMachine::On(const gossip_event::Prepared&) {
+void PairwiseExchange::OnPrepared() {
   preparing_ = false;
-  if (!exchange_ || exchange_->stage != Stage::kMoving || exchange_->prepared) {
+  // The exchange may have been abandoned meanwhile.
+  if (!exchange_ || exchange_->stage != Stage::kMoving || exchange_->prepared)
     return;
-  }
   exchange_->prepared = true;
-  exchange_->moved = now_;
+  exchange_->moved = context_.now;
   const int peer = exchange_->peer;
-  Do(gossip_effect::SendPayload{neighbours_[peer].link, peer,
-                                StepOf(exchange_->number)});
+  context_.Emit(gossip_effect::SendPayload{links_.Get(peer).link, peer,
+                                           StepOf(exchange_->number)});
 }
 
-// This peer decides, once each has the other's payload.
-void PairwiseMachine::Commit() {
+// This peer decides, once each end has the other's payload.
+void PairwiseExchange::MaybeCommit() {
   if (exchange_->stage != Stage::kMoving || !exchange_->whole ||
       !exchange_->received) {
     return;
   }
-  Neighbour& n = neighbours_[exchange_->peer];
+  Neighbour& n = links_.Get(exchange_->peer);
   n.committed = n.decided = exchange_->number;
   v1::PeerMessage message;
   *message.mutable_decision()->mutable_step() = StepOf(exchange_->number);
   message.mutable_decision()->set_committed(true);
-  Send(exchange_->peer, std::move(message));
-  EndExchange(true);
+  links_.Send(exchange_->peer, std::move(message));
+  End(true);
 }
 
-// It counts, or is in doubt: the numbers are still to be taken in.
-void PairwiseMachine::EndExchange(bool used) {
+// Unless the exchange is `used`, it is in doubt.
+void PairwiseExchange::End(bool used) {
   const int peer = exchange_->peer;
   const v1::PeerStep step = StepOf(exchange_->number);
   exchange_->stage = Stage::kClosing;
   if (used) {
     used_.insert(peer);
-    Do(gossip_effect::Fold{peer, step, 0.5, 1});
+    context_.Emit(gossip_effect::Fold{peer, step, 0.5, 1});
   } else {
     lost_.insert(peer);
-    neighbours_[peer].doubt = Doubt{step};
-    Do(gossip_effect::KeepDoubt{peer, step, 0.5});
+    links_.Get(peer).doubt = gossip_parts::Doubt{step};
+    context_.Emit(gossip_effect::KeepDoubt{peer, step, 0.5});
   }
   if (std::exchange(exchange_->wanted, false)) want_.reset();
 }
 
-void PairwiseMachine::On(const gossip_event::Staged&) { exchange_.reset(); }
-
-// Its link is gone, or it was withdrawn.
-void PairwiseMachine::ExchangeLost() {
+// The exchange has lost its link, or was withdrawn.
+void PairwiseExchange::Abandon() {
   const int peer = exchange_->peer;
   if (exchange_->stage == Stage::kClosing) return;
-  if (IsLower(peer)) {
-    neighbours_[peer].decided = exchange_->number;
+  if (Decides(peer)) {
+    links_.Get(peer).decided = exchange_->number;
   } else if (exchange_->whole) {
-    return EndExchange(false);
+    return End(false);
   }
   if (exchange_->wanted) want_.reset();
   lost_.insert(peer);
   exchange_.reset();
 }
 
-absl::Time PairwiseMachine::ExchangeDeadline() const {
-  switch (exchange_->stage) {
-    case Stage::kOffered: {
-      const bool lives =
-          neighbours_.at(exchange_->peer).heard > exchange_->since;
-      return exchange_->since + (lives ? kBusy : 1) * options_.edge_timeout;
-    }
-    case Stage::kMoving:
-      return exchange_->moved + options_.edge_timeout;
-    case Stage::kClosing:
-      break;
-  }
-  return absl::InfiniteFuture();
+void PairwiseExchange::OnStepEnded() {
+  used_.clear();
+  lost_.clear();
 }
 
-void PairwiseMachine::CheckExchange() {
-  if (exchange_ && now_ >= ExchangeDeadline()) {
+absl::Time PairwiseExchange::WantDeadline() const {
+  if (!want_ || (exchange_ && exchange_->wanted)) return absl::InfiniteFuture();
+  const absl::Duration timeout = context_.options.edge_timeout;
+  const Neighbour& n = links_.Get(want_->peer);
+  if (links_.IsGone(n, 1)) return context_.now;
+  if (!n.up) return n.since + timeout;
+  const bool is_silent = !Decides(want_->peer) && n.heard <= want_->since;
+  return want_->since + (is_silent ? 1 : kBusyTimeouts) * timeout;
+}
+
+absl::Time PairwiseExchange::ExchangeDeadline() const {
+  if (!exchange_ || exchange_->stage == Stage::kClosing)
+    return absl::InfiniteFuture();
+  const absl::Duration timeout = context_.options.edge_timeout;
+  if (exchange_->stage == Stage::kMoving) return exchange_->moved + timeout;
+  const bool answers = links_.Get(exchange_->peer).heard > exchange_->since;
+  return exchange_->since + (answers ? kBusyTimeouts : 1) * timeout;
+}
+
+absl::Time PairwiseExchange::WakeAt() const {
+  return std::min(WantDeadline(), ExchangeDeadline());
+}
+
+void PairwiseExchange::CheckDeadlines() {
+  if (context_.now >= ExchangeDeadline()) {
     const int peer = exchange_->peer;
     if (exchange_->stage == Stage::kOffered &&
-        neighbours_[peer].heard > exchange_->since) {
-      SendPairing(peer, v1::PeerPairing::WITHDRAW);
-      ExchangeLost();
+        links_.Get(peer).heard > exchange_->since) {
+      links_.SendPairing(peer, v1::PeerPairing::WITHDRAW);
+      Abandon();
     } else {
-      LoseLink(peer,
-               "the model exchange timed out; if the network or the neighbour "
-               "is slow, increase gossip.edge_seconds");
+      links_.Close(peer,
+                   "the model exchange timed out; if the network or the "
+                   "neighbour is slow, increase gossip.edge_seconds");
     }
   }
-  if (!want_ || now_ < WantDeadline()) return;
-  const int peer = want_->peer;
-  const Neighbour& n = neighbours_[peer];
-  const bool silent = n.up && !IsLower(peer) && n.heard <= want_->since;
-  LoseWant();
-  if (silent) LoseLink(peer, "the neighbour does not respond");
+  if (context_.now < WantDeadline()) return;
+  const Wish wish = *std::exchange(want_, std::nullopt);
+  lost_.insert(wish.peer);
+  const Neighbour& n = links_.Get(wish.peer);
+  if (Decides(wish.peer)) {
+    std::erase(queue_, wish.peer);
+  } else if (n.up && n.heard <= wish.since) {
+    links_.Close(wish.peer, "the neighbour does not respond");
+  }
 }
 
-}  // namespace parley
+}  // namespace parley::pairwise_parts

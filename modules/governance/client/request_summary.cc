@@ -47,9 +47,9 @@ std::string LimitsInSummary(const v1::RunRequest& request) {
   if (IsUncheckedCode(request.config()))
     return "This site's thresholds do not apply.";
   if (!request.has_thresholds()) {
-    return absl::StrCat(
-        "min_rows is ", std::max<int64_t>(request.site_min_rows(), 1),
-        ". This request from an older client states no others.");
+    return absl::StrCat("min_rows is ",
+                        std::max<int64_t>(request.site_min_rows(), 1),
+                        ". This stored request states no other thresholds.");
   }
   if (limits.has_max_epsilon())
     return absl::StrCat(

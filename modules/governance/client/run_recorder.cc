@@ -231,7 +231,8 @@ absl::Status RunRecorder::Logged(const absl::Status& status) {
              Printable(entry_->run().request().config().name()), ": ",
              status.message());
   }
-  return absl::FailedPreconditionError(kNotRecorded);
+  // With this code, the site tries the run again.
+  return absl::ResourceExhaustedError(kNotRecorded);
 }
 
 }  // namespace parley

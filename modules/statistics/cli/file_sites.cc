@@ -27,7 +27,6 @@
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/sources/table_file.h"
-#include "server/run/farewell.h"
 #include "tools/shared/coordinator_connection.h"
 #include "tools/shared/fellow.h"
 #include "tools/shared/run_folder.h"
@@ -167,9 +166,8 @@ class FileFederation {
       }
       if (exited && event.status == 0) continue;
       // Clients also exit with an error if the run has failed. The coordinator
-      // then has the reason, and exits too. Its status may lag behind.
-      has_failed |= exited && absl::StrContains(ErrorInLog(LogOf(event.child)),
-                                                kFailureForSites);
+      // has then written the reason before it told them, and exits too.
+      has_failed |= exited && ReadFinalStatus(folder_).ok();
       if (has_failed) continue;
       const absl::StatusOr<v1::RunStatus> status = GetStatus();
       if (!status.ok() || HasEnded(status->state())) continue;

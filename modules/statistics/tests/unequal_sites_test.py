@@ -8,7 +8,6 @@ import json
 import math
 import pathlib
 import random
-import shutil
 import statistics
 import sys
 import unittest
@@ -158,17 +157,7 @@ class UnequalSites(QuerySitesCase):
         self.assertIn("mean intercept", self.warnings)
         self.assertIn("their position", self.parley("validate unnamed csv:west.csv,site=site-1"))
 
-    def test_a_failure_has_its_reason_if_a_site_learns_of_it_first(self):
-        real, self.bin = self.bin, self.cwd / "bin"
-        self.bin.mkdir()
-        shutil.copy(real / "parley", self.bin)
-        (self.bin / "parley-server").symlink_to(real / "parley-server")
-        # The site reports the failure before the coordinator's status does.
-        self.write("bin/parley-client", f"""#!/bin/sh
-            setsid -f '{real}/parley-client' "$@" --max-offline 10 >/dev/null 2>&1
-            echo "the run has failed, for a reason that is in the coordinator's log"
-            exit 1""")
-        (self.bin / "parley-client").chmod(0o755)
+    def test_a_failure_has_the_reason_that_the_sites_are_not_told(self):
         self.assertIn("too small or too many", self.parley(
             "fit Surv(months,died)~hormon+strata(age,smoker) west.csv --horizon 40", 1))
 

@@ -226,7 +226,6 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
   v1::ColumnSummary summary;
   summary.set_name(as_.name());
   if (IsDeclared(as_)) return summary;
-  summary.set_as_written(false);
   summary.set_numbers(numbers_);
   summary.set_texts(others_);
   summary.set_missing(missing_);

@@ -24,7 +24,7 @@ using RowsByText = std::map<std::string, double>;
 RowsByText FrequentTexts(const ClientColumn& site) {
   RowsByText rows;
   for (const v1::TextCount& value : site.summary->text()) {
-    rows[TextOf(value, site.summary->has_as_written())] +=
+    rows[TextOf(value, /*as_written=*/true)] +=
         static_cast<double>(value.rows());
   }
   return rows;

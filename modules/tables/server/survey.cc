@@ -51,9 +51,7 @@ absl::Status AddLackingColumns(const v1::Data& data,
           0)
         continue;
       gap.add_variables(name);
-      v1::ColumnSummary& column = *summary.add_column();
-      column.set_name(name);
-      column.set_as_written(false);
+      summary.add_column()->set_name(name);
     }
     gap.set_left_out(summary.rows() == 0);
     gap.set_rows(gap.left_out() && gap.variables().empty());
@@ -95,8 +93,7 @@ class Survey final : public Inquiry {
         "client does not support; ",
         absl::c_linear_search(client.features(), kNoModulesFeature)
             ? "it needs the module tables"
-            : "use parley-client 0.2 or later with --data, and not a trainer "
-              "of your own"));
+            : "use parley-client with --data, and not a trainer of your own"));
   }
 
   absl::Status CheckColumns(const v1::UpdateReady& answer) const override {

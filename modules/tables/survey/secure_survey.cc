@@ -44,10 +44,10 @@ constexpr char kPlacedLabelTag[] = "plac";  // One of DataSummary.label_levels.
 // Is followed by a column's tag, and one of its ColumnSummary.levels.
 constexpr char kPlacedLevelTag[] = "levl";
 
-void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
-               StringCounts& out) {
+void AddValues(const v1::ColumnSummary& column, int place, StringCounts& out) {
   for (const v1::TextCount& value : column.text()) {
-    out[SketchedValue(place, TextOf(value, as_written))] += value.rows();
+    out[SketchedValue(place, TextOf(value, /*as_written=*/true))] +=
+        value.rows();
   }
   for (const std::string& placed : column.levels()) {
     out[absl::StrCat(kPlacedLevelTag, absl::Dec(place, absl::kZeroPad4),
@@ -55,10 +55,9 @@ void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
   }
 }
 
-void AddLabels(const v1::SurveyQuestion& question,
-               const v1::DataSummary& summary, StringCounts& out) {
+void AddLabels(const v1::DataSummary& summary, StringCounts& out) {
   for (const std::string& label : summary.label_written()) {
-    if (question.flow()) out[kWrittenLabelTag + label] = 1;
+    out[kWrittenLabelTag + label] = 1;
   }
   for (const double label : summary.label()) {
     std::string bytes(sizeof label, 0);
@@ -83,14 +82,13 @@ int64_t ChunksOf(const StringCounts& strings) {
 }
 
 absl::StatusOr<Tally> TallyTotals(
-    const v1::SurveyQuestion& question,
     const std::vector<const v1::ColumnSummary*>& columns,
     const v1::DataSummary& summary) {
   std::vector<int64_t> counts;
   std::vector<ExactSum> sums;
   for (const v1::ColumnSummary* column : columns) {
     StringCounts values;
-    AddValues(*column, 0, question.as_written(), values);
+    AddValues(*column, 0, values);
     counts.insert(
         counts.end(),
         {column->numbers(), column->texts(), column->missing(),
@@ -100,17 +98,15 @@ absl::StatusOr<Tally> TallyTotals(
     }
   }
   StringCounts labels;
-  AddLabels(question, summary, labels);
+  AddLabels(summary, labels);
   Tally tally;
   tally.SetCounts("rows", {summary.rows()});
   tally.SetCounts("counts", counts);
   tally.SetReals("sums", sums);
   tally.SetCounts("label_chunks", {ChunksOf(labels)});
-  if (question.flow()) {
-    const v1::RowFlow& flow = summary.flow();
-    tally.SetCounts("flow", {flow.offered(), flow.filtered_out(),
-                             flow.incomplete(), flow.held_out(), flow.used()});
-  }
+  const v1::RowFlow& flow = summary.flow();
+  tally.SetCounts("flow", {flow.offered(), flow.filtered_out(),
+                           flow.incomplete(), flow.held_out(), flow.used()});
   return tally;
 }
 
@@ -120,11 +116,10 @@ Tally TallyValues(const v1::SurveyQuestion& question,
   StringCounts strings;
   std::vector<int64_t> others;
   for (const v1::ColumnSummary* column : columns) {
-    AddValues(*column, static_cast<int>(others.size()), question.as_written(),
-              strings);
+    AddValues(*column, static_cast<int>(others.size()), strings);
     others.push_back(column->other_texts());
   }
-  if (question.values().labels()) AddLabels(question, summary, strings);
+  if (question.values().labels()) AddLabels(summary, strings);
   Tally tally;
   tally.SetCounts("sketch", MakeSetSketch(strings, question.values().chunks()));
   tally.SetCounts("others", others);
@@ -145,18 +140,15 @@ absl::Status TooManyValues() {
 class SecureQuestionnaire final : public Questionnaire {
  public:
   SecureQuestionnaire(std::vector<v1::PrepareColumn> columns, bool labels,
-                      bool as_written, bool flow, bool finds_logicals,
-                      int64_t pooled_rows)
+                      bool finds_logicals, int64_t pooled_rows)
       : ways_(std::move(columns)),
         asks_labels_(labels),
-        as_written_(as_written && !ways_.empty()),
         finds_logicals_(finds_logicals),
         pooled_rows_(pooled_rows) {
-    if (ways_.empty() && !labels && !flow) return;
     question_.emplace().mutable_totals();
-    question_->set_flow(flow);
+    question_->set_flow(true);
     if (pooled_rows_ > 1) question_->set_rare(v1::SurveyQuestion::NAME);
-    question_->set_as_written(as_written_);
+    question_->set_as_written(!ways_.empty());
     for (const auto& way : ways_) question_->add_columns(way.name());
   }
 
@@ -213,8 +205,8 @@ class SecureQuestionnaire final : public Questionnaire {
       flow_->set_used(flow[4]);
     }
     v1::SurveyQuestion next;
-    next.set_flow(flow_.has_value());
-    next.set_as_written(as_written_);
+    next.set_flow(true);
+    next.set_as_written(!ways_.empty());
     int64_t chunks = asks_labels_ ? label_chunks[0] : 0;
     for (size_t i = 0; i < ways_.size(); ++i) {
       const v1::PrepareColumn& way = ways_[i];
@@ -230,10 +222,6 @@ class SecureQuestionnaire final : public Questionnaire {
       rest.set_numbers(count[kNumbers] - count[kSummed]);
       rest.set_texts(count[kTexts]);
       rest.set_missing(count[kMissing]);
-      if (as_written_) {
-        summed.set_as_written(false);
-        rest.set_as_written(false);
-      }
       // A column of 0 and 1 may be written in words, which a formula shows.
       const bool binary =
           finds_logicals_ &&
@@ -334,18 +322,17 @@ class SecureQuestionnaire final : public Questionnaire {
       return true;
     }
     v1::TextCount& added = *column.add_text();
-    added.set_text(as_written_ ? FieldText(value, FieldForm()) : value);
+    added.set_text(FieldText(value, FieldForm()));
     added.set_rows(count);
     if (added.text() != value) added.set_written(value);
     // A site reports a zero fraction only if it also has the number without.
-    if (as_written_ && (IsCode(value) || WithoutZeroFraction(value) != value))
+    if (IsCode(value) || WithoutZeroFraction(value) != value)
       column.set_as_written(true);
     return true;
   }
 
   const std::vector<v1::PrepareColumn> ways_;
   const bool asks_labels_;
-  const bool as_written_;
   const bool finds_logicals_;
   // The rows that a category needs in total, or 0 if only the sites withhold.
   const int64_t pooled_rows_;
@@ -359,13 +346,11 @@ class SecureQuestionnaire final : public Questionnaire {
 }  // namespace
 
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
-    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
-    bool as_written, bool flow) {
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns) {
   const bool labels = TargetKindOf(config.model()) != TargetKind::kReal &&
                       config.model().class_names().empty();
   return std::make_unique<SecureQuestionnaire>(
-      std::move(columns), labels, as_written, flow,
-      !config.data().formula().empty(),
+      std::move(columns), labels, !config.data().formula().empty(),
       PoolsCategories(config) ? config.data().prepare().min_rows() : 0);
 }
 
@@ -390,7 +375,7 @@ absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
     if (column.empty()) return InvalidSurveyQuestion();
     columns.push_back(column.mapped());
   }
-  if (question.has_totals()) return TallyTotals(question, columns, summary);
+  if (question.has_totals()) return TallyTotals(columns, summary);
   return TallyValues(question, columns, summary);
 }
 

@@ -13,11 +13,8 @@
 namespace parley {
 
 // `columns` are those that need statistics.
-// `as_written` says that all clients can report codes such as 0420, and `flow`
-// that they can report the flow of their rows.
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
-    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
-    bool as_written, bool flow);
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns);
 
 // Returns the sketch's string for a value of the question's column `place`.
 std::string SketchedValue(int place, const std::string& value);

@@ -414,16 +414,11 @@ v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
   v1::DataSummary names;
   names.set_features(summary.features());
   names.set_outcome(summary.outcome());
-  // This says only that the client can add its flow to a sum.
-  if (summary.has_flow()) names.mutable_flow();
   names.set_image_channels(summary.image_channels());
   names.set_image_height(summary.image_height());
   names.set_image_width(summary.image_width());
   for (const v1::ColumnSummary& column : summary.column()) {
-    v1::ColumnSummary& named = *names.add_column();
-    named.set_name(column.name());
-    // This says only that the client can report codes.
-    if (column.has_as_written()) named.set_as_written(false);
+    names.add_column()->set_name(column.name());
   }
   return names;
 }

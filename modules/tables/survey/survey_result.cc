@@ -432,16 +432,7 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
   if (config.privacy().has_dp()) {
     return MakeDpQuestionnaire(config, ways, clients);
   }
-  const bool as_written =
-      std::ranges::all_of(ways, [&columns](const auto& way) {
-        return std::ranges::all_of(columns.at(way.name()),
-                                   [](const ClientColumn& reported) {
-                                     return reported.summary->has_as_written();
-                                   });
-      });
-  const bool flow = std::ranges::all_of(clients, &v1::DataSummary::has_flow,
-                                        &ClientSummary::summary);
-  return MakeSecureQuestionnaire(config, std::move(ways), as_written, flow);
+  return MakeSecureQuestionnaire(config, std::move(ways));
 }
 
 absl::StatusOr<SurveyNotes> ApplySurvey(std::vector<ClientSummary> clients,

@@ -159,7 +159,7 @@ TEST_F(SurveyTest, WaitsForSitesWhoseDataAgree) {
 TEST_F(SurveyTest, DoesNotTellTheSitesWhyItFailed) {
   Begin("cohort { min: 2 }");
   Join(1);
-  Step(event::RunWritten{v1::FAILED, "site1 has no column Alter"});
+  Step(event::RunWritten{v1::FAILED});
   EXPECT_THAT(last_[1].goodbye().reason(), HasSubstr("coordinator's log"));
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/log.h"
+#include "common/files/file_io.h"
 
 namespace parley {
 
@@ -116,8 +117,11 @@ void RunScheduler::Fail(const RunPtr& run, const absl::Status& why) {
   }
   LogError("run ", run->name, " cannot start: ", why.message());
   if (options_->on_unstartable) options_->on_unstartable(status);
-  // With this error, the folder may now belong to another coordinator.
-  if (!absl::IsFailedPrecondition(why)) queue_->WriteEnd(status);
+  // The error may be that the folder belongs to another coordinator.
+  const bool is_taken =
+      absl::IsFailedPrecondition(why) && run->driver == nullptr &&
+      absl::IsFailedPrecondition(FolderLock::Take(run->folder).status());
+  if (!is_taken) queue_->WriteEnd(status);
   CleanUpAfter(supervisor_->End(run, std::move(status)));
 }
 

@@ -22,11 +22,7 @@ namespace {
 constexpr size_t kMaxMisfits = 100;
 
 v1::Goodbye GoodbyeOfEnded(const HostedRun& run) {
-  const v1::RunStatus& status = run.status;
-  const bool failed = status.state() == v1::FAILED;  // Perhaps in its survey.
-  v1::Goodbye goodbye =
-      FarewellOf(status.state(), failed ? kFailureForSites : status.detail(),
-                 /*resumes=*/false);
+  v1::Goodbye goodbye = FarewellOf(run.status.state(), /*resumes=*/false);
   goodbye.set_reason(
       absl::StrCat("run ", run.name, " has ended: ", goodbye.reason()));
   goodbye.set_more_runs(true);

@@ -69,7 +69,7 @@ void FakeClient::SendAhead(v1::ServerMessage message) {
 
 void FakeClient::Beat() {
   v1::ClientMessage message;
-  message.mutable_heartbeat();
+  message.mutable_heartbeat()->set_working(true);
   {
     MutexLock lock(mu_);
     message.set_run(run_);

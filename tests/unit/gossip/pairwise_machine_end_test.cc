@@ -60,7 +60,7 @@ TEST_F(PairwiseTest, DoesNotWaitForEverForSlowOrDeadNeighbours) {
   Step(in::Closed{kFromA, absl::UnavailableError("dead")});
   Pass(2 * kTimeout);
   EXPECT_FALSE(Has<out::Exit>()) << "c is up";
-  Pass(PairwiseMachine::kPatience * (absl::Seconds(10) + kTimeout) -
+  Pass(pairwise_parts::PairwiseEnd::kPatience * (absl::Seconds(10) + kTimeout) -
        2 * kTimeout - absl::Seconds(1));
   Pass(absl::Seconds(0.5));  // It dials a again.
   EXPECT_FALSE(Has<out::Exit>());
@@ -71,20 +71,31 @@ TEST_F(PairwiseTest, DoesNotWaitForEverForSlowOrDeadNeighbours) {
 }
 
 // b has two neighbours on the path, and on the ring of all, too.
-TEST_F(PairwiseTest, TheAverageBeginsWhenTheTokenWentRound) {
+TEST_F(PairwiseTest, TheAverageBeginsWhenAllHaveVoted) {
   options_.rounds = 1;
   options_.final_average = true;
+  const auto vote = [this](uint64_t link, char voters) {
+    v1::PeerMessage message;
+    message.mutable_ballot()->set_voters(std::string(1, voters));
+    Hear(link, std::move(message));
+  };
+  const auto votes_sent = [this] {
+    const auto sent = Sent(to2_, v1::PeerMessage::kBallot);
+    return sent.empty() ? 0 : sent.back().ballot().voters()[0];
+  };
   JoinWanting(2);
   CommitWithC(1);
-  HearPairing(kFromA, v1::PeerPairing::ALL_DONE);
-  EXPECT_FALSE(SentPairing(to2_, v1::PeerPairing::ALL_DONE)) << "b is not";
   Step(in::Trained{absl::OkStatus()});
   Step(in::Mixed{absl::OkStatus()});
-  EXPECT_TRUE(SentPairing(to2_, v1::PeerPairing::ALL_DONE));
+  HearPairing(kFromA, v1::PeerPairing::DONE);
+  vote(kFromA, 0b001);
+  EXPECT_EQ(votes_sent(), 0b001) << "c may still ask b for an exchange";
+  HearPairing(to2_, v1::PeerPairing::DONE);
+  EXPECT_EQ(votes_sent(), 0b011);
   ReconnectC();
-  EXPECT_TRUE(SentPairing(to2_, v1::PeerPairing::ALL_DONE)) << "it may be lost";
-  HearPairing(kFromA, v1::PeerPairing::AVERAGE);
-  EXPECT_TRUE(SentPairing(to2_, v1::PeerPairing::AVERAGE));
+  EXPECT_EQ(votes_sent(), 0b011) << "the votes may have been lost";
+  EXPECT_FALSE(machine_->averages());
+  vote(to2_, 0b100);
   EXPECT_TRUE(machine_->averages());
   EXPECT_FALSE(Has<out::Exit>());
 }
@@ -155,6 +166,12 @@ TEST_F(PairwiseTest, StartedAnewItDoesNotWaitForTheDead) {
     v1::PeerHello hello = HelloOf(0);
     hello.set_round(round);
     HearHello(kFromA, hello);
+    ASSERT_EQ(Has<out::Arm>(), round > 1) << "it copies a trained model";
+    if (round > 1) {
+      Step(in::PayloadEnded{kFromA, absl::OkStatus()});
+      ASSERT_TRUE(Has<out::TakeModel>());
+      Step(in::Staged{});
+    }
     Pass(GossipMachine::kAloneAfter * kTimeout - absl::Seconds(1));
     EXPECT_FALSE(Has<out::Train>()) << "c may still come";
     Pass(absl::Seconds(1));
@@ -162,21 +179,6 @@ TEST_F(PairwiseTest, StartedAnewItDoesNotWaitForTheDead) {
     if (round == 1) continue;
     EXPECT_EQ(All<out::Train>()[0].round, round);
   }
-}
-
-TEST_F(PairwiseTest, TheMembershipStaysAsItIs) {
-  JoinWanting(2);
-  GossipMembership next;
-  next.epoch = 0;  // a peer is elsewhere
-  Step(in::MembershipChanged{next});
-  EXPECT_EQ(Said(), "");
-  next.epoch = 1;
-  Step(in::MembershipChanged{next});
-  EXPECT_THAT(Said(), HasSubstr("the original peers"));
-  next.epoch = 2;
-  Step(in::MembershipChanged{next});
-  EXPECT_EQ(Said(), "");
-  EXPECT_FALSE(Has<out::HangUp>());
 }
 
 TEST_F(PairwiseTest, AStopAndAFailureAreTold) {

@@ -71,7 +71,7 @@ void RendezvousWorld::Step(RendezvousEvent event) {
     }
   }
   if (end && !std::exchange(written_, true)) {
-    Step(event::RunWritten{end->state, end->reason});
+    Step(event::RunWritten{end->state});
   }
 }
 
@@ -89,7 +89,7 @@ void RendezvousWorld::AdvanceWith(absl::Duration d,
   for (absl::Duration gone; gone < d; gone += absl::Seconds(5)) {
     for (const std::string& name : names) {
       v1::ClientMessage message;
-      message.mutable_heartbeat();
+      message.mutable_heartbeat()->set_working(works);
       Say(name, std::move(message));
     }
     Advance(std::min(absl::Seconds(5), d - gone));

@@ -73,6 +73,7 @@ class RendezvousWorld {
   std::vector<v1::JournalRecord> records;
   std::vector<std::string> said;
   std::optional<v1::RunStatus> status;
+  bool works = true;  // What the heartbeats say.
   bool offers_average = false;
   std::optional<effect::EndRun> end;
 

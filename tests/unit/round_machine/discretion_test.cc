@@ -2,7 +2,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/run/farewell.h"
 #include "tests/unit/round_machine/round_world.h"
 
 namespace parley {
@@ -33,18 +32,6 @@ TEST(Discretion, AWaitingSiteDoesNotHearAnothersError) {
     EXPECT_THAT(heard, testing::HasSubstr("waiting for"));
     EXPECT_THAT(heard, testing::Not(testing::HasSubstr("ward_seven")));
   }
-}
-
-TEST(Discretion, AFarewellHasNoDetails) {
-  const auto told = [](v1::RunState state, const std::string& reason) {
-    return FarewellOf(state, reason, /*resumes=*/false).reason();
-  };
-  EXPECT_THAT(told(v1::FAILED, "round 1: b: no column hiv"),
-              testing::Not(testing::HasSubstr("hiv")));
-  EXPECT_EQ(told(v1::FINISHED, "2 of 3 peers completed: b left: /data/b.csv"),
-            "2 of 3 peers completed");
-  EXPECT_EQ(told(v1::FINISHED, "all rounds are done"), "all rounds are done");
-  EXPECT_EQ(told(v1::STOPPED, "stopped: Terminated"), "stopped: Terminated");
 }
 
 }  // namespace

@@ -65,7 +65,7 @@ TEST(End, ClientsStayUntilTheRunsFilesAreThere) {
   world.Join("late");
   EXPECT_NE(world.client("late").session, 0u);
   EXPECT_FALSE(world.client("late").welcome);
-  world.Step(event::RunWritten{v1::FINISHED, "all rounds are done"});
+  world.Step(event::RunWritten{v1::FINISHED});
   for (const char* name : {"a", "late"}) {
     EXPECT_EQ(world.client(name).session, 0u);
     EXPECT_TRUE(world.client(name).goodbye->run_over());
@@ -75,7 +75,7 @@ TEST(End, ClientsStayUntilTheRunsFilesAreThere) {
   full.writes = false;
   full.Join("a");
   full.Answer("a");
-  full.Step(event::RunWritten{v1::FAILED, "no space left"});
+  full.Step(event::RunWritten{v1::FAILED});
   EXPECT_FALSE(full.client("a").goodbye->run_over());
   EXPECT_EQ(full.client("a").goodbye->reason(), "no space left");
 }

@@ -186,7 +186,7 @@ void RoundWorld::Say(const std::string& name, v1::ClientMessage message) {
 
 void RoundWorld::Beat(const std::string& name) {
   v1::ClientMessage message;
-  message.mutable_heartbeat();
+  message.mutable_heartbeat()->set_working(works);
   Say(name, message);
 }
 
@@ -510,7 +510,7 @@ void RoundWorld::On(const effect::Say& e) {
 void RoundWorld::On(const effect::EndRun& e) {
   if (keep_log) absl::StrAppend(&log, e.reason, "\n");
   end = e;
-  if (writes) queue_.push_back(event::RunWritten{e.state, e.reason});
+  if (writes) queue_.push_back(event::RunWritten{e.state});
 }
 
 void RoundWorld::On(const effect::Dismissed&) {

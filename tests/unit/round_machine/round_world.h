@@ -85,6 +85,7 @@ class RoundWorld {
 
   // The driver.
   bool aggregates = true;  // answers Aggregate at once
+  bool works = true;       // What the heartbeats say.
   absl::Status aggregate_status;
   bool writes = true;  // answers EndRun at once
   std::function<absl::StatusOr<std::map<std::string, double>>(int64_t)> central;

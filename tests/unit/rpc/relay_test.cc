@@ -80,12 +80,17 @@ TEST(RelayFrameTest, RefusesTooManyOrTooLargeSegments) {
 }
 
 TEST(RelayRoutesTest, StopsWaitingForACoordinatorThatDoesNotRelay) {
-  const auto server = PeerServer::Start({.address = "127.0.0.1:0"}, nullptr);
+  const auto server = PeerServer::Start(
+      {.address = "127.0.0.1:0"}, nullptr, PeerStream::kHelloTimeout, {},
+      [](const auto&) -> RelayHandler {
+        return
+            [](const auto&...) { return absl::NotFoundError("no such run"); };
+      });
   ASSERT_OK(server);
   RelayRoutes routes(
       {{}, [&] { return absl::StrCat("127.0.0.1:", (*server)->port()); }, {}},
       nullptr);
-  while (!absl::IsUnimplemented(routes.status())) {
+  while (!absl::IsNotFound(routes.status())) {
     routes.Tick({});
     absl::SleepFor(absl::Milliseconds(10));
   }

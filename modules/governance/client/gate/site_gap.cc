@@ -121,9 +121,7 @@ void ApplyGap(const v1::SiteGap& gap, const v1::Data& data,
     summary.Clear();
     summary.mutable_flow();
     for (const std::string& name : ColumnsToRead(data)) {
-      v1::ColumnSummary& column = *summary.add_column();
-      column.set_name(name);
-      column.set_as_written(false);
+      summary.add_column()->set_name(name);
     }
   }
   for (int i = summary.column_size(); i-- > 0;) {

@@ -1,0 +1,248 @@
+#include "server/rendezvous/machine/membership_keeper.h"
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "server/rendezvous/gossip_end.h"
+
+namespace parley::rendezvous_parts {
+
+void MembershipKeeper::BeginIfReady() {
+  if (!state_.peers.begun() && state_.peers.ready() == state_.peers.peers()) {
+    for (const Client* client : state_.reception.SortParts()) {
+      state_.peers.ChangePart(client->name, *client->part);
+    }
+  }
+  if (!state_.peers.Begin()) return;
+  state_.RestartLedger(0);
+  recorder_.Restart(0);
+  state_.out.Say(
+      absl::StrCat("all ", state_.peers.peers(), " peers are ready"));
+  const auto stateless = absl::c_count_if(
+      state_.peers.entries(),
+      [](const PeerEntry& entry) { return !entry.keeps_checkpoints(); });
+  if (stateless > 0) {
+    state_.out.Say(
+        absl::StrCat(stateless, " of ", state_.peers.peers(),
+                     " peers keep no checkpoints, for lack of --state"));
+  }
+}
+
+void MembershipKeeper::Reconcile() {
+  ResumeIfDue();
+  UpdatePause();
+  ChangeEpochIfDue();
+  UpdatePause();
+}
+
+// If the run needs all its peers, it is meant to have the result of an
+// undisturbed one, which a missed exchange would change.
+void MembershipKeeper::OnReports(const std::string& name,
+                                 const v1::PeerReports& reports) {
+  const v1::PeerSettings settings = state_.Settings();
+  const PeerTable& peers = state_.peers;
+  if (settings.minimum_peers() < peers.peers() || peers.IndexOf(name) < 0)
+    return;
+  for (const v1::PeerReport& report : reports.report()) {
+    if (report.epoch() != peers.epoch()) continue;
+    if (report.round() > state_.LastRound()) continue;  // Peers retry that one.
+    const bool lacks_evaluation = settings.evaluates_average() &&
+                                  report.awaits_verdict() &&
+                                  !report.has_average();
+    if (report.lost_edges() > 0 || lacks_evaluation)
+      planner_.OnSpoiled(report.round(), state_.now());
+  }
+}
+
+bool MembershipKeeper::GoBack() {
+  std::optional<ResumePlanner::Plan> plan = planner_.PlanReturnOfAll();
+  if (plan) Resume(*std::move(plan));
+  return plan.has_value();
+}
+
+void MembershipKeeper::ResumeIfDue() {
+  // If no peer is left to complete that stop, the run is meant to continue.
+  if (inherited_stop_ && state_.peers.done() == 0 &&
+      !state_.peers.AnyHasModel()) {
+    inherited_stop_ = false;
+    state_.EndAfter(0);
+  }
+  std::optional<ResumePlanner::Plan> plan =
+      planner_.Decide(state_.Settings().minimum_peers(), state_.now());
+  if (plan) Resume(*std::move(plan));
+}
+
+void MembershipKeeper::Resume(ResumePlanner::Plan plan) {
+  PeerTable& peers = state_.peers;
+  const int64_t round = plan.cut.round();
+  // The run may reach its target in another round this time.
+  if (!peers.notes().stopped() && round < peers.last_round())
+    state_.EndAfter(0);
+  // The reports of the last moments before a crash are routinely lost.
+  const int64_t reported = state_.LatestRound();
+  constexpr int64_t kFewRounds = 20;
+  const bool has_gap = round - reported > std::max(round / 10, kFewRounds);
+  // The last round is written together with the final average.
+  const int64_t kept = std::min(round, state_.LastRound() - 1);
+  state_.ledger.EndAfter(kept + 1);
+  recorder_.WriteIncompleteRounds();
+  state_.out.Add(effect::RollBack{kept});
+  recorder_.Restart(kept);
+  peers.Resume(std::move(plan.members), plan.cut, plan.exact);
+  // Peers that resume after the last round do not report it again.
+  if (round < state_.LastRound() || state_.ledger.told() != kept)
+    state_.RestartLedger(kept);
+  result_.Restart();
+  recorder_.NoteContraction(round + 1);
+  state_.out.Say(absl::StrCat(
+      "resuming after round ", round, " with ", plan.exact ? "all " : "",
+      peers.peers(), " peers (peer list version ", peers.epoch(), ")"));
+  if (round == 0 && reported > kFewRounds) {
+    peers.NoteLoss(0, absl::StrCat("the peers had no common checkpoint, and "
+                                   "repeated the first ",
+                                   reported, " rounds"));
+  } else if (has_gap) {
+    peers.NoteLoss(round, absl::StrCat("the metrics of rounds ", reported + 1,
+                                       " to ", round, " were lost"));
+  }
+  for (const PeerEntry& entry : peers.entries()) {
+    if (!entry.resumes_from)
+      state_.NoteRestart(entry.name, round + 1, "another peer's model");
+  }
+}
+
+// Returns an empty string if the peers may train.
+std::string MembershipKeeper::WhyPaused() {
+  state_.pause_ends = absl::InfiniteFuture();
+  awaited_ = 0;
+  if (state_.peers.lost() == 0 || state_.peers.notes().stopped()) return "";
+  // Once a peer is done, the run waits only for as long as others may return.
+  const bool ending = state_.peers.done() > 0;
+  if (ending && !absl::c_all_of(state_.peers.entries(),
+                                std::mem_fn(&PeerEntry::keeps_checkpoints)))
+    return "";
+  const int minimum = ending ? 0 : state_.Settings().minimum_peers();
+  const int staying = state_.peers.peers() - state_.peers.lost();
+  const int present = staying + static_cast<int>(state_.peers.waiting().size());
+  const std::string lost = SayLost(state_.peers);
+  awaited_ = std::max(minimum - present, 0);
+  if (!ending && !state_.peers.AnyHasModel()) {
+    awaited_ = std::max(awaited_, 1);
+    if (!planner_.obstacle().empty()) return planner_.obstacle();
+    return absl::StrCat("waiting for peers to return with their checkpoints (",
+                        present, " present, at least ", minimum,
+                        " needed): ", lost);
+  }
+  if (const absl::Time until = ReturnDeadline(); state_.now() < until) {
+    state_.pause_ends = until;
+  }
+  if (staying < minimum) {
+    return absl::StrCat(
+        "paused, because only ", staying, " of the ", minimum,
+        " peers that the run needs remain (cohort.min_to_continue): ", lost);
+  }
+  if (!state_.HasTimedPause()) return "";
+  return absl::StrCat("paused for up to ",
+                      absl::FormatDuration(ReturnTime(state_.config())),
+                      ", so that peers can return: ", lost);
+}
+
+// As in a federated run, a peer has some time to return with its checkpoints,
+// unless the run file says how many peers are enough.
+absl::Time MembershipKeeper::ReturnDeadline() const {
+  const v1::RunConfig& config = state_.config();
+  absl::Time until = absl::InfinitePast();
+  if (config.cohort().has_min_to_continue() || config.has_loop() ||
+      config.gossip().has_ad_psgd()) {
+    return until;
+  }
+  // A peer that has returned needs the others' checkpoints too.
+  const bool all_present =
+      absl::c_all_of(state_.peers.entries(),
+                     [](const auto& e) { return e.lost || e.connected; });
+  for (const PeerEntry& entry : state_.peers.entries()) {
+    if (!entry.lost || entry.done ||
+        (state_.peers.Waits(entry.name) && all_present))
+      continue;
+    if (!entry.keeps_checkpoints() || state_.diverged.contains(entry.name) ||
+        entry.declined)
+      return absl::InfinitePast();
+    until = std::max(until, entry.lost_at + ReturnTime(config));
+  }
+  return until;
+}
+
+bool MembershipKeeper::LacksPeers() const {
+  const auto expected =
+      absl::c_count_if(state_.peers.entries(), [this](const PeerEntry& entry) {
+        return !entry.lost ||
+               (!entry.declined && !state_.peers.Waits(entry.name) &&
+                state_.now() < entry.lost_at + absl::Minutes(1));
+      });
+  return expected + std::ssize(state_.peers.waiting()) <
+         state_.Settings().minimum_peers();
+}
+
+void MembershipKeeper::UpdatePause() {
+  const std::string before = std::exchange(state_.pause, WhyPaused());
+  if (state_.pause != before && !state_.pause.empty())
+    state_.out.Warn(state_.pause);
+}
+
+// Returns whether all present peers have reported the last round.
+bool MembershipKeeper::RoundsAreOver() const {
+  const std::vector<PeerEntry>& entries = state_.peers.entries();
+  return std::all_of(
+      entries.begin(), entries.end(), [this](const PeerEntry& entry) {
+        return entry.lost ||
+               state_.ledger.latest(entry.name) >= state_.LastRound();
+      });
+}
+
+void MembershipKeeper::ChangeEpochIfDue() {
+  if (state_.HasTimedPause()) return;
+  // Under ad_psgd, peers that are told to end do so at once.
+  const bool over =
+      RoundsAreOver() || (state_.has_pairs() && state_.peers.last_round() > 0);
+  epochs_.EndAfter(state_.LastRound());
+  std::optional<EpochKeeper::Next> next =
+      epochs_.Decide(over ? std::max(state_.LatestRound(), state_.LastRound())
+                          : state_.LatestRound(),
+                     over, state_.Settings().minimum_peers(), state_.now());
+  if (next) {
+    for (const PeerEntry& entry : next->members) {
+      const int before = state_.peers.IndexOf(entry.name);
+      if (before >= 0 && !state_.peers.entries()[before].lost) continue;
+      state_.ledger.WriteOff(entry.name, state_.peers.epoch() + 1);
+      if (before >= 0 || state_.peers.gone().contains(entry.name)) {
+        state_.NoteRestart(entry.name, next->first_round,
+                           "another peer's model");
+      }
+    }
+    state_.peers.Advance(std::move(next->members), next->first_round);
+    recorder_.NoteContraction(next->first_round);
+    state_.out.Say(absl::StrCat(
+        "peers joined or left; using peer list version ", state_.peers.epoch(),
+        " from round ", next->first_round, ": ", state_.peers.peers(), " peer",
+        state_.peers.peers() == 1 ? "" : "s", "; ", next->what));
+    state_.pause.clear();
+  }
+  if (stays_ == epochs_.stays() || !state_.pause.empty()) return;
+  stays_ = epochs_.stays();
+  if (!stays_.empty()) state_.out.Warn(stays_);
+}
+
+absl::Time MembershipKeeper::wake_at() const {
+  absl::Time next = absl::InfiniteFuture();
+  for (const absl::Time at :
+       {epochs_.wake_at(), planner_.wake_at(), state_.pause_ends}) {
+    if (at > state_.now()) next = std::min(next, at);
+  }
+  return next;
+}
+
+}  // namespace parley::rendezvous_parts
