@@ -25,7 +25,9 @@ bool IsValid(const PeerSize& size) {
 
 RowWeigher::RowWeigher(const GossipMachineOptions& options)
     : weights_(options.weights),
-      patience_(gossip_parts::kAbsenceTimeouts * options.edge_timeout),
+      // A weight that lacks a peer's rows is wrong, if the run needs that peer.
+      patience_(gossip_parts::kAbsenceTimeouts * options.edge_timeout +
+                options.training_wait),
       self_(options.hello.index()),
       peers_(static_cast<int>(options.names.size())),
       saved_rows_(options.rows),

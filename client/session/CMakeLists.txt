@@ -23,6 +23,7 @@ add_library(parley_client_session STATIC
   machine/wait_reporter.cc
   model_file.cc
   owed_results.cc
+  personal_model_file.cc
   personal_setup.cc
   private_peer.cc
   run_data.cc

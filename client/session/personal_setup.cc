@@ -62,6 +62,7 @@ absl::StatusOr<PersonalSettings> PersonalSettingsOf(
   }
   PARLEY_ASSIGN_OR_RETURN(FileNotes notes,
                           PreparePersonalFile(config, bench, path));
+  settings.path = path;
   settings.save = [path, spec = bench.spec, notes = std::move(notes)](
                       const ParameterVector& parameters,
                       int64_t round) mutable {

@@ -16,6 +16,7 @@
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/oversight.h"
+#include "client/session/personal_model_file.h"
 #include "client/session/run_data.h"
 #include "client/session/session_board.h"
 #include "client/session/session_setup.h"
@@ -298,6 +299,24 @@ class SessionDriver::Impl final : private Oversight::Session {
     // A run that was stopped or has failed is noted again if it is resumed.
     if (exit_ && CauseOf(*exit_).code() == v1::Cause::DISMISSED)
       options_.owed_results->Forget(served_->name());
+  }
+  void Perform(session_effect::RestorePersonalModel& e) {
+    if (bench_ == nullptr || bench_->personal.path.empty()) return;
+    // As work, it follows a task that is still saving its model.
+    RunWork(
+        Kind::kResults,
+        [this, path = bench_->personal.path,
+         round = e.best_round]() -> Closure {
+          const absl::Status status = RestoreBestPersonalModel(path, round);
+          return [this, status, round] {
+            if (status.ok()) return;
+            session_effect::Say say = {
+                LogLevel::kWarning,
+                absl::StrCat("cannot restore the personal model of round ",
+                             round, ", the run's best: ", status.message())};
+            Perform(say);
+          };
+        });
   }
   void Perform(session_effect::FetchResults& e) {
     if (e.fleet) return FetchFleetModel(e.run, *e.fleet);

@@ -11,6 +11,7 @@
 #include "client/sdk/forwarding_trainer.h"
 #include "client/sdk/sum_trainer.h"
 #include "client/session/hooks.h"
+#include "client/session/personal_model_file.h"
 #include "client/session/site_workload.h"
 #include "client/tasks/failure_marks.h"
 #include "client/tasks/loop_model.h"
@@ -411,6 +412,10 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
                         EncodedSize(task.update_encoding())
                   : task.payloads_size() *
                         UpdateBytes(bench.spec, task.update_encoding())));
+  }
+  if (task.best_round() > 0 && !bench.personal.path.empty()) {
+    // The run does not need the copy, and its end reports one that is missing.
+    KeepBestPersonalModel(bench.personal.path, task.best_round()).IgnoreError();
   }
   const TimeLimit time(site, clock, [&job] { job.Cancel(); });
   absl::StatusOr<v1::UpdateReady> result = job.Work(bench);

@@ -39,6 +39,7 @@ struct PersonalSettings {
   int64_t optimizer_vectors = 0;
   // Saves all parameters as the client's personal model. May be null.
   std::function<void(const ParameterVector&, int64_t round)> save = {};
+  std::string path = {};  // Where `save` writes to.
 };
 
 // What a client keeps from task to task. One task uses it at a time.

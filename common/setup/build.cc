@@ -212,6 +212,9 @@ absl::StatusOr<Dataset<T>> LoadTest(const v1::RunConfig& config) {
   }
   DataSource test = SourceOf(config, config.data().test(), "test");
   PARLEY_RETURN_IF_ERROR(CheckImages(config, test));
+  // The scores would be those of other rows than the file has.
+  if (auto* csv = std::get_if<CsvOptions>(&test.kind))
+    csv->refuses_unknown = csv->marks_imputed;
   if (config.data().has_train()) {
     const DataSource source = SourceOf(config, config.data().train(), "train");
     PARLEY_RETURN_IF_ERROR(CheckSameLayout(source, test));

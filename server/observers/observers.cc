@@ -63,6 +63,9 @@ class BestModelObserver final : public RoundObserver {
   }
   absl::Status BeforeCheckpoint() override { return best_.Sync(); }
   void AfterCheckpoint() override { best_.Settle(); }
+  int64_t ChosenRound() const override {
+    return chooses_ ? best_.best().round : 0;
+  }
   void OnEnd() override {
     if (best_.best().round > 0) {
       host_.Say(LogLevel::kInfo,

@@ -146,7 +146,14 @@ void RendezvousMachine::Impl::WatchProgress() {
   if (is_paused) return;
   state_.out.Warn(absl::StrCat(watch.Describe(now), ": ", status_.WaitsFor()));
   if (action == ProgressWatch::Action::kRemind) return publisher_.Repeat();
-  if (!keeper_.GoBack()) ReconnectPeers();
+  if (keeper_.GoBack()) return;
+  if (NoneHasAverage(state_.peers) || !watch.steps_aside())
+    return ReconnectPeers();
+  // The result exists, and those who still wait for it have no way to get it.
+  for (const PeerEntry& entry : state_.peers.entries()) {
+    if (entry.done || entry.lost) continue;
+    state_.peers.Lose(entry.name, "missed the end of the run", now);
+  }
 }
 
 // A new session repeats all that either side may have missed.

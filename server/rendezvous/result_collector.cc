@@ -16,10 +16,9 @@ bool ResultCollector::Holds(const PeerEntry& entry) const {
 
 bool ResultCollector::Advance(int64_t last_round) {
   last_round_ = last_round;
-  if (!source_.empty() &&
-      (out_.now >= deadline_ || registry_.Find(source_) == nullptr)) {
-    DropSource();
-  }
+  // A peer that is away may return, and is then asked again.
+  if (registry_.Find(source_) == nullptr) source_.clear();
+  if (!source_.empty() && out_.now >= deadline_) DropSource();
   while (source_.empty() && stage_ != Stage::kOver) {
     const std::vector<PeerEntry>& entries = peers_.entries();
     const auto next = absl::c_find_if(entries, [this](const PeerEntry& entry) {
@@ -33,6 +32,12 @@ bool ResultCollector::Advance(int64_t last_round) {
       deadline_ = out_.now + kPatience;
       break;
     }
+    const bool may_return = absl::c_any_of(entries, [this](const auto& e) {
+      return Holds(e) && !failed_.contains(e.name);
+    });
+    deadline_ = std::min(deadline_, out_.now + kPatience);
+    if (may_return && out_.now < deadline_) return false;
+    deadline_ = absl::InfiniteFuture();
     if (absl::c_any_of(entries, [this](const auto& e) { return Holds(e); })) {
       missing_ = stage_ == Stage::kAverage ? "final average" : "best model";
     }

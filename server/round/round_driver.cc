@@ -9,6 +9,7 @@
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
+#include "common/features/client_state.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
 #include "common/setup/model_notes.h"
@@ -172,7 +173,18 @@ bool RoundDriver::FreeSpace() {
   return freeing_ > 0;
 }
 
+// Only the sites have the personal models, so they keep the best ones.
+static void TellBestRound(const Observers& observers,
+                          v1::ServerMessage& message) {
+  int64_t round = 0;
+  for (const auto& observer : observers)
+    round = std::max(round, observer->ChosenRound());
+  if (message.has_task()) message.mutable_task()->set_best_round(round);
+  if (message.has_goodbye()) message.mutable_goodbye()->set_best_round(round);
+}
+
 void RoundDriver::Perform(effect::Send& e) {
+  if (HasPersonalModels(config())) TellBestRound(observers_, e.message);
   const v1::Task& task = e.message.task();
   if (task.update_inline() && !task.payloads(0).coded() &&
       std::cmp_less_equal(BytesOf(task.payloads()),

@@ -58,6 +58,8 @@ class RoundObserver {
   virtual absl::Status BeforeCheckpoint() { return absl::OkStatus(); }
   virtual void AfterCheckpoint() {}
   virtual void Describe(v1::RunStatus&) const {}
+  // The round that would be the run's result now, or 0 for the last one.
+  virtual int64_t ChosenRound() const { return 0; }
   virtual void OnEnd() {}
   // Makes running jobs end soon. Thread-safe.
   virtual void Cancel() {}

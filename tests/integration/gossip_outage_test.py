@@ -29,7 +29,8 @@ class Run(PeersTest):
     def start(self, **more):
         self.file = self.write(PEERS, rounds=LONG, **more)
         self.serve_it()
-        self.join_all(PEERS, self.server.address)
+        for i in range(PEERS):
+            self.join(i, self.server.address, "--max-offline", "30")
 
     def serve_it(self, *flags):
         self.server = server = self.serve(self.file, self.folder / "run", *flags, back=True)

@@ -120,6 +120,19 @@ class PersonalTest(GuardTest):
         self.assertNotEqual(done.returncode, 0, done.stdout)
         self.assertIn(text, done.stdout)
 
+    def test_personal_models_are_those_of_the_best_round(self):
+        # The worst loss comes first, so it makes an early round the best.
+        worst = 'checkpoints { best_by_metric { name: "loss" lower_is_better: false } }'
+        for command, personal in (("run", LAYERS), ("simulate", DITTO)):
+            self.train(SKEWED % ("", f"{personal} {worst}"), command, command)
+            notes, _ = self.notes_and_tensors(f"{command}/personal/{CLIENTS[0]}.safetensors")
+            best = int(notes["parley_round"])
+            self.assertLess(best, 6)
+            self.train((SKEWED % ("", personal)).replace("rounds: 6", f"rounds: {best}"),
+                       f"{command}-short")
+            self.assert_same_personal_models(command, f"{command}-short")
+            self.assertEqual(list((self.cwd / command).glob("personal/*.best")), [])
+
     def test_ditto_follows_the_paper(self):
         for name, local, make in (("plain", "", lambda: None),
                                   ("kept", f"{KEPT} weight_decay: 0.05", AdamW)):

@@ -341,6 +341,14 @@ void Federation::RunFor(absl::Duration duration) {
   Advance(world_.Now() + duration, [] { return false; });
 }
 
+bool RunToRound(Federation& run, int64_t round) {
+  while (run.status().round() < round) {
+    const absl::Time until = run.world().Now() + absl::Milliseconds(100);
+    if (!run.RunUntil([&] { return run.world().Now() >= until; })) return false;
+  }
+  return true;
+}
+
 v1::RunStatus Federation::RunToEnd() {
   RunUntil([] { return false; });
   RunFor(absl::Seconds(1));  // The sites save the model.

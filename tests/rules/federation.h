@@ -89,6 +89,17 @@ class Federation final : private NetworkTap, private PeerFaults {
   // Unlike KillSite, it may interrupt a call to the disk: the site's state
   // folder becomes a copy of what the crash leaves at this instant.
   void CrashSite(const std::string& name, Crash crash);
+  // The process does nothing for so long, and then continues.
+  void SuspendSite(const std::string& name, absl::Duration duration) {
+    sites_.at(name).client->process.Pause(duration);
+  }
+  void SuspendCoordinator(absl::Duration duration) {
+    coordinator().process.Pause(duration);
+  }
+  // The site's current client has no links to other peers while they are cut.
+  void CutLinks(const std::string& name, bool cut) {
+    peer_network_.CutOff(sites_.at(name).client->peer.index(), cut);
+  }
   // Applies to the links that gossip peers open from now on.
   void set_peer_latency(absl::Duration latency) { peer_latency_ = latency; }
   VirtualMachine& machine(const std::string& name) {
@@ -106,6 +117,7 @@ class Federation final : private NetworkTap, private PeerFaults {
   const std::string& root() const { return root_; }
   const std::string& run_folder() const { return run_folder_; }
   v1::RunStatus status() { return coordinator().host->Runs().front(); }
+  bool has_ended() { return coordinator().end.has_value(); }
   const SiteTrace& site(const std::string& name) const {
     return sites_.at(name).trace;
   }
@@ -189,6 +201,9 @@ class Federation final : private NetworkTap, private PeerFaults {
   std::vector<std::unique_ptr<ClientProcess>> clients_;
   std::vector<std::unique_ptr<CoordinatorProcess>> coordinators_;
 };
+
+// Returns false if the run ends before it has completed this round.
+bool RunToRound(Federation& run, int64_t round);
 
 }  // namespace parley::rules
 

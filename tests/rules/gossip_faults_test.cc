@@ -89,14 +89,6 @@ std::unique_ptr<Federation> Launch(const Variant& variant,
   return run;
 }
 
-bool RunToRound(Federation& run, int64_t round) {
-  while (run.status().round() < round) {
-    const absl::Time until = run.world().Now() + absl::Milliseconds(100);
-    if (!run.RunUntil([&] { return run.world().Now() >= until; })) return false;
-  }
-  return true;
-}
-
 // Returns the number after the last `words` in `text`, or 0 without them.
 int64_t NumberAfter(const std::string& text, const std::string& words) {
   const size_t at = text.rfind(words);
@@ -684,7 +676,7 @@ TEST(GossipResume, PeersThatFinishedAloneDeliverTheResult) {
   const auto run = Launch(kLong);
   ASSERT_TRUE(RunToRound(*run, 10));
   run->CrashCoordinator();
-  run->RunFor(absl::Minutes(5));
+  run->RunFor(absl::Minutes(15));
   ASSERT_OK(run->StartCoordinator());
   for (const std::string& peer : kPeers) {
     ASSERT_EQ(run->site(peer).exit, absl::OkStatus());

@@ -91,9 +91,11 @@ void PairwiseMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
     links_.SendPairing(peer, v1::PeerPairing::DONE);
   end_.OnLinkUp(peer);
   if (auto rows = weigher_.All()) links_.Send(peer, *std::move(rows));
+  saw_start_ |= hello.round() <= 1;
   if (phase_ != Phase::kJoining || hello.round() <= 1) return;
   is_late_ = true;
-  if (step_ > 1 && options_.resumes) return;
+  // A peer that was there at the start makes all its steps.
+  if ((step_ > 1 && options_.resumes) || saw_start_) return;
   // Without a checkpoint, the peer continues where the others are.
   step_ = std::clamp(hello.round(), step_, options_.rounds);
   if (!exchange_.is_busy()) copier_.AddSource(peer);

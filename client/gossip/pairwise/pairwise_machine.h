@@ -120,6 +120,7 @@ class PairwiseMachine {
   absl::Time phase_since_;
   absl::Time others_began_ = absl::InfiniteFuture();  // Before this peer did.
   bool is_late_ = false;  // A neighbour is past its first step.
+  bool saw_start_ = false;  // A neighbour was not.
   bool between_steps_ = false;
   bool trained_ = false;
   bool mixing_ = false;

@@ -196,7 +196,13 @@ absl::Time PeerRelay::wake_at() const {
 
 absl::Time PeerRelay::give_up_at() const {
   if (stage_ != Stage::kDone) return absl::InfiniteFuture();
-  return std::max(link_->offline_since(), done_at_) + kFinalReportTimeout;
+  absl::Duration patience = kFinalReportTimeout;
+  if (run_->registered().more_runs()) {
+    patience = link_->max_offline();  // The site has later runs to serve.
+  } else if (run_->config().gossip().send_result() && averaged_) {
+    patience = std::min(link_->max_offline(), kResultTimeout);
+  }
+  return std::max(link_->offline_since(), done_at_) + patience;
 }
 
 absl::Status PeerRelay::GiveUp() {

@@ -20,6 +20,8 @@ class PeerRelay {
   // A peer that has done all its rounds waits this long for a coordinator to
   // take its reports.
   static constexpr absl::Duration kFinalReportTimeout = absl::Seconds(15);
+  // It waits longer if the coordinator cannot finish the run without its model.
+  static constexpr absl::Duration kResultTimeout = absl::Minutes(10);
 
   enum class Stage {
     kNone,

@@ -223,6 +223,10 @@ struct FetchResults {
   std::string run;
   std::optional<v1::FinishedFleet> fleet = {};
 };
+// The run has finished, and its result is the model of this round.
+struct RestorePersonalModel {
+  int64_t best_round = 0;
+};
 // The session's last effect.
 struct Exit {
   absl::Status status;
@@ -233,19 +237,21 @@ struct Exit {
 
 }  // namespace session_effect
 
-using SessionEffect = std::variant<
-    session_effect::Dial, session_effect::HangUp, session_effect::Send,
-    session_effect::MakeTrainer, session_effect::Survey,
-    session_effect::OpenJob, session_effect::StartDownload,
-    session_effect::Work, session_effect::StartUpload,
-    session_effect::StopTransfer, session_effect::LookAtTransfer,
-    session_effect::DropJob, session_effect::ListenForPeers,
-    session_effect::StartPeer, session_effect::UpdatePeer,
-    session_effect::JudgePeer, session_effect::ReadResult,
-    session_effect::LeavePeer, session_effect::EndPeer, session_effect::Say,
-    session_effect::Review, session_effect::CancelReview,
-    session_effect::TrainAhead, session_effect::CancelAhead,
-    session_effect::Away, session_effect::FetchResults, session_effect::Exit>;
+using SessionEffect =
+    std::variant<session_effect::Dial, session_effect::HangUp,
+                 session_effect::Send, session_effect::MakeTrainer,
+                 session_effect::Survey, session_effect::OpenJob,
+                 session_effect::StartDownload, session_effect::Work,
+                 session_effect::StartUpload, session_effect::StopTransfer,
+                 session_effect::LookAtTransfer, session_effect::DropJob,
+                 session_effect::ListenForPeers, session_effect::StartPeer,
+                 session_effect::UpdatePeer, session_effect::JudgePeer,
+                 session_effect::ReadResult, session_effect::LeavePeer,
+                 session_effect::EndPeer, session_effect::Say,
+                 session_effect::Review, session_effect::CancelReview,
+                 session_effect::TrainAhead, session_effect::CancelAhead,
+                 session_effect::Away, session_effect::FetchResults,
+                 session_effect::RestorePersonalModel, session_effect::Exit>;
 
 }  // namespace parley
 

@@ -313,6 +313,8 @@ void SessionMachine::OnGoodbye(const std::string& run,
     }
     if (goodbye.results()) step_.Emit(session_effect::FetchResults{served});
     tasks_.Cancel();
+    if (goodbye.best_round() > 0)
+      step_.Emit(session_effect::RestorePersonalModel{goodbye.best_round()});
     return link_.Exit(absl::OkStatus(), goodbye.final_model());
   }
   if (goodbye.more_runs() && !link_.Is(LinkState::kJoined) &&

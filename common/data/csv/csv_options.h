@@ -138,6 +138,8 @@ struct CsvOptions {
   std::string duration = {};
   // Whether to fill in Examples::imputed, and to warn of such rows.
   bool marks_imputed = false;
+  // Whether a category that would count as the reference is an error.
+  bool refuses_unknown = false;
   // Whether to fill in SourceTargets::row_keys.
   bool keys_rows = false;
 

@@ -9,7 +9,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <set>
-#include <vector>
+#include <tuple>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
@@ -32,16 +32,35 @@ std::string RowHistoryHeader(absl::string_view body) {
       .append(reinterpret_cast<const char*>(&checksum), sizeof(checksum));
 }
 
-// Repeats of a set go first, so that a sweep does not displace other sets.
-void TrimRowHistory(v1::RowHistory& history) {
-  auto& sets = *history.mutable_sets();
-  while (sets.size() > RowHistory::kMaxEntries) {
-    std::set<std::vector<uint32_t>> seen;
-    const auto repeat = std::ranges::find_if(sets, [&](const v1::RowSet& set) {
-      return !seen.emplace(set.counts().begin(), set.counts().end()).second;
-    });
-    sets.erase(repeat == sets.end() ? sets.begin() : repeat);
+// Most runs use the rows of an earlier one. Their sets add nothing once they
+// have ended, and would make each later run slower.
+void DropRepeats(v1::RowHistory& history) {
+  constexpr int kLatestKept = 8;
+  // The sketches of Parley 0.5 refer to their sets by the run's name.
+  std::set<std::string> named;
+  for (const v1::ColumnSketch& sketch : history.sketches()) {
+    if (sketch.rows() == 0) named.insert(sketch.run());
   }
+  auto& sets = *history.mutable_sets();
+  std::set<std::tuple<uint64_t, std::string, uint64_t, bool>> seen;
+  int kept = 0;
+  for (int i = 0; i < sets.size(); ++i) {
+    const v1::RowSet& set = sets[i];
+    const bool is_new = seen.emplace(DigestOf(set), set.dataset(),
+                                     set.first_row(), set.accepted())
+                            .second;
+    // The position of an approved set says which sets the approval covers.
+    const bool is_needed = set.approved() || named.contains(set.run());
+    if (is_new || is_needed || i >= sets.size() - kLatestKept)
+      sets.SwapElements(kept++, i);
+  }
+  sets.DeleteSubrange(kept, sets.size() - kept);
+}
+
+void TrimRowHistory(v1::RowHistory& history) {
+  DropRepeats(history);
+  history.mutable_sets()->DeleteSubrange(
+      0, std::max(0, history.sets_size() - RowHistory::kMaxEntries));
   const auto keep_latest = [](auto& list, size_t most) {
     int first = list.size();
     for (size_t bytes = 0; first > 0; --first) {

@@ -391,6 +391,21 @@ TEST(RowHistoryTest, IsBoundedAndDropsRepeatsFirst) {
   EXPECT_EQ(kept.similar(0).time(), 2);
 }
 
+TEST(RowHistoryTest, DoesNotGrowWithRunsOnTheSameRows) {
+  RowHistory history;
+  for (int i = 0; i < 50; ++i) {
+    ASSERT_OK(history.Update([i](v1::RowHistory& kept) {
+      v1::RowSet& set = *kept.add_sets() = EmptyRowSet();
+      set.set_run(absl::StrCat(i));
+      set.set_approved(i == 20);
+    }));
+  }
+  const v1::RowHistory kept = *history.Read();
+  ASSERT_THAT(kept.sets(), SizeIs(10));
+  EXPECT_EQ(kept.sets(0).run(), "0");
+  EXPECT_EQ(kept.sets(1).run(), "20");
+}
+
 // The test plays a coordinator that takes each of the paths to the rows.
 class GuardedSessionTest : public SessionDriverTest {
  protected:

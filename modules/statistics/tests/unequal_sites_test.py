@@ -256,6 +256,19 @@ class UnequalSites(QuerySitesCase):
         model.write_bytes(model.read_bytes().replace(b"parley.unfinished", b"parley.irrelevant"))
         self.assertIn("not finished", self.parley(f"predict {model} west.csv", 1))
 
+    def test_a_test_set_may_not_have_a_new_category(self):
+        self.write("new.csv", "x,ward,y\n1,c,0\n2,a,1\n")
+        self.write("old.csv", "x,ward,y\n" + "".join(
+            f"{i % 7},{'ab'[i % 2]},{int(i % 3 == 0)}\n" for i in range(120)))
+        run = ('model { logistic {} } local { newton {} } data { prepare { auto {} } '
+               'train { csv { path: "old.csv" target: "y" } } partition { parts: 2 } '
+               'test { csv { path: "%s.csv" target: "y" } } }')
+        for name in ("old", "new"):
+            self.write(f"{name}.textproto", run % name)
+        self.parley("run old.textproto")
+        self.assertIn("category that the training rows do not have",
+                      self.parley("run new.textproto", 1))
+
     def test_a_validation_refuses_an_unknown_label(self):
         self.parley("fit factor(smoker,levels=c('yes','no'))~treatment --family binomial north.csv "
                     "--dir m")

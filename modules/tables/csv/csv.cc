@@ -293,6 +293,11 @@ class Parser {
     return false;
   }
 
+  bool IsRefusedCategory(size_t feature, absl::string_view field) const {
+    return options_.refuses_unknown && !made_.empty() && !IsMissing(field) &&
+           options_.maker->Imputes(feature, field, form_);
+  }
+
   absl::Status Bad(size_t column, absl::string_view what) const {
     return BadValue(rows_, layout_.names[column], rows_.fields()[column], what);
   }
@@ -300,7 +305,9 @@ class Parser {
   absl::Status TakeRow(const std::vector<absl::string_view>& fields) {
     for (size_t i = 0; i < layout_.features.size(); ++i) {
       const absl::string_view field = fields[layout_.features[i]];
-      const char* const wrong = ReadFeature(i, field);
+      const char* wrong = ReadFeature(i, field);
+      if (wrong == nullptr && IsRefusedCategory(i, field))
+        wrong = "is a category that the training rows do not have";
       if (wrong == nullptr) continue;
       const bool missing = IsMissing(field);
       troubles_.Add(rows_.line(), layout_.names[layout_.features[i]], field,

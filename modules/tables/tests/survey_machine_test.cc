@@ -166,7 +166,8 @@ TEST_F(SurveyTest, DoesNotTellTheSitesWhyItFailed) {
 TEST_F(SurveyTest, SaysWhyNoSiteFitsAndGivesUp) {
   Begin("cohort { min: 2 } limits { unfit_seconds: 3 }");
   Join(1, /*answers=*/false);
-  EXPECT_THAT(last_[1].goodbye().reason(), HasSubstr("parley-client 0.2"));
+  EXPECT_THAT(last_[1].goodbye().reason(),
+              HasSubstr("use parley-client with --data"));
   Join(2);
   v1::ClientMessage message;
   message.set_run("run");

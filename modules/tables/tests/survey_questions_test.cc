@@ -130,14 +130,9 @@ class PrivateSurveyTest : public SurveyedSites {
     const auto answer = AnswerSurvey(survey, site.options, table, site.privacy);
     ASSERT_OK(answer);
     if (answer->has_summary()) {
-      // These two only announce what the client supports.
       v1::DataSummary names = answer->summary();
-      names.clear_renyi_order();
-      names.mutable_column(0)->clear_as_written();
-      // So does the flow, which has no counts. With noise, none is counted.
-      EXPECT_EQ(OneLineText(names),
-                absl::StrCat(R"(column { name: "x" } outcome: "y")",
-                             config_.privacy().has_dp() ? "" : " flow { }"));
+      names.clear_renyi_order();  // It follows from the site's budget.
+      EXPECT_EQ(OneLineText(names), R"(column { name: "x" } outcome: "y")");
     }
     v1::ClientMessage message;
     message.set_run(config_.name());

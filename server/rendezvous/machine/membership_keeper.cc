@@ -156,8 +156,10 @@ std::string MembershipKeeper::WhyPaused() {
 absl::Time MembershipKeeper::ReturnDeadline() const {
   const v1::RunConfig& config = state_.config();
   absl::Time until = absl::InfinitePast();
+  // Pairs go on without a peer that can rejoin them, which it cannot at the
+  // end.
   if (config.cohort().has_min_to_continue() || config.has_loop() ||
-      config.gossip().has_ad_psgd()) {
+      (state_.has_pairs() && state_.peers.done() == 0)) {
     return until;
   }
   // A peer that has returned needs the others' checkpoints too.

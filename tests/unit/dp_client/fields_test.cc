@@ -54,6 +54,8 @@ std::map<std::string, FieldClass> FieldClasses() {
        "software wants_part part except_runs",
        kOpen},
       {"Register", "peer_address peer_status", kNever},
+      // The times of its answers show the same.
+      {"Heartbeat", "working", kOpen},
       {"Heartbeat", "peer_status loop_position", kNever},
       {"UpdateReady", "fingerprint norm model_norm step_divisor", kNever},
       // The site's file and the headers of its data decide these.
@@ -114,18 +116,16 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"UpdateReady", "warnings", kInside},
       {"ClientMessage", "warnings", kInside},
       {"Warning", "code subject text is_public", kOpen},
-      {"DataSummary", "column flow", kInside},
+      {"DataSummary", "column", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
-      {"DataSummary", "response label_levels", kNever},
-      {"RowFlow", "offered filtered_out incomplete held_out used", kNever},
+      {"DataSummary", "response label_levels flow", kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},
       {"DataSummary", "rows label label_text label_written classes", kNever},
-      // With `privacy`, as_written is always false.
-      {"ColumnSummary", "name as_written", kOpen},
+      {"ColumnSummary", "name", kOpen},
       {"ColumnSummary",
        "numbers texts missing sum square_sum low high quantiles text "
-       "other_texts levels",
+       "other_texts levels as_written",
        kNever}};
   std::map<std::string, FieldClass> classes;
   for (const Row& row : rows) {

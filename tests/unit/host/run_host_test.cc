@@ -241,7 +241,7 @@ TEST_F(RunHostTest, RunsBeginInTheirTurn) {
       HasSubstr("three-1"));
   EXPECT_EQ(*host_->Stop("", "first"), "one-1");
   Await("one-1", v1::STOPPED);
-  EXPECT_EQ(a.sink->AwaitGoodbye().reason(), "first");
+  EXPECT_EQ(a.sink->AwaitGoodbye().reason(), "the run was stopped");
   EXPECT_EQ(RunOf(later), "three-1");
   EXPECT_EQ(RunOf(rest), "three-1");
   host_->Shutdown("the end", [] {});

@@ -39,7 +39,6 @@ TEST(PeerReportCheckTest, EveryNumberIsChecked) {
       [](auto& r) { r.set_epoch(3); },
       [](auto& r) { r.set_examples(-1); },
       [&](auto& r) { r.set_examples(nan); },
-      [&](auto& r) { (*r.mutable_scalars())["x"] = nan; },
       [](auto& r) { (*r.mutable_scalars())[""] = 1; },
       [](auto& r) { (*r.mutable_scalars())[std::string(200, 'x')] = 1; },
       [](auto& r) {
@@ -70,15 +69,10 @@ TEST(PeerReportCheckTest, EveryNumberIsChecked) {
       [](auto& r) { r.mutable_sent(0)->set_doubt(-1); },
       [](auto& r) { r.mutable_sent(0)->set_doubt_omega(-1); },
       [](auto& r) { r.mutable_sent(0)->set_doubt_omega(HUGE_VAL); },
-      [&](auto& r) { (*r.mutable_evaluation())["loss"] = nan; },
-      [&](auto& r) { (*r.mutable_held_out())["loss"] = nan; },
       [](auto& r) { r.set_held_out_rows(-1); },
       [&](auto& r) { r.add_model_sketch(nan); },
       [](auto& r) {
         r.mutable_model_sketch()->Resize(kMaxSketchNumbers + 1, 0);
-      },
-      [&](auto& r) {
-        (*r.mutable_average_direction()->mutable_numbers())["loss"] = nan;
       },
       [](auto& r) {
         r.mutable_average_direction()->add_peers()->set_name(
@@ -103,14 +97,14 @@ TEST(PeerReportCheckTest, EveryNumberIsChecked) {
   }
 }
 
-TEST(PeerReportCheckTest, TheEndIsCheckedToo) {
+TEST(PeerReportCheckTest, AMetricMayBeNanButNeedsAName) {
+  v1::PeerReport report = Good();
+  (*report.mutable_evaluation())["loss"] = std::nan("");
+  EXPECT_OK(CheckPeerReport(report, 4, 5, 2));
   v1::PeerDone done;
+  (*done.mutable_evaluation())["loss"] = std::nan("");
   EXPECT_OK(CheckPeerDone(done));
-  (*done.mutable_evaluation())["loss"] =
-      std::numeric_limits<double>::infinity();
-  EXPECT_EQ(CheckPeerDone(done).code(), absl::StatusCode::kInvalidArgument);
-  done.clear_evaluation();
-  (*done.mutable_own_evaluation())["loss"] = std::nan("");
+  (*done.mutable_own_evaluation())[""] = 1;
   EXPECT_EQ(CheckPeerDone(done).code(), absl::StatusCode::kInvalidArgument);
 }
 

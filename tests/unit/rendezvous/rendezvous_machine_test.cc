@@ -601,6 +601,26 @@ TEST(RendezvousMachineTest, ARunThatFitsNobodySaysWhyAndFailsInTheEnd) {
   EXPECT_EQ(world.end->state, v1::FAILED);
 }
 
+TEST(RendezvousMachineTest, IdlePeersAreRemindedAndThenTheRunStepsAside) {
+  v1::RunConfig config = GossipRun(2, 4);
+  config.mutable_limits()->set_unfit_seconds(600);
+  RendezvousWorld world(config);
+  world.Join("a", "h:1");
+  world.Join("b", "h:2");
+  world.Report("a", 1);
+  world.AdvanceWith(absl::Hours(1), {"a", "b"});
+  EXPECT_FALSE(world.Said("no progress"));
+  const size_t told = world.peer("b").memberships.size();
+  world.works = false;
+  world.AdvanceWith(absl::Minutes(5), {"a", "b"});
+  EXPECT_TRUE(world.Said("no progress for"));
+  EXPECT_GT(world.peer("b").memberships.size(), told);
+  EXPECT_TRUE(world.status->blocked());
+  world.AdvanceWith(absl::Minutes(7), {"a", "b"});
+  ASSERT_TRUE(world.end);
+  EXPECT_EQ(world.end->state, v1::FAILED);
+}
+
 TEST(RendezvousMachineTest, NonsenseCostsThePeerItsSessionAndNobodyElse) {
   RendezvousWorld world(GossipRun(2, 4));
   world.Join("a", "h:1");
@@ -616,7 +636,7 @@ TEST(RendezvousMachineTest, NonsenseCostsThePeerItsSessionAndNobodyElse) {
   v1::ClientMessage message;
   message.mutable_update_ready();
   world.Say("a", std::move(message));
-  EXPECT_TRUE(world.Said("unexpected message type"));
+  EXPECT_TRUE(world.Said("not used in a gossip run"));
   EXPECT_FALSE(world.end);
 }
 

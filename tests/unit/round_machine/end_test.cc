@@ -19,7 +19,7 @@ TEST(End, StopTellsEveryone) {
   world.Step(event::StopRequested{"somebody said so"});
   ASSERT_TRUE(world.end);
   EXPECT_EQ(world.end->state, v1::STOPPED);
-  EXPECT_EQ(world.client("b").goodbye->reason(), "somebody said so");
+  EXPECT_EQ(world.client("b").goodbye->reason(), "the run was stopped");
   EXPECT_FALSE(world.client("b").goodbye->run_over());
   EXPECT_FALSE(world.client("b").goodbye->retry());
   EXPECT_EQ(world.discards, 1);
@@ -77,7 +77,8 @@ TEST(End, ClientsStayUntilTheRunsFilesAreThere) {
   full.Answer("a");
   full.Step(event::RunWritten{v1::FAILED});
   EXPECT_FALSE(full.client("a").goodbye->run_over());
-  EXPECT_EQ(full.client("a").goodbye->reason(), "no space left");
+  EXPECT_THAT(full.client("a").goodbye->reason(),
+              testing::HasSubstr("has failed"));
 }
 
 // All answer, and `a` is away when the run ends; `b` has left.

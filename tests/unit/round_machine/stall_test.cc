@@ -52,6 +52,37 @@ TEST(Stall, DivergenceAtMostClientsEndsTheRunWithinMinutes) {
   EXPECT_EQ(world.end->cause, v1::Cause::DIVERGED);
 }
 
+TEST(Stall, ASlowClientThatWorksIsWaitedFor) {
+  RoundWorld world(SmallRun(2));
+  for (const char* name : {"a", "b"}) world.Join(name);
+  world.Answer("a");
+  world.Advance(absl::Hours(2), {"a", "b"});
+  EXPECT_FALSE(world.Said("no progress"));
+  EXPECT_FALSE(world.status->blocked());
+  EXPECT_EQ(world.client("b").tasks, 1);
+}
+
+TEST(Stall, AnIdleClientGetsItsTaskAgainAndThenTheRunStepsAside) {
+  v1::RunConfig config = SmallRun(2);
+  config.mutable_limits()->set_unfit_seconds(600);
+  RoundWorld world(config);
+  world.works = false;
+  for (const char* name : {"a", "b"}) world.Join(name);
+  world.Answer("a");
+  bool has_stepped_aside = false;
+  for (int seconds = 0; seconds < 900 && !world.end; ++seconds) {
+    if (world.client("b").session == 0) world.Join("b");
+    world.Advance(absl::Seconds(1), {"a", "b"});
+    has_stepped_aside |= world.status->blocked();
+  }
+  EXPECT_TRUE(world.Said("no progress for"));
+  EXPECT_GT(world.client("b").tasks, 1);
+  EXPECT_TRUE(has_stepped_aside);
+  ASSERT_TRUE(world.end);
+  EXPECT_EQ(world.end->state, v1::FAILED);
+  EXPECT_THAT(world.end->reason, HasSubstr("waiting for b"));
+}
+
 TEST(Stall, TheCommandForANewRunGivesAValidCohort) {
   RoundMachineOptions options;
   options.folder = "out";

@@ -1,5 +1,6 @@
 #include "common/rpc/proxy.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -7,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/string_view.h"
 
 namespace parley {
@@ -27,8 +29,9 @@ class Variables {
  private:
   static void Clear() {
     for (const char* name : {"grpc_proxy", "https_proxy", "http_proxy",
-                             "no_grpc_proxy", "no_proxy"}) {
+                             "all_proxy", "no_grpc_proxy", "no_proxy"}) {
       unsetenv(name);
+      unsetenv(absl::AsciiStrToUpper(name).c_str());
     }
   }
 };
@@ -57,6 +60,20 @@ TEST(ProxyTest, ACompanysProxyIsForWhatIsFar) {
         "100.127.0.1:80", "[fd00::1]:80", "[fe80::1%eth0]:80"}) {
     EXPECT_FALSE(GoesByProxy(near)) << near;
   }
+}
+
+TEST(ProxyTest, TheUsualSpellingsCount) {
+  for (const char* name : {"HTTPS_PROXY", "HTTP_PROXY", "all_proxy"}) {
+    for (const char* url :
+         {kProxy, "proxy.example:3128", "HTTP://p.example/"}) {
+      const Variables variables{{name, url}, {"NO_PROXY", "b.example"}};
+      EXPECT_TRUE(GoesByProxy("a.example:80")) << name << "=" << url;
+      EXPECT_FALSE(GoesByProxy("b.example:80"));
+    }
+  }
+  const Variables socks{{"all_proxy", "socks5://proxy.example"}};
+  EXPECT_FALSE(GoesByProxy("a.example:80"));
+  EXPECT_THAT(ProxyHint("a.example:80"), testing::HasSubstr("only http://"));
 }
 
 TEST(ProxyTest, GrpcsOwnIsForAllButThisMachine) {

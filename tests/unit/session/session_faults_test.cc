@@ -166,6 +166,7 @@ class Federation {
   void Perform(session_effect::CancelReview&) { ADD_FAILURE(); }
   void Perform(session_effect::Say&) {}
   void Perform(session_effect::FetchResults&) {}
+  void Perform(session_effect::RestorePersonalModel&) {}
   void Perform(session_effect::Exit& e) { exited_ = e.status; }
 
   // --------------------------------------------------------------- network

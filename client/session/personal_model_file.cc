@@ -1,0 +1,47 @@
+#include "client/session/personal_model_file.h"
+
+#include <optional>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "common/files/file_io.h"
+#include "common/files/safetensors.h"
+#include "common/setup/model_notes.h"
+
+namespace parley {
+namespace {
+
+std::string KeptPath(const std::string& path) { return path + ".best"; }
+
+// Returns nothing if the site has not saved such a model.
+std::optional<int64_t> RoundOf(const std::string& path) {
+  FileNotes notes = ReadFileNotes(path).value_or(FileNotes());
+  int64_t round = 0;
+  if (!absl::SimpleAtoi(notes[kRoundNote], &round)) return std::nullopt;
+  return round;
+}
+
+}  // namespace
+
+absl::Status KeepBestPersonalModel(const std::string& path,
+                                   int64_t best_round) {
+  const std::optional<int64_t> latest = RoundOf(path);
+  if (!latest || *latest > best_round) return absl::OkStatus();
+  return ReplaceWithCopy(KeptPath(path), path);
+}
+
+absl::Status RestoreBestPersonalModel(const std::string& path,
+                                      int64_t best_round) {
+  const std::optional<int64_t> latest = RoundOf(path);
+  const std::optional<int64_t> kept = RoundOf(KeptPath(path));
+  if (!latest || *latest <= best_round)
+    return kept ? RemoveFile(KeptPath(path)) : absl::OkStatus();
+  if (!kept || *kept > best_round) {
+    return absl::NotFoundError(
+        absl::StrCat("this site has no model from that time, so ", path,
+                     " is from round ", *latest));
+  }
+  return RenameFile(KeptPath(path), path);
+}
+
+}  // namespace parley
