@@ -35,7 +35,15 @@ RowWeigher::RowWeigher(const GossipMachineOptions& options)
       rows_(is_shared_ ? options.shared_sizes : std::make_shared<PeerSizes>()),
       name_(options.hello.name()),
       largest_norm_(options.largest_norm),
-      common_(options.common) {}
+      common_(options.common) {
+  // A peer that resumes after its last step trains no more, but under ad_psgd
+  // the others may still need its rows.
+  if (weights_ != RowWeights::kNone && saved_rows_ > 0 &&
+      options.first_round > options.rounds) {
+    (*rows_)[self_] = {saved_rows_, common_.steps, largest_norm_,
+                       common_.class_shares};
+  }
+}
 
 std::optional<v1::PeerMessage> RowWeigher::OnTrained(
     const gossip_event::Trained& trained, absl::Time now) {

@@ -192,20 +192,20 @@ class RendezvousPeer final : public PeerHost {
         GossipMachine::kAloneAfter * run.node.machine.edge_timeout;
     // Whoever was there from the beginning, and is late, has a model and may
     // begin where the others are.
-    if (since_ > 0) {
+    if (since_ > 0 && !pairs) {
       run.node.machine.joins = !member.has_resumes_from();
       run.node.machine.first_round = setup.membership.first_round();
     }
     checkpoints_ = setup.membership.has_settings() ? store_ : nullptr;
-    if (member.has_resumes_from()) {
+    if (pairs) {
+      if (checkpoints_ != nullptr) ResumeFromNewest(*checkpoints_, &run.node);
+    } else if (member.has_resumes_from()) {
       if (checkpoints_ == nullptr) {
         return absl::FailedPreconditionError(
             "the run resumes from a checkpoint, but this client has no "
             "--state");
       }
       run.node.resumes_from = member.resumes_from();
-    } else if (pairs && checkpoints_ != nullptr) {
-      ResumeFromNewest(*checkpoints_, &run.node);
     }
     run.node.on_evaluation =
         [this](std::shared_ptr<const ParameterVector> average) {

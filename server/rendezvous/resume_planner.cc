@@ -71,6 +71,22 @@ ResumePlanner::Plan MakePlan(const std::vector<const PeerEntry*>& entries,
   return plan;
 }
 
+// Each peer resumes from its newest checkpoint, and the run from the earliest
+// of these.
+std::optional<ResumePlanner::Plan> PlanOwnCheckpoints(
+    const std::vector<const PeerEntry*>& entries) {
+  ResumePlanner::Plan plan = {.members = {}, .cut = {}, .exact = true};
+  for (const PeerEntry* entry : entries) {
+    if (!entry->has_checkpoints() || (entry->done && entry->done->averaged()))
+      return std::nullopt;
+    const v1::PeerCheckpoint& newest = *entry->status.checkpoint().rbegin();
+    if (plan.members.empty() || newest.round() < plan.cut.round())
+      plan.cut = newest;
+    plan.members.emplace_back(*entry).resumes_from = newest;
+  }
+  return plan;
+}
+
 }  // namespace
 
 absl::Duration ReturnTime(const v1::RunConfig& config) {
@@ -140,12 +156,14 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
 
 // A training loop that is running cannot repeat its steps.
 bool ResumePlanner::CanRepeatRounds() const {
-  return !config_.has_loop() && !config_.gossip().has_ad_psgd() &&
+  return !config_.has_loop() &&
          absl::c_all_of(peers_.entries(),
                         std::mem_fn(&PeerEntry::keeps_checkpoints));
 }
 
 void ResumePlanner::OnSpoiled(int64_t round, absl::Time now) {
+  // Pairs have no undisturbed result to return to.
+  if (config_.gossip().has_ad_psgd()) return;
   if (!CanRepeatRounds() || lossy_epoch_ == peers_.epoch()) return;
   if (!spoiled_) spoiled_ = {peers_.epoch(), round, now + absl::Seconds(1)};
   spoiled_->round = std::min(spoiled_->round, round);
@@ -166,9 +184,12 @@ std::optional<ResumePlanner::Plan> ResumePlanner::DecideOnSpoiled(
   const auto is_away = [](const PeerEntry& e) {
     return e.lost || !e.connected;
   };
-  // The others wait for it. Once they are done, they end without it instead.
-  if (peers_.done() == 0 && absl::c_any_of(peers_.entries(), is_away))
-    return std::nullopt;
+  // The others wait for it. Once they are done, they do so only for a while.
+  if (absl::c_any_of(peers_.entries(), is_away)) {
+    if (peers_.done() == 0) return std::nullopt;
+    wake_at_ = spoiled_->due + ReturnTime(config_);
+    if (now < wake_at_) return std::nullopt;
+  }
   std::optional<Plan> plan = PlanReturnOfAll();
   spoiled_.reset();
   // A link that keeps failing must not keep the run in the same rounds.
@@ -184,6 +205,7 @@ std::optional<ResumePlanner::Plan> ResumePlanner::PlanReturnOfAll() {
     if (entry.lost || !entry.connected) return std::nullopt;
     present.push_back(&entry);
   }
+  if (config_.gossip().has_ad_psgd()) return PlanOwnCheckpoints(present);
   std::optional<Plan> plan = FindWholeCut(present);
   if (plan && plan->members.size() != present.size()) return std::nullopt;
   return plan;

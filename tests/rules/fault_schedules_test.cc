@@ -127,7 +127,14 @@ void Play(Federation& run, const Incident& incident) {
                              ? run.run_folder()
                              : run.site(incident.sites[0]).state_folder + "/");
       run.RunFor(incident.duration);
-      return run.disk().MakeRoom();
+      run.disk().MakeRoom();
+      // A gossip client of a single run exits if it cannot write its record.
+      run.RunFor(absl::Seconds(5));
+      for (const std::string& site : kSites) {
+        if (!run.site(site).exit.value_or(absl::OkStatus()).ok())
+          run.StartSite(site);
+      }
+      return;
   }
 }
 
