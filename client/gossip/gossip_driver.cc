@@ -305,9 +305,10 @@ class GossipDriver::Impl {
   }
   void Perform(gossip_effect::Weigh& e) {
     // A peer that resumes counts its rows again, since they may have changed.
-    // The checkpoint keeps the first count only if the trainer's counts vary.
-    rows_vary_ |=
-        options_.machine.rows > 0 || e.rows != round_.trained.examples;
+    // The checkpoint keeps the first count only if the trainer's counts vary,
+    // or if others may need it when this peer has no step left to count in.
+    rows_vary_ |= pairs_ || options_.machine.rows > 0 ||
+                  e.rows != round_.trained.examples;
     if (!rows_vary_) e.rows = 0;
     common_ = e.common;
     round_.left_out = e.left_out;
