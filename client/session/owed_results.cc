@@ -10,7 +10,6 @@
 #include "common/base/log.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
-#include "common/features/client_state.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
 

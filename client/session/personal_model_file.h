@@ -12,7 +12,7 @@ namespace parley {
 // The file has the site's latest model while the run lasts. If the run's result
 // is its best round, the site's model as of that round is kept beside it, and
 // replaces it at the end. The files' notes are the only state, so this also
-// holds for a client that restarts.
+// holds for a client that restarts during the run.
 
 // Call it before a task, with the run's best round so far.
 absl::Status KeepBestPersonalModel(const std::string& path, int64_t best_round);

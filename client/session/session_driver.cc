@@ -167,6 +167,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     kRows,
     kResults,
     kOwed,
+    kPersonal,
     kFleetModel,
     kFinalModel
   };
@@ -304,17 +305,17 @@ class SessionDriver::Impl final : private Oversight::Session {
     if (bench_ == nullptr || bench_->personal.path.empty()) return;
     // As work, it follows a task that is still saving its model.
     RunWork(
-        Kind::kResults,
+        Kind::kPersonal,
         [this, path = bench_->personal.path,
          round = e.best_round]() -> Closure {
           const absl::Status status = RestoreBestPersonalModel(path, round);
           return [this, status, round] {
-            if (status.ok()) return;
-            session_effect::Say say = {
-                LogLevel::kWarning,
-                absl::StrCat("cannot restore the personal model of round ",
-                             round, ", the run's best: ", status.message())};
-            Perform(say);
+            if (!status.ok()) {
+              Say(LogLevel::kWarning,
+                  absl::StrCat("cannot restore the personal model of round ",
+                               round, ", the run's best: ", status.message()));
+            }
+            FinishIfQuiet();
           };
         });
   }
@@ -347,7 +348,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     }
     std::erase_if(backlog_, [](const WorkItem& item) {
       return item.kind != Kind::kResults && item.kind != Kind::kOwed &&
-             item.kind != Kind::kFleetModel;
+             item.kind != Kind::kFleetModel && item.kind != Kind::kPersonal;
     });
     if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
     if (!served_ && !fetches_model_) return connection_.reset();

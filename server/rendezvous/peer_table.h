@@ -70,7 +70,7 @@ class PeerTable {
 
   enum class Change {
     kNone,
-    kMoved,  // a member is elsewhere: all have to be told
+    kMoved,  // A member has another address.
     kWaits,  // to be taken in by another epoch
   };
   // A client registered.

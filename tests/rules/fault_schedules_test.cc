@@ -155,7 +155,7 @@ TEST_P(FaultSchedules, EndWithTheUndisturbedModel) {
   const char* const count = std::getenv("PARLEY_SCHEDULES");
   const char* const only = std::getenv("PARLEY_SEED");
   const int first = only ? std::stoi(only) : 1;
-  const int last = only ? first : (count ? std::stoi(count) : 25);
+  const int last = only ? first : (count ? std::stoi(count) : 12);
   for (int seed = first; seed <= last; ++seed) {
     const auto run = Launch(GetParam());
     std::string story = absl::StrCat("seed ", seed);

@@ -330,12 +330,11 @@ const std::vector<Row>& AllRows() {
        .gossips = true,
        .read_result = ReadAverage,
        .discloses = "whole model, to its neighbours",
-       // The run begins only with all its peers. A peer that has finished waits
-       // 15 s for the coordinator, and after that has to be started again.
+       // The run begins only with all its peers.
        .plain = {.lost_site = Refused("waiting for 1 more client"),
                  .returning_site = kHolds,
                  .changed_file = kHolds,
-                 .resume = Refused("waiting for peers to return"),
+                 .resume = kHolds,
                  .takeover = kHolds},
        .secure_sum = kNotWithGossip,
        .secure = All(kNotWithGossip),

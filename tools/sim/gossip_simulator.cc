@@ -26,7 +26,6 @@
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_privacy.h"
-#include "common/report/gossip_watch.h"
 #include "common/report/hooks.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"

@@ -9,16 +9,22 @@ void PeerOutbox::Add(v1::PeerReport report) {
   if (report.awaits_verdict()) not_before_ = absl::InfinitePast();
   reports_.push_back(std::move(report));
   if (reports_.size() <= kMaxReports) return;
-  reports_.pop_front();
-  if (sent_ > 0) --sent_;
-  ++dropped_;
+  if (taken_at_.empty()) ++dropped_;
+  DropOldest();
 }
 
-void PeerOutbox::Taken(int64_t round) {
-  while (!reports_.empty() && sent_ > 0 && reports_.front().round() <= round) {
-    reports_.pop_front();
-    --sent_;
-  }
+void PeerOutbox::DropOldest() {
+  reports_.pop_front();
+  if (!taken_at_.empty()) taken_at_.pop_front();
+  if (sent_ > 0) --sent_;
+}
+
+void PeerOutbox::Taken(int64_t round, absl::Time now) {
+  while (taken_at_.size() < sent_ &&
+         reports_[taken_at_.size()].round() <= round)
+    taken_at_.push_back(now);
+  while (!taken_at_.empty() && taken_at_.front() + kSyncTime <= now)
+    DropOldest();
 }
 
 void PeerOutbox::Clear() {
@@ -29,6 +35,7 @@ void PeerOutbox::Clear() {
 
 void PeerOutbox::Restart() {
   sent_ = 0;
+  taken_at_.clear();
   done_sent_ = false;
   not_before_ = absl::InfinitePast();
 }

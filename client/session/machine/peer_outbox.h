@@ -24,12 +24,15 @@ class PeerOutbox {
   static constexpr absl::Duration kPause = absl::Milliseconds(100);
   // After a message that had no room for kMaxBatch.
   static constexpr absl::Duration kShortPause = absl::Milliseconds(60);
+  static constexpr absl::Duration kSyncTime = absl::Seconds(2);
 
   void Add(v1::PeerReport report);
   void SetDone(v1::PeerDone done) { done_ = std::move(done); }
   bool done() const { return done_.has_value(); }
-  // The rendezvous has all up to this round.
-  void Taken(int64_t round);
+  // The rendezvous has written all up to this round. A power failure could
+  // still undo that, so the reports stay for kSyncTime and are sent again if
+  // needed.
+  void Taken(int64_t round, absl::Time now);
   // Another peer tells from now on.
   void Clear();
   // A new session: what was not taken is to be said again.
@@ -41,11 +44,14 @@ class PeerOutbox {
   absl::Time next_at() const;
 
   int64_t dropped() const { return dropped_; }
-  size_t kept() const { return reports_.size(); }
+  size_t kept() const { return reports_.size() - taken_at_.size(); }
 
  private:
+  void DropOldest();
+
   std::deque<v1::PeerReport> reports_;
-  size_t sent_ = 0;  // so many of them, in this session
+  std::deque<absl::Time> taken_at_;  // For the first of them.
+  size_t sent_ = 0;                  // so many of them, in this session
   std::optional<v1::PeerDone> done_;
   bool done_sent_ = false;
   absl::Time not_before_ = absl::InfinitePast();

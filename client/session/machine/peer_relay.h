@@ -53,7 +53,7 @@ class PeerRelay {
   void OnJoined();
 
   void OnReported(v1::PeerReport report);
-  void OnReportsTaken(int64_t round) { outbox_.Taken(round); }
+  void OnReportsTaken(int64_t round) { outbox_.Taken(round, step_->now()); }
   void OnStatusChanged(v1::PeerStatus status);
   // Adds the peer's checkpoints to a Register that announces the peer.
   void AddStatus(v1::Register& message) const;

@@ -46,7 +46,7 @@ class RareValueFilter {
     int64_t others = all.other_texts();
     for (v1::TextCount value : all.text()) {
       const std::string key =
-          SketchedValue(place, TextOf(value, question_.as_written()));
+          SketchedValue(place, TextOf(value, /*as_written=*/true));
       const bool pooled =
           counts ? value.rows() >= to_count_ && named_.contains(Checksum(key))
                  : value.rows() >= to_name_ && harmless;

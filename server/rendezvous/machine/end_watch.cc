@@ -8,7 +8,6 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
 #include "common/features/gossip_algorithm.h"
-#include "common/features/run_gossip.h"
 #include "server/rendezvous/gossip_end.h"
 
 namespace parley::rendezvous_parts {

@@ -15,7 +15,8 @@
 
 namespace parley::rendezvous_parts {
 
-// It also shortens the run if a target is reached or its time is over.
+// Turns the peers' reports into rounds, and shortens the run if a target is
+// reached or its time is over.
 class RoundRecorder {
  public:
   explicit RoundRecorder(RunState* state);

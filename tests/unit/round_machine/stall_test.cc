@@ -80,7 +80,7 @@ TEST(Stall, AnIdleClientGetsItsTaskAgainAndThenTheRunStepsAside) {
   EXPECT_TRUE(has_stepped_aside);
   ASSERT_TRUE(world.end);
   EXPECT_EQ(world.end->state, v1::FAILED);
-  EXPECT_THAT(world.end->reason, HasSubstr("waiting for b"));
+  EXPECT_THAT(world.end->reason, HasSubstr("b (training)"));
 }
 
 TEST(Stall, TheCommandForANewRunGivesAValidCohort) {

@@ -102,6 +102,8 @@ TEST_F(SessionMachinePeerTest, RunsOnWithoutItsRendezvousAndTellsLater) {
   Report(2);
   Pass(absl::Milliseconds(100));
   Taken(1);
+  Pass(PeerOutbox::kSyncTime);
+  Taken(2);  // A power failure may still undo this.
   EXPECT_THAT(Lose(), ElementsAre("hang up"));  // and does not stop the peer
   EXPECT_THAT(Report(3), IsEmpty());
   ++term_;
