@@ -41,4 +41,26 @@ std::string OutlierFailure(const std::string& site, const char* setting) {
                       setting, " to false if they are right");
 }
 
+std::optional<double> CommonUnitFactor(std::vector<double> ratios,
+                                       double least) {
+  constexpr size_t kFewestColumns = 3;
+  constexpr double kTolerance = 2.5;
+  if (ratios.size() < kFewestColumns) return std::nullopt;
+  std::ranges::sort(ratios);
+  const double median = ratios[ratios.size() / 2];
+  const auto alike = std::ranges::count_if(ratios, [median](double ratio) {
+    return ratio < median * kTolerance && median < ratio * kTolerance;
+  });
+  const bool is_large = median > least || median * least < 1;
+  if (!is_large || 3 * alike <= 2 * std::ssize(ratios)) return std::nullopt;
+  return median;
+}
+
+std::string UnitAdvice(bool gossips) {
+  return absl::StrCat(
+      "the site whose units are wrong can convert each column with "
+      "csv:FILE,scale=COLUMN:FACTOR; if the data is right, set ",
+      gossips ? "gossip" : "aggregation", ".leave_out_outliers: false");
+}
+
 }  // namespace parley

@@ -6,6 +6,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -40,6 +41,16 @@ class OutlierRounds {
 
 // Returns why a run cannot go on with `site`. `setting` turns the guard off.
 std::string OutlierFailure(const std::string& site, const char* setting);
+
+// `ratios` has, for each column of measurements, the size of a site's numbers
+// divided by that of other sites. Returns the factor that most columns share,
+// if it is beyond `least` in either direction. Other units multiply all columns
+// alike, whereas other patients change each column in its own way.
+std::optional<double> CommonUnitFactor(std::vector<double> ratios,
+                                       double least);
+
+// Returns the advice for sites whose numbers differ by such a factor.
+std::string UnitAdvice(bool gossips);
 
 }  // namespace parley
 

@@ -83,7 +83,6 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       has_squared_loss_(HasSquaredLoss(config.model())),
       dp_(config.privacy().dp()),
       divergence_(config),
-      has_personal_models_(HasPersonalModels(config)),
       has_faults_(config.has_faults()),
       gossip_(config),
       loop_(config),
@@ -304,12 +303,6 @@ Warnings RunWarnings::Get() const {
   if (const BestRound* const best = chosen()) {
     if (const std::string caveat = ranking_->Caveat(); !caveat.empty()) {
       warn("best_round", "", caveat);
-    }
-    if (has_personal_models_ && best->round != round_) {
-      warn("best_round", "personal", "the best round is round ", best->round,
-           ", but the clients keep only their latest personal models; to get "
-           "that round's, run again with stop.rounds: ",
-           best->round);
     }
   }
   if (dp_.has_epsilon() && NoiseMargin(last_.measures, "loss") > 0) {

@@ -72,7 +72,6 @@ class RunWarnings {
   std::map<std::string, std::string> awaited_;
   int64_t round_ = 0;
   std::optional<RoundRanking> ranking_;  // If the run ChoosesBest.
-  bool has_personal_models_;
   bool has_faults_;        // The run is meant to show what faulty clients do.
   EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;

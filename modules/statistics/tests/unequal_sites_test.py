@@ -256,6 +256,19 @@ class UnequalSites(QuerySitesCase):
         model.write_bytes(model.read_bytes().replace(b"parley.unfinished", b"parley.irrelevant"))
         self.assertIn("not finished", self.parley(f"predict {model} west.csv", 1))
 
+    def test_only_a_common_factor_counts_as_other_units(self):
+        def site(name, rows, scales):
+            draw = random.Random(name)
+            self.write(f"{name}.csv", "a,b,c,y\n" + "".join(
+                ",".join(f"{draw.gauss(1, 1) * scale:.5f}" for scale in scales) + f",{i % 2}\n"
+                for i in range(rows)))
+        site("large", 600, (1, 1, 1))
+        site("newborns", 100, (0.001, 0.04, 0.2))
+        site("pixels", 40, (255, 255, 255))
+        self.parley("fit y~a+b+c --family binomial large.csv newborns.csv")
+        self.assertRegex(self.parley("fit y~a+b+c --family binomial large.csv pixels.csv", 1),
+                         r"different units.* about 2\d\d times as large at pixels")
+
     def test_a_test_set_may_not_have_a_new_category(self):
         self.write("new.csv", "x,ward,y\n1,c,0\n2,a,1\n")
         self.write("old.csv", "x,ward,y\n" + "".join(

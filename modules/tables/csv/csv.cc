@@ -305,9 +305,13 @@ class Parser {
   absl::Status TakeRow(const std::vector<absl::string_view>& fields) {
     for (size_t i = 0; i < layout_.features.size(); ++i) {
       const absl::string_view field = fields[layout_.features[i]];
-      const char* wrong = ReadFeature(i, field);
-      if (wrong == nullptr && IsRefusedCategory(i, field))
-        wrong = "is a category that the training rows do not have";
+      const char* const wrong = ReadFeature(i, field);
+      if (wrong == nullptr && IsRefusedCategory(i, field)) {
+        return Bad(layout_.features[i],
+                   "is a category that the training rows do not have, so the "
+                   "model cannot score it; remove such rows from data.test, or "
+                   "give them a known category");
+      }
       if (wrong == nullptr) continue;
       const bool missing = IsMissing(field);
       troubles_.Add(rows_.line(), layout_.names[layout_.features[i]], field,

@@ -3,6 +3,7 @@
 #ifndef PARLEY_MODULES_TABLES_PREPARE_SITE_CHECKS_H_
 #define PARLEY_MODULES_TABLES_PREPARE_SITE_CHECKS_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,11 @@ std::vector<std::string> CheckSites(
 std::vector<std::string> CheckSiteNumbers(
     const std::vector<ClientColumn>& sites, bool log,
     const ColumnOrigins& origins);
+
+// Returns how much larger a measurement is at `site` than at `other`, or 1 if
+// its size and its deviation disagree. Returns nothing for other columns.
+std::optional<double> UnitRatio(const ClientColumn& site,
+                                const ClientColumn& other);
 
 // The part of CheckSites for class labels, whose spelling does not matter.
 std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,

@@ -224,6 +224,18 @@ std::string CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
 
 }  // namespace
 
+std::optional<double> UnitRatio(const ClientColumn& site,
+                                const ClientColumn& other) {
+  const auto own = SiteNumbersOf(site, false);
+  const auto usual = SiteNumbersOf(other, false);
+  if (!own || !usual || !own->IsMeasurement() || !usual->IsMeasurement())
+    return std::nullopt;
+  const double size =
+      std::sqrt(own->square_sum / own->rows / usual->square_sum * usual->rows);
+  const double spread = own->Deviation() / usual->Deviation();
+  return size < 3 * spread && spread < 3 * size ? size : 1;
+}
+
 std::vector<std::string> CheckSiteEvents(
     const std::vector<ClientColumn>& sites) {
   std::vector<SiteNumbers> all;

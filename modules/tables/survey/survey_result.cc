@@ -7,14 +7,18 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
+#include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/data/csv/codes.h"
 #include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
+#include "common/features/outliers.h"
 #include "common/setup/class_labels.h"
 #include "common/setup/facts.h"
 #include "common/setup/positive_class.h"
@@ -24,6 +28,7 @@
 #include "modules/tables/prepare/formula_design.h"
 #include "modules/tables/prepare/level_order.h"
 #include "modules/tables/prepare/reference.h"
+#include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/question/question.h"
 #include "modules/tables/survey/dp_survey.h"
 #include "modules/tables/survey/provenance.h"
@@ -270,6 +275,42 @@ absl::StatusOr<std::vector<v1::PrepareColumn>> WaysOf(
   return ways;
 }
 
+// Standardizing all sites alike would hide from the guard against outliers that
+// one has other units, and would spoil the others' columns too.
+absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
+                        const ColumnsByName& columns,
+                        const v1::RunConfig& config) {
+  const auto is_off = [](const auto& settings) {
+    return settings.has_leave_out_outliers() && !settings.leave_out_outliers();
+  };
+  const bool trains = HasModel(config) && !config.evaluation().only();
+  if (!trains || is_off(config.aggregation()) || is_off(config.gossip()))
+    return absl::OkStatus();
+  // Each column has all clients, in their order.
+  const auto largest =
+      std::ranges::max_element(clients, {},
+                               [](const auto& c) { return c.summary.rows(); }) -
+      clients.begin();
+  std::vector<std::string> found;
+  for (size_t i = 0; i < clients.size(); ++i) {
+    std::vector<double> ratios;
+    for (const auto& [name, sites] : columns) {
+      if (const auto ratio = UnitRatio(sites[i], sites[largest]))
+        ratios.push_back(*ratio);
+    }
+    if (const auto factor = CommonUnitFactor(ratios, kOutlierFactor)) {
+      found.push_back(absl::StrFormat("%.3g times as large at %s", *factor,
+                                      Printable(clients[i].client)));
+    }
+  }
+  if (found.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the sites have different units: in most columns, the numbers are about ",
+      absl::StrJoin(found, " and "), " as at ",
+      Printable(clients[largest].client), "; ",
+      UnitAdvice(config.has_gossip())));
+}
+
 // For a run that ComparesColumns. Clients without names are not compared.
 absl::Status StateSharedNames(std::vector<ClientSummary> clients,
                               v1::RunConfig* config) {
@@ -360,6 +401,8 @@ absl::StatusOr<SurveyNotes> StateColumns(
   // The survey has only counted rows.
   if (!data->prepare().prepared().empty()) return notes;
   PARLEY_ASSIGN_OR_RETURN(const auto ways, WaysOf(columns, *data));
+  if (answered == nullptr)
+    PARLEY_RETURN_IF_ERROR(CheckUnits(clients, columns, *config));
   std::optional<FormulaColumns> formula;
   if (!data->formula().empty()) {
     PARLEY_ASSIGN_OR_RETURN(formula, FormulaColumns::Create(*data));
