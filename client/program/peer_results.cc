@@ -87,6 +87,14 @@ absl::Status PeerResults::SaveAverage(const ParameterVector& average,
   return Save(*this, average, path, notes);
 }
 
+void PeerResults::DiscardAverage() const {
+  const std::string path = ResultPath(*this);
+  if (path.empty() || !IsAlone(path)) return;
+  const absl::Status removed = RemoveFile(path);
+  LogWarning("the model in ", path, " is no result, because it has diverged; ",
+             removed.ok() ? "removed it" : removed.message());
+}
+
 absl::Status PeerResults::SaveWithoutAverage(const ParameterVector& model,
                                              bool first) const {
   const std::string path = ResultPath(*this);

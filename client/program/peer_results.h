@@ -23,6 +23,9 @@ struct PeerResults {
   absl::Status SaveAverage(const ParameterVector& average, int64_t round,
                            const ParameterVector* best,
                            int64_t best_round) const;
+  // Undoes SaveAverage outside a run's folder, whose coordinator marks the
+  // model itself. Logs the outcome.
+  void DiscardAverage() const;
   // For an algorithm without an average. A run's folder gets every peer's
   // model, and that of the `first` peer as its own.
   absl::Status SaveWithoutAverage(const ParameterVector& model,

@@ -316,6 +316,10 @@ class RendezvousPeer final : public PeerHost {
     return piece;
   }
 
+  void DiscardResult() override {
+    if (has_saved_.exchange(false)) results_.DiscardAverage();
+  }
+
   bool IsWorking() override {
     const bool is_finishing = finishes_ && seconds_without_room_ == 0;
     return node_->HasWorked() || evaluator_->is_evaluating() || is_finishing;
@@ -479,6 +483,7 @@ class RendezvousPeer final : public PeerHost {
     }
     const absl::Status saved =
         results_.SaveAverage(*average, round, best.get(), best_round);
+    has_saved_ = saved.ok();
     done->set_unsaved(IsDiskFull(saved) && CanFetchResult());
     if (!done->unsaved()) PARLEY_RETURN_IF_ERROR(saved);
     if (results_.config.gossip().send_result()) {
@@ -531,7 +536,8 @@ class RendezvousPeer final : public PeerHost {
 
   absl::Status refusal_;  // It is set before `stopped_`.
   std::atomic<bool> stopped_ = false;
-  std::atomic<bool> finishes_ = false;  // It saves and evaluates the result.
+  std::atomic<bool> has_saved_ = false;  // The final average.
+  std::atomic<bool> finishes_ = false;   // It saves and evaluates the result.
   std::atomic<int> seconds_without_room_ = 0;
 };
 

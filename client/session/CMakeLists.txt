@@ -27,7 +27,6 @@ add_library(parley_client_session STATIC
   personal_setup.cc
   private_peer.cc
   run_data.cc
-  scale_check.cc
   session_driver.cc
   session_setup.cc
   site.cc

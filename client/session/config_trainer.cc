@@ -7,7 +7,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/session/hooks.h"
-#include "client/session/scale_check.h"
 #include "client/session/site_workload.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -138,11 +137,10 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
     return WithText(data.status(),
                     absl::StrCat(label, data.status().message()));
   }
-  for (const Warning& warning :
-       HooksOf<SessionHooks>().tables.warnings(own_data, config)) {
-    LogWarning(label, warning.text);
+  if (const auto& check = HooksOf<SessionHooks>().tables.warnings) {
+    PARLEY_ASSIGN_OR_RETURN(const Warnings warnings, check(own_data, config));
+    for (const Warning& warning : warnings) LogWarning(label, warning.text);
   }
-  PARLEY_RETURN_IF_ERROR(CheckScale(config, data->train.All()));
   return MakeFor<T>(config, *std::move(data), /*own=*/true);
 }
 

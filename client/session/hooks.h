@@ -63,7 +63,8 @@ struct SessionHooks {
                                      const v1::SurveyQuestion&)>
         count_units;
     Hook<absl::StatusOr<v1::DataSummary>(Spec, Run)> summarize;
-    Hook<Warnings(Spec, Run)> warnings;
+    // Fails if the site's data evidently does not fit the other sites'.
+    Hook<absl::StatusOr<Warnings>(Spec, Run)> warnings;
     // Fails if the loss would have to allow for offsets, strata or weights.
     Hook<absl::Status(Run)> check_evaluable;
     // Applies the site's limits to the model of a column that calls predict().

@@ -55,6 +55,8 @@ class PeerHost {
   // Returns whether a peer that has begun is computing or moving data, as
   // opposed to waiting. It may lag by one call.
   virtual bool IsWorking() { return true; }
+  // Removes the final average, if the peer has saved it. It is no result.
+  virtual void DiscardResult() {}
   // Hands over what the peer has, and ends.
   virtual void Leave(const std::string& reason) = 0;
   virtual void Stop(const std::string& reason) = 0;

@@ -340,6 +340,8 @@ class SessionDriver::Impl final : private Oversight::Session {
     if (e.final_model == v1::Goodbye::WITHHELD && options_.owed_results &&
         served_)
       options_.owed_results->Forget(served_->name());
+    if (e.final_model == v1::Goodbye::WITHHELD && seams_.peer != nullptr)
+      seams_.peer->DiscardResult();
     exit_ = std::move(e.status);
     ends_ = true;
     oversight_->Stop();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
 
 namespace parley {
 
@@ -41,8 +42,8 @@ std::string OutlierFailure(const std::string& site, const char* setting) {
                       setting, " to false if they are right");
 }
 
-std::optional<double> CommonUnitFactor(std::vector<double> ratios,
-                                       double least) {
+std::optional<double> CommonUnitFactor(std::vector<double> ratios) {
+  constexpr double kLeastFactor = 8;
   constexpr size_t kFewestColumns = 3;
   constexpr double kTolerance = 2.5;
   if (ratios.size() < kFewestColumns) return std::nullopt;
@@ -51,9 +52,17 @@ std::optional<double> CommonUnitFactor(std::vector<double> ratios,
   const auto alike = std::ranges::count_if(ratios, [median](double ratio) {
     return ratio < median * kTolerance && median < ratio * kTolerance;
   });
-  const bool is_large = median > least || median * least < 1;
+  const bool is_large = median > kLeastFactor || median * kLeastFactor < 1;
   if (!is_large || 3 * alike <= 2 * std::ssize(ratios)) return std::nullopt;
   return median;
+}
+
+bool ComparesUnits(const v1::RunConfig& config) {
+  const auto is_off = [](const auto& settings) {
+    return settings.has_leave_out_outliers() && !settings.leave_out_outliers();
+  };
+  return HasModel(config) && !config.evaluation().only() &&
+         !is_off(config.aggregation()) && !is_off(config.gossip());
 }
 
 std::string UnitAdvice(bool gossips) {

@@ -10,6 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "parley/v1/run.pb.h"
+
 namespace parley {
 
 inline constexpr int kOutlierFactor = 20;
@@ -44,10 +46,12 @@ std::string OutlierFailure(const std::string& site, const char* setting);
 
 // `ratios` has, for each column of measurements, the size of a site's numbers
 // divided by that of other sites. Returns the factor that most columns share,
-// if it is beyond `least` in either direction. Other units multiply all columns
-// alike, whereas other patients change each column in its own way.
-std::optional<double> CommonUnitFactor(std::vector<double> ratios,
-                                       double least);
+// if it is large in either direction. Other units multiply all columns alike,
+// whereas other patients change each column in its own way.
+std::optional<double> CommonUnitFactor(std::vector<double> ratios);
+
+// Returns whether the run compares the units of its sites.
+bool ComparesUnits(const v1::RunConfig& config);
 
 // Returns the advice for sites whose numbers differ by such a factor.
 std::string UnitAdvice(bool gossips);

@@ -128,6 +128,12 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
       wait.reason = absl::StrCat("waiting for ", missing, " of the ",
                                  earlier->cohort_size(), " clients of round ",
                                  round, " to reconnect");
+      for (const auto& member : earlier->cohort()) {
+        if (context_.pool.Contains(member.client())) continue;
+        absl::StrAppend(&wait.reason, missing == 1 ? ": " : ", such as ",
+                        member.client());
+        break;
+      }
       return wait;
     }
   }

@@ -287,7 +287,7 @@ void RendezvousMachine::Impl::EndRun() {
 }
 
 void RendezvousMachine::Impl::On(event::RunWritten& e) {
-  v1::Goodbye goodbye = FarewellOf(e.state, resumes_);
+  v1::Goodbye goodbye = FarewellOf(e.state, e.cause, resumes_);
   // Each peer has to know if its model is not the common one.
   if (e.state == v1::FAILED && ModelsOf(state_.peers) > 1)
     goodbye.set_reason(SayModels(state_.peers));

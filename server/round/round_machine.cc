@@ -541,7 +541,7 @@ void RoundMachine::Impl::EndRun() {
 
 void RoundMachine::Impl::On(event::RunWritten& e) {
   const bool waits = e.state != v1::STOPPED && !hurries_;
-  v1::Goodbye goodbye = FarewellOf(e.state, resumes_);
+  v1::Goodbye goodbye = FarewellOf(e.state, e.cause, resumes_);
   if (goodbye.run_over() && !has_app()) {
     goodbye.set_final_model(
         context_.options.config.checkpoints().withhold_final_model()

@@ -17,10 +17,15 @@ const char* ReasonForSites(v1::RunState state, bool resumes) {
 
 }  // namespace
 
-v1::Goodbye FarewellOf(v1::RunState state, bool resumes) {
+v1::Goodbye FarewellOf(v1::RunState state, v1::Cause::Code cause,
+                       bool resumes) {
   v1::Goodbye goodbye;
   goodbye.set_reason(ReasonForSites(state, resumes));
   goodbye.set_run_over(state == v1::FINISHED);
+  if (state == v1::FAILED && cause == v1::Cause::DIVERGED) {
+    goodbye.set_reason("the run has failed, because training has diverged");
+    goodbye.set_final_model(v1::Goodbye::WITHHELD);
+  }
   if (resumes && state == v1::STOPPED) {
     goodbye.set_retry(true);
     goodbye.set_retry_for_ms(absl::ToInt64Milliseconds(kResumeWithin));

@@ -21,7 +21,8 @@ inline constexpr absl::Duration kLinger = absl::Seconds(20);
 // If `resumes` is true, a stopped run tells its clients to reconnect later.
 // The Goodbye never has the run's own reason, which may quote a site's errors
 // or columns.
-v1::Goodbye FarewellOf(v1::RunState state, bool resumes);
+// A diverged run withholds its model, so gossip peers remove their copies.
+v1::Goodbye FarewellOf(v1::RunState state, v1::Cause::Code cause, bool resumes);
 
 // Returns the offer that the run makes to all its members once it has finished,
 // or nothing if it has no devices or no model for them.

@@ -46,6 +46,7 @@ struct StopRequested {
 // is told to have ended.
 struct RunWritten {
   v1::RunState state;
+  v1::Cause::Code cause = v1::Cause::OTHER;
 };
 
 }  // namespace event

@@ -190,8 +190,17 @@ class ResumeTest(PeersTest):
         self.ends_well(0, 1, 2)
         self.assertEqual(self.listed_models(3), {self.simulated()})
 
+    def test_listed_peer_without_its_folder_cannot_track_gradients(self):
+        self.write(3, gossip=TRACKING, rounds=ROUNDS, extra=EVERY)
+        self.start_until_checkpoint(3)
+        shutil.rmtree(self.folder_of(1))
+        for i in range(3):
+            self.start_listed(i)
+        self.assertNotEqual(self.ends(1), 0)
+        self.assertIn("would then converge to a wrong model", self.log(1))
+
     def test_listed_peer_without_its_folder_copies_a_model(self):
-        self.write(3, gossip=TRACKING + " weights: ROWS", rounds=ROUNDS, extra=EVERY)
+        self.write(3, gossip="topology { ring {} } weights: ROWS", rounds=ROUNDS, extra=EVERY)
         self.start_until_checkpoint(3)
         shutil.rmtree(self.folder_of(1))
         for i in range(3):

@@ -126,12 +126,12 @@ class GossipTest(PeersTest):
         self.assertGreater(sum(r["metrics"]["lost_edges"] for i in rest for r in self.metrics(i)),
                            0)
 
-    def test_gradient_tracking_warns_of_a_lost_peer(self):
+    def test_gradient_tracking_waits_for_a_lost_peer(self):
         self.write(3, "topology { ring {} } gradient_tracking {}", rounds=100 * LONG, steps=40)
         self.start_list(3)
         self.wait_for_rounds(self.folder_of(2), 2)
         self.kill(2)
-        self.wait_until(lambda: "converge to a wrong model" in self.log(0), "the warning")
+        self.wait_until(lambda: "until at least 3 peers" in self.log(0), "the pause")
 
     def test_a_dead_peer_costs_its_edges_until_it_is_back(self):
         # The first one dials the others, so that it is back as soon as it is there.

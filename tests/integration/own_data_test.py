@@ -98,6 +98,17 @@ class OwnDataTest(PeersTest):
                 self.assertNotEqual(server.wait(), 0)
                 self.assertIn("diverged", self.parley("predict", name, "0.csv", code=1))
 
+    def test_no_peer_keeps_a_diverged_average(self):
+        run, folder = self.write_run("gossip", "")
+        run.write_text("model { linear_regression {} } cohort { min: 3 } stop { rounds: 12 } "
+                       "local { gd {} step_size { initial: 2 } } gossip {}")
+        with self.serve(run, folder) as server:
+            for site in self.start_sites(server):
+                self.assertNotEqual(site.wait(PATIENCE), 0)
+        self.assertIn("saved the model", self.log(0))
+        self.assertIn("training has diverged", self.log(0))
+        self.assertEqual(list(self.folder.glob("*.safetensors")), [])
+
     def test_a_site_can_keep_a_gossip_result_from_the_coordinator(self):
         (self.folder / "site.textproto").write_text("gossip { keep_result: true }")
         with self.serve(*self.write_run("gossip", "gossip {}")) as server:

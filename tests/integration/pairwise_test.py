@@ -87,7 +87,7 @@ class PairwiseTest(PeersTest):
             self.assertEqual(server.wait(), 0)
         # The membership has not changed, and the average is of all.
         self.assertRegex(status_of(folder)["reason"],
-                         f"^all rounds are done; {name(2)} restarted .* the initial model$")
+                         f"^all rounds are done; {name(2)} restarted .* another peer's model$")
         self.assertEqual(len(self.saved_models(range(4))), 1)
         for i in range(4):
             self.assertNotIn("the set of peers changed", self.log(i))

@@ -121,14 +121,15 @@ class PersonalTest(GuardTest):
         self.assertIn(text, done.stdout)
 
     def test_personal_models_are_those_of_the_best_round(self):
-        # The worst loss comes first, so it makes an early round the best.
-        worst = 'checkpoints { best_by_metric { name: "loss" lower_is_better: false } }'
+        # With such large steps, the loss of the last round is not the lowest.
+        jumpy = SKEWED.replace("0.05", "1") + " evaluation { every: 1 }"
+        choice = 'checkpoints { best_by_metric { name: "loss" lower_is_better: true } }'
         for command, personal in (("run", LAYERS), ("simulate", DITTO)):
-            self.train(SKEWED % ("", f"{personal} {worst}"), command, command)
+            self.train(jumpy % ("", f"{personal} {choice}"), command, command)
             notes, _ = self.notes_and_tensors(f"{command}/personal/{CLIENTS[0]}.safetensors")
             best = int(notes["parley_round"])
             self.assertLess(best, 6)
-            self.train((SKEWED % ("", personal)).replace("rounds: 6", f"rounds: {best}"),
+            self.train((jumpy % ("", personal)).replace("rounds: 6", f"rounds: {best}"),
                        f"{command}-short")
             self.assert_same_personal_models(command, f"{command}-short")
             self.assertEqual(list((self.cwd / command).glob("personal/*.best")), [])

@@ -319,6 +319,21 @@ class QueueTest(unittest.TestCase):
             self.submit(odd, "--set", "limits.unfit_seconds=1"), code=1))
         self.assertEqual([p.poll() for p in clients], [None] * 2)
 
+    def test_a_gossip_run_takes_all_sites_that_are_there(self):
+        run = self.folder / "g.textproto"
+        run.write_text("model { logistic {} } local { gd {} step_size { initial: 0.1 } }\n"
+                       "cohort { min: 2 } stop { rounds: 3 } gossip {}\n")
+        data = self.folder / "rows.csv"
+        data.write_text("a,b,y\n" + "1,2,0\n2,1,1\n" * 5)
+        self.server()
+        for name in ("site-1", "site-2", "site-3"):
+            self.start(BIN / "parley-client", "--server", self.address, "--name", name,
+                       "--data", f"csv:{data},target=y", "--log", self.folder / f"{name}.log")
+        self.await_listening()
+        self.wait_until(lambda: self.parley("sites", self.address).count("idle") >= 3)
+        self.watch(self.submit(run))
+        self.assertEqual(len(self.metrics("g-1")[-1]["counted"]), 3)
+
     def small_disk(self, folder):
         """A file system of its own, which root can make."""
         folder.mkdir()

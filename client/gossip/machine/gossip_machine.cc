@@ -264,7 +264,7 @@ void GossipMachine::On(const gossip_event::TimerFired& event) {
 
 void GossipMachine::On(gossip_event::MembershipChanged& event) {
   GossipMembership& next = event.membership;
-  shutdown_.OnMembership();
+  shutdown_.OnMembership(epoch_.IsNew(next));
   if (!epoch_.IsNew(next) || left()) return;
   const bool removed = next.self < 0;
   if (phase_ == Phase::kFinishing && !shutdown_.LacksAverage() &&

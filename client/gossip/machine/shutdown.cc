@@ -69,8 +69,10 @@ absl::Time Shutdown::WakeAt() const {
   return at;
 }
 
-void Shutdown::OnMembership() {
-  if (retrying_since_ != absl::InfinitePast()) retrying_since_ = context_.now;
+void Shutdown::OnMembership(bool is_new) {
+  if (retrying_since_ == absl::InfinitePast()) return;
+  if (is_new || !is_prolonged_) retrying_since_ = context_.now;
+  is_prolonged_ = !is_new;
 }
 
 void Shutdown::Reopen() {

@@ -55,7 +55,8 @@ class Shutdown {
   absl::Time WakeAt() const;
 
   // Prolongs stage 1: the writer of epochs is alive, so a new one may follow.
-  void OnMembership();
+  // It does so once for each epoch, because a waiting coordinator repeats it.
+  void OnMembership(bool is_new);
   // Returns to stage 1, for an attempt in a new epoch.
   void Reopen();
   // Repeats the announcement, if it was made, over a new link.
@@ -76,6 +77,7 @@ class Shutdown {
   absl::Time began_at_;
   absl::Time retrying_since_ = absl::InfinitePast();
   bool announced_ = false;
+  bool is_prolonged_ = false;
 };
 
 }  // namespace parley::gossip_parts

@@ -340,7 +340,9 @@ void SessionMachine::OnGoodbye(const std::string& run,
       ((is_peer || has_trained) && goodbye.more_runs())) {
     status.SetPayload(kMayResume, {});
   }
-  Exit(link_.exit_status().ok() ? status : link_.exit_status());
+  tasks_.Cancel();
+  link_.Exit(link_.exit_status().ok() ? status : link_.exit_status(),
+             goodbye.final_model());
 }
 
 void SessionMachine::OnRunMessage(v1::ServerMessage message) {

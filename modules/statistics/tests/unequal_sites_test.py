@@ -264,10 +264,15 @@ class UnequalSites(QuerySitesCase):
                 for i in range(rows)))
         site("large", 600, (1, 1, 1))
         site("newborns", 100, (0.001, 0.04, 0.2))
-        site("pixels", 40, (255, 255, 255))
+        site("pixels", 40, (16, 16, 16))
+        site("more", 300, (1, 1, 1))
+        site("grams", 30, (1000, 1000, 1000))
         self.parley("fit y~a+b+c --family binomial large.csv newborns.csv")
         self.assertRegex(self.parley("fit y~a+b+c --family binomial large.csv pixels.csv", 1),
-                         r"different units.* about 2\d\d times as large at pixels")
+                         r"different units.* about 1\d.* times as large at pixels")
+        secure = "fit y~a+b+c --family binomial --secure-sum large.csv more.csv "
+        self.parley(secure + "newborns.csv")
+        self.assertIn("has other units", self.parley(secure + "grams.csv", 1))
 
     def test_a_test_set_may_not_have_a_new_category(self):
         self.write("new.csv", "x,ward,y\n1,c,0\n2,a,1\n")

@@ -342,8 +342,10 @@ void TablesModule::AddTo(SessionHooks& hooks) {
                               const v1::RunConfig& config) {
     return SummarizeOwn(spec, config);
   };
-  hooks.tables.warnings = [](const std::string& spec,
-                             const v1::RunConfig& config) {
+  hooks.tables.warnings =
+      [](const std::string& spec,
+         const v1::RunConfig& config) -> absl::StatusOr<Warnings> {
+    PARLEY_RETURN_IF_ERROR(Marked(CheckOwnUnits(spec, config), kPublicMark));
     // Only a warning: a run that Parley 0.2 began must continue in this order.
     const absl::Status order = CheckOwnColumnOrder(config, spec);
     Warnings warnings = OwnDataWarnings(spec, config);

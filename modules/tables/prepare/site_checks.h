@@ -31,6 +31,12 @@ std::vector<std::string> CheckSiteNumbers(
 std::optional<double> UnitRatio(const ClientColumn& site,
                                 const ClientColumn& other);
 
+// Returns how much larger a measurement is at `site` than at all sites
+// together, whose mean and deviation `pooled` has. Returns nothing for other
+// columns.
+std::optional<double> UnitRatio(const ClientColumn& site,
+                                const v1::PreparedNumber& pooled);
+
 // The part of CheckSites for class labels, whose spelling does not matter.
 std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
                                          const ColumnOrigins& origins);

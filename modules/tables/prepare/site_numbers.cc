@@ -236,6 +236,14 @@ std::optional<double> UnitRatio(const ClientColumn& site,
   return size < 3 * spread && spread < 3 * size ? size : 1;
 }
 
+std::optional<double> UnitRatio(const ClientColumn& site,
+                                const v1::PreparedNumber& pooled) {
+  const auto own = SiteNumbersOf(site, false);
+  if (!own || !own->IsMeasurement() || pooled.log()) return std::nullopt;
+  return std::sqrt(own->square_sum / own->rows) /
+         std::hypot(pooled.offset(), pooled.scale());
+}
+
 std::vector<std::string> CheckSiteEvents(
     const std::vector<ClientColumn>& sites) {
   std::vector<SiteNumbers> all;

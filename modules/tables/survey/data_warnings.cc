@@ -13,11 +13,13 @@
 #include "common/data/csv/codes.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
+#include "common/features/outliers.h"
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/foreign_values.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/response.h"
@@ -223,6 +225,39 @@ Warnings ForeignValueWarnings(const std::string& spec,
       FindForeignValues(*csv, config.data(), /*takes_options=*/true).Warnings(),
       PrivateWarning("foreign_values", ""), warnings);
   return Shortened(std::move(warnings));
+}
+
+absl::Status CheckOwnUnits(const std::string& spec,
+                           const v1::RunConfig& config) {
+  const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
+  if (!csv || !config.privacy().has_secure_sum() || config.privacy().has_dp() ||
+      !ComparesUnits(config)) {
+    return absl::OkStatus();
+  }
+  PARLEY_ASSIGN_OR_RETURN(const auto sites, SummarizeSites(*csv, "", config));
+  if (sites.empty()) return absl::OkStatus();
+  const v1::Prepare& prepare = config.data().prepare();
+  const v1::DataSummary& own = sites.front().summary;
+  std::vector<double> ratios;
+  for (int i = 0; i < own.column_size(); ++i) {
+    const v1::PreparedColumn& as = prepare.prepared(i);
+    const auto way = WayOf(prepare, as.name()).value_or(v1::PrepareColumn());
+    // Other ways of scaling do not show the pooled mean and deviation.
+    if (!as.has_number() || IsDeclared(way) ||
+        way.number().scale() > v1::PrepareNumber::STANDARDIZE) {
+      continue;
+    }
+    if (const auto ratio = UnitRatio({"", &own.column(i)}, as.number()))
+      ratios.push_back(*ratio);
+  }
+  const auto factor = CommonUnitFactor(std::move(ratios));
+  if (!factor) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "in most columns, this site's numbers are far ",
+      *factor < 1 ? "smaller than those of all sites together, so either "
+                    "it or a site with larger numbers"
+                  : "larger than those of all sites together, so it",
+      " has other units; ", UnitAdvice(/*gossips=*/false)));
 }
 
 Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "common/base/warning.h"
 #include "modules/tables/survey/survey_result.h"
 #include "parley/v1/run.pb.h"
@@ -30,6 +31,12 @@ Warnings TrainWarnings(const v1::RunConfig& config);
 // `config`. The warnings must not leave the site.
 Warnings ForeignValueWarnings(const std::string& spec,
                               const v1::RunConfig& config);
+
+// Under a secure sum, the coordinator cannot compare the sites' units. Returns
+// FailedPrecondition if most columns of this site differ from the pooled ones
+// by one large factor. The message has none of the site's figures.
+absl::Status CheckOwnUnits(const std::string& spec,
+                           const v1::RunConfig& config);
 
 // For a run whose coordinator has no statistics by client, returns those
 // warnings and the ones that the client's data causes by itself.

@@ -13,7 +13,6 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
-#include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/data/csv/codes.h"
 #include "common/data/csv/csv_number.h"
@@ -280,12 +279,7 @@ absl::StatusOr<std::vector<v1::PrepareColumn>> WaysOf(
 absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
                         const ColumnsByName& columns,
                         const v1::RunConfig& config) {
-  const auto is_off = [](const auto& settings) {
-    return settings.has_leave_out_outliers() && !settings.leave_out_outliers();
-  };
-  const bool trains = HasModel(config) && !config.evaluation().only();
-  if (!trains || is_off(config.aggregation()) || is_off(config.gossip()))
-    return absl::OkStatus();
+  if (!ComparesUnits(config)) return absl::OkStatus();
   // Each column has all clients, in their order.
   const auto largest =
       std::ranges::max_element(clients, {},
@@ -298,7 +292,7 @@ absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
       if (const auto ratio = UnitRatio(sites[i], sites[largest]))
         ratios.push_back(*ratio);
     }
-    if (const auto factor = CommonUnitFactor(ratios, kOutlierFactor)) {
+    if (const auto factor = CommonUnitFactor(ratios)) {
       found.push_back(absl::StrFormat("%.3g times as large at %s", *factor,
                                       Printable(clients[i].client)));
     }

@@ -82,6 +82,17 @@ RunPtr HostedRun::Ended(v1::RunStatus status) {
   return run;
 }
 
+void HostedRun::SetStatus(const v1::RunStatus& latest, absl::Time now) {
+  const auto submit_time = status.submit_time();
+  status = latest;
+  status.set_submit_time(submit_time);
+  status_time = now;
+  const bool lacks_clients =
+      status.state() == v1::WAITING && status.awaited() > 0;
+  lacks_clients_since = lacks_clients ? std::min(lacks_clients_since, now)
+                                      : absl::InfiniteFuture();
+}
+
 v1::RunStatus HostedRun::FinalStatus(v1::RunState state,
                                      std::string detail) const {
   v1::RunStatus ended = status;

@@ -35,6 +35,8 @@ enum class RunStage {
 // watchers and closures that refer to the run. The host's mutex guards all
 // fields that change, unless they are thread-safe themselves.
 struct HostedRun : std::enable_shared_from_this<HostedRun> {
+  static constexpr absl::Duration kPatienceForClients = absl::Minutes(1);
+
   // Both read the run's times from its folder.
   static std::shared_ptr<HostedRun> Queued(v1::RunConfig config,
                                            std::string folder, bool resume,
@@ -42,7 +44,12 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
   static std::shared_ptr<HostedRun> Ended(v1::RunStatus status);
 
   // Returns whether the run lacks clients, so that others do not wait for it.
-  bool IsStuck() const { return status.no_client_fits() || status.blocked(); }
+  bool IsStuck() const {
+    return status.no_client_fits() || status.blocked() ||
+           status_time >= lacks_clients_since + kPatienceForClients;
+  }
+  // Stores what the driver has reported. A waiting run reports every 10 s.
+  void SetStatus(const v1::RunStatus& latest, absl::Time now);
   bool IsStuckInSurvey() const { return surveying && IsStuck(); }
   // Returns the final status of a run that ends before it has started.
   v1::RunStatus FinalStatus(v1::RunState state, std::string detail) const;
@@ -62,8 +69,9 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
   std::atomic<bool> takes_clients = false;  // The stage is kActive.
   std::string stop_reason;  // Of a request to stop during kStarting.
 
-  v1::RunStatus status;     // The latest, which is final in kEnded.
-  absl::Time status_time;   // When the driver reported it.
+  v1::RunStatus status;    // The latest, which is final in kEnded.
+  absl::Time status_time;  // When the driver reported it.
+  absl::Time lacks_clients_since = absl::InfiniteFuture();
   std::string wait_reason;  // If set, it is shown as the status's detail.
   StatusBoard watchers;
 

@@ -153,9 +153,15 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
         "folder of a submitted run must be absolute");
   }
   v1::SubmitReply reply;
-  absl::StatusOr<WrittenRun> submitted =
-      ReadRun(request, *options_,
-              std::bind_front(CheckStudyPath, folder_->path(), submitter));
+  const PathCheck check =
+      std::bind_front(CheckStudyPath, folder_->path(), submitter);
+  absl::StatusOr<WrittenRun> submitted = ReadRun(request, *options_, check);
+  if (const int32_t peers = submitted.ok() ? PeersIfMore(*submitted) : 0) {
+    // The graph and other defaults depend on the number of peers.
+    v1::SubmitRequest for_all = request;
+    for_all.add_sets(absl::StrCat("cohort.min=", peers));
+    submitted = ReadRun(for_all, *options_, check);
+  }
   absl::Status added = submitted.status();
   if (added.ok()) {
     ExpectSitesWithDataset(submitted->config);
@@ -298,6 +304,18 @@ absl::Status RunQueue::CheckCanSubmit() {
   if (runs_->Count(RunStage::kQueued) < kMaxQueued) return absl::OkStatus();
   return absl::ResourceExhaustedError(
       absl::StrCat("the queue is full: ", kMaxQueued, " runs are waiting"));
+}
+
+int32_t RunQueue::PeersIfMore(const WrittenRun& run) {
+  const v1::RunConfig& config = run.config;
+  if (!config.has_gossip() || config.data().has_train() ||
+      run.written.data().partition().has_parts()) {
+    return 0;
+  }
+  MutexLock lock(*mu_);
+  const int32_t sites = router_->CountEligible(
+      CohortWithinStudy(config), WantedOffer(config), /*trains=*/true);
+  return sites > config.cohort().min() ? sites : 0;
 }
 
 void RunQueue::ExpectSitesWithDataset(v1::RunConfig& config) {

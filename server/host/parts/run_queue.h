@@ -61,6 +61,9 @@ class RunQueue {
   v1::SubmitReply Enqueue(const RunPtr& run);
   // By default, a run on a data set expects all connected sites that offer it.
   void ExpectSitesWithDataset(v1::RunConfig& config);
+  // A federated run takes all sites that are there, and so does a gossip run.
+  // Returns their number if it exceeds the run's peers, or else 0.
+  int32_t PeersIfMore(const WrittenRun& run);
   // Writes the file `queue`, with the run `added` last unless that is empty.
   absl::Status Save(const std::string& added = "");
 

@@ -308,9 +308,8 @@ void RunSupervisor::OnStatus(HostedRun* run, const v1::RunStatus& status) {
   MutexLock lock(*mu_);
   if (run->stage == RunStage::kEnded) return;
   const bool was_stuck = run->IsStuck();
-  const v1::RunStatus before = std::exchange(run->status, status);
-  run->status.set_submit_time(before.submit_time());
-  run->status_time = options_->clock->Now();
+  const int32_t clients_before = run->status.clients();
+  run->SetStatus(status, options_->clock->Now());
   if (options_->has_queue() && run->IsStuck() != was_stuck) {
     if (!was_stuck) {
       LogWarning(
@@ -319,7 +318,7 @@ void RunSupervisor::OnStatus(HostedRun* run, const v1::RunStatus& status) {
     }
     sequences_->PostSetup([this] { listener_->OnStuckChanged(); });
   }
-  router_->OnRunStatus(*run, before.clients());
+  router_->OnRunStatus(*run, clients_before);
   publisher_->NotifyPollers();
   publisher_->NotifyWatchers(run->shared_from_this());
 }

@@ -22,7 +22,8 @@ namespace {
 constexpr size_t kMaxMisfits = 100;
 
 v1::Goodbye GoodbyeOfEnded(const HostedRun& run) {
-  v1::Goodbye goodbye = FarewellOf(run.status.state(), /*resumes=*/false);
+  v1::Goodbye goodbye = FarewellOf(
+      run.status.state(), run.status.cause().code(), /*resumes=*/false);
   goodbye.set_reason(
       absl::StrCat("run ", run.name, " has ended: ", goodbye.reason()));
   goodbye.set_more_runs(true);
@@ -166,10 +167,12 @@ void SessionRouter::LeaveStuckSurveys(Answers* out) {
 }
 
 int32_t SessionRouter::CountEligible(const v1::Cohort& cohort,
-                                     const std::string& dataset) const {
+                                     const std::string& dataset,
+                                     bool trains) const {
   std::set<std::string> names;
   for (const v1::Register* client : Eligible(cohort, dataset)) {
-    names.insert(client->name());
+    if (!trains || absl::c_linear_search(client->kinds(), v1::TRAIN))
+      names.insert(client->name());
   }
   return static_cast<int32_t>(names.size());
 }

@@ -57,8 +57,9 @@ class SessionRouter {
   // those in a stuck survey reconnect if another run can use them.
   void LeaveStuckSurveys(Answers* out);
   // Returns the number of connected clients that such a run would accept.
-  int32_t CountEligible(const v1::Cohort& cohort,
-                        const std::string& dataset) const;
+  // With `trains`, those that only evaluate do not count.
+  int32_t CountEligible(const v1::Cohort& cohort, const std::string& dataset,
+                        bool trains = false) const;
 
  private:
   struct Route {

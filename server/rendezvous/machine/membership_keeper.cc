@@ -128,7 +128,11 @@ std::string MembershipKeeper::WhyPaused() {
   const int minimum = ending ? 0 : state_.Settings().minimum_peers();
   const int staying = state_.peers.peers() - state_.peers.lost();
   const int present = staying + static_cast<int>(state_.peers.waiting().size());
-  const std::string lost = SayLost(state_.peers);
+  std::string lost = SayLost(state_.peers);
+  for (const PeerEntry& entry : state_.peers.entries()) {
+    if (!entry.lost && !entry.connected)
+      absl::StrAppend(&lost, "; ", entry.name, " has not reconnected");
+  }
   awaited_ = std::max(minimum - present, 0);
   if (!ending && !state_.peers.AnyHasModel()) {
     awaited_ = std::max(awaited_, 1);

@@ -140,6 +140,7 @@ TEST_F(LastAverageMachineTest, ItWaitsAnewOnceItHearsOfItsMembershipAgain) {
   Pass(absl::Seconds(59));
   Step(in::MembershipChanged{GossipMembership()});  // of its own epoch
   Pass(absl::Seconds(59));
+  Step(in::MembershipChanged{GossipMembership()});  // A reminder adds no time.
   EXPECT_FALSE(Has<out::Exit>());
   Pass(absl::Seconds(1));
   EXPECT_TRUE(Has<out::Exit>());

@@ -34,6 +34,20 @@ class HostedSinkTest : public ::testing::Test {
   std::optional<v1::ClientMessage> back_;
 };
 
+TEST(HostedRun, StepsAsideAfterAMinuteWithoutItsFirstClients) {
+  HostedRun run;
+  v1::RunStatus status;
+  status.set_state(v1::WAITING);
+  status.set_awaited(1);
+  for (const int second : {0, 30, 59, 60}) {
+    run.SetStatus(status, absl::FromUnixSeconds(second));
+    EXPECT_EQ(run.IsStuck(), second == 60);
+  }
+  status.set_state(v1::RUNNING);
+  run.SetStatus(status, absl::FromUnixSeconds(61));
+  EXPECT_FALSE(run.IsStuck());
+}
+
 TEST_F(HostedSinkTest, SaysThatThereAreMoreRuns) {
   for (bool more : {false, true}) {
     run_->takes_clients = true;
