@@ -115,6 +115,7 @@ absl::Status GossipWorld::AddNode(int peer, int index, const Roster& roster) {
   node.machine.edge_timeout = options_.edge_timeout;
   node.machine.start_wait = options_.start_wait;
   node.machine.epoch_wait = options_.epoch_wait;
+  node.machine.training_wait = options_.training_wait;
   node.machine.first_round = roster.first_round;
   node.machine.joins = roster.epoch > 0;
   if (roster.epoch == 0) node.machine.shared_sizes = options_.shared_sizes;

@@ -34,6 +34,7 @@ struct GossipWorldOptions {
   absl::Duration edge_timeout = absl::Seconds(15);
   absl::Duration start_wait = absl::InfiniteDuration();
   absl::Duration epoch_wait = absl::ZeroDuration();
+  absl::Duration training_wait = absl::ZeroDuration();
   v1::PeerSettings settings;
   int64_t evaluate_every = 0;
   // Whether a peer supports only the ring for exact averages; null: none does.

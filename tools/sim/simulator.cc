@@ -9,10 +9,12 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/sdk/private_trainer.h"
 #include "client/session/config_trainer.h"
+#include "client/session/personal_model_file.h"
 #include "client/session/session_driver.h"
 #include "common/base/executor.h"
 #include "common/base/random.h"
@@ -23,7 +25,10 @@
 #include "common/features/client_state.h"
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
+#include "common/files/safetensors.h"
+#include "common/report/round_ranking.h"
 #include "common/setup/facts.h"
+#include "common/setup/model_notes.h"
 #include "common/setup/probe_data.h"
 #include "server/assembly/federated_run.h"
 #include "server/round/personal_start.h"
@@ -257,6 +262,23 @@ class Watcher {
   absl::Time ask_after_ = absl::InfinitePast();
 };
 
+// Simulated clients are stopped before they hear which round was the best.
+absl::Status RestoreBestPersonalModels(const SimulatorOptions& options,
+                                       const std::vector<Member>& members) {
+  if (!options.save_personal || options.folder.empty()) return absl::OkStatus();
+  FileNotes notes = ReadFileNotes(absl::StrCat(options.folder, "/", kBestFile))
+                        .value_or(FileNotes());
+  int64_t best = 0;
+  if (!absl::SimpleAtoi(notes[kRoundNote], &best)) return absl::OkStatus();
+  for (const Member& member : members) {
+    const absl::Status restored = RestoreBestPersonalModel(
+        PersonalModelPath(options.folder, member.name), best);
+    // A sampled client may have had no task until after that round.
+    if (!absl::IsNotFound(restored)) PARLEY_RETURN_IF_ERROR(restored);
+  }
+  return absl::OkStatus();
+}
+
 // `session` has at least the incarnation.
 absl::StatusOr<std::unique_ptr<SessionDriver>> MakeSession(
     const SimulatorOptions& options, const MakeTrainer& make_trainer,
@@ -477,6 +499,8 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   if (federation.status.state() != v1::FAILED) {
     PARLEY_RETURN_IF_ERROR(federation.client_error);
   }
+  if (federation.status.state() == v1::FINISHED)
+    PARLEY_RETURN_IF_ERROR(RestoreBestPersonalModels(options, members));
   SimulatorResult result;
   result.status = std::move(federation.status);
   result.spec = federation.driver->spec();

@@ -159,7 +159,14 @@ absl::Time AverageRound::Deadline() const {
       return std::min(idle, n.since + 2 * links_.dialer().HeadStart());
     }
   }
-  return both_up ? barrier_.Extend(idle) : idle;
+  absl::Time deadline = both_up ? barrier_.Extend(idle) : idle;
+  // A slow peer is waited for, but not a spare link that has broken meanwhile.
+  for (const auto& [peer, n] : links_.all()) {
+    if (n.up || !all_to_all_ || !all_to_all_->Awaits(peer)) continue;
+    deadline = std::min(deadline, std::max(last_activity_, n.since) +
+                                      2 * context_.options.edge_timeout);
+  }
+  return deadline;
 }
 
 void AverageRound::OnActivity(int peer) {

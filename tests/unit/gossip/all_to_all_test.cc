@@ -75,6 +75,7 @@ class AllToAllTest : public testing::Test {
     };
     options.final_average = true;
     options.epoch_wait = absl::Minutes(1);
+    options.training_wait = training_wait_;
     options.ring_only = ring_only_;
     options.latency = [](int, int) { return kDelay; };
     options.step_time = [this](int) { return step_time_; };
@@ -115,7 +116,7 @@ class AllToAllTest : public testing::Test {
   const FaultMode exact_ = {"exact", "ring", {.kind = "exact_average"}};
   InlineExecutor pool_;
   int64_t elements_ = 11;
-  absl::Duration step_time_;
+  absl::Duration step_time_, training_wait_;
   std::function<bool(int)> ring_only_;
   std::vector<int> hidden_;
   std::function<bool(int, int, const v1::PeerMessage&)> breaks_;
@@ -220,6 +221,16 @@ TEST_F(AllToAllTest, ALinkThatBreaksDuringTrainingCostsNoAverage) {
   EXPECT_THAT(outcome.plans, Each(v1::ALL_TO_ALL));
   EXPECT_THAT(outcome.warnings, IsEmpty());
   EXPECT_EQ(outcome.hashes, expected);
+}
+
+TEST_F(AllToAllTest, ASpareLinkThatStaysBrokenIsNotTakenForASlowPeer) {
+  training_wait_ = absl::Hours(24);
+  bool broken = false;
+  breaks_ = [&](int from, int to, const v1::PeerMessage& message) {
+    if (from * to != 3) return false;  // Only the link between 1 and 3 breaks.
+    return broken |= message.ready().step().round() == 2;
+  };
+  EXPECT_LT(Run(exact_, 5, 3).elapsed.at(2), absl::Minutes(5));
 }
 
 TEST_F(AllToAllTest, TheRingTakesOverIfALinkCannotCarryPayloads) {
