@@ -60,8 +60,9 @@ void MembershipKeeper::OnReports(const std::string& name,
 
 bool MembershipKeeper::GoBack() {
   std::optional<ResumePlanner::Plan> plan = planner_.PlanReturnOfAll();
-  if (plan) Resume(*std::move(plan));
-  return plan.has_value();
+  if (!plan) return false;
+  Resume(*std::move(plan));
+  return true;
 }
 
 void MembershipKeeper::ResumeIfDue() {
