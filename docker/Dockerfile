@@ -41,7 +41,8 @@ RUN mkdir /client \
  && cp --parents -L -t /client /lib/*/libdl.so.2 /lib/*/libpthread.so.0 /lib/*/librt.so.1 \
     /lib/*/libstdc++.so.6 /lib/*/libgcc_s.so.1 \
  && cp -a --parents /etc/passwd /etc/group /etc/nsswitch.conf /tmp /data /state /parley/data \
-    /parley/examples/data /usr/share/parley /usr/share/zoneinfo /opt/parley /usr/local/bin /client
+    /parley/examples/data /usr/share/parley /usr/share/zoneinfo /usr/lib/*/gconv \
+    /opt/parley /usr/local/bin /client
 
 FROM scratch AS client
 COPY --from=gathered /client /

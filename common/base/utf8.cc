@@ -1,5 +1,7 @@
 #include "common/base/utf8.h"
 
+#include <cstring>
+
 namespace parley {
 
 size_t Utf8Length(absl::string_view text) {
@@ -24,6 +26,14 @@ size_t Utf8Length(absl::string_view text) {
 }
 
 bool IsUtf8(absl::string_view text) {
+  // Each line of a table is checked, and most are ASCII.
+  uint64_t bits = 0, word = 0;
+  for (; text.size() >= 8; text.remove_prefix(8)) {
+    std::memcpy(&word, text.data(), 8);
+    if ((word & 0x8080808080808080) != 0) break;
+  }
+  for (const char c : text.substr(0, 8)) bits |= c & 0x80;
+  if (bits == 0) return true;
   while (!text.empty()) {
     const size_t length = Utf8Length(text);
     if (length == 0) return false;

@@ -46,7 +46,7 @@ Warning PrivateWarning(absl::string_view code, absl::string_view subject,
 // Returns whether a warning of this kind may quote categories or statistics.
 inline bool QuotesSurvey(const Warning& warning) {
   return warning.code == "column_values" || warning.code == "outcome_values" ||
-         warning.code == "foreign_values";
+         warning.code == "foreign_values" || warning.code == "sites_disagree";
 }
 
 // Returns an object with the keys "code", "subject", "text" and "is_public".

@@ -1,30 +1,38 @@
-// Converts the text encodings that spreadsheets use to UTF-8.
+// Converts text to UTF-8 with iconv.
 #ifndef PARLEY_COMMON_DATA_ENCODING_H_
 #define PARLEY_COMMON_DATA_ENCODING_H_
 
-#include <cstddef>
+#include <memory>
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 
 namespace parley {
 
-// Appends `bytes` to *text as UTF-8 and returns how many were consumed. An
-// incomplete last character is left over unless `whole` marks the end of the
-// input. Invalid sequences become U+FFFD.
-size_t Utf16ToUtf8(absl::string_view bytes, bool big_endian, bool whole,
-                   std::string* text);
+// Decodes one stream of bytes. Thread-compatible.
+class TextDecoder {
+ public:
+  // Returns InvalidArgument if iconv does not know the encoding.
+  static absl::StatusOr<TextDecoder> Create(const std::string& encoding);
 
-// Returns the contents of a text file without its byte order mark. UTF-16 and
-// UTF-32 become UTF-8; a file without a mark is returned unchanged.
+  // Moves the complete characters from `bytes` to the end of `text`. Returns
+  // false if it has stopped at bytes that are no character.
+  bool Decode(std::string& bytes, std::string& text);
+
+ private:
+  explicit TextDecoder(void* converter);
+
+  std::unique_ptr<void, int (*)(void*)> converter_;
+};
+
+// Removes a byte order mark from the beginning of `bytes`, and returns the
+// encoding that it stands for. Returns an empty string if there is none.
+std::string TakeByteOrderMark(absl::string_view& bytes);
+
+// Returns the contents of a text file in UTF-8, without its byte order mark.
+// A file that has no mark, or does not conform to it, is returned unchanged.
 std::string DecodeMarkedText(std::string bytes);
-
-// Returns whether `bytes` begin with a byte order mark of UTF-32.
-bool IsUtf32(absl::string_view bytes);
-
-// Returns `text` if it is valid UTF-8, and otherwise decodes it as
-// Windows-1252, a superset of Latin-1.
-std::string AsUtf8(absl::string_view text);
 
 }  // namespace parley
 

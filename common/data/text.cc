@@ -5,10 +5,8 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/data/encoding.h"
 #include "common/data/input/input_file.h"
@@ -36,30 +34,6 @@ std::string AlphabetOf(absl::string_view bytes) {
   return alphabet;
 }
 
-// Whether the bytes begin with a mark of UTF-16, but have an odd length or an
-// unpaired surrogate, as binary data may.
-bool OnlySeemsUtf16(absl::string_view bytes) {
-  const bool little = absl::StartsWith(bytes, "\xFF\xFE");
-  if (IsUtf32(bytes) || !(little || absl::StartsWith(bytes, "\xFE\xFF"))) {
-    return false;
-  }
-  bool after_high = false;
-  for (size_t i = little ? 1 : 0; i < bytes.size(); i += 2) {
-    const int kind = static_cast<uint8_t>(bytes[i]) & 0xFC;
-    if ((kind == 0xDC) != after_high) return true;
-    after_high = kind == 0xD8;
-  }
-  return after_high || bytes.size() % 2 != 0;
-}
-
-std::string Decoded(const std::string& path, std::string bytes) {
-  if (!OnlySeemsUtf16(bytes)) return DecodeMarkedText(std::move(bytes));
-  LogWarning(path,
-             ": the file has a UTF-16 byte order mark but is not valid UTF-16; "
-             "reading it as bytes");
-  return bytes;
-}
-
 absl::StatusOr<std::string> ReadAllText(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, InputFile::Open(path));
   std::string text;
@@ -69,7 +43,7 @@ absl::StatusOr<std::string> ReadAllText(const std::string& path) {
     PARLEY_ASSIGN_OR_RETURN(const int64_t got,
                             file->Read(text.data() + size, kBlock));
     text.resize(size + got);
-    if (got < kBlock) return Decoded(path, std::move(text));
+    if (got < kBlock) return DecodeMarkedText(std::move(text));
     PARLEY_RETURN_IF_ERROR(
         CheckDenseSize(static_cast<int64_t>(text.size()), 1));
   }

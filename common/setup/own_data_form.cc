@@ -155,9 +155,10 @@ std::optional<std::pair<std::string, double>> ReadScaled(
 
 std::optional<Kind> ReadCsv(absl::string_view rest) {
   const std::optional<Options> options = ReadOptions(
-      rest, {"target", "use", "ignore", "separator", "decimal_comma", "header",
-             "skip_missing", "dates", "rename", "replace", "scale", "table",
-             "site", "person", "type", "missing"});
+      rest,
+      {"target", "use", "ignore", "separator", "decimal_comma", "header",
+       "skip_missing", "dates", "rename", "replace", "scale", "table", "site",
+       "person", "type", "missing", "encoding", "totals", "confirm"});
   if (!options) return std::nullopt;
   CsvOptions csv{.path = options->path, .hides_ignored = true};
   for (const auto& [name, value] : options->values) {
@@ -166,6 +167,10 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       csv.target = value;
     } else if (name == "table") {
       csv.table = value;
+    } else if (name == "encoding") {
+      csv.encoding = value;
+    } else if (name == "confirm") {
+      csv.confirmed.push_back(value);
     } else if (name == "site") {
       csv.site = value;
     } else if (name == "person") {  // Only DataForRun adds this option.
@@ -212,6 +217,8 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       csv.separator = SeparatorOf(separator);
     } else if (!truth) {
       return std::nullopt;
+    } else if (name == "totals") {
+      csv.totals = truth;
     } else if (name == "decimal_comma") {
       csv.decimal_comma = truth;
     } else if (name == "header") {
@@ -269,7 +276,8 @@ constexpr Form kForms[] = {
      "[,header=yes|no|ROW][,skip_missing=yes][,dates=day_first|month_first][,"
      "rename=OLD=NEW]..."
      "[,replace=COLUMN:OLD=NEW]...[,scale=COLUMN:FACTOR]...[,site=NAME]"
-     "[,type=COLUMN:TYPE]...[,missing=empty|na]",
+     "[,type=COLUMN:TYPE]...[,missing=empty|na][,encoding=NAME]"
+     "[,totals=yes|no][,confirm=COLUMN]...",
      ReadCsv},
     {"table", "PATH[,table=NAME][,OPTION of csv]...", ReadCsv},
     {"cifar10", "PATH[,PATH]...", ReadCifar10},

@@ -115,6 +115,10 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
       options.header_row = source.csv().header_row();
       if (options.header_row > 0) options.header = true;
       options.target = source.csv().target();
+      options.encoding = source.csv().encoding();
+      if (source.csv().has_totals()) options.totals = source.csv().totals();
+      options.confirmed = {source.csv().confirm().begin(),
+                           source.csv().confirm().end()};
       options.ignore = {source.csv().ignore().begin(),
                         source.csv().ignore().end()};
       options.separator = SeparatorOf(source.csv().separator());

@@ -9,7 +9,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 #include "common/base/text_mark.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 
 namespace parley {
@@ -27,7 +26,7 @@ std::string CodeText(absl::string_view field, FieldForm form) {
   double x = 0;
   if (IsMarkedText(field) || std::ranges::none_of(field, absl::ascii_isdigit) ||
       ReadNumber(field, form.decimal, x) != nullptr) {
-    return ComposedText(AsUtf8(Unmarked(field)));
+    return ComposedText(Unmarked(field));
   }
   std::string text = ValueOfCode(field) == x
                          ? std::string(field)

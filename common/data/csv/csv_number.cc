@@ -93,9 +93,10 @@ Marks MarksOfNormalized(absl::string_view text) {
   return by_comma ? Marks::kComma : Marks::kNoNumber;
 }
 
-bool IsOneOf(absl::string_view text, absl::Span<const char* const> words) {
-  return std::any_of(words.begin(), words.end(), [&](const char* word) {
-    return absl::EqualsIgnoreCase(text, word);
+bool IsOneOf(absl::string_view text,
+             absl::Span<const absl::string_view> words) {
+  return std::ranges::any_of(words, [&](absl::string_view word) {
+    return text.size() == word.size() && absl::EqualsIgnoreCase(text, word);
   });
 }
 
@@ -107,7 +108,7 @@ Marks MarksOf(absl::string_view text) {
 }
 
 bool IsMissingMark(absl::string_view text) {
-  static constexpr const char* kWords[] = {
+  static constexpr absl::string_view kWords[] = {
       "",    "?",    "NA",   "N/A",  "#N/A", "#NA", "<NA>",
       "NaN", "-NaN", "null", "none", "nil",  "."};
   text = absl::StripAsciiWhitespace(text);
@@ -120,6 +121,7 @@ bool IsNone(absl::string_view text) {
 
 std::optional<bool> TruthOf(absl::string_view text) {
   text = Unmarked(text);
+  if (text.empty() || absl::ascii_isdigit(text.back())) return std::nullopt;
   if (IsOneOf(text, {"true", "yes"})) return true;
   if (IsOneOf(text, {"false", "no"})) return false;
   return std::nullopt;

@@ -70,12 +70,13 @@ struct CsvLeniency {
 struct TableLocation {
   std::string name = {};
   int header_row = 0;
+  std::string encoding = {};
 
   bool operator==(const TableLocation&) const = default;
 };
 
 struct CsvOptions {
-  TableLocation location() const { return {table, header_row}; }
+  TableLocation location() const { return {table, header_row, encoding}; }
   bool HasQuestion() const {
     return !outcome_column.empty() || where || !derived.empty() ||
            !auxiliary.empty();
@@ -193,6 +194,13 @@ struct CsvOptions {
   // Whether a text such as NA is a value, as in the output of a database.
   std::optional<bool> only_empty_is_missing = {};
   int header_row = 0;  // From 1, or 0 if it is to be detected.
+  // A name that iconv knows, or empty for UTF-8. A byte order mark overrides
+  // it.
+  std::string encoding = {};
+  // Whether a row that may be totals is totals. If false, every row is data.
+  std::optional<bool> totals = {};
+  // The columns whose values are right, although they look like bad data.
+  std::vector<std::string> confirmed = {};
 };
 
 }  // namespace parley

@@ -4,11 +4,8 @@
 #include <cstring>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/base/utf8.h"
-#include "common/data/encoding.h"
 
 namespace parley {
 namespace {
@@ -23,9 +20,10 @@ absl::StatusOr<LineReader> LineReader::Open(const std::string& path) {
   return Open(std::move(file));
 }
 
-absl::StatusOr<LineReader> LineReader::Open(std::unique_ptr<InputFile> file) {
+absl::StatusOr<LineReader> LineReader::Open(std::unique_ptr<InputFile> file,
+                                            const std::string& encoding) {
   LineReader reader(std::move(file));
-  PARLEY_RETURN_IF_ERROR(reader.Begin());
+  PARLEY_RETURN_IF_ERROR(reader.Begin(encoding));
   return reader;
 }
 
@@ -38,23 +36,19 @@ LineReader::LineReader(std::unique_ptr<InputFile> file)
                   : std::min<uint64_t>(kTextBlock, file_->plain_size() + 1),
               '\0') {}
 
-absl::Status LineReader::Begin() {
+absl::Status LineReader::Begin(const std::string& encoding) {
   PARLEY_RETURN_IF_ERROR(Fill());
   absl::string_view text(buffer_.data(), filled_);
-  if (IsUtf32(text)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        file_->path(),
-        ": the file is encoded in UTF-32; save it as UTF-8 or UTF-16"));
-  }
-  const bool little = absl::StartsWith(text, "\xFF\xFE");
-  if (little || absl::StartsWith(text, "\xFE\xFF")) {
-    utf16_ = little ? kLittleEndian : kBigEndian;
-    raw_ = std::string(text.substr(2));
+  encoding_ = TakeByteOrderMark(text);
+  if (encoding_.empty()) encoding_ = encoding.empty() ? "UTF-8" : encoding;
+  if (encoding_ == "UTF-8") {
+    position_ = filled_ - text.size();
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(decoder_, TextDecoder::Create(encoding_));
+    raw_ = std::string(text);
     filled_ = 0;
     Decode();
     text = absl::string_view(buffer_.data(), filled_);
-  } else if (absl::StartsWith(text, kByteOrderMark)) {
-    position_ = std::strlen(kByteOrderMark);
   }
   // One at the end of the buffer may belong to a CRLF.
   if (text.find('\n') == text.npos && text.find('\r') < text.size() - 1) {
@@ -64,7 +58,7 @@ absl::Status LineReader::Begin() {
 }
 
 absl::Status LineReader::Fill() {
-  if (utf16_ == kNo) {
+  if (!decoder_) {
     const size_t room = buffer_.size() - filled_;
     PARLEY_ASSIGN_OR_RETURN(const int64_t got,
                             file_->Read(buffer_.data() + filled_, room));
@@ -84,16 +78,17 @@ absl::Status LineReader::Fill() {
 }
 
 double LineReader::share() const {
-  if (utf16_ != kNo || file_->plain_size() == 0) return 0;
+  if (decoder_ || file_->plain_size() == 0) return 0;
   return static_cast<double>(read_ - (filled_ - position_)) /
          static_cast<double>(file_->plain_size());
 }
 
 void LineReader::Decode() {
   std::string text;
-  const size_t used =
-      Utf16ToUtf8(raw_, utf16_ == kBigEndian, /*whole=*/at_end_, &text);
-  raw_.erase(0, used);
+  if (!decoder_->Decode(raw_, text) || (at_end_ && !raw_.empty())) {
+    text += '\xFF';
+    at_end_ = true;
+  }
   if (buffer_.size() < filled_ + text.size()) {
     buffer_.resize(filled_ + text.size());
   }

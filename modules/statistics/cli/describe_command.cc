@@ -30,6 +30,7 @@
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/rules/formula_rules.h"
 #include "modules/tables/sources/table_file.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "server/store/run_store.h"
 #include "tools/shared/admin_target.h"
 #include "tools/shared/command.h"
@@ -112,6 +113,8 @@ absl::StatusOr<Json> DescribeCsvFiles(const std::vector<std::string>& files,
   for (const auto& [site, data] : sites) {
     PARLEY_ASSIGN_OR_RETURN(
         tables[site], ReadOwnTable(absl::StrCat(data, ",site=", site), config));
+    tables[site].warnings =
+        TableWarnings(absl::StrCat(data, ",site=", site), config, {});
   }
   return DescribeTables(DescriptionOptionsOf(config), tables);
 }

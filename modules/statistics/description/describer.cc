@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <deque>
 #include <set>
 
 #include "absl/algorithm/container.h"
@@ -19,6 +20,7 @@
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/description/weighted_table.h"
 #include "modules/statistics/fit/result_notes.h"
+#include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/table_warnings.h"
 
@@ -74,6 +76,29 @@ bool CoversWeights(const v1::DescribeQuestion& question,
   return std::abs(uncovered) <= static_cast<double>(table.Get(Counted::kRows));
 }
 
+// Applies the survey's checks to the sites' sums for a column of numbers.
+Warnings CompareSites(const v1::DescribeQuestion& question,
+                      const std::map<std::string, DescriptionCounts>& by_site,
+                      int column, const std::string& name) {
+  std::deque<v1::ColumnSummary> summaries;
+  std::vector<ClientColumn> sites;
+  for (const auto& [site, counts] : by_site) {
+    v1::ColumnSummary& summary = summaries.emplace_back();
+    sites.push_back({site, &summary});
+    summary.set_name(name);
+    ExactSum sum, squares;
+    for (const int part : PartsOfStratum(question, 0)) {
+      const size_t place = PlaceOfSum(question, column, part);
+      sum.Merge(counts.sums[place]);
+      squares.Merge(counts.sums[place + 1]);
+    }
+    summary.set_numbers(MomentsOf(question, counts, column, 0).rows);
+    *summary.mutable_sum() = sum.ToProto();
+    *summary.mutable_square_sum() = squares.ToProto();
+  }
+  return CheckSiteNumbers(sites, /*log=*/false, ColumnOrigins());
+}
+
 absl::Status DescribedRowsChanged(const char* results) {
   return absl::FailedPreconditionError(absl::StrCat(
       "a site's rows have changed during the description, so its ", results,
@@ -124,7 +149,15 @@ absl::StatusOr<Describer> Describer::Create(
   describer.columns_.push_back({target});
   describer.options_ = std::move(options);
   describer.names_ = std::move(names);
+  PARLEY_RETURN_IF_ERROR(RefuseBadData(describer.SiteWarnings()));
   return describer;
+}
+
+Warnings Describer::SiteWarnings() const {
+  std::map<std::string, Warnings> warnings;
+  for (const auto& [name, names] : names_)
+    warnings[name] = WarningsOfSite(names.warnings());
+  return WarningsOfSites(warnings);
 }
 
 std::string Describer::purpose() const {
@@ -152,6 +185,7 @@ absl::Status Describer::Take(
     case v1::DescribeQuestion::TABLE:
       sites_ = sites;
       by_site_ = answers;
+      PARLEY_RETURN_IF_ERROR(CheckTable(sum));
       return TakeTable(std::move(sum));
     case v1::DescribeQuestion::QUARTILES:
       TakeHistograms(question_, sum, sum_);
@@ -282,6 +316,36 @@ void Describer::TakeSize(const DescriptionCounts& sum, int64_t sites) {
   question_.set_bins(bins < kLeastBinsOfColumn
                          ? 0
                          : std::min<int64_t>(bins, question_.bins()));
+}
+
+absl::Status Describer::CheckTable(const DescriptionCounts& sum) const {
+  Warnings warnings = SiteWarnings();
+  v1::Provenance outcomes;
+  for (const std::string& name : sites_) {
+    v1::Provenance::Site& site = *outcomes.add_sites();
+    site.set_name(name);
+    if (names_.contains(name)) site.set_outcome(names_.at(name).target());
+  }
+  if (const std::string text = DifferentOutcomes(outcomes); !text.empty())
+    warnings.push_back(PublicWarning(kDifferentOutcomes, "", text));
+  for (int i = 0; i < std::ssize(columns_); ++i) {
+    const std::string& name = columns_[i].name;
+    if (sum.Get(Counted::kNotNumbers, i) > 0) {
+      warnings.push_back(PublicWarning(
+          kSitesDisagree, name, "column ", name,
+          " has text such as <3 among its numbers, without which its "
+          "statistics would be biased; a site can read its file as "
+          "csv:FILE,replace=",
+          name, ":TEXT=NUMBER (NA for a missing value), or add confirm=", name,
+          " to leave such text out; if the numbers are codes, use "
+          "--categorical"));
+    }
+    // Table 1 shows each word for a category in a row of its own.
+    if (options_.secure || question_.categorical(i)) continue;
+    std::ranges::move(CompareSites(question_, by_site_, i, name),
+                      std::back_inserter(warnings));
+  }
+  return RefuseBadData(warnings);
 }
 
 absl::Status Describer::TakeTable(DescriptionCounts sum) {
@@ -487,12 +551,8 @@ void Describer::NoteSites(v1::Provenance& provenance,
                     ", which lacks them: ", absl::StrJoin(lacking, ", "), ".");
     }
   }
-  std::map<std::string, Warnings> warnings;
-  for (const auto& [name, names] : names_)
-    warnings[name] = WarningsOfSite(names.warnings());
-  AddPublicWarnings(WarningsOfSites(warnings), provenance.mutable_warnings());
-  provenance.set_outcome(
-      DifferentOutcomes(provenance).empty() ? columns_.back().name : "");
+  AddPublicWarnings(SiteWarnings(), provenance.mutable_warnings());
+  provenance.set_outcome(columns_.back().name);
   if (const int64_t small = sum_.Get(Counted::kSmallSites); small > 0) {
     notes.Caution(
         kSiteLeftOut, "", small, small == 1 ? " site is" : " sites are",
@@ -555,6 +615,7 @@ absl::StatusOr<Json> DescribeTables(
       return absl::InvalidArgumentError(
           absl::StrCat(site, ": ", named.status().message()));
     }
+    AddPublicWarnings(table.warnings, named->mutable_warnings());
     names[site] = *std::move(named);
     sites.push_back(site);
   }

@@ -50,6 +50,9 @@ class Describer {
   absl::Status TakeKinds(const DescriptionCounts& sum);
   void TakeLevels(const DescriptionCounts& sum);
   void TakeSize(const DescriptionCounts& sum, int64_t sites);
+  Warnings SiteWarnings() const;
+  // Fails if the table shows a strong sign of bad data.
+  absl::Status CheckTable(const DescriptionCounts& sum) const;
   absl::Status TakeTable(DescriptionCounts sum);
   absl::Status TakeProducts(DescriptionCounts sum);
   absl::Status TakeCurves(const DescriptionCounts& sum);

@@ -10,6 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
+#include "common/base/warning.h"
 #include "common/data/csv/csv_number.h"
 #include "modules/tables/prepare/declared_order.h"
 
@@ -73,6 +74,8 @@ struct SiteTable {
   // The rows that are not in the table.
   int64_t filtered_out = 0;
   int64_t incomplete = 0;
+  // As TableWarnings, if the table is described where it was read.
+  Warnings warnings;
 };
 
 }  // namespace parley

@@ -9,7 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/data/encoding.h"
+#include "common/base/utf8.h"
 #include "modules/statistics/fit/baselines.h"
 #include "modules/statistics/fit/fit_options.h"
 #include "modules/statistics/fit/fit_tests.h"
@@ -42,7 +42,7 @@ std::vector<std::string> TextsIn(const Derivatives& at, int64_t capacity) {
   std::vector<std::string> texts;
   for (const auto& [text, sites] :
        ReadSetSketch(at.texts, capacity).value_or(StringCounts())) {
-    if (AsUtf8(text) == text) texts.push_back(text);
+    if (IsUtf8(text)) texts.push_back(text);
   }
   return texts;
 }

@@ -257,13 +257,13 @@ class UnequalSites(QuerySitesCase):
         self.assertIn("not finished", self.parley(f"predict {model} west.csv", 1))
 
     def test_only_a_common_factor_counts_as_other_units(self):
-        def site(name, rows, scales):
+        def site(name, rows, scales, spread=1):
             draw = random.Random(name)
             self.write(f"{name}.csv", "a,b,c,y\n" + "".join(
-                ",".join(f"{draw.gauss(1, 1) * scale:.5f}" for scale in scales) + f",{i % 2}\n"
+                ",".join(f"{draw.gauss(1, spread) * scale:.5f}" for scale in scales) + f",{i % 2}\n"
                 for i in range(rows)))
         site("large", 600, (1, 1, 1))
-        site("newborns", 100, (0.001, 0.04, 0.2))
+        site("newborns", 100, (0.001, 0.04, 0.2), spread=2)
         site("pixels", 40, (16, 16, 16))
         site("more", 300, (1, 1, 1))
         site("grams", 30, (1000, 1000, 1000))

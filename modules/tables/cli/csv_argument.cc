@@ -103,6 +103,9 @@ std::string CsvArgumentOf(const CsvOptions& csv) {
   for (const auto& [column, type] : csv.types) add("type=", column, ":", type);
   if (csv.only_empty_is_missing)
     add("missing=", *csv.only_empty_is_missing ? "empty" : "na");
+  if (!csv.encoding.empty()) add("encoding=", csv.encoding);
+  if (csv.totals) add("totals=", *csv.totals ? "yes" : "no");
+  for (const std::string& column : csv.confirmed) add("confirm=", column);
   if (csv.skip_missing) add("skip_missing=yes");
   if (csv.dates == DateOrder::kDay) add("dates=day_first");
   if (csv.dates == DateOrder::kMonth) add("dates=month_first");

@@ -259,8 +259,8 @@ std::string WarningsOf(const std::vector<DataProfile>& profiles) {
     for (const ClientColumn& file : files) {
       if (file.summary->texts() > 0) as.mutable_text();
     }
-    for (const std::string& warning : CheckSites(as, files)) {
-      absl::StrAppend(&text, "# warning: ", warning, "\n");
+    for (const Warning& warning : CheckSites(as, files)) {
+      absl::StrAppend(&text, "# warning: ", warning.text, "\n");
     }
   }
   return text.empty() ? "" : "#\n" + text;

@@ -50,6 +50,11 @@ std::string CsvFields(const CsvOptions& csv) {
         *csv.decimal_comma ? " decimal_comma: true" : " decimal_comma: false";
   }
   if (csv.header) text += *csv.header ? " header: true" : " header: false";
+  if (!csv.encoding.empty())
+    text += " encoding: " + StringLiteral(csv.encoding);
+  if (csv.totals) text += *csv.totals ? " totals: true" : " totals: false";
+  for (const std::string& column : csv.confirmed)
+    text += " confirm: " + StringLiteral(column);
   if (csv.skip_missing) text += " skip_missing: true";
   if (csv.dates == DateOrder::kDay) text += " dates: DAY_FIRST";
   if (csv.dates == DateOrder::kMonth) text += " dates: MONTH_FIRST";

@@ -13,7 +13,6 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/config/model_options.h"
-#include "common/data/encoding.h"
 #include "common/data/images/picture_files.h"
 #include "common/features/rules/image_rules.h"
 #include "common/setup/facts.h"
@@ -62,7 +61,8 @@ std::string InputLine(const CsvRows& rows) {
   for (const absl::string_view field : rows.written()) {
     const bool missing = !rows.layout().declared.empty() && field == "NA";
     AddCell(StyleOfInput(rows.layout()),
-            missing ? "" : AsUtf8(absl::StripPrefix(field, kTextMark)), &line);
+            missing ? "" : std::string(absl::StripPrefix(field, kTextMark)),
+            &line);
   }
   return line;
 }
@@ -192,7 +192,7 @@ absl::Status ReadUnlabelledPictures(const v1::RunConfig& run,
           ReadPicture(folder.path, names[i], shape.channels);
       if (!picture.ok()) return SuggestSkipping(picture.status());
       TransformPicture(*picture, folder.transform, &dense[i * features]);
-      if (!alone) AddCell(some.style, AsUtf8(names[i]), &some.lines[i]);
+      if (!alone) AddCell(some.style, std::string(names[i]), &some.lines[i]);
     }
     some.batch.rows = std::ssize(names);
     some.batch.features = features;

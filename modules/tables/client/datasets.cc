@@ -345,7 +345,8 @@ void TablesModule::AddTo(SessionHooks& hooks) {
   hooks.tables.warnings =
       [](const std::string& spec,
          const v1::RunConfig& config) -> absl::StatusOr<Warnings> {
-    PARLEY_RETURN_IF_ERROR(Marked(CheckOwnUnits(spec, config), kPublicMark));
+    PARLEY_RETURN_IF_ERROR(
+        Marked(CheckOwnAgainstPooled(spec, config), kPublicMark));
     // Only a warning: a run that Parley 0.2 began must continue in this order.
     const absl::Status order = CheckOwnColumnOrder(config, spec);
     Warnings warnings = OwnDataWarnings(spec, config);

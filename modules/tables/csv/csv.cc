@@ -14,7 +14,6 @@
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
 #include "common/data/csv/csv_number.h"
-#include "common/data/encoding.h"
 #include "common/data/hooks.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
@@ -127,7 +126,7 @@ class Targets {
       return wrong ? wrong
                    : ReadNumber(field, decimal_, values_.emplace_back());
     }
-    const std::string text = AsUtf8(Unmarked(field));
+    const std::string text = std::string(Unmarked(field));
     if (labels_) {
       auto found = std::lower_bound(labels_->begin(), labels_->end(), text);
       if (found == labels_->end() || *found != text) {
@@ -339,7 +338,7 @@ class Parser {
     if (layout_.group) {
       const absl::string_view group = fields[*layout_.group];
       if (group.empty()) return Bad(*layout_.group, "");
-      groups_.Add(AsUtf8(group));
+      groups_.Add(std::string(group));
     }
     if (layout_.unit) {
       if (fields[*layout_.unit].empty()) return Bad(*layout_.unit, "");

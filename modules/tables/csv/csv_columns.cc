@@ -69,7 +69,6 @@ class ColumnAssigner {
     layout_.file_columns = layout_.names.size();
     access_.assign(layout_.file_columns, kQuestion);
     PARLEY_RETURN_IF_ERROR(CheckQuestion());
-    PARLEY_RETURN_IF_ERROR(CheckDistinct());
     PARLEY_ASSIGN_OR_RETURN(const std::vector<size_t> renamed, FindRenamed());
     PARLEY_RETURN_IF_ERROR(FindTarget());
     PARLEY_RETURN_IF_ERROR(Hide());
@@ -209,6 +208,13 @@ class ColumnAssigner {
                               Column(FileNameOf(options_, name)));
       taken_.insert(ignored);
       access[ignored] = std::max(access[ignored], kGrouping);
+    }
+    // A column under the same name is probably a copy, and is just as private.
+    for (const auto& [copy, first] : layout_.namesakes) {
+      if (taken_.contains(first)) {
+        taken_.insert(copy);
+        access[copy] = std::max(access[copy], access[first]);
+      }
     }
     // A derived column may have replaced the target, and still reads it.
     if (layout_.target) {
@@ -514,6 +520,10 @@ class ColumnAssigner {
   }
 
   void TakeOthers() {
+    for (const auto& [copy, first] : layout_.namesakes) {
+      if (taken_.contains(first) || reserved_.contains(first))
+        reserved_.insert(copy);
+    }
     for (size_t i = 0; i < layout_.names.size(); ++i) {
       if (access_[i] == kQuestion && !taken_.contains(i) &&
           !reserved_.contains(i) && !layout_.names[i].empty()) {

@@ -9,7 +9,6 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "modules/tables/csv/csv_columns.h"
 
@@ -76,8 +75,11 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
                 **column);
     }
   }
+  // The options below say what such a column is.
+  for (const size_t place : layout.codes) edits.columns_[place].is_text = true;
   for (const auto& [name, factor] : options.scaled) {
     PARLEY_ASSIGN_OR_RETURN(Column* const column, find("scale", name));
+    column->is_text = false;
     column->factor = column->factor.value_or(1) * factor;
   }
   for (const auto& [name, type] : options.types) {
@@ -141,7 +143,7 @@ void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
     if (column.is_id && field == kTextMark) field = "";
     if (column.is_id && !IsMissing(Unmarked(field))) field = Unmarked(field);
     if (column.is_unit) {
-      field = column.composed = ComposedText(AsUtf8(field));
+      field = column.composed = ComposedText(field);
     }
   }
 }
@@ -180,8 +182,7 @@ absl::string_view CsvEdits::Edit(Column& column,
     return column.replacements[index].to;
   };
   if (!column.by_text.empty()) {
-    const auto text =
-        column.by_text.find(ComposedText(AsUtf8(Unmarked(field))));
+    const auto text = column.by_text.find(ComposedText(Unmarked(field)));
     if (text != column.by_text.end()) return replace(text->second);
   }
   if (column.by_number.empty() && !column.factor) return field;

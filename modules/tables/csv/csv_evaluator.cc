@@ -13,7 +13,6 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 
@@ -470,7 +469,7 @@ CsvEvaluator::Value CsvEvaluator::StartsWith(const Value& a,
     return Bad({}, "is not a text, which startsWith needs");
   }
   const auto written = [](const Value& value) {
-    return ComposedText(AsUtf8(absl::StripPrefix(value.text, kTextMark)));
+    return ComposedText(absl::StripPrefix(value.text, kTextMark));
   };
   return {Value::kNumber, written(a).starts_with(written(prefix)) ? 1.0 : 0.0};
 }

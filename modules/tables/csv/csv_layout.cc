@@ -13,9 +13,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
-#include "common/base/utf8.h"
 #include "common/data/csv/codes.h"
-#include "common/data/encoding.h"
 #include "modules/tables/csv/csv_columns.h"
 #include "modules/tables/csv/csv_edits.h"
 #include "modules/tables/csv/csv_records.h"
@@ -61,6 +59,7 @@ class Finder {
                             AssignCsvColumns(options_, layout_));
     PARLEY_RETURN_IF_ERROR(FindDecimal(inputs));
     LookForNone();
+    LookForCodes();
     if (!layout_.declared.empty()) {
       DoubtDeclared(inputs);
       PARLEY_ASSIGN_OR_RETURN(CsvEdits edits,
@@ -74,7 +73,6 @@ class Finder {
         }
       }
     }
-    if (sample_.utf16) Note("the file is encoded in UTF-16");
     return std::move(layout_);
   }
 
@@ -191,6 +189,7 @@ class Finder {
       }
       if (at == sample_.rows.size()) return NoTarget(std::move(samples));
     }
+    DropRepeatedHeaders(at);
     const CsvRow& header = sample_.rows[at];
     const CsvRowSeems seems = options_.header || typed
                                   ? CsvRowSeems::kNames
@@ -211,18 +210,44 @@ class Finder {
            " as the header and skipping the lines above it");
     }
     layout_.header = header.line;
-    for (const std::string& name : header.fields) {
-      layout_.names.push_back(AsUtf8(name));
-      if (!IsUtf8(name) && !latin_) {
-        latin_ = true;
-        Note(
-            "the file is not valid UTF-8; reading it as Windows-1252 "
-            "(Latin-1)");
-      }
-    }
+    layout_.names = layout_.written_header = header.fields;
+    NumberRepeatedNames();
     sample_.rows.erase(sample_.rows.begin(),
                        sample_.rows.begin() + static_cast<int64_t>(at) + 1);
     return absl::OkStatus();
+  }
+
+  // In a table of words alone, a second such row is a sign that it is no
+  // header.
+  void DropRepeatedHeaders(size_t at) {
+    std::vector<CsvRow>& rows = sample_.rows;
+    const CsvRow header = rows[at];
+    const auto has_number = [](const CsvRow& row) {
+      return std::ranges::any_of(row.fields, [](const std::string& field) {
+        return ValueOfCode(field).has_value();
+      });
+    };
+    if (has_number(header) || !has_number(rows.back())) return;
+    std::erase_if(rows, [&header](const CsvRow& row) {
+      return row.line > header.line && row.fields == header.fields;
+    });
+  }
+
+  // As in pandas and R, the second column x becomes x.1.
+  void NumberRepeatedNames() {
+    std::vector<std::string>& names = layout_.names;
+    std::set<std::string> taken(names.begin(), names.end());
+    std::map<std::string, std::pair<size_t, int>> firsts;
+    for (size_t i = 0; i < names.size(); ++i) {
+      const std::string name = names[i];
+      auto& [first, copies] = firsts.try_emplace(name, i, 0).first->second;
+      if (name.empty() || first == i) continue;
+      do {
+        names[i] = absl::StrCat(name, ".", ++copies);
+      } while (!taken.insert(names[i]).second);
+      layout_.namesakes[i] = first;
+      Note("a further column is named ", name, ", and is read as ", names[i]);
+    }
   }
 
   // Chooses the separator that yields the most columns, if no name is known.
@@ -289,10 +314,8 @@ class Finder {
     }
     PARLEY_RETURN_IF_ERROR(CheckHeaderIsEvident(
         options_, absl::MakeConstSpan(best->rows).subspan(at)));
-    std::vector<std::string> names;
-    for (const std::string& name : first.fields) names.push_back(AsUtf8(name));
     return Error(first.line,
-                 NoSuchColumn(options_, "the header", anchor, names));
+                 NoSuchColumn(options_, "the header", anchor, first.fields));
   }
 
   // Picks the separator that gives all rows the same, largest number of fields.
@@ -339,6 +362,8 @@ class Finder {
       layout_.names.emplace_back();
     } else if (every) {
       layout_.names.emplace(layout_.names.begin());
+      for (const auto& [copy, first] : std::exchange(layout_.namesakes, {}))
+        layout_.namesakes[copy + 1] = first + 1;
       row_names_ = true;
       Note(
           "skipping the first field of each row: it has no column in the "
@@ -495,10 +520,28 @@ class Finder {
     }
   }
 
+  // As numbers, postcodes such as 0420 would lose their zeros and get a slope.
+  void LookForCodes() {
+    if (options_.lenient || !layout_.declared.empty()) return;
+    const auto is_other = [](const std::string& text) {
+      return !IsMissing(text) &&
+             !std::ranges::all_of(text, absl::ascii_isdigit);
+    };
+    const auto is_padded = [](const std::string& text) {
+      return text.size() > 1 && text[0] == '0';
+    };
+    for (const size_t column : layout_.features) {
+      if (column < layout_.file_columns &&
+          FindValue(column, is_other) == nullptr &&
+          FindValue(column, is_padded) != nullptr) {
+        layout_.codes.push_back(column);
+      }
+    }
+  }
+
   const CsvOptions& options_;
   CsvSample sample_ = {};  // without the header and what is above it
   CsvLayout layout_ = {};
-  bool latin_ = false;
   bool row_names_ = false;  // before the first column that the header names
 };
 

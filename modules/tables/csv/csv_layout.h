@@ -3,6 +3,7 @@
 #define PARLEY_MODULES_TABLES_CSV_CSV_LAYOUT_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -34,6 +35,10 @@ struct CsvLayout {
   // name is skipped.
   std::vector<std::string> names = {};
   size_t file_columns = 0;
+  // The header's fields, before any is numbered or renamed.
+  std::vector<std::string> written_header = {};
+  // For each column that repeats a name, the first column with that name.
+  std::map<size_t, size_t> namesakes = {};
   // What the file declares: one for each of its columns, or none.
   std::vector<ColumnInfo> declared = {};
   // For each name, whether the site hides it or a derived column replaces it.
@@ -53,6 +58,8 @@ struct CsvLayout {
   std::vector<bool> has_words = {};
   // The columns in which a text such as NA is a value.
   std::vector<size_t> literal = {};
+  // The features whose numbers are codes with leading zeros, and so are text.
+  std::vector<size_t> codes = {};
   bool IsMissingIn(size_t column, absl::string_view field) const {
     return IsMissing(field) && !(has_words[column] && IsNone(field));
   }
@@ -68,7 +75,7 @@ struct CsvLayout {
 // fields than the rows above it; the separator is the one that yields such a
 // row. Names without an exact match are matched ignoring case. Returns
 // InvalidArgument, with the line and the option to set, if the header is
-// missing or looks like data, a column is missing or duplicated, or the decimal
+// missing or looks like data, a column is missing, or the decimal
 // separator is ambiguous. Passes on InputFile's errors.
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options);
 

@@ -7,7 +7,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "modules/tables/csv/csv_line.h"
 #include "modules/tables/csv/table_snapshot.h"
 
@@ -71,7 +73,8 @@ absl::StatusOr<CsvRecords> CsvRecords::Open(const std::string& path,
                                             char separator,
                                             const TableLocation& table) {
   PARLEY_ASSIGN_OR_RETURN(auto file, TableSnapshot::Open(path, table));
-  PARLEY_ASSIGN_OR_RETURN(LineReader lines, LineReader::Open(std::move(file)));
+  PARLEY_ASSIGN_OR_RETURN(LineReader lines,
+                          LineReader::Open(std::move(file), table.encoding));
   CsvRecords records(path, separator, std::move(lines));
   records.first_line_ = table.header_row;
   return records;
@@ -94,9 +97,20 @@ absl::StatusOr<bool> CsvRecords::Next() {
   }
 }
 
+absl::StatusOr<bool> CsvRecords::NextLine() {
+  const absl::StatusOr<bool> more = lines_.Next();
+  if (!more.value_or(false) || IsUtf8(lines_.line())) return more;
+  has_invalid_text_ = true;
+  line_ = lines_.number() - declaration_lines_;
+  return Error(
+      absl::StrCat("the text is not valid ", Printable(lines_.encoding()),
+                   "; save the file as UTF-8, or name its encoding, as in "
+                   "csv:FILE,encoding=windows-1252"));
+}
+
 absl::StatusOr<bool> CsvRecords::NextRecord() {
   do {
-    PARLEY_ASSIGN_OR_RETURN(const bool more, lines_.Next());
+    PARLEY_ASSIGN_OR_RETURN(const bool more, NextLine());
     if (!more) return false;
     if (first_line_ > 0 && absl::StrContains(lines_.line(), "#parley-"))
       first_line_ = 0;
@@ -118,7 +132,7 @@ absl::StatusOr<bool> CsvRecords::NextRecord() {
   if (goes_on) {
     std::string row(lines_.line());
     while (goes_on && row.size() < kLongestRow) {
-      PARLEY_ASSIGN_OR_RETURN(const bool more, lines_.Next());
+      PARLEY_ASSIGN_OR_RETURN(const bool more, NextLine());
       if (!more) break;
       const absl::string_view line = lines_.line();
       absl::StrAppend(&row, "\n", line);

@@ -23,8 +23,8 @@ class CsvRecords {
                                          const TableLocation& table = {});
 
   // Advances to the next non-blank row, or returns false at the end. Returns
-  // InvalidArgument for malformed quotes, after which the next call continues
-  // with the following row. Passes on LineReader's errors.
+  // InvalidArgument for malformed quotes or text, after which the next call
+  // continues with the following row. Passes on LineReader's errors.
   absl::StatusOr<bool> Next();
   // Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const { return fields_; }
@@ -33,7 +33,7 @@ class CsvRecords {
   // are not rows, and have no line numbers.
   const std::vector<ColumnInfo>& declared() const { return declared_; }
   const std::vector<std::string>& notes() const { return notes_; }
-  bool utf16() const { return lines_.utf16(); }
+  bool has_invalid_text() const { return has_invalid_text_; }
   double share() const { return lines_.share(); }  // See LineReader.
 
   // Returns InvalidArgument with the message "path:line: what".
@@ -48,6 +48,7 @@ class CsvRecords {
         lines_(std::move(lines)) {}
 
   absl::StatusOr<bool> NextRecord();
+  absl::StatusOr<bool> NextLine();
 
   std::string path_;
   char separator_;
@@ -57,6 +58,7 @@ class CsvRecords {
   std::vector<ColumnInfo> declared_;
   std::vector<std::string> notes_;
   int64_t declaration_lines_ = 0;
+  bool has_invalid_text_ = false;
   std::vector<absl::string_view> fields_;
   std::vector<std::string> unquoted_;  // Backs fields_ if the row has quotes.
 };

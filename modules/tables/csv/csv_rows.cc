@@ -13,36 +13,18 @@
 #include "modules/tables/csv/table_snapshot.h"
 
 namespace parley {
-namespace {
-
-bool AreEmpty(const std::vector<absl::string_view>& fields) {
-  return std::all_of(fields.begin(), fields.end(),
-                     [](absl::string_view field) { return field.empty(); });
-}
-
-// Whether a row has a field for each column that has a name.
-bool Fits(const std::vector<absl::string_view>& fields,
-          absl::Span<const std::string> names) {
-  return fields.size() <= names.size() &&
-         std::all_of(names.begin() + static_cast<int64_t>(fields.size()),
-                     names.end(),
-                     [](const std::string& name) { return name.empty(); });
-}
-
-}  // namespace
 
 absl::StatusOr<CsvRows> CsvRows::Open(const CsvOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(CsvLayout layout, FindCsvLayout(options));
-  PARLEY_ASSIGN_OR_RETURN(
-      CsvRecords records,
-      CsvRecords::Open(options.path, layout.separator, options.location()));
+  PARLEY_ASSIGN_OR_RETURN(DataRecords records,
+                          DataRecords::Open(options, layout));
   PARLEY_ASSIGN_OR_RETURN(CsvEdits edits, CsvEdits::Create(options, layout));
   return CsvRows(options, std::move(layout), std::move(records),
                  std::move(edits));
 }
 
 CsvRows::CsvRows(const CsvOptions& options, CsvLayout layout,
-                 CsvRecords records, CsvEdits edits)
+                 DataRecords records, CsvEdits edits)
     : layout_(std::move(layout)),
       records_(std::move(records)),
       edits_(std::move(edits)),
@@ -94,7 +76,8 @@ absl::StatusOr<bool> CsvRows::Next() {
   }
   if (evaluator_) {
     auto warnings = evaluator_->Warnings();
-    if (!warnings.ok()) return records_.FileError(warnings.status().message());
+    if (!warnings.ok())
+      return records_.current().FileError(warnings.status().message());
     warnings_ = *std::move(warnings);
   }
   return false;
@@ -163,37 +146,19 @@ Warnings CsvRows::UnusedEdits() const {
     warnings.push_back(PrivateWarning("edit", "", text));
   for (const std::string& text : warnings_)
     warnings.push_back(PrivateWarning("expression", "", text));
-  if (totals_.found()) {
-    warnings.push_back(
-        PublicWarning("totals_row", "",
-                      "a row looks like the totals of the others, but is read "
-                      "as data; delete it from the table"));
-  }
+  for (Warning& warning : records_.LeftOut())
+    warnings.push_back(std::move(warning));
   return warnings;
 }
 
 absl::StatusOr<bool> CsvRows::NextOffered() {
-  while (true) {
-    const absl::StatusOr<bool> more = records_.Next();
-    // Lines above the header may be malformed.
-    if (!more.ok() && records_.line() < layout_.header) continue;
-    PARLEY_RETURN_IF_ERROR(more.status());
-    if (!*more) return false;
-    if (records_.line() <= layout_.header) continue;
-    const std::vector<absl::string_view>& fields = records_.fields();
-    if (AreEmpty(fields)) continue;
-    if (!Fits(fields, {layout_.names.data(), layout_.file_columns})) {
-      return Error(absl::StrCat("expected ", layout_.file_columns,
-                                " fields, got ", fields.size()));
-    }
-    totals_.Add(fields, layout_.decimal);
-    if (copies_) {
-      replaced_ = fields;
-      replaced_.resize(layout_.names.size());
-      edits_.Apply(replaced_);
-    }
-    return true;
+  PARLEY_ASSIGN_OR_RETURN(const bool more, records_.Next());
+  if (more && copies_) {
+    replaced_ = written();
+    replaced_.resize(layout_.names.size());
+    edits_.Apply(replaced_);
   }
+  return more;
 }
 
 }  // namespace parley

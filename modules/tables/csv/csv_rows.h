@@ -15,8 +15,7 @@
 #include "modules/tables/csv/csv_edits.h"
 #include "modules/tables/csv/csv_evaluator.h"
 #include "modules/tables/csv/csv_layout.h"
-#include "modules/tables/csv/csv_records.h"
-#include "modules/tables/csv/totals_finder.h"
+#include "modules/tables/csv/data_records.h"
 
 namespace parley {
 
@@ -30,14 +29,13 @@ class CsvRows {
   std::vector<std::string> FeatureColumns() const;
 
   // Advances to the next data row that passes the filter and is complete, or
-  // returns false at the end. Rows of empty fields do not count. Returns
-  // InvalidArgument if a row has malformed quotes or the wrong number of
-  // fields, and the errors of CsvEvaluator.
+  // returns false at the end. Passes on the errors of DataRecords and
+  // CsvEvaluator.
   absl::StatusOr<bool> Next();
   // Returns one field per layout().names, after replacements. Trailing unnamed
   // columns may be absent. Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const {
-    return copies_ ? replaced_ : records_.fields();
+    return copies_ ? replaced_ : records_.current().fields();
   }
   // As that of CsvEvaluator, for one of layout().names.
   std::string StratumLabel(size_t column) {
@@ -47,20 +45,23 @@ class CsvRows {
   const RowCounts& counts() const { return counts_; }
   // Returns the fields before replacements.
   const std::vector<absl::string_view>& written() const {
-    return records_.fields();
+    return records_.current().fields();
   }
   // Returns a warning for each replace or scale option that has changed no row,
-  // for each text in an expression that seems misspelled, and for totals.
+  // for each text in an expression that seems misspelled, and for the rows
+  // that are no data.
   Warnings UnusedEdits() const;
-  int64_t line() const { return records_.line(); }
-  double share() const { return records_.share(); }  // See LineReader.
+  int64_t line() const { return records_.current().line(); }
+  double share() const {
+    return records_.current().share();
+  }  // See LineReader.
   // Returns InvalidArgument with the message "path:line: what".
   absl::Status Error(absl::string_view what) const {
-    return records_.Error(what);
+    return records_.current().Error(what);
   }
 
  private:
-  CsvRows(const CsvOptions& options, CsvLayout layout, CsvRecords records,
+  CsvRows(const CsvOptions& options, CsvLayout layout, DataRecords records,
           CsvEdits edits);
 
   absl::StatusOr<bool> NextOffered();
@@ -69,7 +70,7 @@ class CsvRows {
   bool SuitsAsTarget(absl::string_view& field);
 
   CsvLayout layout_;
-  CsvRecords records_;
+  DataRecords records_;
   CsvEdits edits_;
   std::optional<CsvEvaluator> evaluator_;
   std::function<uint64_t(const CsvRows&)> fold_key_;  // May be null.
@@ -80,7 +81,6 @@ class CsvRows {
   std::vector<absl::string_view> replaced_;
   std::string class_number_;
   RowCounts counts_;
-  TotalsFinder totals_;
   std::vector<std::string> warnings_;
 };
 

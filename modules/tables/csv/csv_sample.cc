@@ -7,7 +7,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
 #include "common/base/status_macros.h"
-#include "common/data/encoding.h"
 #include "common/data/parse_number.h"
 #include "common/data/spelling.h"
 #include "modules/tables/csv/csv_records.h"
@@ -32,10 +31,10 @@ absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
                                         const TableLocation& table) {
   PARLEY_ASSIGN_OR_RETURN(CsvRecords records,
                           CsvRecords::Open(path, separator, table));
-  CsvSample sample{.separator = separator, .utf16 = records.utf16()};
+  CsvSample sample{.separator = separator};
   while (sample.rows.size() < CsvSample::kRows) {
     const absl::StatusOr<bool> more = records.Next();
-    if (absl::IsInvalidArgument(more.status())) {
+    if (absl::IsInvalidArgument(more.status()) && !records.has_invalid_text()) {
       sample.wrong = more.status();
       break;
     }
@@ -59,8 +58,8 @@ size_t FindCsvHeader(const std::vector<CsvRow>& rows, const std::string& column,
     if (filled > widest && !title &&
         std::any_of(rows[i].fields.begin(), rows[i].fields.end(),
                     [&](const std::string& name) {
-                      return exactly ? AsUtf8(name) == column
-                                     : NameKey(AsUtf8(name)) == NameKey(column);
+                      return exactly ? name == column
+                                     : NameKey(name) == NameKey(column);
                     })) {
       return i;
     }

@@ -25,7 +25,6 @@ struct CsvSample {
   char separator;
   std::vector<CsvRow> rows = {};
   absl::Status wrong = {};  // The parse error that ended the sample, if any.
-  bool utf16 = false;
   std::vector<ColumnInfo> declared = {};
   std::vector<std::string> notes = {};
 };

@@ -12,7 +12,6 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/csv_number.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 
 namespace parley {
@@ -41,6 +40,15 @@ FieldShape ShapeOfField(absl::string_view field) {
   return std::ranges::any_of(field, absl::ascii_isupper)
              ? FieldShape::kOtherText
              : FieldShape::kLowerCase;
+}
+
+// Returns what precedes the first digit, with A and a in place of all letters.
+std::string FormOfBeginning(absl::string_view code) {
+  std::string form(code.substr(0, code.find_first_of("0123456789")));
+  for (char& c : form) {
+    if (absl::ascii_isalpha(c)) c = absl::ascii_isupper(c) ? 'A' : 'a';
+  }
+  return form;
 }
 
 // Exports have more words for a missing value than the reader accepts.
@@ -80,7 +88,15 @@ int EvidenceOfText(absl::string_view name,
     alike += other == shape;
     with_digits += other <= FieldShape::kCode;
   }
-  if (shape == FieldShape::kCode && alike > 0) return kClearlyValue;
+  if (shape == FieldShape::kCode && alike > 0) {
+    // The name icd10 does not begin like the codes below it, such as E11.
+    std::set<std::string> beginnings;
+    for (const absl::string_view value : values)
+      beginnings.insert(FormOfBeginning(value));
+    const bool differs =
+        beginnings.size() <= 2 && !beginnings.contains(FormOfBeginning(name));
+    return differs ? kProbablyName : kClearlyValue;
+  }
   if (2 * with_digits > values.size()) return kClearlyName;
   // A value would probably be one of the categories.
   const bool has_categories =
@@ -127,7 +143,7 @@ bool SiteNamesAColumn(const CsvOptions& options, const CsvRow& header) {
   });
   for (const std::string& name : options.use) keys.insert(NameKey(name));
   return std::ranges::any_of(header.fields, [&keys](const std::string& name) {
-    return keys.contains(NameKey(AsUtf8(name)));
+    return keys.contains(NameKey(name));
   });
 }
 

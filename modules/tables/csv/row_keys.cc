@@ -6,7 +6,6 @@
 #include <string>
 
 #include "common/data/csv/csv_number.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 
@@ -33,7 +32,7 @@ CsvRowKeys::CsvRowKeys(const CsvOptions& options, const CsvLayout& layout) {
 uint64_t CsvRowKeys::KeyOf(const CsvRows& rows) const {
   const CsvLayout& layout = rows.layout();
   if (layout.group) {
-    return KeyOfId(ComposedText(AsUtf8(rows.fields()[*layout.group])));
+    return KeyOfId(ComposedText(rows.fields()[*layout.group]));
   }
   return KeyOfValues(rows);
 }

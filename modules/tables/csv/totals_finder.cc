@@ -2,89 +2,149 @@
 
 #include <algorithm>
 #include <cmath>
-
-#include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
+#include <set>
 
 namespace parley {
 namespace {
 
-bool IsTotalsLabel(absl::string_view text) {
-  static constexpr absl::string_view kLabels[] = {
-      "total",         "totals",         "grand total", "subtotal",
-      "sum",           "mean",           "average",     "summe",
-      "gesamt",        "gesamtergebnis", "ergebnis",    "mittelwert",
-      "totale",        "totaal",         "totalt",      "total général",
-      "total general", "合计",           "合計"};
-  if (text.size() < 3 || absl::ascii_isdigit(text.back())) return false;
-  if (absl::EndsWithIgnoreCase(text, " total")) return true;
-  text = absl::StripAsciiWhitespace(text.substr(0, text.find_first_of(":(")));
-  return std::ranges::any_of(kLabels, [text](absl::string_view label) {
-    return label.size() == text.size() && absl::EqualsIgnoreCase(text, label);
-  });
+// The sums of fewer numbers often occur by chance.
+constexpr int64_t kFewestTerms = 8;
+constexpr int64_t kFewestTermsWithGap = 3;
+
+absl::string_view FieldAt(TotalsFinder::Row row, size_t column) {
+  return column < row.size() ? row[column] : "";
+}
+
+size_t WholeDigits(absl::string_view field, Decimal decimal) {
+  const char separator = decimal == Decimal::kComma ? ',' : '.';
+  size_t digits = 0;
+  while (digits < field.size() && field[digits] != separator) ++digits;
+  return digits;
 }
 
 }  // namespace
 
-void TotalsFinder::Add(absl::Span<const absl::string_view> fields,
-                       Decimal decimal) {
-  ++rows_;
-  const auto first = std::ranges::find_if_not(
-      fields, [](absl::string_view field) { return IsMissing(field); });
-  if (first != fields.end() && IsTotalsLabel(*first)) ++labelled_;
-  for (size_t i = 0; rows_ == 1 && i < std::min<size_t>(fields.size(), 100);
-       ++i)
-    sums_.push_back({i});
-  const bool lacks_id = first != fields.begin();
-  if (rows_ > kSummedRows) {
-    for (Sum& sum : sums_) {
-      if (sum.column >= fields.size()) continue;
-      const absl::string_view field = fields[sum.column];
-      if (!lacks_id && field.size() <= sum.longest) continue;
-      sum.longest = std::max(sum.longest, field.size());
-      if (double x = 0; ReadNumber(field, decimal, x) == nullptr &&
-                        IsTotal(x, sum.total, sum.terms))
-        matching_row_ = rows_;
+// Exports round their numbers, but the totals are of the exact ones.
+bool TotalsFinder::Equals(double x, Sum sum, bool is_whole,
+                          int64_t fewest_terms) {
+  const double tolerance = is_whole && std::abs(x) < 1000 ? 0 : 1e-3;
+  return sum.terms >= fewest_terms && x != 0 &&
+         std::abs(x - sum.total) <= tolerance * std::abs(x);
+}
+
+bool TotalsFinder::NeedsVerdict(Row row) {
+  bool stands_out = watched_.empty() || follows_totals_;
+  for (const size_t i : watched_) {
+    const size_t digits = WholeDigits(FieldAt(row, i), decimal_);
+    if (digits >= columns_[i].digits + 2) {
+      stands_out = true;
+    } else {
+      columns_[i].digits = std::max(columns_[i].digits, digits);
     }
-    return;
   }
-  for (auto sum = sums_.begin(); sum != sums_.end();) {
-    const absl::string_view field =
-        sum->column < fields.size() ? fields[sum->column] : "";
+  return stands_out;
+}
+
+TotalsFinder::Verdict TotalsFinder::Judge(Row row) const {
+  // Totals have a label or nothing where all other rows have a value.
+  bool has_gap = false;
+  std::vector<std::pair<const Column*, double>> numbers;
+  for (size_t i = 0; i < columns_.size(); ++i) {
+    const Column& column = columns_[i];
+    const absl::string_view field = FieldAt(row, i);
     double x = 0;
-    if (!IsMissing(field) &&
-        (ReadNumber(field, decimal, x) != nullptr || x < 0)) {
-      sum = sums_.erase(sum);
+    if (IsMissing(field)) {
+      has_gap |= column.is_complete;
+    } else if (column.is_numeric && ReadNumber(field, decimal_, x) == nullptr) {
+      numbers.emplace_back(&column, x);
+    } else {
+      has_gap |= column.is_numeric && column.is_complete;
+    }
+  }
+  std::set<double> sums;  // Copies of one column count once.
+  int64_t means = 0, ordinary = 0;
+  bool has_many_terms = false;
+  for (const auto& [column, x] : numbers) {
+    const auto is_sum = [column = column, x = x](int64_t terms) {
+      return std::abs(x) > column->largest &&
+             (Equals(x, column->all, column->is_whole, terms) ||
+              Equals(x, column->group, column->is_whole, terms));
+    };
+    const auto values = static_cast<double>(column->values);
+    if (is_sum(has_gap ? kFewestTermsWithGap : kFewestTerms)) {
+      sums.insert(x);
+      has_many_terms |= is_sum(kFewestTerms);
+    } else if (Equals(x * values, column->all, false, kFewestTerms)) {
+      means += column->is_whole && x != std::floor(x);
+    } else if (std::abs(x) <= column->largest && column->largest > 0) {
+      ++ordinary;
+    }
+  }
+  const int64_t matches = std::ssize(sums);
+  if (matches >= 2 && (ordinary == 0 || (has_gap && matches > ordinary)))
+    return Verdict::kTotals;
+  if (has_gap && has_many_terms && ordinary == 0) return Verdict::kTotals;
+  if (matches + means == 0 || (matches == 1 && !has_many_terms) ||
+      matches + means < ordinary) {
+    return Verdict::kData;
+  }
+  return has_gap && matches + means >= 2 ? Verdict::kProbablyTotals
+                                         : Verdict::kPerhapsTotals;
+}
+
+void TotalsFinder::Add(Row row) {
+  if (++rows_ == 1) columns_.resize(std::min(row.size(), kMostColumns));
+  follows_totals_ = false;
+  for (size_t i = 0; i < columns_.size(); ++i) {
+    Column& column = columns_[i];
+    const absl::string_view field = FieldAt(row, i);
+    if (IsMissing(field)) {
+      column.is_complete = false;
       continue;
     }
-    const auto others = static_cast<double>(rows_ - 1);
-    const bool is_total = IsTotal(x, sum->total, sum->terms);
-    // Any value of a constant column equals the mean.
-    if (is_total || (lacks_id && x != sum->first && x != std::floor(x) &&
-                     IsTotal(x * others, sum->total, sum->terms)))
-      matching_row_ = rows_;
-    has_subtotal_ |=
-        is_total && (lacks_id || std::abs(x - sum->total) < 1e-9 * x);
-    if (rows_ == 1) sum->first = x;
-    sum->total += x;
-    sum->terms += x > 0;
-    sum->longest = std::max(sum->longest, field.size());
-    ++sum;
+    double x = 0;
+    column.is_numeric = column.is_numeric && !TruthOf(field) &&
+                        ReadNumber(field, decimal_, x) == nullptr;
+    if (!column.is_numeric) continue;
+    if (rows_ == 1) column.first = x;
+    for (Sum* sum : {&column.all, &column.group}) {
+      sum->total += x;
+      sum->terms += x != 0;
+    }
+    ++column.values;
+    column.is_whole &= x == std::floor(x);
+    column.largest = std::max(column.largest, std::abs(x));
+    column.digits = std::max(column.digits, WholeDigits(field, decimal_));
+  }
+  if (rows_ != kRowsAlwaysJudged || FirstRowStandsOut()) return;
+  for (size_t i = 0; i < columns_.size(); ++i) {
+    if (columns_[i].is_numeric && watched_.size() < kColumnsWatched)
+      watched_.push_back(i);
   }
 }
 
-bool TotalsFinder::IsTotal(double x, double sum, int64_t terms) const {
-  if (rows_ <= kSummedRows) return terms >= 8 && std::abs(x - sum) <= 1e-3 * x;
-  return terms >= 8 && x > sum * static_cast<double>(rows_) / kSummedRows / 3;
+void TotalsFinder::AddTotals() {
+  follows_totals_ = true;
+  for (Column& column : columns_) column.group = {};
 }
 
-bool TotalsFinder::found() const {
-  // A frequent label is a category, and an early match is chance.
-  return (labelled_ > 0 && labelled_ <= std::max<int64_t>(3, rows_ / 10)) ||
-         has_subtotal_ || (matching_row_ > 0 && matching_row_ + 5 > rows_) ||
-         std::ranges::any_of(sums_, [this](const Sum& sum) {
-           return IsTotal(sum.first, sum.total - sum.first, sum.terms);
-         });
+bool TotalsFinder::FirstRowStandsOut() const {
+  return std::ranges::any_of(columns_, [](const Column& column) {
+    return column.is_numeric && column.first > 0 &&
+           column.first >= 0.499 * column.all.total;
+  });
+}
+
+bool TotalsFinder::StartsWithTotals() const {
+  if (!watched_.empty()) return false;
+  int64_t sums = 0, others = 0;
+  for (const Column& column : columns_) {
+    if (!column.is_numeric || column.first == 0) continue;
+    const Sum rest = {column.all.total - column.first, column.all.terms - 1};
+    ++(Equals(column.first, rest, column.is_whole, kFewestTerms) ? sums
+                                                                 : others);
+  }
+  return sums > 0 && sums >= others;
 }
 
 }  // namespace parley

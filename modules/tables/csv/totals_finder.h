@@ -1,4 +1,5 @@
-// Notices a row of totals, which would otherwise count as a person.
+// Recognizes a row of totals by its sums, since its label may be in any
+// language.
 #ifndef PARLEY_MODULES_TABLES_CSV_TOTALS_FINDER_H_
 #define PARLEY_MODULES_TABLES_CSV_TOTALS_FINDER_H_
 
@@ -11,31 +12,59 @@
 
 namespace parley {
 
-// Thread-compatible.
+// Compares each row with the rows above it: with all of them, and with those
+// since the latest subtotal. Thread-compatible.
 class TotalsFinder {
  public:
-  void Add(absl::Span<const absl::string_view> fields, Decimal decimal);
-  // Requires that all rows have been added.
-  bool found() const;
+  using Row = absl::Span<const absl::string_view>;
 
- private:
-  // Later rows are compared only with the mean of these, and only if they stand
-  // out.
-  static constexpr int64_t kSummedRows = 2000;
-
-  struct Sum {
-    size_t column;
-    double total = 0, first = 0;
-    int64_t terms = 0;
-    size_t longest = 0;  // Of its fields.
+  enum class Verdict {
+    kData,
+    kPerhapsTotals,  // At the end of a table, that is no coincidence.
+    kProbablyTotals,
+    kTotals,
   };
 
-  bool IsTotal(double x, double sum, int64_t terms) const;
+  explicit TotalsFinder(Decimal decimal) : decimal_(decimal) {}
 
-  std::vector<Sum> sums_;  // Of some columns that have no negative number.
-  int64_t rows_ = 0, labelled_ = 0;
-  bool has_subtotal_ = false;
-  int64_t matching_row_ = 0;  // The last one with the sum of the rows above it.
+  // Reading all numbers of a large table would be slow, and its totals have
+  // more digits than its values. So the caller may skip a row for which this
+  // returns false, provided that it adds the row before it asks for the next
+  // verdict.
+  bool NeedsVerdict(Row row);
+  Verdict Judge(Row row) const;
+  // Adds the next row, which is either data or totals.
+  void Add(Row row);
+  void AddTotals();
+
+  // Requires that no row is being skipped.
+  bool StartsWithTotals() const;
+
+ private:
+  static constexpr int64_t kRowsAlwaysJudged = 2000;
+  static constexpr size_t kMostColumns = 100;
+  static constexpr size_t kColumnsWatched = 8;
+
+  struct Sum {
+    double total = 0;
+    int64_t terms = 0;  // Those other than 0.
+  };
+  struct Column {
+    bool is_numeric = true, is_whole = true, is_complete = true;
+    Sum all, group;
+    int64_t values = 0;
+    double first = 0, largest = 0;
+    size_t digits = 0;  // The most before the decimal separator.
+  };
+
+  static bool Equals(double x, Sum sum, bool is_whole, int64_t fewest_terms);
+  bool FirstRowStandsOut() const;
+
+  Decimal decimal_;
+  std::vector<Column> columns_;
+  int64_t rows_ = 0;
+  std::vector<size_t> watched_;  // Empty while every row needs a verdict.
+  bool follows_totals_ = false;
 };
 
 }  // namespace parley

@@ -12,7 +12,6 @@
 #include "common/base/printable.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
-#include "common/data/encoding.h"
 #include "modules/tables/prepare/declared.h"
 
 namespace parley {
@@ -49,7 +48,7 @@ std::string FieldText(absl::string_view field, FieldForm form) {
   double x;
   field = Unmarked(field);
   if (!MayBeNumber(field) || ReadNumber(field, form.decimal, x) != nullptr) {
-    return AsUtf8(field);
+    return std::string(field);
   }
   if (x == 0) x = 0;  // Turns -0 into 0.
   char text[32];
@@ -111,10 +110,9 @@ double ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   } else {
     x = 0;
     StopDeferring();
-    if (++others_ == 1) first_text_ = AsUtf8(Unmarked(field));
+    if (++others_ == 1) first_text_ = std::string(Unmarked(field));
     if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
-      wrong_ =
-          absl::StrCat(QuoteValue(AsUtf8(field.substr(0, 40))), " ", wrong);
+      wrong_ = absl::StrCat(QuoteValue(field.substr(0, 40)), " ", wrong);
     }
   }
   if (!texts_wanted_) return x;
@@ -139,9 +137,7 @@ void ColumnSummarizer::AddNumber(double x) {
 
 void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
   std::string code = CodeText(field, form);
-  const absl::string_view plain = Unmarked(field);
-  decomposed_ = decomposed_ ||
-                (code != plain && !ValueOfCode(code) && code != AsUtf8(plain));
+  decomposed_ = decomposed_ || (code != Unmarked(field) && !ValueOfCode(code));
   marked_ = marked_ || IsMarkedText(field);
   const auto found = texts_.find(code);
   if (found != texts_.end()) {

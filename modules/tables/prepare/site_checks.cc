@@ -75,10 +75,10 @@ std::map<std::string, UsualSpelling> UsualSpellings(
   return usual;
 }
 
-std::string CheckSpellings(const ClientColumn& site,
-                           const std::map<std::string, UsualSpelling>& usual,
-                           const v1::PreparedText& as,
-                           const ColumnOrigins& origins) {
+Warning CheckSpellings(const ClientColumn& site,
+                       const std::map<std::string, UsualSpelling>& usual,
+                       const v1::PreparedText& as,
+                       const ColumnOrigins& origins) {
   const Categories model(as);
   const RowsByText own = FrequentTexts(site);
   std::vector<std::string> from, to;
@@ -97,11 +97,17 @@ std::string CheckSpellings(const ClientColumn& site,
     from.push_back(text);
     to.push_back(best->second.text);
   }
-  if (from.empty()) return "";
-  return absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts(from),
-                      " where other rows have ", QuotedTexts(to),
-                      ", and the model takes them for different categories",
-                      ReplaceRemedy(site, origins, from, to));
+  if (from.empty()) return {};
+  // A site that has both spellings may have a few typing errors.
+  const bool is_strong = std::ranges::any_of(
+      to, [&own](const std::string& text) { return !own.contains(text); });
+  return SiteFinding(
+      site,
+      absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts(from),
+                   " where other rows have ", QuotedTexts(to),
+                   ", and the model takes them for different categories",
+                   ReplaceRemedy(site, origins, from, to)),
+      is_strong);
 }
 
 // Returns the categories of `site` that `other` lacks in any spelling, or none
@@ -130,12 +136,12 @@ std::vector<std::string> CategoriesOnlyAt(const ClientColumn& site,
 }
 
 // Finds different words or codes, such as F and Female, or 0/1 and 1/2.
-std::string CheckVocabulary(const ClientColumn& site,
-                            const ClientColumn& largest,
-                            const ColumnOrigins& origins) {
+// `is_outvoted` says that most sites have the words of the `largest` one.
+Warning CheckVocabulary(const ClientColumn& site, const ClientColumn& largest,
+                        bool is_outvoted, const ColumnOrigins& origins) {
   const std::vector<std::string> from = CategoriesOnlyAt(site, largest);
   const std::vector<std::string> theirs = CategoriesOnlyAt(largest, site);
-  if (from.empty() || theirs.empty()) return "";
+  if (from.empty() || theirs.empty()) return {};
   std::vector<std::string> to;
   for (const std::string& text : from) {
     const std::string key = SpellingKey(text);
@@ -148,29 +154,52 @@ std::string CheckVocabulary(const ClientColumn& site,
                      ? *std::ranges::find_if(theirs, abbreviates)
                      : "NEW");
   }
-  return absl::StrCat(
-      ColumnAtSite(site), " has ", QuotedTexts(from), ", but ",
-      Printable(largest.client), " has ", QuotedTexts(theirs),
-      " instead, so they may code the same categories differently",
-      ReplaceRemedy(site, origins, from, to));
+  // Sites may also have their own wards, or other stages of a disease.
+  const bool has_no_common_word = from.size() == FrequentTexts(site).size();
+  const bool is_strong =
+      from.size() == theirs.size() && (std::ranges::count(to, "NEW") == 0 ||
+                                       (is_outvoted && has_no_common_word));
+  return SiteFinding(
+      site,
+      absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts(from), ", but ",
+                   Printable(largest.client), " has ", QuotedTexts(theirs),
+                   " instead, so they may code the same categories differently",
+                   ReplaceRemedy(site, origins, from, to)),
+      is_strong);
 }
 
 // Returns the warnings of CheckVocabulary for the sites that `applies` to.
 template <typename Predicate>
-std::vector<std::string> CheckVocabularies(std::vector<ClientColumn> sites,
-                                           const ColumnOrigins& origins,
-                                           Predicate applies) {
+Warnings CheckVocabularies(std::vector<ClientColumn> sites,
+                           const ColumnOrigins& origins, Predicate applies) {
   std::erase_if(sites,
                 [&](const ClientColumn& site) { return !applies(site); });
-  std::vector<std::string> warnings;
+  Warnings warnings;
   const auto largest = std::ranges::max_element(sites, {}, FilledRows);
+  const auto agreeing = std::ranges::count_if(sites, [&](const auto& site) {
+    return CategoriesOnlyAt(site, *largest).empty();
+  });
   for (const ClientColumn& site : sites) {
-    warnings.push_back(CheckVocabulary(site, *largest, origins));
+    warnings.push_back(CheckVocabulary(
+        site, *largest, 2 * agreeing > std::ssize(sites), origins));
   }
   return warnings;
 }
 
 }  // namespace
+
+Warning SiteFinding(const ClientColumn& site, const std::string& text,
+                    bool is_strong) {
+  const std::string& name = site.summary->name();
+  if (!is_strong) return PublicWarning("column_values", name, text);
+  return PublicWarning(kSitesDisagree, name, text,
+                       HowToConfirm(Printable(name)));
+}
+
+std::string HowToConfirm(const std::string& column) {
+  return absl::StrCat("; if the values are right, the site can add confirm=",
+                      column);
+}
 
 std::string ColumnAtSite(const ClientColumn& site) {
   return absl::StrCat("column ", Printable(site.summary->name()), " at ",
@@ -188,18 +217,53 @@ std::string SiteRemedy(const ClientColumn& site, const ColumnOrigins& origins,
                       origins.Remedy(name, absl::StrJoin(values, ",")));
 }
 
-std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
-                                         const ColumnOrigins& origins) {
-  std::vector<std::string> warnings = CheckVocabularies(
+std::string CheckAgainstPooled(const ClientColumn& site,
+                               const v1::PreparedColumn& pooled) {
+  const std::string name = Printable(pooled.name());
+  if (pooled.has_number()) {
+    if (!IsDwarfed(site, pooled.number())) return "";
+    return absl::StrCat(
+        "in column ", name,
+        ", this site's numbers are far smaller than those of all sites "
+        "together, so either it or a site with larger numbers has another "
+        "unit; that site can read its file as csv:FILE,scale=",
+        name, ":FACTOR", HowToConfirm(name));
+  }
+  const RowsByText own = FrequentTexts(site);
+  const Categories model(pooled.text());
+  std::vector<std::string> all = {pooled.text().reference()};
+  all.insert(all.end(), pooled.text().text().begin(),
+             pooled.text().text().end());
+  for (const std::string& theirs : all) {
+    if (theirs.empty() || own.contains(theirs)) continue;
+    for (const auto& [text, rows] : own) {
+      if (SpellingKey(text) != SpellingKey(theirs) ||
+          model.FindLevel(text, {}) == model.FindLevel(theirs, {})) {
+        continue;
+      }
+      return absl::StrCat(
+          "in column ", name, ", other sites spell a category as \"",
+          Printable(theirs, 40),
+          "\", and this site does not; one of them can read its file as "
+          "csv:FILE,replace=",
+          name, ":OLD=NEW", HowToConfirm(name));
+    }
+  }
+  return "";
+}
+
+Warnings CheckSiteLabels(const std::vector<ClientColumn>& sites,
+                         const ColumnOrigins& origins) {
+  Warnings warnings = CheckVocabularies(
       sites, origins, [](const ClientColumn&) { return true; });
-  std::erase(warnings, "");
+  std::erase_if(warnings, [](const Warning& w) { return w.text.empty(); });
   return warnings;
 }
 
-std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
-                                    const std::vector<ClientColumn>& sites,
-                                    const ColumnOrigins& origins) {
-  std::vector<std::string> warnings =
+Warnings CheckSites(const v1::PreparedColumn& as,
+                    const std::vector<ClientColumn>& sites,
+                    const ColumnOrigins& origins) {
+  Warnings warnings =
       CheckVocabularies(sites, origins, [&as](const ClientColumn& site) {
         const auto& values = site.summary->text();
         // Numbers are compared like this only if they are a pair of codes.
@@ -212,12 +276,11 @@ std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
       warnings.push_back(CheckSpellings(site, usual, as.text(), origins));
     }
   } else {
-    for (std::string& found :
-         CheckSiteNumbers(sites, as.number().log(), origins)) {
+    for (Warning& found : CheckSiteNumbers(sites, as.number().log(), origins)) {
       warnings.push_back(std::move(found));
     }
   }
-  std::erase(warnings, "");
+  std::erase_if(warnings, [](const Warning& w) { return w.text.empty(); });
   return warnings;
 }
 

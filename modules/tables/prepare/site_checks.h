@@ -7,24 +7,34 @@
 #include <string>
 #include <vector>
 
+#include "common/base/warning.h"
 #include "modules/tables/prepare/column_origin.h"
 #include "modules/tables/prepare/fit.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
+// The codes of warnings that are strong signs of bad data. Any site can confirm
+// that the sites really differ, but only its own values otherwise.
+inline constexpr char kBadData[] = "bad_data";
+inline constexpr char kSitesDisagree[] = "sites_disagree";
+
+// The usual codes for a missing value, largest first.
+inline constexpr double kMissingCodes[] = {
+    999999, -99999, 99999, -9999, 9999, 8888, -999.9, 999.9, -999,
+    999,    888,    -99.9, 99.9,  -99,  99,   -88,    -9,    9};
+
 // Returns warnings about the column that `sites` summarize and that is prepared
 // as `as`. Each names the site and how to correct its data. The order of
 // `sites` matters only for ties. A single site is checked by itself.
-std::vector<std::string> CheckSites(
-    const v1::PreparedColumn& as, const std::vector<ClientColumn>& sites,
-    const ColumnOrigins& origins = ColumnOrigins());
+Warnings CheckSites(const v1::PreparedColumn& as,
+                    const std::vector<ClientColumn>& sites,
+                    const ColumnOrigins& origins = ColumnOrigins());
 
 // The part of CheckSites for measurements. With `log`, the summaries are those
 // of ln(1 + x).
-std::vector<std::string> CheckSiteNumbers(
-    const std::vector<ClientColumn>& sites, bool log,
-    const ColumnOrigins& origins);
+Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
+                          const ColumnOrigins& origins);
 
 // Returns how much larger a measurement is at `site` than at `other`, or 1 if
 // its size and its deviation disagree. Returns nothing for other columns.
@@ -37,13 +47,28 @@ std::optional<double> UnitRatio(const ClientColumn& site,
 std::optional<double> UnitRatio(const ClientColumn& site,
                                 const v1::PreparedNumber& pooled);
 
+// Returns a strong sign that `site` records the column differently from the
+// other sites with which it has been prepared as `pooled`, or else an empty
+// string.
+std::string CheckAgainstPooled(const ClientColumn& site,
+                               const v1::PreparedColumn& pooled);
+
+// Returns whether the site's numbers are close together, and tiny beside the
+// pooled ones.
+bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled);
+
 // The part of CheckSites for class labels, whose spelling does not matter.
-std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
-                                         const ColumnOrigins& origins);
+Warnings CheckSiteLabels(const std::vector<ClientColumn>& sites,
+                         const ColumnOrigins& origins);
 
 // Finds sites that seem to have exchanged the values of an outcome of 0 and 1.
-std::vector<std::string> CheckSiteEvents(
-    const std::vector<ClientColumn>& sites);
+Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites);
+
+// Returns a warning about the column of `site`. A strong sign ends with the way
+// to confirm the values.
+Warning SiteFinding(const ClientColumn& site, const std::string& text,
+                    bool is_strong = false);
+std::string HowToConfirm(const std::string& column);
 
 // Returns "column NAME at SITE", safe to print.
 std::string ColumnAtSite(const ClientColumn& site);

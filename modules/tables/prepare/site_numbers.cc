@@ -15,10 +15,6 @@
 namespace parley {
 namespace {
 
-// The usual codes for a missing value, largest first.
-constexpr double kMissingCodes[] = {999999, -99999, 99999, -9999, 9999, 8888,
-                                    -999.9, 999.9,  -999,  999,   888,  -99.9,
-                                    99.9,   -99,    99,    -88,   -9,   9};
 // A site with fewer numbers says too little about their distribution.
 constexpr double kFewestNumbers = 20;
 
@@ -140,15 +136,17 @@ bool HasSpikeOfZeros(const SiteNumbers& numbers) {
 }
 
 // Removes from `numbers` what stands for missing values, and warns of it.
-void RemoveCodes(SiteNumbers& numbers, std::vector<std::string>& warnings) {
+void RemoveCodes(SiteNumbers& numbers, Warnings& warnings) {
   const auto remove = [&](double code) {
     const double rows = numbers.RowsOf(code);
-    warnings.push_back(absl::StrCat(
-        ColumnAtSite(numbers.site), " has the value ", code,
-        rows > 0 ? absl::StrFormat(" in %.0f rows", rows) : " in many rows",
-        ", apart from its other values, so it may be a code for a missing "
-        "value",
-        AsMissing(numbers, absl::StrCat(code))));
+    warnings.push_back(SiteFinding(
+        numbers.site,
+        absl::StrCat(
+            ColumnAtSite(numbers.site), " has the value ", code,
+            rows > 0 ? absl::StrFormat(" in %.0f rows", rows) : " in many rows",
+            ", apart from its other values, so it may be a code for a missing "
+            "value",
+            AsMissing(numbers, absl::StrCat(code)))));
     numbers = numbers.Without(code);
     numbers.doubtful = numbers.doubtful || rows == 0;
   };
@@ -161,11 +159,13 @@ void RemoveCodes(SiteNumbers& numbers, std::vector<std::string>& warnings) {
       numbers.IsMeasurement() &&
       numbers.Deviation() > 2 * (numbers.high - numbers.low)) {
     numbers.doubtful = true;
-    warnings.push_back(absl::StrFormat(
-        "%s has a few values far outside %g to %g, which may be a code for a "
-        "missing value (`parley data FILE` shows them)%s",
-        ColumnAtSite(numbers.site), numbers.low, numbers.high,
-        AsMissing(numbers, "CODE")));
+    warnings.push_back(SiteFinding(
+        numbers.site,
+        absl::StrFormat("%s has a few values far outside %g to %g, which may "
+                        "be a code for a "
+                        "missing value (`parley data FILE` shows them)%s",
+                        ColumnAtSite(numbers.site), numbers.low, numbers.high,
+                        AsMissing(numbers, "CODE"))));
   }
 }
 
@@ -183,8 +183,8 @@ std::string CheckConstant(const SiteNumbers& own, const SiteNumbers& usual) {
 }
 
 // A change of unit multiplies the mean and the deviation by the same factor.
-std::string CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
-  if (own.doubtful || !own.IsMeasurement()) return "";
+Warning CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
+  if (own.doubtful || !own.IsMeasurement()) return {};
   const auto times = [](double ratio) { return std::max(ratio, 1 / ratio); };
   const double factor = usual.Mean() / own.Mean();
   const double spread = usual.Deviation() / own.Deviation();
@@ -203,23 +203,34 @@ std::string CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
       usual.Deviation(), Printable(usual.site.client));
   if (std::fabs(gap - kSpreadsheetEpoch) < 3650 && apart > 1.5 &&
       times(spread) < 2) {
-    return absl::StrCat(found,
-                        "one of them may have a spreadsheet's serial numbers "
-                        "in place of dates; export dates as 2026-12-23");
+    return SiteFinding(
+        own.site,
+        absl::StrCat(found,
+                     "one of them may have a spreadsheet's serial numbers "
+                     "in place of dates; export dates as 2026-12-23"),
+        /*is_strong=*/true);
   }
   // In a column that is centred near 0, only the deviations show the unit.
   if (scaled || (times(spread) > 30 && usual.IsMeasurement())) {
-    return absl::StrCat(
-        found, "they may use different units",
-        SiteRemedy(
-            own.site, *own.origins, "scale",
-            {absl::StrFormat("FACTOR (the exact conversion factor, about %.3g)",
-                             scaled ? factor : spread)}));
+    // Other patients would also change the shape of the distribution.
+    const bool is_strong = scaled && times(factor / spread) < 1.4 &&
+                           apart > (times(factor) > 6 ? 0.5 : 1.5);
+    return SiteFinding(
+        own.site,
+        absl::StrCat(
+            found, "they may use different units",
+            SiteRemedy(own.site, *own.origins, "scale",
+                       {absl::StrFormat(
+                           "FACTOR (the exact conversion factor, about %.3g)",
+                           scaled ? factor : spread)})),
+        is_strong);
   }
-  if (apart < 5) return "";
-  return absl::StrCat(found,
-                      "they may use different scales, like °C and °F; if that "
-                      "is a mistake, convert the values in the file");
+  if (apart < 5) return {};
+  return SiteFinding(
+      own.site,
+      absl::StrCat(found,
+                   "they may use different scales, like °C and °F; if that "
+                   "is a mistake, convert the values in the file"));
 }
 
 }  // namespace
@@ -244,8 +255,14 @@ std::optional<double> UnitRatio(const ClientColumn& site,
          std::hypot(pooled.offset(), pooled.scale());
 }
 
-std::vector<std::string> CheckSiteEvents(
-    const std::vector<ClientColumn>& sites) {
+bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled) {
+  if (UnitRatio(site, pooled).value_or(1) > 1.0 / 8) return false;
+  // A skewed column has its few large values at some sites only.
+  const SiteNumbers own = *SiteNumbersOf(site, false);
+  return own.Deviation() < own.Mean() && 8 * own.Deviation() < pooled.scale();
+}
+
+Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites) {
   std::vector<SiteNumbers> all;
   for (const ClientColumn& site : sites) {
     std::optional<SiteNumbers> numbers = SiteNumbersOf(site, false);
@@ -256,26 +273,26 @@ std::vector<std::string> CheckSiteEvents(
     }
   }
   std::ranges::stable_sort(all, {}, &SiteNumbers::Mean);
-  std::vector<std::string> warnings;
+  Warnings warnings;
   for (const SiteNumbers& own : all) {
     const SiteNumbers& usual = all[(all.size() - 1) / 2];
     const double gap = std::fabs(own.Mean() - usual.Mean());
     const double gap_if_exchanged = std::fabs(1 - own.Mean() - usual.Mean());
     if (gap < 0.4 || gap_if_exchanged > 0.15) continue;
-    warnings.push_back(
+    warnings.push_back(SiteFinding(
+        own.site,
         absl::StrFormat("%s is 1 or yes in %.0f %% of the rows, but in %.0f %% "
                         "at %s, so one of "
                         "them may have exchanged its two values",
                         ColumnAtSite(own.site), 100 * own.Mean(),
-                        100 * usual.Mean(), Printable(usual.site.client)));
+                        100 * usual.Mean(), Printable(usual.site.client))));
   }
   return warnings;
 }
 
-std::vector<std::string> CheckSiteNumbers(
-    const std::vector<ClientColumn>& sites, bool log,
-    const ColumnOrigins& origins) {
-  std::vector<std::string> warnings;
+Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
+                          const ColumnOrigins& origins) {
+  Warnings warnings;
   std::vector<SiteNumbers> all;
   for (const ClientColumn& site : sites) {
     std::optional<SiteNumbers> numbers = SiteNumbersOf(site, log);
@@ -299,10 +316,10 @@ std::vector<std::string> CheckSiteNumbers(
                                            measured[measured.size() / 2]);
   const SiteNumbers& usual = second->rows > first->rows ? *second : *first;
   for (const SiteNumbers& own : all) {
-    warnings.push_back(CheckConstant(own, usual));
+    warnings.push_back(SiteFinding(own.site, CheckConstant(own, usual)));
     warnings.push_back(CheckUnit(own, usual));
   }
-  std::erase(warnings, "");
+  std::erase_if(warnings, [](const Warning& w) { return w.text.empty(); });
   return warnings;
 }
 

@@ -167,7 +167,7 @@ class Survey final : public Inquiry {
     std::erase_if(summaries_, [&sites](const ClientSummary& one) {
       return !absl::c_binary_search(sites, one.client);
     });
-    Record(absent, config, notes);
+    PARLEY_RETURN_IF_ERROR(Record(absent, config, notes));
     out_.Say(ComparesColumns(config)
                  ? "starting the run without comparing column names, because a "
                    "client's data has no column names (set data.columns to "
@@ -178,16 +178,17 @@ class Survey final : public Inquiry {
   }
 
  private:
-  // Logs what the survey has found, and writes it to the run's folder.
-  void Record(const RollCall::Absences& absent, const v1::RunConfig& completed,
-              const SurveyNotes& notes) {
+  // Logs what the survey has found, and writes it to the run's folder. Fails
+  // instead if that is a strong sign of bad data.
+  absl::Status Record(const RollCall::Absences& absent,
+                      const v1::RunConfig& completed,
+                      const SurveyNotes& notes) {
     v1::Provenance provenance = SurveyProvenance(
         {summaries_, questions_.get(), config_, completed, notes});
     for (const auto& [name, refusal] : absent) {
       Omit(name, refusal.value_or("it did not complete the survey"),
            provenance.add_omitted_sites());
     }
-    for (const Warning& note : notes.warnings) out_.Warn(note.text);
     Warnings warnings = SurveyWarnings(summaries_, completed);
     for (Warning& warning : WarningsOfSites(site_warnings_))
       warnings.push_back(std::move(warning));
@@ -207,12 +208,16 @@ class Survey final : public Inquiry {
                            absl::StrJoin(columns, ", ")),
               2000)));
     }
-    AddPublicWarnings(warnings, provenance.mutable_warnings());
     if (const std::string text = DifferentOutcomes(provenance); !text.empty())
-      out_.Warn(Printable(text, 2000));
+      warnings.push_back(
+          PublicWarning(kDifferentOutcomes, "", Printable(text, 2000)));
+    PARLEY_RETURN_IF_ERROR(RefuseBadData(warnings));
+    AddPublicWarnings(warnings, provenance.mutable_warnings());
+    for (const Warning& note : notes.warnings) out_.Warn(note.text);
     for (const Warning& warning : warnings) out_.Warn(warning.text);
     out_.Add(
         effect::WriteResult{kProvenanceFile, ProvenanceFileText(provenance)});
+    return absl::OkStatus();
   }
 
   const v1::RunConfig& config_;

@@ -8,14 +8,18 @@ import mmap
 import os
 import re
 import sys
+import zipfile
 from collections.abc import Iterable, Sequence
 from typing import Any
+from xml.etree import ElementTree
 
 from table_script import declare, fail, limit_memory, line, load, private, quoted
 
 MISSING = "NA"
 MAX_LEVELS = 1000  # A larger Parquet dictionary holds identifiers or free text.
 DAY = 86400
+# Among numbers, a code with such a label is no measurement, even if the file does not declare it.
+NO_ANSWER = r"refus|missing|unknown|do(n.?t| not) know|no (answer|response)|not (appl|asked|stated)"
 
 # The origin of each program's dates, and its display formats for them: a pattern, the seconds in
 # a unit, and whether it has a time of day. pyreadstat's own lists lack many common formats.
@@ -192,6 +196,21 @@ def find_header(rows: dict[int, dict[int, Any]]) -> int:
          "table:FILE,header=3")
 
 
+def declared_totals(path: str, header: int, names: list[str]) -> Iterable[int]:
+    """Yields the Total Row of each Excel table with this header. Calamine does not report it."""
+    if not zipfile.is_zipfile(path):
+        return
+    with zipfile.ZipFile(path) as book:
+        for part in book.infolist():
+            if not re.fullmatch(r"xl/tables/[^/]*\.xml", part.filename) or part.file_size > 1e7:
+                continue
+            table = ElementTree.fromstring(book.read(part))
+            rows = [int(number) for number in re.findall(r"\d+", table.get("ref", ""))]
+            columns = {each.get("name", "").strip() for each in table.findall(".//{*}tableColumn")}
+            if table.get("totalsRowCount") == "1" and rows[0] == header and columns <= set(names):
+                yield rows[-1]
+
+
 def convert_excel(path: str, table: str, header: int) -> None:
     calamine = load("python_calamine", "python-calamine")
     # Calamine takes 32 bytes for each cell up to the farthest one, even if that is a stray.
@@ -221,6 +240,9 @@ def convert_excel(path: str, table: str, header: int) -> None:
         line("#parley-note", "guessed header")  # For csv_layout.cc.
     if at > 1:
         line("#parley-note", f"using row {at} as the header and skipping the rows above it")
+    for number in declared_totals(path, at, list(map(plain, rows[at].values()))):
+        if rows.pop(number, None):
+            line("#parley-note", "warning: left out 1 row of totals")
     filled = [row for number, row in rows.items() if number >= at and row.keys() & rows[at]]
     used = [[row.get(place) for row in filled] for place in sorted(set().union(*filled))]
     columns = [excel_column(plain(name), cells, calamine.CellError) for name, *cells in used]
@@ -240,6 +262,11 @@ def labelled_column(name: str, label: str, values: list[Any], is_text: bool,
         declare(name, "category", label, levels.values(), warning)
         fields = {code: field(text) for code, text in levels.items()}
         return (fields.get(x, MISSING) for x in values)
+    absent = {code for code in codes & labels.keys() if re.search(NO_ANSWER, labels[code], re.I)}
+    if absent and not is_text:
+        declare(name, "number", label,
+                warning="has codes with labels such as Refused, which count as missing")
+        return (field(None if x in absent else x) for x in values)
     if not is_text and (codes & labels.keys() or (len(labels) > 1 and len(codes) <= 20)):
         warning = ("has labels for only some of its values, so it is read as numbers; use factor() "
                    "if they are categories, or the replace option if some mean missing")
@@ -257,7 +284,7 @@ def date_fields(values: list[Any], origin: datetime.datetime, unit: float,
             yield "date out of range"
 
 
-def convert_statistics(path: str, form: str, catalog: str) -> None:
+def convert_statistics(path: str, form: str, catalog: str, encoding: str) -> None:
     readstat = load("pyreadstat", "pyreadstat")
     float32 = load("numpy", "pyreadstat").float32
     if form == "xport":  # ReadStat notices neither of these.
@@ -270,10 +297,9 @@ def convert_statistics(path: str, form: str, catalog: str) -> None:
     options = {"output_format": "dict", "disable_datetime_conversion": True,
                **({"user_missing": True} if form == "sav" else {})}
     try:
-        data, meta = read(path, **options)
+        data, meta = read(path, **options, **({"encoding": encoding} if encoding else {}))
     except UnicodeDecodeError:
-        data, meta = read(path, encoding="WINDOWS-1252", **options)
-        line("#parley-note", "the file is not valid UTF-8; reading it as Windows-1252 (Latin-1)")
+        fail("its text is not valid; name its encoding, as in table:FILE,encoding=windows-1252")
     if not data:
         fail("it has no columns")
     formats = {}
@@ -315,14 +341,14 @@ def convert_statistics(path: str, form: str, catalog: str) -> None:
     print_rows(columns)
 
 
-def main(path: str, form: str, table: str, header: str, catalog: str) -> None:
+def main(path: str, form: str, table: str, header: str, catalog: str, encoding: str) -> None:
     try:
         if form == "parquet":
             convert_parquet(path)
         elif form == "excel":
             convert_excel(path, table, int(header))
         else:
-            convert_statistics(path, form, catalog)
+            convert_statistics(path, form, catalog, encoding)
     except MemoryError:
         fail("it does not fit in memory")
     except Exception as error:

@@ -16,7 +16,6 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/base/utf8.h"
-#include "common/data/encoding.h"
 #include "common/data/input/spooled_pipe.h"
 #include "common/data/spelling.h"
 #include "modules/tables/sources/column_types.h"
@@ -26,18 +25,22 @@
 namespace parley {
 namespace {
 
-// Returns a number or a date as DuckDB reads it. Times keep their own clock.
+// Returns a number or a date as DuckDB reads it. A time that has an offset
+// from UTC is followed by @ and its minutes.
 std::string InDuckDbForm(absl::string_view field, FieldForm form) {
   Timestamp time;
   if (ReadTimestamp(field, form.dates, time) != DateKind::kDate)
     return PlainNumber(field, form.decimal).value_or(std::string(field));
+  const std::optional<int> zone = std::exchange(time.zone, std::nullopt);
   // Timestamp would lose the microseconds.
-  if (field.size() > 20 && field[4] == '-' && field[19] == '.' &&
-      !absl::EndsWithIgnoreCase(field, "m"))
-    return std::string(
-        field.substr(0, field.find_first_not_of("0123456789", 20)));
-  time.zone.reset();
-  return TimestampText(time);
+  const bool has_fraction = field.size() > 20 && field[4] == '-' &&
+                            field[19] == '.' &&
+                            !absl::EndsWithIgnoreCase(field, "m");
+  const std::string clock =
+      has_fraction ? std::string(field.substr(
+                         0, field.find_first_not_of("0123456789", 20)))
+                   : TimestampText(time);
+  return zone ? absl::StrCat(clock, "@", *zone) : clock;
 }
 
 void AppendDuckDbField(absl::string_view field, std::string& out) {
@@ -46,11 +49,11 @@ void AppendDuckDbField(absl::string_view field, std::string& out) {
     out.append(field.data(), field.size());
     return;
   }
-  absl::StrAppend(&out, "\"",
-                  absl::StrReplaceAll(
-                      ComposedText(AsUtf8(absl::StripPrefix(field, kTextMark))),
-                      {{"\"", "\"\""}}),
-                  "\"");
+  absl::StrAppend(
+      &out, "\"",
+      absl::StrReplaceAll(ComposedText(absl::StripPrefix(field, kTextMark)),
+                          {{"\"", "\"\""}}),
+      "\"");
 }
 
 class DuckDbQuery {
@@ -171,7 +174,7 @@ class DuckDbQuery {
               out);
         } else if (!field.empty() && layout.declared.empty() &&
                    field == rows.written()[layout.features[i]]) {
-          columns[i].marks.insert(AsUtf8(field));
+          columns[i].marks.insert(std::string(field));
           AppendDuckDbField(field, out);
         }
       }

@@ -97,7 +97,7 @@ absl::Status ConvertWithPython(int file, const std::string& format,
       : format == "excel" ? "python-calamine"
                           : "pyreadstat",
       {.words = {absl::StrCat("/proc/self/fd/", file), format, table.name,
-                 absl::StrCat(table.header_row), catalog},
+                 absl::StrCat(table.header_row), catalog, table.encoding},
        .time_limit = absl::Hours(1),
        .keep_fds = {file}},
       output);

@@ -112,6 +112,13 @@ class Query:
         if node.get("type") == "TABLE_FUNCTION" and (
                 node["function"].get("function_name", "").lower() not in TABLE_FUNCTIONS):
             return "a query can read only the data sets"
+        if name in ("generate_series", "range") and not any(
+                x.get("function") is node or (x.get("function_name", "").lower() == "unnest"
+                                              and operands(x)[0] is node) for x in self.nodes):
+            return f"{name} makes a list and not rows here; put it into FROM, or inside unnest()"
+        if re.fullmatch("(string|array)_agg|list(agg)?|group_concat", name) and node.get(
+                "distinct") and not node.get("order_bys", {}).get("orders"):
+            return f"DuckDB does not sort distinct values; write {name}(DISTINCT x ... ORDER BY x)"
         if "sample" in node or re.fullmatch(UNSTABLE, name):
             return self.unstable(name or "a sample")
         if node.get("type_name", "").upper() == "DECIMAL" and not node.get("children"):
@@ -197,6 +204,29 @@ class Query:
         mentions = sum(column_of(node) == column.lower() for node in self.expressions)
         return bool(casts) and (len(casts) >= mentions or any(
             node.get("alias", "").lower() == column.lower() for node in casts))
+
+    def with_exact_means(self) -> str:
+        """Returns the SQL. If it computes with a mean and then compares, the means become decimals.
+
+        DuckDB's mean is a double, in which 1.2 - 0.9 is less than 0.3.
+        """
+        plan = list(nodes(serialize(self.db, "plan", self.sql)))
+
+        def calls(pattern: str) -> list[Node]:
+            return [node for node in plan if node.get("return_type", {}).get("id") == "DOUBLE"
+                    and re.fullmatch(pattern, node.get("qname", {}).get("path", [""])[-1])]
+
+        inputs = {node["arguments"][0]["id"] for node in calls("avg|mean")}
+        compares = any(re.match("COMPARE_", x["type"]) or x.get("function_name") in
+                       ("floor", "ceil", "ceiling", "trunc", "sign") for x in self.expressions)
+        if not compares or not calls("[-+*]") or not inputs or inputs & {"DOUBLE", "FLOAT"}:
+            return self.sql
+        sql = self.sql.encode()
+        for end in sorted((x["query_location"] + x["query_location_length"]
+                           for x in self.expressions
+                           if x.get("function_name", "").lower() in ("avg", "mean")), reverse=True):
+            sql = sql[:end] + b"::DECIMAL(30, 12)" + sql[end:]
+        return sql.decode()
 
     def check_plan(self, volatile: set[str]) -> None:
         """Requires the tables, which may be empty."""

@@ -76,7 +76,7 @@ class Table:
 def choose_type(query: Query, column: Column) -> None:
     """Text files do not say whether 250.10 is a code, but a query that treats it as one does."""
     name = column.name
-    if column.type == "timestamp" and column.zones == [0]:
+    if column.type in ("timestamp", "utc") and column.zones == [0]:
         column.type = "utc"
     elif column.zones and name.lower() in query.names and re.search(
             r"time\s*zone|timestamptz", query.sql, re.I):
@@ -197,12 +197,51 @@ def doubts_about(query: Query, column: Column, text: str) -> dict[str, str]:
     return {}
 
 
-def fill_table(db: Any, query: Query, table: Table) -> list[str]:
-    """Returns warnings about its columns."""
+def rows_of(table: Table) -> str:
     places = {f"c{i}": "VARCHAR" for i in range(len(table.columns) + 1)}
-    rows = (f"read_csv('/proc/self/fd/{table.file}', columns = {places}, auto_detect = false, "
+    return (f"read_csv('/proc/self/fd/{table.file}', columns = {places}, auto_detect = false, "
             "header = false, delim = ',', quote = '\"', escape = '\"', new_line = '\\n', "
             "allow_quoted_nulls = false, buffer_size = 2100000)")
+
+
+def clock_and_instant(text: str) -> tuple[str, str]:
+    """Returns expressions for a time as duckdb_query.cc writes it. The instant needs an offset."""
+    clock = f"TRY_CAST(split_part({text}, '@', 1) AS TIMESTAMP)"
+    offset = f"to_minutes(TRY_CAST(split_part({text}, '@', 2) AS INTEGER))"
+    return clock, f"timezone('UTC', {clock} - {offset})"
+
+
+def choose_zone(db: Any, query: Query, tables: list[Table]) -> None:
+    """Lets times with several offsets, as around summer time, be instants as in PostgreSQL.
+
+    Their dates and hours stay local if the session gets a zone that has all those offsets.
+    """
+    zoned = [(table, i, column) for table in tables for i, column in enumerate(table.columns, 1)
+             if column.zones and column.type == "timestamp" and column.name.lower() in query.names]
+    if len({zone for _, _, column in zoned for zone in column.zones}) < 2:
+        return
+    times = " UNION ALL ".join(
+        "SELECT {} AS clock, {} AS instant, split_part(c{}, '@', 2) AS minutes FROM {}".format(
+            *clock_and_instant(f"c{i}"), i, rows_of(table)) for table, i, _ in zoned)
+    # A zone that fits the first and last time of each month and offset fits those between.
+    zone = db.execute(f"""
+        WITH ends AS (
+            SELECT unnest([min(clock), max(clock)]) AS clock,
+                   unnest([min(instant), max(instant)]) AS instant
+            FROM ({times}) WHERE instant IS NOT NULL GROUP BY date_trunc('month', clock), minutes)
+        SELECT min(name) FROM (SELECT name FROM pg_timezone_names(), ends GROUP BY name
+                               HAVING bool_and(timezone(name, instant) = clock))""").fetchall()[0][0]
+    if zone is None:
+        raise QueryError("the times have offsets from UTC that no single time zone has, so their "
+                         "dates are ambiguous; the site must export them in one zone")
+    db.execute(f"SET TimeZone = '{zone}'")
+    for _, _, column in zoned:
+        column.type, column.zones = "utc", [0]
+
+
+def fill_table(db: Any, query: Query, table: Table) -> list[str]:
+    """Returns warnings about its columns."""
+    rows = rows_of(table)
     # A table with NA among its numbers is from a program such as R.
     has_marks = any(column.marks and TYPES[column.type] != "VARCHAR" for column in table.columns)
     values, doubts, warnings = [], {}, []
@@ -216,6 +255,9 @@ def fill_table(db: Any, query: Query, table: Table) -> list[str]:
         text = f"c{i}"
         if marks:
             text = f"(CASE WHEN c{i} NOT IN ({', '.join(map(private, marks))}) THEN c{i} END)"
+        if column.zones and TYPES[column.type] != "VARCHAR":
+            clock, instant = clock_and_instant(text)
+            text = f"coalesce({instant}, {clock})" if column.type == "utc" else clock
         values.append(text + ("::DECIMAL(18, 6)" if column.type == "decimal" else ""))
         if named and not column.declared:
             doubts.update(doubts_about(query, column, text))
@@ -228,17 +270,14 @@ def fill_table(db: Any, query: Query, table: Table) -> list[str]:
 
 def run_query(db: Any, query: Query, tables: list[Table], max_rows: int) -> None:
     columns = [column for table in tables for column in table.columns]
-    warnings, shown = [], []
-    if len({zone for column in columns if column.name.lower() in query.names
-            for zone in column.zones}) > 1:
-        warnings.append("the times have different offsets from UTC, and each keeps its own clock, "
-                        "so durations can be off by that difference; export them in one offset")
-        shown += warnings
+    warnings: list[str] = []
+    shown: list[str] = []
     for table in tables:
         warnings += (own := fill_table(db, query, table))
         shown += [table.cover or warning for warning in own]
+    sql = query.with_exact_means()
     db.execute(DECIMAL_ARITHMETIC)
-    result = db.sql(query.sql)
+    result = db.sql(sql)
     fields = result_fields(result)
     result.limit(min(max_rows, 2**60) + 1).create('"#result"')
     rows = db.execute('SELECT count(*) FROM "#result"').fetchall()[0][0]
@@ -268,7 +307,7 @@ def run_query(db: Any, query: Query, tables: list[Table], max_rows: int) -> None
 def connect(duckdb: Any, megabytes: int, tables: list[Table]) -> Any:
     """Follows "Securing DuckDB" in its manual. One thread makes sums and row orders repeatable."""
     db = duckdb.connect(config={
-        "threads": 1, "memory_limit": f"{megabytes}MB", "temp_directory": "",
+        "threads": 1, "async_threads": 1, "memory_limit": f"{megabytes}MB", "temp_directory": "",
         "autoinstall_known_extensions": False, "autoload_known_extensions": False,
         "python_enable_replacements": False, "ieee_floating_point_ops": False,
         "default_null_order": "NULLS_LAST_ON_ASC_FIRST_ON_DESC"})
@@ -301,6 +340,8 @@ def main(step: str) -> None:
             print([[i for i, name in enumerate(table.names) if every or name.lower() in query.names]
                    or [0] for table in tables])
             return
+        if step == "run":
+            choose_zone(db, query, tables)
         bind(db, query, [table for table in tables if table.columns], step == "check")
         db.execute("SET lock_configuration = true")
         if step == "check":

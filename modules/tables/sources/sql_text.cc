@@ -60,10 +60,10 @@ absl::StatusOr<std::string> ReadSqlFile(const std::string& path) {
     return file->Invalid(
         absl::StrCat("the SQL has more than ", kMaxSqlBytes, " bytes"));
   PARLEY_ASSIGN_OR_RETURN(std::string sql, file->Read(0, file->size()));
-  if (absl::StrContains(sql, '\0'))
+  sql = DecodeMarkedText(std::move(sql));
+  if (absl::StrContains(sql, '\0') || !IsUtf8(sql))
     return file->Invalid("expected text; save the SQL as UTF-8");
-  sql = absl::StrReplaceAll(
-      AsUtf8(sql), {{kByteOrderMark, ""}, {"\r\n", "\n"}, {"\r", "\n"}});
+  sql = absl::StrReplaceAll(sql, {{"\r\n", "\n"}, {"\r", "\n"}});
   absl::StripAsciiWhitespace(&sql);
   if (sql.empty()) return absl::InvalidArgumentError(path + " is empty");
   return sql;

@@ -18,6 +18,7 @@
 #include "common/base/data_root.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "common/data/input/file_kind.h"
 #include "common/data/input/spooled_pipe.h"
 #include "common/wire/failure.h"
@@ -138,6 +139,8 @@ class ConvertedTable {
     const std::string before = ContentStamp(PathOfOpenFile(source_)),
                       id(format.id);
     lseek(source_, 0, SEEK_SET);
+    // The mark says that the copy is in UTF-8, whatever the file's encoding is.
+    PARLEY_RETURN_IF_ERROR(write(kByteOrderMark));
     absl::Status status =
         id == "sqlite" ? ConvertSqliteFile(source_, table.name, write)
                        : ConvertWithPython(source_, id, table, catalog_, write);
@@ -169,7 +172,7 @@ class ConvertedTables {
     MutexLock lock(mu_);
     return copies_
         .emplace(absl::StrCat(copy->version(), "/", table.header_row, "/",
-                              table.name),
+                              table.encoding, "/", table.name),
                  copy)
         .first->second;
   }

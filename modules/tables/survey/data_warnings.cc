@@ -11,7 +11,6 @@
 #include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/data/csv/codes.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/features/outliers.h"
 #include "common/files/file_io.h"
@@ -23,6 +22,7 @@
 #include "modules/tables/prepare/foreign_values.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/response.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -43,6 +43,9 @@ void AddEach(const std::vector<std::string>& texts, Warning kind,
 
 Warnings Shortened(Warnings warnings) {
   if (warnings.size() <= kMostDataWarnings) return warnings;
+  std::ranges::stable_partition(warnings, [](const Warning& warning) {
+    return warning.code == kSitesDisagree;
+  });
   const size_t more = warnings.size() - kMostDataWarnings;
   warnings.resize(kMostDataWarnings);
   warnings.push_back(PublicWarning(
@@ -67,8 +70,7 @@ absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
     const std::string key =
-        layout.group ? ComposedText(AsUtf8(rows.fields()[*layout.group]))
-                     : name;
+        layout.group ? ComposedText(rows.fields()[*layout.group]) : name;
     if (sites.size() == kSitesChecked && !sites.contains(key)) continue;
     Site& site = sites[key];
     if (++site.rows > kRowsCheckedPerSite) {
@@ -106,9 +108,7 @@ Warnings CheckFile(const CsvOptions& csv, const std::string& name,
   if (!sites.ok() || sites->empty()) return {};
   // Only a site's own file takes options; data.train is the coordinator's.
   const bool is_public = !takes_options;
-  Warnings warnings;
-  AddEach(CheckResponses(*sites, config.model(), origins),
-          {"outcome_values", "", "", is_public}, warnings);
+  Warnings warnings = CheckResponses(*sites, config.model(), origins);
   for (int i = 0; i < sites->front().summary.column_size(); ++i) {
     std::vector<ClientColumn> columns;
     bool text = false;
@@ -120,9 +120,10 @@ Warnings CheckFile(const CsvOptions& csv, const std::string& name,
     if (!way) continue;
     v1::PreparedColumn as;
     if (text || way->has_text()) as.mutable_text();
-    AddEach(CheckSites(as, columns, origins),
-            {"column_values", way->name(), "", is_public}, warnings);
+    std::ranges::move(CheckSites(as, columns, origins),
+                      std::back_inserter(warnings));
   }
+  for (Warning& warning : warnings) warning.is_public = is_public;
   return Shortened(std::move(warnings));
 }
 
@@ -192,12 +193,10 @@ Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
     }
   }
   const ColumnOrigins origins(config.data());
-  Warnings warnings;
-  AddEach(CheckResponses(clients, config.model(), origins),
-          PublicWarning("outcome_values", ""), warnings);
+  Warnings warnings = CheckResponses(clients, config.model(), origins);
   for (const v1::PreparedColumn& as : config.data().prepare().prepared()) {
-    AddEach(CheckSites(as, columns[as.name()], origins),
-            PublicWarning("column_values", as.name()), warnings);
+    std::ranges::move(CheckSites(as, columns[as.name()], origins),
+                      std::back_inserter(warnings));
   }
   return Shortened(std::move(warnings));
 }
@@ -227,31 +226,35 @@ Warnings ForeignValueWarnings(const std::string& spec,
   return Shortened(std::move(warnings));
 }
 
-absl::Status CheckOwnUnits(const std::string& spec,
-                           const v1::RunConfig& config) {
+absl::Status CheckOwnAgainstPooled(const std::string& spec,
+                                   const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
-  if (!csv || !config.privacy().has_secure_sum() || config.privacy().has_dp() ||
-      !ComparesUnits(config)) {
+  if (!csv || !config.privacy().has_secure_sum() || config.privacy().has_dp())
     return absl::OkStatus();
-  }
   PARLEY_ASSIGN_OR_RETURN(const auto sites, SummarizeSites(*csv, "", config));
   if (sites.empty()) return absl::OkStatus();
   const v1::Prepare& prepare = config.data().prepare();
   const v1::DataSummary& own = sites.front().summary;
   std::vector<double> ratios;
+  Warnings signs;
   for (int i = 0; i < own.column_size(); ++i) {
     const v1::PreparedColumn& as = prepare.prepared(i);
     const auto way = WayOf(prepare, as.name()).value_or(v1::PrepareColumn());
     // Other ways of scaling do not show the pooled mean and deviation.
-    if (!as.has_number() || IsDeclared(way) ||
+    if (IsDeclared(way) || IsConfirmed(*csv, as.name()) ||
         way.number().scale() > v1::PrepareNumber::STANDARDIZE) {
       continue;
     }
-    if (const auto ratio = UnitRatio({"", &own.column(i)}, as.number()))
+    const ClientColumn column = {"", &own.column(i)};
+    if (const auto ratio = UnitRatio(column, as.number());
+        ratio && as.has_number()) {
       ratios.push_back(*ratio);
+    }
+    if (const std::string text = CheckAgainstPooled(column, as); !text.empty())
+      signs.push_back(PublicWarning(kBadData, as.name(), text));
   }
   const auto factor = CommonUnitFactor(std::move(ratios));
-  if (!factor) return absl::OkStatus();
+  if (!factor || !ComparesUnits(config)) return RefuseBadData(signs);
   return absl::FailedPreconditionError(absl::StrCat(
       "in most columns, this site's numbers are far ",
       *factor < 1 ? "smaller than those of all sites together, so either "

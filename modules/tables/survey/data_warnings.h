@@ -32,11 +32,11 @@ Warnings TrainWarnings(const v1::RunConfig& config);
 Warnings ForeignValueWarnings(const std::string& spec,
                               const v1::RunConfig& config);
 
-// Under a secure sum, the coordinator cannot compare the sites' units. Returns
-// FailedPrecondition if most columns of this site differ from the pooled ones
-// by one large factor. The message has none of the site's figures.
-absl::Status CheckOwnUnits(const std::string& spec,
-                           const v1::RunConfig& config);
+// Under a secure sum, the coordinator cannot compare the sites. Returns an
+// error if the pooled preparation shows that this site has other units or
+// spellings than the others. The message has none of the site's figures.
+absl::Status CheckOwnAgainstPooled(const std::string& spec,
+                                   const v1::RunConfig& config);
 
 // For a run whose coordinator has no statistics by client, returns those
 // warnings and the ones that the client's data causes by itself.

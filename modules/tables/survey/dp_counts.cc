@@ -12,7 +12,6 @@
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
 #include "common/config/run_queries.h"
-#include "common/data/encoding.h"
 #include "common/privacy/noise.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
@@ -107,7 +106,7 @@ absl::Status ForEachCountedRow(
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) return absl::OkStatus();
-    take(rows, layout.unit ? AsUtf8(rows.fields()[*layout.unit]) : "");
+    take(rows, layout.unit ? std::string(rows.fields()[*layout.unit]) : "");
   }
 }
 

@@ -269,11 +269,10 @@ std::string DifferentOutcomes(const v1::Provenance& provenance) {
   auto sites = SitesByOutcome(provenance);
   sites.erase("");
   if (sites.size() < 2) return "";
-  return absl::StrCat("the sites name different outcomes (",
-                      OutcomeText(provenance),
-                      "), which are pooled as one. If they do not mean the "
-                      "same, the result is meaningless; if they do, read "
-                      "a site's file as csv:FILE,rename=OLD=NEW");
+  return absl::StrCat(
+      "the sites name different outcomes (", OutcomeText(provenance),
+      "), which cannot be pooled; if they mean the same, read a "
+      "site's file as csv:FILE,rename=OLD=NEW");
 }
 
 std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {

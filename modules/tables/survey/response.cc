@@ -81,9 +81,8 @@ void ResponseSummarizer::Finish(v1::DataSummary* summary) && {
   }
 }
 
-std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
-                                        const v1::Model& model,
-                                        const ColumnOrigins& origins) {
+Warnings CheckResponses(const std::vector<ClientSummary>& sites,
+                        const v1::Model& model, const ColumnOrigins& origins) {
   // The outcome is under "", because the sites may name it differently.
   std::map<std::string, std::vector<ClientColumn>> columns;
   for (const ClientSummary& site : sites) {
@@ -93,14 +92,17 @@ std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
           {site.client, &column});
     }
   }
-  std::vector<std::string> warnings = CheckSiteEvents(columns[""]);
+  Warnings warnings = CheckSiteEvents(columns[""]);
   for (const auto& [name, column] : columns) {
     const bool labels =
         name.empty() && TargetKindOf(model) != TargetKind::kReal;
-    for (std::string& warning : labels ? CheckSiteLabels(column, origins)
-                                       : CheckSites({}, column, origins)) {
+    for (Warning& warning : labels ? CheckSiteLabels(column, origins)
+                                   : CheckSites({}, column, origins)) {
       warnings.push_back(std::move(warning));
     }
+  }
+  for (Warning& warning : warnings) {
+    if (warning.code != kSitesDisagree) warning.code = "outcome_values";
   }
   return warnings;
 }

@@ -35,9 +35,8 @@ class ResponseSummarizer {
 };
 
 // Returns warnings about sites that seem to record the response differently.
-std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
-                                        const v1::Model& model,
-                                        const ColumnOrigins& origins);
+Warnings CheckResponses(const std::vector<ClientSummary>& sites,
+                        const v1::Model& model, const ColumnOrigins& origins);
 
 }  // namespace parley
 

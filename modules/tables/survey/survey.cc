@@ -33,6 +33,7 @@
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/response.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -449,6 +450,7 @@ absl::StatusOr<SurveyNotes> PrepareTrain(v1::RunConfig* config) {
     }
   }
   if (config->privacy().has_dp()) return PrepareTrainWithNoise(csv, config);
+  PARLEY_RETURN_IF_ERROR(RefuseBadData(TableWarnings(csv, *config, {})));
   std::vector<ClientSummary> all;
   all.push_back({"data.train", std::move(summary)});
   return StateColumns(all, config, nullptr);

@@ -159,13 +159,10 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
         !warning.empty()) {
       notes.push_back(PublicWarning("outcome_values", "", warning));
     }
-    if (!order.empty() && names.size() == 2 && TruthOf(names[1]) == false &&
-        model->positive_class().empty()) {
-      notes.push_back(
-          PublicWarning("positive_class", "", "the event is ", names[1],
-                        ", because it has the higher code; for the opposite, "
-                        "write a condition such as y == \"",
-                        names[0], "\""));
+    // Yes is the event, even if a file gives No the higher code.
+    if (names.size() == 2 && TruthOf(names[0]) == true &&
+        TruthOf(names[1]) == false && !order.empty()) {
+      std::swap(names[0], names[1]);
     }
     for (const std::string& text : all.doubts)
       notes.push_back(PublicWarning("outcome_values", "", text));

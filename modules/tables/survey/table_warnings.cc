@@ -1,20 +1,28 @@
 #include "modules/tables/survey/table_warnings.h"
 
 #include <algorithm>
+#include <set>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/config/survey_needs.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
 #include "common/wire/warnings.h"
+#include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/sources/column_types.h"
+#include "modules/tables/survey/bad_values.h"
+#include "modules/tables/survey/provenance.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kMaxTableWarnings = 20;
+constexpr size_t kMaxSignsShown = 5;
+constexpr char kConfirmed[] = "confirmed";
 
 }  // namespace
 
@@ -37,18 +45,25 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
   csv.columns = ColumnsToRead(config.data());
   ReadOutcomes(config, csv);
   csv.without_target = csv.target.empty() && csv.outcome_column.empty();
-  const CsvLayout read = FindCsvLayout(csv).value_or(rows->layout());
+  const absl::StatusOr<CsvLayout> read = FindCsvLayout(csv);
   const std::vector<std::string>& names = rows->layout().names;
   const auto person =
       std::ranges::find_first_of(names, person_columns, {}, NameKey, NameKey);
   absl::flat_hash_set<uint64_t> persons;
   bool repeats = false;
+  BadValues values(csv, read.value_or(CsvLayout()), config);
   while (rows->Next().value_or(false)) {
+    values.Add(*rows);
     if (person == names.end() || repeats) continue;
     const absl::string_view id = rows->fields()[person - names.begin()];
     repeats = !IsMissing(id) && !persons.insert(Checksum(id)).second;
   }
-  Warnings warnings;
+  Warnings warnings = values.Finish();
+  for (const std::string& column : csv.confirmed) {
+    warnings.push_back(PublicWarning(kConfirmed, column,
+                                     "the values of column ", Printable(column),
+                                     " are confirmed"));
+  }
   if (repeats && config.local().newton().cluster().empty()) {
     warnings.push_back(PublicWarning(
         "repeated_persons", "",
@@ -56,13 +71,37 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
         "that it uses as independent; check the query's joins, or fit with "
         "--cluster"));
   }
-  for (const auto& list : {rows->UnusedEdits(), read.doubts}) {
+  for (const auto& list :
+       {rows->UnusedEdits(), read.value_or(rows->layout()).doubts}) {
     for (const Warning& warning : list) {
       if (warning.is_public && warnings.size() < kMaxTableWarnings)
         warnings.push_back(warning);
     }
   }
   return warnings;
+}
+
+bool IsConfirmed(const CsvOptions& csv, const std::string& column) {
+  return std::ranges::count(csv.confirmed, NameKey(column), NameKey) > 0;
+}
+
+absl::Status RefuseBadData(const Warnings& warnings) {
+  std::set<std::string> confirmed;
+  for (const Warning& warning : warnings) {
+    if (warning.code == kConfirmed) confirmed.insert(NameKey(warning.subject));
+  }
+  std::vector<std::string> signs;
+  for (const Warning& warning : warnings) {
+    const bool is_unexplained = warning.code == kSitesDisagree &&
+                                !confirmed.contains(NameKey(warning.subject));
+    if (is_unexplained || warning.code == kBadData ||
+        warning.code == kDifferentOutcomes) {
+      signs.push_back(warning.text);
+    }
+  }
+  if (signs.empty()) return absl::OkStatus();
+  signs.resize(std::min(signs.size(), kMaxSignsShown));
+  return absl::InvalidArgumentError(absl::StrJoin(signs, ". Also, "));
 }
 
 Warnings WarningsOfSites(const std::map<std::string, Warnings>& by_site) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "common/base/warning.h"
 #include "common/data/csv/csv_options.h"
 #include "parley/v1/coordinator.pb.h"
@@ -20,6 +21,14 @@ Warnings TableWarnings(const std::string& spec, const v1::RunConfig& config,
                        const std::vector<std::string>& person_columns);
 Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
                        const std::vector<std::string>& person_columns);
+
+// Returns whether the site has confirmed the values of the column.
+bool IsConfirmed(const CsvOptions& csv, const std::string& column);
+
+// Returns InvalidArgument, with their texts, if any of a run's `warnings` is a
+// strong sign of bad data that no site has explained. Every kind of run passes
+// its sites' warnings through this before it computes anything.
+absl::Status RefuseBadData(const Warnings& warnings);
 
 // Adds the sites to each warning, so that one that they share stands once.
 Warnings WarningsOfSites(const std::map<std::string, Warnings>& by_site);

@@ -105,8 +105,9 @@ TEST_F(CsvLayoutTest, YesAndTrueAreNumbers) {
 
 TEST_F(CsvLayoutTest, TextBecomesUtf8) {
   const auto load = [&](const std::string& text, const std::string& target) {
-    return LoadCsvTargets(
-        {.path = files_.Write("t.csv", text), .target = target});
+    return LoadCsvTargets({.path = files_.Write("t.csv", text),
+                           .target = target,
+                           .encoding = "windows-1252"});
   };
   // Latin-1 and the euro sign of Windows-1252.
   ASSERT_OK_AND_ASSIGN(const SourceTargets t, load("gr\xF6\xDF"
@@ -115,7 +116,6 @@ TEST_F(CsvLayoutTest, TextBecomesUtf8) {
                                                    "€"));
   EXPECT_THAT(t.columns, ElementsAre("größe"));
   EXPECT_THAT(t.labels, ElementsAre("müde", "wach"));
-  EXPECT_THAT(t.notes, Contains(HasSubstr("Windows-1252")));
 }
 
 TEST_F(CsvLayoutTest, SaysWhatItRecognised) {

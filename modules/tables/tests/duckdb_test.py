@@ -86,7 +86,7 @@ class DuckDbTest(QuerySitesCase):
         self.assertIn("declared type integer", self.query("FROM t", table, ",type=x:integer", 1))
         said = self.query("SELECT test, kind, seen FROM t", "test,kind,seen\nK,250.10,"
                           "2020-01-01 00:30:00+01\nNA,250.1,2020-07-01 00:30:00.000123+02\n")
-        for text in ("such as NA", "count as equal", "offsets", "2020-07-01 00:30:00.000123\n"):
+        for text in ("such as NA", "count as equal", "2020-07-01 00:30:00.000123+02\n"):
             self.assertEqual(said.count(text), 1, said)
         self.assertIn("export it in UTC", self.query(
             "SELECT seen AT TIME ZONE 'UTC' FROM t", "seen\n2020-01-01 00:30:00+01\n", code=1))
@@ -95,6 +95,24 @@ class DuckDbTest(QuerySitesCase):
         self.assertIn("by zero", self.query("SELECT age / 0.0 > 3 FROM t", code=1))
         self.assertIn("b,category,Grade,low,high", self.query(
             "SELECT a AS b FROM t", "#parley-column,a,category,Grade,low,high\na\nhigh\n"))
+
+    def test_values_are_those_of_postgresql(self):
+        stay = "a,b\n2024-03-30 23:30:00+01,2024-03-31 07:30:00+02\n"
+        self.assertIn("\n7,2024-03-30,23\n", self.query(
+            "SELECT extract(epoch FROM b - a) / 3600 AS hours, a::date AS day, "
+            "extract(hour FROM a) AS hour FROM t", stay))
+        self.assertIn("no single time zone", self.query(
+            "SELECT b - a > interval '1 hour' FROM t", stay.replace("+02", "-05"), code=1))
+        rises = "id,x,y\n" + "".join(f"{i},{i / 10},{(i + 3) / 10}\n" for i in range(5, 21))
+        self.assertTrue(self.query(
+            "SELECT count(*) AS n FROM (SELECT avg(y) - avg(x) AS rise FROM t GROUP BY id) "
+            "WHERE rise >= 0.3", rises).endswith("\n16\n"))
+        self.assertIn("ORDER BY", self.query(
+            "SELECT string_agg(DISTINCT secret, '+') FROM t", code=1))
+        self.assertIn("FROM", self.query(
+            "SELECT count(x) FROM (SELECT generate_series(1, age) AS x FROM t)", code=1))
+        with unittest.mock.patch.dict(os.environ, SLURM_CPUS_ON_NODE="512"):
+            self.assertIn("90 rows", self.query("FROM t"))
 
     def test_warnings_reach_the_analyst(self):
         sql = "SELECT t.* FROM t JOIN concept ON age < years AND died IS NOT NULL"
@@ -108,7 +126,7 @@ class DuckDbTest(QuerySitesCase):
                 dataset {{ name: "cohort" duckdb: "{sql}" }}""")
         for command in ("fit age~died", "describe --column age"):
             said = " ".join(self.parley(f"{command} {self.address} --dataset cohort").split())
-            for text in ("sites a, b: t: a row looks like the totals", "several rows for one"):
+            for text in ("sites a, b: t: left out 1 row of totals", "several rows for one"):
                 self.assertEqual(said.count(text), 1, said)
             self.assertNotIn("4684", said)
         self.assertIn("only a query can read it",
@@ -126,7 +144,7 @@ class DuckDbTest(QuerySitesCase):
                "local { gd {} step_size { initial: 1e-6 } } ")
         self.write("own", run + 'data { dataset: "t" columns: "x" } cohort { min: 2 }')
         said = " ".join(self.parley(f"submit own {self.address} --watch").split())
-        self.assertEqual(said.count("site a: a row looks like the totals"), 1, said)
+        self.assertEqual(said.count("site a: left out 1 row of totals"), 1, said)
         self.write("parts", run + 'data { train { csv { path: "t.csv" target: "y" } } '
                                   'partition { parts: 2 } }')
         self.parley("simulate parts --dir out")

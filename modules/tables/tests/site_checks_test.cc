@@ -51,7 +51,9 @@ std::vector<std::string> Checked(const std::vector<Cells>& sites,
     told.push_back({std::string(1, static_cast<char>('a' + i)), &summaries[i]});
     if (summaries[i].texts() > 0) as.mutable_text();
   }
-  return CheckSites(as, told);
+  std::vector<std::string> texts;
+  for (const Warning& found : CheckSites(as, told)) texts.push_back(found.text);
+  return texts;
 }
 
 template <typename... Parts>

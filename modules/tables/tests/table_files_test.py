@@ -176,14 +176,22 @@ class TableFilesTest(unittest.TestCase):
         book.save("h.xlsx")
         self.assertIn("stray cell", parley("data", "h.xlsx", fails=True).stderr)
 
-    def test_totals_cause_a_warning(self) -> None:
+    def test_totals_are_left_out_or_refused(self) -> None:
         rows = [[f"P{i}", 40 + i, i * i % 7] for i in range(20)]
-        for before, after in (([], []), ([], [["Mean", 49.5, 2]]), ([], [[None, 990, None]]),
-                              ([["All", 990, 41]], []), (rows + [["Ward A", 990, 41]], []),
-                              (rows * 150, [["All", 990 * 151, None]])):
+        for before, after, said in (
+                ([], [["Mean", 49.5, 2]], "totals=yes"), ([["All", 990, 41]], [], "totals=no"),
+                ([], [[None, 990, None]], "20 used"), (rows + [["Ward A", 990, 41]], [], "40 used"),
+                (rows * 150, [["All", 990 * 151, None]], "3020 used")):
             write_workbook("t.xlsx", rows=[["id", "age", "stay"], *before, *rows, *after])
-            done = parley("fit", "stay ~ age", "t.xlsx")
-            self.assertEqual("totals" in done.stdout + done.stderr, bool(before + after))
+            done = parley("fit", "stay ~ age", "t.xlsx", fails="totals" in said)
+            self.assertIn(said, done.stdout + done.stderr)
+        # Excel declares its Total Row, which need not have sums.
+        write_workbook("t.xlsx", rows=[["id", "age", "stay"], *rows, ["Largest", 59, 4]])
+        book = openpyxl.load_workbook("t.xlsx")
+        book["rows"].add_table(openpyxl.worksheet.table.Table(
+            displayName="Patients", ref="A1:C22", totalsRowCount=1))
+        book.save("t.xlsx")
+        self.assertIn("20 used", parley("fit", "stay ~ age", "t.xlsx").stdout)
 
     def test_parquet_folders(self) -> None:
         table = pyarrow.parquet.read_table("a.parquet")

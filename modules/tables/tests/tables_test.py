@@ -273,7 +273,7 @@ class TablesTest(unittest.TestCase):
         self.assertIn("but the zero_based option",
                       self.simulate(run("zero_based: false"), code=1))
         self.write("train", rows(1), "utf-32-le")
-        self.assertIn("UTF-32", self.simulate(run(), code=1))
+        self.assertEqual(self.last_round(run()), expected)
 
     def test_text_and_run_files_honour_byte_order_marks(self):
         run = ('model { embedding_mlp {} } data { train { text { path: "tëxt" context: 2 } } '

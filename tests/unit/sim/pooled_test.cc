@@ -110,7 +110,7 @@ TEST_F(PooledTest, ASiteWithAnotherUnitFailsTheRun) {
                            "gossip { ad_psgd {} }"}) {
     SCOPED_TRACE(mode);
     const absl::StatusOr<SimulatorResult> result = Train(mode);
-    if (result.ok()) EXPECT_EQ(result->status.state(), v1::FAILED);
+    EXPECT_TRUE(!result.ok() || result->status.state() == v1::FAILED);
     EXPECT_THAT(result.ok() ? result->status.detail()
                             : std::string(result.status().message()),
                 HasSubstr("the update of client-0003 is far larger"));

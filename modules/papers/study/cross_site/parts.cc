@@ -9,7 +9,6 @@
 
 #include "absl/strings/numbers.h"
 #include "common/base/status_macros.h"
-#include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/setup/build.h"
 #include "common/setup/sources.h"
@@ -36,7 +35,7 @@ absl::StatusOr<std::vector<std::string>> PartValues(
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    const std::string text = AsUtf8(rows.fields()[*rows.layout().group]);
+    const std::string text = std::string(rows.fields()[*rows.layout().group]);
     if (composed.insert(ComposedText(text)).second) texts.insert(text);
   }
   std::multimap<double, std::string> numbers;

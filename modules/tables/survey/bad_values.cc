@@ -1,0 +1,154 @@
+#include "modules/tables/survey/bad_values.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
+#include "common/base/text_mark.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
+#include "common/data/csv/codes.h"
+#include "common/data/spelling.h"
+#include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/survey/survey_result.h"
+#include "modules/tables/survey/table_warnings.h"
+
+namespace parley {
+namespace {
+
+// After so many rows, a sample shows the range of the other values.
+constexpr int64_t kRowsReadWhole = 2000;
+constexpr int64_t kSampleStep = 16;
+constexpr int64_t kFewestValues = 20;
+constexpr size_t kMostWords = 4;
+constexpr int64_t kFewestRowsOfWord = 10;
+
+// Returns whether the field may be a code, or is negative.
+bool MayMatter(absl::string_view field) {
+  return field[0] == '-' || field[0] == '8' || field[0] == '9';
+}
+
+}  // namespace
+
+BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
+                     const v1::RunConfig& config)
+    : names_(read.names) {
+  if (read.filter) FindInputs(*read.filter, /*is_handled=*/true);
+  words_.clear();  // A site may well have none of the rows that a run selects.
+  for (const DerivedColumn& column : read.derived)
+    FindInputs(column.expression, column.expression.is_factor);
+  for (const size_t column : read.features) {
+    const auto way = WayOf(config.data().prepare(), names_[column]);
+    if (!way || !way->has_text()) numbers_[column].is_term = HasModel(config);
+  }
+  if (read.duration) numbers_[*read.duration];
+  if (read.target && TargetKindOf(config.model()) == TargetKind::kReal)
+    numbers_[*read.target];
+  const auto is_exempt = [&](size_t column) {
+    return column >= read.file_columns || IsConfirmed(csv, names_[column]);
+  };
+  std::erase_if(numbers_, [&](const auto& column) {
+    return is_exempt(column.first) || handled_.contains(column.first);
+  });
+  std::erase_if(words_,
+                [&](const auto& column) { return is_exempt(column.first); });
+}
+
+void BadValues::FindInputs(const Expression& x, bool is_handled) {
+  using Op = Expression::Op;
+  if (x.op == Op::kColumn) {
+    numbers_[x.index];
+    if (is_handled) handled_.insert(x.index);
+  }
+  const bool compares = x.op == Op::kEqual || x.op == Op::kMatch;
+  const bool tests = compares || x.op == Op::kIfElse || x.op == Op::kStratum;
+  for (const Expression& arg : x.args) {
+    FindInputs(arg, is_handled || tests);
+    if (compares && x.args[0].op == Op::kColumn && arg.op == Op::kConstant &&
+        arg.type == Expression::Type::kText) {
+      words_[x.args[0].index].wanted.insert(arg.text);
+    }
+  }
+}
+
+void BadValues::Add(const CsvRows& rows) {
+  const auto& fields = rows.fields();
+  const bool is_sampled = ++rows_ <= kRowsReadWhole || rows_ % kSampleStep == 0;
+  for (auto& [column, numbers] : numbers_) {
+    const absl::string_view field = fields[column];
+    if (field.empty() || !(is_sampled || MayMatter(field))) continue;
+    double x = 0;
+    if (IsMarkedText(field) ||
+        ReadNumber(field, rows.layout().decimal, x) != nullptr) {
+      continue;
+    }
+    // A 9 is too often a real value.
+    if (x != 9 && absl::c_linear_search(kMissingCodes, x)) {
+      ++numbers.codes[x];
+      continue;
+    }
+    ++numbers.count;
+    numbers.low = std::min(numbers.low, x);
+    numbers.high = std::max(numbers.high, x);
+    numbers.is_whole &= x == std::floor(x);
+  }
+  for (auto& [column, words] : words_) {
+    if (words.rows.size() <= kMostWords && !IsMissing(fields[column]))
+      ++words.rows[Unmarked(fields[column])];
+  }
+}
+
+bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
+  const double range = numbers.high - numbers.low;
+  // Among a few codes, 99 is a category like the others.
+  const bool is_measured = numbers.is_term || !numbers.is_whole || range >= 10;
+  if (numbers.count < kFewestValues || range == 0 || !is_measured) return false;
+  if (code < 0 && numbers.low >= 0) return true;
+  // One outlier may be 99 by chance.
+  if (rows == 1 && std::abs(code) < 100 && numbers.is_whole) return false;
+  return std::max(code - numbers.high, numbers.low - code) > 3 * range;
+}
+
+// If the answer depended on a rare word, a run could probe for it.
+bool BadValues::LacksAll(const Words& words) {
+  if (words.rows.size() < 2 || words.rows.size() > kMostWords) return false;
+  return std::ranges::all_of(words.rows, [&](const auto& found) {
+    const std::string& word = found.first;
+    const auto is_word = [&word](const std::string& wanted) {
+      return SpellingKey(wanted) == SpellingKey(word) ||
+             (SqlTruthOf(word) && SqlTruthOf(word) == SqlTruthOf(wanted));
+    };
+    return found.second >= kFewestRowsOfWord &&
+           std::ranges::none_of(words.wanted, is_word);
+  });
+}
+
+Warnings BadValues::Finish() const {
+  Warnings found;
+  for (const auto& [column, numbers] : numbers_) {
+    const std::string name = Printable(names_[column]);
+    for (const auto& [code, rows] : numbers.codes) {
+      if (!IsApart(numbers, code, rows)) continue;
+      found.push_back(PublicWarning(
+          kBadData, names_[column], "column ", name, " has the value ", code,
+          " apart from its other values, as a code for a missing value is; "
+          "read the file as csv:FILE,replace=",
+          name, ":", code, "=NA", HowToConfirm(name)));
+    }
+  }
+  for (const auto& [column, words] : words_) {
+    if (!LacksAll(words)) continue;
+    const std::string name = Printable(names_[column]);
+    const std::string wanted = Printable(*words.wanted.begin(), 40);
+    found.push_back(PublicWarning(
+        kBadData, names_[column], "column ", name, " is compared with \"",
+        wanted,
+        "\", but has no such value; if the site has another word for it, read "
+        "the file as csv:FILE,replace=",
+        name, ":WORD=", wanted, HowToConfirm(name)));
+  }
+  return found;
+}
+
+}  // namespace parley

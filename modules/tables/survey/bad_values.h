@@ -1,0 +1,59 @@
+// Finds the strong signs of bad data that a site can see in its own table.
+#ifndef PARLEY_MODULES_TABLES_SURVEY_BAD_VALUES_H_
+#define PARLEY_MODULES_TABLES_SURVEY_BAD_VALUES_H_
+
+#include <cmath>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "common/base/warning.h"
+#include "modules/tables/csv/csv_rows.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Looks for codes for missing values among measurements, and for columns that a
+// run compares with words that the site does not use. It must get all rows of
+// the table, so that a run's filter cannot make it tell anything about chosen
+// persons. Thread-compatible.
+class BadValues {
+ public:
+  // `read` is the layout of the table as the run reads it.
+  BadValues(const CsvOptions& csv, const CsvLayout& read,
+            const v1::RunConfig& config);
+
+  void Add(const CsvRows& rows);
+  // Returns a warning with the code kBadData for each sign.
+  Warnings Finish() const;
+
+ private:
+  struct Numbers {
+    bool is_term = false;  // A model takes these numbers as they are.
+    int64_t count = 0;     // Of the sampled ones, without codes.
+    double low = INFINITY, high = -INFINITY;
+    bool is_whole = true;
+    std::map<double, int64_t> codes;
+  };
+  struct Words {
+    std::set<std::string> wanted;
+    absl::flat_hash_map<std::string, int64_t> rows;
+  };
+
+  void FindInputs(const Expression& x, bool is_handled);
+  static bool IsApart(const Numbers& numbers, double code, int64_t rows);
+  static bool LacksAll(const Words& words);
+
+  std::vector<std::string> names_;
+  std::map<size_t, Numbers> numbers_;
+  std::map<size_t, Words> words_;
+  std::set<size_t> handled_;  // The run itself looks at their values.
+  int64_t rows_ = 0;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_TABLES_SURVEY_BAD_VALUES_H_
