@@ -115,6 +115,7 @@ if(TARGET absl::log)  # The older libraries, which we also support, lack the rep
   add_compile_options(-Wno-deprecated-declarations)
 endif()
 find_package(Eigen3 REQUIRED NO_MODULE)
+find_path(NLOHMANN_JSON_FOLDER nlohmann/json.hpp REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(JPEG REQUIRED)

@@ -13,7 +13,7 @@ from typing import Any
 CONDA = pathlib.Path(__file__).resolve().parents[1] / "build/conda"
 GLIBC = 28  # The minor version of the environments' sysroot.
 SYSTEM = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|resolv|anl|util))\.so")
-COMPILED_IN = ("cpp-httplib", "eigen", "xxhash")
+COMPILED_IN = ("cpp-httplib", "eigen", "libboost-headers", "nlohmann_json", "xxhash")
 # Our copy of libstdc++ gets names of its own, so that nothing takes it for the system's:
 # neither auditwheel, which reads only the names of symbol versions, nor a library that is
 # loaded at run time. Each new version name has the same ELF hash as the old one.

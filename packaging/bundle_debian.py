@@ -12,7 +12,7 @@ import sys
 # Every Linux with glibc has these; the compiler's need a glibc of their own age.
 SYSTEM = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+))\.so")
 # Compiled into the program, without a library of their own.
-COMPILED_IN = ("libeigen3-dev", "libjs-chart.js")
+COMPILED_IN = ("libboost-math-dev", "libeigen3-dev", "libjs-chart.js", "nlohmann-json3-dev")
 
 
 def output_of(*command: str | pathlib.Path) -> str:

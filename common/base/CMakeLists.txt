@@ -32,6 +32,8 @@ set_source_files_properties(uninitialized.cc PROPERTIES
 target_link_libraries(parley_base PUBLIC
   absl::flat_hash_map absl::span absl::status absl::statusor absl::str_format
   absl::strings absl::time absl::any_invocable PkgConfig::XXHASH Threads::Threads)
+target_link_libraries(parley_base PRIVATE PkgConfig::UTF8PROC)
+target_include_directories(parley_base SYSTEM PRIVATE ${NLOHMANN_JSON_FOLDER})
 target_precompile_headers(parley_base REUSE_FROM parley_precompiled_common)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   target_sources(parley_base PRIVATE xxh3_avx2.cc)

@@ -2,6 +2,7 @@
 
 #include <charconv>
 #include <cmath>
+#include <nlohmann/json.hpp>
 #include <set>
 
 #include "absl/strings/str_cat.h"
@@ -11,7 +12,7 @@
 namespace parley {
 namespace {
 
-constexpr int kMaxDepth = 64;
+constexpr size_t kMaxDepth = 64;
 
 void AppendQuoted(absl::string_view text, std::string& out) {
   out += '"';
@@ -51,203 +52,81 @@ std::optional<T> ToNumber(const std::string& text) {
 
 }  // namespace
 
-// Recursive descent over one text.
-class JsonParser {
+// Builds a value from the events of nlohmann's parser, which names the methods.
+class JsonParser final : public nlohmann::json::json_sax_t {
  public:
-  explicit JsonParser(absl::string_view text) : text_(text) {}
-
-  absl::StatusOr<Json> Document() {
-    Json value;
-    if (Value(value, 0)) {
-      SkipBlanks();
-      if (at_ == text_.size()) return value;
-      Fail("unexpected text after the value");
+  absl::StatusOr<Json> Document(absl::string_view text) && {
+    // The parser would take a zero byte for the end, and ignore what follows.
+    if (text.find('\0') != text.npos) {
+      Fail("it has a zero byte");
+    } else if (nlohmann::json::sax_parse(text.begin(), text.end(), this)) {
+      return std::move(document_);
     }
-    return absl::InvalidArgumentError(
-        absl::StrCat("invalid JSON at byte ", at_, ": ", error_));
+    return absl::InvalidArgumentError("invalid JSON" + error_);
   }
 
- private:
-  bool Fail(const char* error) {
-    error_ = error;
+  bool null() override { return Put(Json()); }
+  bool boolean(bool value) override { return Put(value); }
+  bool number_integer(int64_t value) override {
+    // The only 0 that has a sign is -0.
+    return value == 0 ? Put(-0.0) : Put(value);
+  }
+  bool number_unsigned(uint64_t value) override { return Put(value); }
+  bool number_float(double value, const std::string& text) override {
+    Json number(value);
+    number.text_ = text;
+    return Put(std::move(number));
+  }
+  bool string(std::string& value) override { return Put(value); }
+  bool binary(binary_t&) override { return Fail("it has binary data"); }
+  bool start_object(size_t) override { return Open(Json::Object()); }
+  bool key(std::string& key) override {
+    open_.back().key = key;
+    return open_.back().keys.insert(key).second || Fail("duplicate key");
+  }
+  bool end_object() override { return end_array(); }
+  bool start_array(size_t) override { return Open(Json::Array()); }
+  bool end_array() override {
+    Json value = std::move(open_.back().value);
+    open_.pop_back();
+    return Put(std::move(value));
+  }
+  // The library's message would quote the input, which may be private.
+  bool parse_error(size_t position, const std::string&,
+                   const nlohmann::json::exception&) override {
+    error_ = absl::StrCat(" at byte ", position - 1);
     return false;
   }
 
-  void SkipBlanks() {
-    while (at_ < text_.size() && (text_[at_] == ' ' || text_[at_] == '\t' ||
-                                  text_[at_] == '\n' || text_[at_] == '\r')) {
-      ++at_;
-    }
+ private:
+  struct Container {
+    Json value;
+    std::string key = {};  // Of the member that is being read.
+    std::set<std::string> keys = {};
+  };
+
+  bool Fail(absl::string_view error) {
+    error_ = absl::StrCat(": ", error);
+    return false;
   }
-
-  char Peek() const { return at_ < text_.size() ? text_[at_] : '\0'; }
-
-  bool Take(char c) {
-    if (Peek() != c || at_ == text_.size()) return false;
-    ++at_;
-    return true;
+  bool Open(Json value) {
+    open_.push_back({std::move(value)});
+    return open_.size() <= kMaxDepth || Fail("too many levels of nesting");
   }
-
-  bool Word(absl::string_view word, Json::Kind kind, Json& value) {
-    if (text_.substr(at_, word.size()) != word) {
-      return Fail("expected null, true or false");
-    }
-    at_ += word.size();
-    value.kind_ = kind;
-    return true;
-  }
-
-  bool Value(Json& value, int depth) {
-    if (depth > kMaxDepth) return Fail("too many levels of nesting");
-    SkipBlanks();
-    switch (Peek()) {
-      case 'n':
-        return Word("null", Json::kNull, value);
-      case 't':
-        return Word("true", Json::kTrue, value);
-      case 'f':
-        return Word("false", Json::kFalse, value);
-      case '"':
-        value.kind_ = Json::kString;
-        return String(value.text_);
-      case '[':
-        return Array(value, depth);
-      case '{':
-        return Object(value, depth);
-      default:
-        value.kind_ = Json::kNumber;
-        return Number(value.text_);
-    }
-  }
-
-  bool Array(Json& value, int depth) {
-    value.kind_ = Json::kArray;
-    Take('[');
-    SkipBlanks();
-    if (Take(']')) return true;
-    while (true) {
-      value.items_.emplace_back();
-      if (!Value(value.items_.back(), depth + 1)) return false;
-      SkipBlanks();
-      if (Take(']')) return true;
-      if (!Take(',')) return Fail("expected , or ]");
-    }
-  }
-
-  bool Object(Json& value, int depth) {
-    value.kind_ = Json::kObject;
-    std::set<std::string> keys;
-    Take('{');
-    SkipBlanks();
-    if (Take('}')) return true;
-    while (true) {
-      SkipBlanks();
-      if (Peek() != '"') return Fail("expected a key in quotes");
-      value.members_.emplace_back();
-      std::string& key = value.members_.back().first;
-      if (!String(key)) return false;
-      if (!keys.insert(key).second) return Fail("duplicate key");
-      SkipBlanks();
-      if (!Take(':')) return Fail("expected :");
-      if (!Value(value.members_.back().second, depth + 1)) return false;
-      SkipBlanks();
-      if (Take('}')) return true;
-      if (!Take(',')) return Fail("expected , or }");
-    }
-  }
-
-  bool Digits(std::string& out) {
-    const size_t start = at_;
-    while (Peek() >= '0' && Peek() <= '9') out += text_[at_++];
-    return at_ > start;
-  }
-
-  bool Number(std::string& out) {
-    if (Take('-')) out += '-';
-    const bool zero = Peek() == '0';
-    const size_t start = at_;
-    if (!Digits(out)) return Fail("expected a value");
-    if (zero && at_ - start > 1) return Fail("leading zero in a number");
-    if (Take('.')) {
-      out += '.';
-      if (!Digits(out)) return Fail("expected a digit");
-    }
-    if (Peek() == 'e' || Peek() == 'E') {
-      out += 'e';
-      ++at_;
-      if (Peek() == '-' || Peek() == '+') {
-        if (Peek() == '-') out += '-';
-        ++at_;
-      }
-      if (!Digits(out)) return Fail("expected a digit");
+  bool Put(Json value) {
+    if (open_.empty()) {
+      document_ = std::move(value);
+    } else if (Container& parent = open_.back(); parent.value.is_array()) {
+      parent.value.Add(std::move(value));
+    } else {
+      parent.value.Set(parent.key, std::move(value));
     }
     return true;
   }
 
-  bool Hex4(uint32_t& code) {
-    code = 0;
-    for (int i = 0; i < 4; ++i, ++at_) {
-      const char c = Peek();
-      code <<= 4;
-      if (c >= '0' && c <= '9') {
-        code |= c - '0';
-      } else if (c >= 'a' && c <= 'f') {
-        code |= c - 'a' + 10;
-      } else if (c >= 'A' && c <= 'F') {
-        code |= c - 'A' + 10;
-      } else {
-        return Fail("expected four hexadecimal digits");
-      }
-    }
-    return true;
-  }
-
-  bool Escape(std::string& out) {
-    constexpr absl::string_view kShort = "\"\\/bfnrt";
-    constexpr absl::string_view kMeaning = "\"\\/\b\f\n\r\t";
-    if (const size_t i = kShort.find(Peek());
-        at_ < text_.size() && i != absl::string_view::npos) {
-      out += kMeaning[i];
-      ++at_;
-      return true;
-    }
-    uint32_t code;
-    if (!Take('u')) return Fail("invalid escape sequence");
-    if (!Hex4(code)) return false;
-    if (code >= 0xDC00 && code <= 0xDFFF) return Fail("unpaired surrogate");
-    if (code >= 0xD800 && code <= 0xDBFF) {
-      uint32_t low;
-      if (!Take('\\') || !Take('u')) return Fail("unpaired surrogate");
-      if (!Hex4(low)) return false;
-      if (low < 0xDC00 || low > 0xDFFF) return Fail("unpaired surrogate");
-      code = 0x10000 + ((code - 0xD800) << 10) + (low - 0xDC00);
-    }
-    AppendUtf8(code, &out);
-    return true;
-  }
-
-  bool String(std::string& out) {
-    Take('"');
-    while (at_ < text_.size()) {
-      if (Take('"')) return true;
-      if (Take('\\')) {
-        if (!Escape(out)) return false;
-        continue;
-      }
-      if (static_cast<unsigned char>(text_[at_]) < 0x20) {
-        return Fail("control character in a string");
-      }
-      const size_t length = Utf8Length(text_.substr(at_, 4));
-      if (length == 0) return Fail("invalid UTF-8");
-      out.append(text_.data() + at_, length);
-      at_ += length;
-    }
-    return Fail("unterminated string");
-  }
-
-  const absl::string_view text_;
-  size_t at_ = 0;
-  const char* error_ = "";
+  Json document_;
+  std::vector<Container> open_;
+  std::string error_;
 };
 
 Json::Json(double value) {
@@ -273,7 +152,7 @@ Json Json::Object() {
 }
 
 absl::StatusOr<Json> Json::Parse(absl::string_view text) {
-  return JsonParser(text).Document();
+  return JsonParser().Document(text);
 }
 
 std::string Json::ToString() const {

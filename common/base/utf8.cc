@@ -1,28 +1,17 @@
 #include "common/base/utf8.h"
 
+#include <utf8proc.h>
+
+#include <algorithm>
 #include <cstring>
 
 namespace parley {
 
 size_t Utf8Length(absl::string_view text) {
-  const auto byte = [&](size_t i) {
-    return i < text.size() ? static_cast<unsigned char>(text[i]) : 0u;
-  };
-  const auto tail = [&](size_t i) { return (byte(i) & 0xC0) == 0x80; };
-  const unsigned first = byte(0);
-  if (first < 0x80) return text.empty() ? 0 : 1;
-  if (first >= 0xC2 && first <= 0xDF) return tail(1) ? 2 : 0;
-  if (first >= 0xE0 && first <= 0xEF) {
-    if (first == 0xE0 && byte(1) < 0xA0) return 0;  // overlong
-    if (first == 0xED && byte(1) > 0x9F) return 0;  // a surrogate
-    return tail(1) && tail(2) ? 3 : 0;
-  }
-  if (first >= 0xF0 && first <= 0xF4) {
-    if (first == 0xF0 && byte(1) < 0x90) return 0;  // overlong
-    if (first == 0xF4 && byte(1) > 0x8F) return 0;  // beyond U+10FFFF
-    return tail(1) && tail(2) && tail(3) ? 4 : 0;
-  }
-  return 0;
+  utf8proc_int32_t character = 0;
+  return std::max<utf8proc_ssize_t>(
+      0, utf8proc_iterate(reinterpret_cast<const uint8_t*>(text.data()),
+                          std::ssize(text), &character));
 }
 
 bool IsUtf8(absl::string_view text) {
@@ -68,27 +57,6 @@ std::string ToUtf8(absl::string_view text) {
     }
   }
   return valid;
-}
-
-void AppendUtf8(uint32_t character, std::string* text) {
-  const auto tail = [&](int shift) {
-    text->push_back(static_cast<char>(0x80 | ((character >> shift) & 0x3F)));
-  };
-  if (character < 0x80) {
-    text->push_back(static_cast<char>(character));
-  } else if (character < 0x800) {
-    text->push_back(static_cast<char>(0xC0 | character >> 6));
-    tail(0);
-  } else if (character < 0x10000) {
-    text->push_back(static_cast<char>(0xE0 | character >> 12));
-    tail(6);
-    tail(0);
-  } else {
-    text->push_back(static_cast<char>(0xF0 | character >> 18));
-    tail(12);
-    tail(6);
-    tail(0);
-  }
 }
 
 }  // namespace parley

@@ -29,9 +29,6 @@ absl::string_view Utf8Prefix(absl::string_view text, size_t bytes);
 // Returns `text` with each invalid byte replaced by U+FFFD.
 std::string ToUtf8(absl::string_view text);
 
-// Appends the encoding of a code point, which must not exceed U+10FFFF.
-void AppendUtf8(uint32_t character, std::string* text);
-
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_BASE_UTF8_H_

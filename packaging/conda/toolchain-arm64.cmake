@@ -9,9 +9,12 @@ set(PROTOC ${tools}/bin/protoc CACHE FILEPATH "")
 set(GRPC_CPP_PLUGIN ${tools}/bin/grpc_cpp_plugin CACHE FILEPATH "")
 include(${CMAKE_CURRENT_LIST_DIR}/toolchain.cmake)
 
-# Eigen, cpp-httplib and xxHash are used as headers, which are the same for all machines.
+# Eigen, Boost.Math, nlohmann's JSON, cpp-httplib and xxHash are used as headers,
+# which are the same for all machines.
 set(Eigen3_DIR ${tools}/share/eigen3/cmake CACHE PATH "")
-set(HTTPLIB_FOLDER ${tools}/include CACHE PATH "")
+foreach(library HTTPLIB BOOST_MATH NLOHMANN_JSON)
+  set(${library}_FOLDER ${tools}/include CACHE PATH "")
+endforeach()
 file(CONFIGURE OUTPUT ${tools}/inlined/libxxhash.pc CONTENT
   "Name: xxhash\nDescription: Inlined\nVersion: 0.8\nCflags: -I${tools}/include -DXXH_INLINE_ALL\n")
 set(ENV{PKG_CONFIG_LIBDIR} ${conda_libraries}/lib/pkgconfig:${tools}/inlined)

@@ -74,7 +74,7 @@ SAYS = [
     ("parley report garbage", 1, "garbage/journal is damaged or not a journal: *"),
     ("parley report metrics", 1,
      "metrics/metrics.jsonl is damaged at line 1 (restore the file or delete that line): "
-     "invalid JSON at byte 10: expected a value"),
+     "invalid JSON at byte 10"),
     ("parley model show folder", 1,
      "folder contains no model: found neither a checkpoint nor model.safetensors"),
     ("parley model show cut", 1, "cut/checkpoint-00000003: *"),

@@ -16,9 +16,8 @@ double TwoSidedTail(double t, double degrees);
 double FisherTail(double f, double numerator_degrees,
                   double denominator_degrees);
 
-// Returns the t > 0 whose TwoSidedTail is `probability`. The search stops early
-// if it has reached the relative `tolerance`.
-double CriticalValue(double probability, double degrees, double tolerance = 0);
+// Returns the t > 0 whose TwoSidedTail is `probability`.
+double CriticalValue(double probability, double degrees);
 
 }  // namespace parley
 

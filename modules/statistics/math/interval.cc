@@ -7,20 +7,6 @@
 #include "modules/statistics/math/distributions.h"
 
 namespace parley {
-namespace {
-
-// It is found by bisection, and a band asks for the same at every point.
-double Student95(double freedom) {
-  // Another tolerance would change the last digits in a finished study's files.
-  constexpr double kTolerance = 1e-14;
-  thread_local double last_freedom = 0, last = 0;
-  if (freedom != last_freedom)
-    last = CriticalValue(1 - 0.95, freedom, kTolerance);
-  last_freedom = freedom;
-  return last;
-}
-
-}  // namespace
 
 Interval MeanInterval(absl::Span<const double> values) {
   Interval interval;
@@ -34,7 +20,8 @@ Interval MeanInterval(absl::Span<const double> values) {
   if (interval.count > 0) interval.mean = mean;
   if (!interval.has_ends()) return interval;
   const double n = static_cast<double>(interval.count);
-  const double half = Student95(n - 1) * std::sqrt(squares / (n - 1) / n);
+  const double half =
+      CriticalValue(0.05, n - 1) * std::sqrt(squares / (n - 1) / n);
   interval.low = mean - half;
   interval.high = mean + half;
   return interval;
