@@ -23,7 +23,7 @@ absl::StatusOr<TextDecoder> TextDecoder::Create(const std::string& encoding) {
   }
   return absl::InvalidArgumentError(
       absl::StrCat("unknown encoding ", Printable(encoding),
-                   "; `iconv --list` prints the names, such as windows-1252"));
+                   "; `iconv -l` prints the names, such as windows-1252"));
 }
 
 TextDecoder::TextDecoder(void* converter)
@@ -43,6 +43,14 @@ bool TextDecoder::Decode(std::string& bytes, std::string& text) {
   }
   bytes.erase(0, bytes.size() - left);
   return error != EILSEQ;
+}
+
+void TextDecoder::Finish(std::string& text) {
+  char last[16];
+  char* out = last;
+  size_t room = sizeof last;
+  iconv(converter_.get(), nullptr, nullptr, &out, &room);
+  text.append(last, out);
 }
 
 std::string TakeByteOrderMark(absl::string_view& bytes) {

@@ -19,6 +19,9 @@ class TextDecoder {
   // Moves the complete characters from `bytes` to the end of `text`. Returns
   // false if it has stopped at bytes that are no character.
   bool Decode(std::string& bytes, std::string& text);
+  // Appends the last character, which some encodings hold back in case an
+  // accent follows.
+  void Finish(std::string& text);
 
  private:
   explicit TextDecoder(void* converter);

@@ -41,6 +41,11 @@ std::string CodeText(absl::string_view field, FieldForm form) {
   return text;
 }
 
+bool HasLeadingZero(absl::string_view field) {
+  return field.size() > 1 && field[0] == '0' &&
+         std::ranges::all_of(field, absl::ascii_isdigit);
+}
+
 absl::string_view WithoutZeroFraction(absl::string_view text) {
   const size_t point = text.find_last_not_of('0');
   const bool has =

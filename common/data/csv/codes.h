@@ -18,6 +18,9 @@ std::string UsualDigits(double x);
 // the program that wrote it: 1,50 yields "1.50", .5 "0.5" and 1e+05 "100000".
 std::string CodeText(absl::string_view field, FieldForm form = {});
 
+// Returns whether the field is a whole number with a leading zero, as 0420 is.
+bool HasLeadingZero(absl::string_view field);
+
 // The following functions take a result of CodeText.
 
 // Returns "7" for "7.0" and "7.00", and other text unchanged. Programs add such

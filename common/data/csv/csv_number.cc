@@ -96,7 +96,7 @@ Marks MarksOfNormalized(absl::string_view text) {
 bool IsOneOf(absl::string_view text,
              absl::Span<const absl::string_view> words) {
   return std::ranges::any_of(words, [&](absl::string_view word) {
-    return text.size() == word.size() && absl::EqualsIgnoreCase(text, word);
+    return absl::EqualsIgnoreCase(text, word);
   });
 }
 

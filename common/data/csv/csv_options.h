@@ -197,7 +197,8 @@ struct CsvOptions {
   // A name that iconv knows, or empty for UTF-8. A byte order mark overrides
   // it.
   std::string encoding = {};
-  // Whether a row that may be totals is totals. If false, every row is data.
+  // Whether a row that may be totals is totals. If false, no sums are looked
+  // for.
   std::optional<bool> totals = {};
   // The columns whose values are right, although they look like bad data.
   std::vector<std::string> confirmed = {};

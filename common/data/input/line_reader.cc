@@ -88,6 +88,8 @@ void LineReader::Decode() {
   if (!decoder_->Decode(raw_, text) || (at_end_ && !raw_.empty())) {
     text += '\xFF';
     at_end_ = true;
+  } else if (at_end_) {
+    decoder_->Finish(text);
   }
   if (buffer_.size() < filled_ + text.size()) {
     buffer_.resize(filled_ + text.size());

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
 #include "modules/tables/prepare/column_summarizer.h"
 
@@ -13,13 +14,15 @@ void SiteColumn::Add(absl::string_view field, FieldForm form) {
   if (IsMissing(field, form.keeps_none)) return;
   std::string code = CodeText(field, form);
   double x = 0;
-  if (!TruthOf(field) && ReadPrepared(field, form, false, x) == nullptr) {
+  if (!TruthOf(field) && !IsMarkedText(field) &&
+      ReadPrepared(field, form, false, x) == nullptr) {
     numbers_.back() = x + 0.0;  // Not a negative zero.
     has_dates_ = has_dates_ || !ValueOfCode(code);
     if (!IsCode(code) && WithoutZeroFraction(code) == code && !IsLongCode(code))
       return;
   } else {
     has_texts_ = true;
+    has_padded_codes_ |= HasLeadingZero(code);
   }
   const auto [found, added] = index_of_text_.emplace(
       std::move(code), static_cast<int32_t>(texts_.size()));
@@ -46,7 +49,7 @@ bool SiteColumn::IsMostlyNumbers(size_t most) const {
     ++numbers;
     if (seen.size() <= most) seen.insert(numbers_[row]);
   }
-  return seen.size() > most && numbers > 4 * texts;
+  return !has_padded_codes_ && seen.size() > most && numbers > 4 * texts;
 }
 
 SiteColumn::Levels SiteColumn::ToLevels() const {

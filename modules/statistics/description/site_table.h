@@ -62,6 +62,7 @@ class SiteColumn {
   absl::flat_hash_map<std::string, int32_t> index_of_text_;
   bool has_texts_ = false;
   bool has_dates_ = false;
+  bool has_padded_codes_ = false;
 };
 
 struct SiteTable {

@@ -190,7 +190,7 @@ class NewtonTest(unittest.TestCase):
                 self.simulate(run_file(model, newton + " ridge: 0.01", columns))
 
     def test_hard_data_converges(self):
-        self.use(ROWS, outlier=lambda row, i: 999999 if i == 0 else i % 5,
+        self.use(ROWS, outlier=lambda row, i: 10 ** 6 if i == 0 else i % 5,
                  cases=lambda row, i: row["cases"] * 10 ** 6 + (row["group"] == "a") * 10 ** 9,
                  value=lambda row, _: 3 * row["age"] - 2,
                  ill=lambda row, _: "sick" if row["site"] == "east" else row["ill"])

@@ -322,6 +322,8 @@ TEST_P(PooledRowsTest, EveryNumberIsCloseOrBoundedOrAbsent) {
                        {"kind", kind},
                        {"x", std::isnan(x) ? "" : absl::StrCat(x)}},
                       died);
+      // Random sites may differ as much as units do.
+      sites[site].table.warnings = {PublicWarning("confirmed", "x")};
     }
     if (seed % 4 == 1) sites["site1"].min_rows = 10;
     const DescriptionOptions options = {.min_rows = 10,

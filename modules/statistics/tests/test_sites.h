@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "common/base/log.h"
+#include "common/wire/warnings.h"
 #include "gtest/gtest.h"
 #include "modules/statistics/description/describer.h"
 #include "modules/statistics/description/site_description.h"
@@ -40,6 +42,7 @@ inline Json DescribeTestSites(DescriptionOptions options,
   std::map<std::string, v1::DescribeAnswer> names;
   for (const auto& [name, site] : sites) {
     names[name] = NameSiteColumns(options, site.table).value();
+    AddPublicWarnings(site.table.warnings, names[name].mutable_warnings());
   }
   Describer describer = Describer::Create(options, names).value();
   for (bool tabled = false; !describer.done();) {
@@ -59,7 +62,8 @@ inline Json DescribeTestSites(DescriptionOptions options,
       present.push_back(name);
     }
     tabled = tabled || question.step() == v1::DescribeQuestion::TABLE;
-    EXPECT_TRUE(describer.Take(answers, present).ok());
+    const absl::Status taken = describer.Take(answers, present);
+    PARLEY_CHECK(taken.ok());
   }
   return describer.Result();
 }

@@ -101,7 +101,7 @@ class UnequalSites(QuerySitesCase):
         for name, step in (("a", 0.1), ("b", 1)):
             self.write(f"{name}.csv", "x,t,e\n" + "".join(
                 f"{i % 7},{step * i},1\n" for i in range(1, 200)))
-        fit = self.result("fit Surv(t,e)~x a.csv b.csv --horizon 50")
+        fit = self.result("fit Surv(t,e)~x a.csv csv:b.csv,confirm=t --horizon 50")
         self.assertEqual(fit["baselines"][0]["rows"], 398)
         self.assertIn("hazards differ", self.warnings)
         self.result("validate Surv(pmin(months,end),died&months<end)~1-exp(-50*rate) north.csv "

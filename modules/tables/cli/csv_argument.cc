@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <map>
+#include <span>
 #include <utility>
 #include <variant>
 
@@ -12,11 +13,26 @@
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/config/ranges.h"
+#include "common/files/file_hash.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "modules/tables/sources/table_file.h"
 
 namespace parley {
+namespace {
+
+bool IsCopy(const CsvOptions& a, const CsvOptions& b) {
+  std::error_code error;
+  const uintmax_t size = std::filesystem::file_size(a.path, error);
+  if (error || a.table != b.table ||
+      size != std::filesystem::file_size(b.path, error))
+    return false;
+  int64_t bytes = 0;
+  const absl::StatusOr<std::string> hash = HashFile(a.path, &bytes);
+  return hash.ok() && hash == HashFile(b.path, &bytes);
+}
+
+}  // namespace
 
 bool HasTablePrefix(const std::string& argument) {
   return argument.starts_with("csv:") || argument.starts_with("table:");
@@ -75,6 +91,12 @@ absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
     };
     if (std::any_of(files.begin(), file, is_same)) {
       return absl::InvalidArgumentError(file->csv.path + " is named twice");
+    }
+    for (const SiteCsvFile& other : std::span(files.begin(), file)) {
+      if (!IsCopy(file->csv, other.csv)) continue;
+      return absl::InvalidArgumentError(absl::StrCat(
+          file->csv.path, " is a copy of ", other.csv.path,
+          ", so its rows would count twice; leave one of them out"));
     }
   }
   return files;

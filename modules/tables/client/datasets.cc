@@ -36,6 +36,7 @@
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/survey.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "tools/modules/table.h"
 
 namespace parley {
@@ -347,6 +348,12 @@ void TablesModule::AddTo(SessionHooks& hooks) {
          const v1::RunConfig& config) -> absl::StatusOr<Warnings> {
     PARLEY_RETURN_IF_ERROR(
         Marked(CheckOwnAgainstPooled(spec, config), kPublicMark));
+    // No survey has looked at the table of a run that continues a model.
+    if ((config.start().has_run() || config.start().has_file()) &&
+        !config.privacy().has_dp()) {
+      PARLEY_RETURN_IF_ERROR(
+          Marked(RefuseBadData(TableWarnings(spec, config, {})), kPublicMark));
+    }
     // Only a warning: a run that Parley 0.2 began must continue in this order.
     const absl::Status order = CheckOwnColumnOrder(config, spec);
     Warnings warnings = OwnDataWarnings(spec, config);

@@ -138,6 +138,17 @@ std::set<std::string> NameKeysOf(const Names& names) {
   return keys;
 }
 
+bool HidesPsqlErrors(const v1::SiteDataset& dataset) {
+  bool is_psql = false, reads_file = false;
+  for (const std::string& word : dataset.command()) {
+    if (absl::StrContains(word, "ON_ERROR_STOP")) return false;
+    reads_file |=
+        is_psql && (word.starts_with("-f") || word.starts_with("--file"));
+    is_psql |= word == "psql" || word.ends_with("/psql");
+  }
+  return reads_file;
+}
+
 absl::Status OpenCsvDataset(const v1::Site& site, CsvOptions csv,
                             bool needs_persons, v1::SiteDataset& dataset) {
   csv.without_target = csv.target.empty();
@@ -240,6 +251,11 @@ absl::Status ResolveSource(const std::string& folder,
     std::string& sql = SqlFieldOf(dataset, dataset.sql_file().empty());
     PARLEY_ASSIGN_OR_RETURN(sql,
                             ReadSqlFile(std::filesystem::path(folder) / file));
+  }
+  if (HidesPsqlErrors(dataset)) {
+    return absl::InvalidArgumentError(
+        "psql -f reports success after an error, so the table could be "
+        "incomplete; add \"-v\", \"ON_ERROR_STOP=1\" to the command");
   }
   if (!dataset.command().empty())
     dataset.mutable_resolved()->set_folder(folder);

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -53,6 +54,7 @@ class Finder {
     PARLEY_RETURN_IF_ERROR(CheckDialect());
     PARLEY_RETURN_IF_ERROR(options_.header.value_or(true) ? FindNames()
                                                           : CountColumns());
+    PARLEY_RETURN_IF_ERROR(CheckNotSpaced(sample_));
     PARLEY_RETURN_IF_ERROR(FitRows());
     NoteUnnamedColumns();
     PARLEY_ASSIGN_OR_RETURN(const std::set<size_t> inputs,
@@ -217,8 +219,8 @@ class Finder {
     return absl::OkStatus();
   }
 
-  // In a table of words alone, a second such row is a sign that it is no
-  // header.
+  // Removes the copies of the header from the sample. They stay if the table
+  // has no numbers, where they show that the first row may be data.
   void DropRepeatedHeaders(size_t at) {
     std::vector<CsvRow>& rows = sample_.rows;
     const CsvRow header = rows[at];
@@ -282,6 +284,23 @@ class Finder {
         "then named 1, 2, ...), or to true if this line is the header");
   }
 
+  // Such a file would be read as one column of text.
+  absl::Status CheckNotSpaced(const CsvSample& sample) const {
+    if (sample.rows.empty() || !layout_.declared.empty())
+      return absl::OkStatus();
+    const CsvRow& last = sample.rows.back();
+    if (last.fields.size() != 1) return absl::OkStatus();
+    const std::vector<absl::string_view> words =
+        absl::StrSplit(last.fields[0], ' ', absl::SkipEmpty());
+    const auto numbers = std::ranges::count_if(
+        words, [](auto word) { return ValueOfCode(word).has_value(); });
+    if (numbers < 2 || MarksOf(last.fields[0]) != Marks::kNoNumber)
+      return absl::OkStatus();
+    return Error(last.line,
+                 "the fields seem to be separated by spaces; export the table "
+                 "with commas, semicolons or tabs");
+  }
+
   // Reports a missing target, using the separator that yields the most names.
   absl::Status NoTarget(std::vector<CsvSample> samples) const {
     const CsvSample* best = nullptr;
@@ -305,6 +324,7 @@ class Finder {
           options_.path,
           ": expected a header with column names, got an empty file"));
     }
+    PARLEY_RETURN_IF_ERROR(CheckNotSpaced(*best));
     const CsvRow& first = best->rows[at];
     const std::string anchor = AnchorColumn(options_);
     if (!options_.header &&
@@ -527,14 +547,21 @@ class Finder {
       return !IsMissing(text) &&
              !std::ranges::all_of(text, absl::ascii_isdigit);
     };
-    const auto is_padded = [](const std::string& text) {
-      return text.size() > 1 && text[0] == '0';
-    };
     for (const size_t column : layout_.features) {
-      if (column < layout_.file_columns &&
-          FindValue(column, is_other) == nullptr &&
-          FindValue(column, is_padded) != nullptr) {
+      if (column >= layout_.file_columns || FindValue(column, is_other))
+        continue;
+      if (FindValue(column, HasLeadingZero) != nullptr) {
         layout_.codes.push_back(column);
+        continue;
+      }
+      const std::string* const first = FindValue(
+          column, [](const std::string& text) { return !IsMissing(text); });
+      const auto has_other_width = [first](const std::string& text) {
+        return !IsMissing(text) && text.size() != first->size();
+      };
+      if (sample_.is_cut && first != nullptr && first->size() > 2 &&
+          FindValue(column, has_other_width) == nullptr) {
+        layout_.possible_codes.push_back(column);
       }
     }
   }

@@ -60,6 +60,9 @@ struct CsvLayout {
   std::vector<size_t> literal = {};
   // The features whose numbers are codes with leading zeros, and so are text.
   std::vector<size_t> codes = {};
+  // Those whose first rows have whole numbers of one width, so that such a code
+  // may still follow.
+  std::vector<size_t> possible_codes = {};
   bool IsMissingIn(size_t column, absl::string_view field) const {
     return IsMissing(field) && !(has_words[column] && IsNone(field));
   }

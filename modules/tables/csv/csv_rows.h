@@ -52,9 +52,8 @@ class CsvRows {
   // that are no data.
   Warnings UnusedEdits() const;
   int64_t line() const { return records_.current().line(); }
-  double share() const {
-    return records_.current().share();
-  }  // See LineReader.
+  // See LineReader.
+  double share() const { return records_.current().share(); }
   // Returns InvalidArgument with the message "path:line: what".
   absl::Status Error(absl::string_view what) const {
     return records_.current().Error(what);

@@ -43,6 +43,7 @@ absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
     sample.rows.push_back(
         {records.line(), {records.fields().begin(), records.fields().end()}});
   }
+  sample.is_cut = sample.rows.size() == CsvSample::kRows;
   sample.declared = records.declared();
   sample.notes = records.notes();
   return sample;

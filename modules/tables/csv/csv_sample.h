@@ -24,6 +24,7 @@ struct CsvSample {
 
   char separator;
   std::vector<CsvRow> rows = {};
+  bool is_cut = false;      // The file may have more rows.
   absl::Status wrong = {};  // The parse error that ended the sample, if any.
   std::vector<ColumnInfo> declared = {};
   std::vector<std::string> notes = {};

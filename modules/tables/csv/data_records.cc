@@ -7,6 +7,7 @@
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
+#include "common/data/csv/codes.h"
 
 namespace parley {
 namespace {
@@ -38,6 +39,12 @@ DataRecords::DataRecords(const CsvOptions& options, const CsvLayout& layout,
       is_lenient_(options.lenient.has_value()),
       records_(std::move(records)),
       totals_(layout.decimal) {
+  // A row of data may equal a header such as 0,1,2.
+  if (std::ranges::all_of(header_, [](const std::string& name) {
+        return name.empty() || ValueOfCode(name).has_value();
+      })) {
+    header_names_.clear();
+  }
   while (fewest_fields_ > 0 && layout.names[fewest_fields_ - 1].empty())
     --fewest_fields_;
 }
@@ -84,7 +91,10 @@ absl::StatusOr<bool> DataRecords::Next() {
     if (!more) break;
     if (++rows_ == 1) first_line_ = records_.line();
     if (has_totals_ == false) return true;
-    if (!totals_.NeedsVerdict(records_.fields())) return has_skipped_ = true;
+    if (!totals_.NeedsVerdict(records_.fields())) {
+      has_unsummed_rows_ = true;
+      return true;
+    }
     PARLEY_ASSIGN_OR_RETURN(const bool is_totals, IsTotals());
     if (!is_totals) return true;
   }
@@ -94,24 +104,39 @@ absl::StatusOr<bool> DataRecords::Next() {
 
 absl::StatusOr<bool> DataRecords::IsTotals() {
   using enum TotalsFinder::Verdict;
-  if (std::exchange(has_skipped_, false))
+  if (std::exchange(has_unsummed_rows_, false))
     PARLEY_RETURN_IF_ERROR(AddSkippedRows());
   summed_line_ = records_.line();
   const TotalsFinder::Verdict verdict = totals_.Judge(records_.fields());
-  // With differential privacy, no row may decide whether reading fails.
-  const bool drops_doubtful = has_totals_ == true || is_lenient_;
-  if (verdict == kTotals || (verdict != kData && drops_doubtful)) {
+  bool is_totals = verdict == kTotals;
+  if (has_totals_ == true && verdict != kData) {
+    PARLEY_ASSIGN_OR_RETURN(const bool is_near_end, IsNearEnd());
+    is_totals = verdict != kDoubtfulAtEnd || is_near_end;
+  }
+  if (is_totals) {
     totals_.AddTotals();
     ++totals_rows_;
     return true;
   }
-  if (verdict == kProbablyTotals) return MayBeTotals(records_.line());
-  if (verdict == kPerhapsTotals) {
+  // With differential privacy, no row may decide whether reading fails.
+  if (verdict == kDoubtful && !is_lenient_) return MayBeTotals(records_.line());
+  if (verdict == kDoubtfulAtEnd) {
     doubtful_row_ = rows_;
     doubtful_line_ = records_.line();
   }
   totals_.Add(records_.fields());
   return false;
+}
+
+absl::StatusOr<bool> DataRecords::IsNearEnd() {
+  if (!all_rows_) {
+    PARLEY_ASSIGN_OR_RETURN(CsvRecords reader,
+                            CsvRecords::Open(path_, separator_, location_));
+    int64_t rows = 0, headers = 0;
+    while (NextFilled(reader, headers).value_or(false)) ++rows;
+    all_rows_ = rows;
+  }
+  return *all_rows_ - rows_ <= kMostRowsBelowTotals;
 }
 
 absl::Status DataRecords::AddSkippedRows() {

@@ -41,6 +41,7 @@ class DataRecords {
   absl::StatusOr<bool> NextFilled(CsvRecords& records, int64_t& headers) const;
   absl::StatusOr<bool> IsTotals();
   absl::Status AddSkippedRows();
+  absl::StatusOr<bool> IsNearEnd();
   absl::Status CheckEnd() const;
   absl::Status MayBeTotals(int64_t line) const;
 
@@ -60,8 +61,9 @@ class DataRecords {
 
   TotalsFinder totals_;
   int64_t summed_line_ = 0;  // `totals_` has the rows up to this line.
-  bool has_skipped_ = false;
+  bool has_unsummed_rows_ = false;
   std::optional<CsvRecords> second_reader_;  // For those rows.
+  std::optional<int64_t> all_rows_;          // Counted only if needed.
   int64_t doubtful_row_ = 0, doubtful_line_ = 0;
 };
 

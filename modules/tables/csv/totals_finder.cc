@@ -81,15 +81,17 @@ TotalsFinder::Verdict TotalsFinder::Judge(Row row) const {
     }
   }
   const int64_t matches = std::ssize(sums);
-  if (matches >= 2 && (ordinary == 0 || (has_gap && matches > ordinary)))
-    return Verdict::kTotals;
+  if (matches >= 2 && (ordinary == 0 || (has_gap && matches > ordinary))) {
+    return has_many_terms || matches > 2 ? Verdict::kTotals
+                                         : Verdict::kDoubtful;
+  }
   if (has_gap && has_many_terms && ordinary == 0) return Verdict::kTotals;
   if (matches + means == 0 || (matches == 1 && !has_many_terms) ||
       matches + means < ordinary) {
     return Verdict::kData;
   }
-  return has_gap && matches + means >= 2 ? Verdict::kProbablyTotals
-                                         : Verdict::kPerhapsTotals;
+  return has_gap && matches + means >= 2 ? Verdict::kDoubtful
+                                         : Verdict::kDoubtfulAtEnd;
 }
 
 void TotalsFinder::Add(Row row) {

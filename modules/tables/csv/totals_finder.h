@@ -20,8 +20,8 @@ class TotalsFinder {
 
   enum class Verdict {
     kData,
-    kPerhapsTotals,  // At the end of a table, that is no coincidence.
-    kProbablyTotals,
+    kDoubtfulAtEnd,  // It may be totals if it is among the last rows.
+    kDoubtful,       // It may be totals wherever it stands.
     kTotals,
   };
 

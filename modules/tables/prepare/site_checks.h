@@ -14,8 +14,9 @@
 
 namespace parley {
 
-// The codes of warnings that are strong signs of bad data. Any site can confirm
-// that the sites really differ, but only its own values otherwise.
+// The codes of warnings that are strong signs of bad data. The first concerns
+// one site, which alone can confirm its values. Any site can confirm the
+// second.
 inline constexpr char kBadData[] = "bad_data";
 inline constexpr char kSitesDisagree[] = "sites_disagree";
 

@@ -19,7 +19,8 @@ MISSING = "NA"
 MAX_LEVELS = 1000  # A larger Parquet dictionary holds identifiers or free text.
 DAY = 86400
 # Among numbers, a code with such a label is no measurement, even if the file does not declare it.
-NO_ANSWER = r"refus|missing|unknown|do(n.?t| not) know|no (answer|response)|not (appl|asked|stated)"
+NO_ANSWER = (r"(refus(ed|al)( to answer)?|missing( data| value)?|unknown|do(n.?t| not) know"
+             r"|no (answer|response)|not (applicable|asked|stated))")
 
 # The origin of each program's dates, and its display formats for them: a pattern, the seconds in
 # a unit, and whether it has a time of day. pyreadstat's own lists lack many common formats.
@@ -196,19 +197,26 @@ def find_header(rows: dict[int, dict[int, Any]]) -> int:
          "table:FILE,header=3")
 
 
-def declared_totals(path: str, header: int, names: list[str]) -> Iterable[int]:
-    """Yields the Total Row of each Excel table with this header. Calamine does not report it."""
+def declared_totals(path: str, sheet: str) -> Iterable[int]:
+    """Yields the Total Row of each Excel table on the sheet. Calamine does not report it."""
     if not zipfile.is_zipfile(path):
         return
     with zipfile.ZipFile(path) as book:
-        for part in book.infolist():
-            if not re.fullmatch(r"xl/tables/[^/]*\.xml", part.filename) or part.file_size > 1e7:
-                continue
-            table = ElementTree.fromstring(book.read(part))
-            rows = [int(number) for number in re.findall(r"\d+", table.get("ref", ""))]
-            columns = {each.get("name", "").strip() for each in table.findall(".//{*}tableColumn")}
-            if table.get("totalsRowCount") == "1" and rows[0] == header and columns <= set(names):
-                yield rows[-1]
+        def read(part: str) -> ElementTree.Element:
+            is_usable = part in book.namelist() and book.getinfo(part).file_size < 1e7
+            return ElementTree.fromstring(book.read(part) if is_usable else "<none/>")
+
+        def links(part: str) -> dict[str, str]:
+            folder, name = os.path.split(part)
+            return {link.get("Id", ""):
+                    os.path.normpath(os.path.join(folder, link.get("Target", ""))).lstrip("/")
+                    for link in read(f"{folder}/_rels/{name}.rels")}
+
+        ids = [value for each in read("xl/workbook.xml").findall(".//{*}sheet")
+               for key, value in each.items() if each.get("name") == sheet and key.endswith("}id")]
+        for part in links(links("xl/workbook.xml")[ids[0]]).values() if ids else ():
+            if "/tables/" in part and (table := read(part)).get("totalsRowCount") == "1":
+                yield int(re.findall(r"\d+", table.get("ref", ""))[-1])
 
 
 def convert_excel(path: str, table: str, header: int) -> None:
@@ -240,8 +248,8 @@ def convert_excel(path: str, table: str, header: int) -> None:
         line("#parley-note", "guessed header")  # For csv_layout.cc.
     if at > 1:
         line("#parley-note", f"using row {at} as the header and skipping the rows above it")
-    for number in declared_totals(path, at, list(map(plain, rows[at].values()))):
-        if rows.pop(number, None):
+    for number in declared_totals(path, table or sheets[0]):
+        if number > at and rows.pop(number, None):
             line("#parley-note", "warning: left out 1 row of totals")
     filled = [row for number, row in rows.items() if number >= at and row.keys() & rows[at]]
     used = [[row.get(place) for row in filled] for place in sorted(set().union(*filled))]
@@ -262,7 +270,8 @@ def labelled_column(name: str, label: str, values: list[Any], is_text: bool,
         declare(name, "category", label, levels.values(), warning)
         fields = {code: field(text) for code, text in levels.items()}
         return (fields.get(x, MISSING) for x in values)
-    absent = {code for code in codes & labels.keys() if re.search(NO_ANSWER, labels[code], re.I)}
+    absent = {code for code in codes & labels.keys()
+              if re.fullmatch(rf"{NO_ANSWER}(\W+{NO_ANSWER})*\W*", labels[code], re.I)}
     if absent and not is_text:
         declare(name, "number", label,
                 warning="has codes with labels such as Refused, which count as missing")

@@ -230,7 +230,8 @@ def choose_zone(db: Any, query: Query, tables: list[Table]) -> None:
                    unnest([min(instant), max(instant)]) AS instant
             FROM ({times}) WHERE instant IS NOT NULL GROUP BY date_trunc('month', clock), minutes)
         SELECT min(name) FROM (SELECT name FROM pg_timezone_names(), ends GROUP BY name
-                               HAVING bool_and(timezone(name, instant) = clock))""").fetchall()[0][0]
+                               HAVING bool_and(timezone(name, instant) = clock))
+        """).fetchall()[0][0]
     if zone is None:
         raise QueryError("the times have offsets from UTC that no single time zone has, so their "
                          "dates are ambiguous; the site must export them in one zone")

@@ -24,8 +24,7 @@ constexpr int64_t kFewestValues = 20;
 constexpr size_t kMostWords = 4;
 constexpr int64_t kFewestRowsOfWord = 10;
 
-// Returns whether the field may be a code, or is negative.
-bool MayMatter(absl::string_view field) {
+bool MayBeCodeOrNegative(absl::string_view field) {
   return field[0] == '-' || field[0] == '8' || field[0] == '9';
 }
 
@@ -34,13 +33,14 @@ bool MayMatter(absl::string_view field) {
 BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
                      const v1::RunConfig& config)
     : names_(read.names) {
-  if (read.filter) FindInputs(*read.filter, /*is_handled=*/true);
+  if (read.filter) FindInputs(*read.filter, /*is_tested=*/true);
   words_.clear();  // A site may well have none of the rows that a run selects.
   for (const DerivedColumn& column : read.derived)
     FindInputs(column.expression, column.expression.is_factor);
   for (const size_t column : read.features) {
     const auto way = WayOf(config.data().prepare(), names_[column]);
-    if (!way || !way->has_text()) numbers_[column].is_term = HasModel(config);
+    if (!way || !way->has_text())
+      numbers_[column].is_model_term = HasModel(config);
   }
   if (read.duration) numbers_[*read.duration];
   if (read.target && TargetKindOf(config.model()) == TargetKind::kReal)
@@ -49,22 +49,22 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
     return column >= read.file_columns || IsConfirmed(csv, names_[column]);
   };
   std::erase_if(numbers_, [&](const auto& column) {
-    return is_exempt(column.first) || handled_.contains(column.first);
+    return is_exempt(column.first) || tested_.contains(column.first);
   });
   std::erase_if(words_,
                 [&](const auto& column) { return is_exempt(column.first); });
 }
 
-void BadValues::FindInputs(const Expression& x, bool is_handled) {
+void BadValues::FindInputs(const Expression& x, bool is_tested) {
   using Op = Expression::Op;
   if (x.op == Op::kColumn) {
     numbers_[x.index];
-    if (is_handled) handled_.insert(x.index);
+    if (is_tested) tested_.insert(x.index);
   }
   const bool compares = x.op == Op::kEqual || x.op == Op::kMatch;
   const bool tests = compares || x.op == Op::kIfElse || x.op == Op::kStratum;
   for (const Expression& arg : x.args) {
-    FindInputs(arg, is_handled || tests);
+    FindInputs(arg, is_tested || tests);
     if (compares && x.args[0].op == Op::kColumn && arg.op == Op::kConstant &&
         arg.type == Expression::Type::kText) {
       words_[x.args[0].index].wanted.insert(arg.text);
@@ -76,8 +76,9 @@ void BadValues::Add(const CsvRows& rows) {
   const auto& fields = rows.fields();
   const bool is_sampled = ++rows_ <= kRowsReadWhole || rows_ % kSampleStep == 0;
   for (auto& [column, numbers] : numbers_) {
+    if (column >= fields.size()) continue;
     const absl::string_view field = fields[column];
-    if (field.empty() || !(is_sampled || MayMatter(field))) continue;
+    if (field.empty() || !(is_sampled || MayBeCodeOrNegative(field))) continue;
     double x = 0;
     if (IsMarkedText(field) ||
         ReadNumber(field, rows.layout().decimal, x) != nullptr) {
@@ -94,7 +95,8 @@ void BadValues::Add(const CsvRows& rows) {
     numbers.is_whole &= x == std::floor(x);
   }
   for (auto& [column, words] : words_) {
-    if (words.rows.size() <= kMostWords && !IsMissing(fields[column]))
+    if (column < fields.size() && words.rows.size() <= kMostWords &&
+        !IsMissing(fields[column]))
       ++words.rows[Unmarked(fields[column])];
   }
 }
@@ -102,7 +104,8 @@ void BadValues::Add(const CsvRows& rows) {
 bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
   const double range = numbers.high - numbers.low;
   // Among a few codes, 99 is a category like the others.
-  const bool is_measured = numbers.is_term || !numbers.is_whole || range >= 10;
+  const bool is_measured =
+      numbers.is_model_term || !numbers.is_whole || range >= 10;
   if (numbers.count < kFewestValues || range == 0 || !is_measured) return false;
   if (code < 0 && numbers.low >= 0) return true;
   // One outlier may be 99 by chance.
@@ -111,7 +114,7 @@ bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
 }
 
 // If the answer depended on a rare word, a run could probe for it.
-bool BadValues::LacksAll(const Words& words) {
+bool BadValues::LacksWantedWords(const Words& words) {
   if (words.rows.size() < 2 || words.rows.size() > kMostWords) return false;
   return std::ranges::all_of(words.rows, [&](const auto& found) {
     const std::string& word = found.first;
@@ -130,15 +133,21 @@ Warnings BadValues::Finish() const {
     const std::string name = Printable(names_[column]);
     for (const auto& [code, rows] : numbers.codes) {
       if (!IsApart(numbers, code, rows)) continue;
+      // In a few rows, it may be a person's true value.
+      const bool is_common = rows >= kFewestRowsOfWord;
+      const std::string value = is_common ? absl::StrCat(code) : "CODE";
       found.push_back(PublicWarning(
-          kBadData, names_[column], "column ", name, " has the value ", code,
+          kBadData, names_[column], "column ", name,
+          is_common ? " has the value " + value
+                    : " has a value such as 999 or -99, which `parley data "
+                      "FILE` shows,",
           " apart from its other values, as a code for a missing value is; "
           "read the file as csv:FILE,replace=",
-          name, ":", code, "=NA", HowToConfirm(name)));
+          name, ":", value, "=NA", HowToConfirm(name)));
     }
   }
   for (const auto& [column, words] : words_) {
-    if (!LacksAll(words)) continue;
+    if (!LacksWantedWords(words)) continue;
     const std::string name = Printable(names_[column]);
     const std::string wanted = Printable(*words.wanted.begin(), 40);
     found.push_back(PublicWarning(

@@ -32,8 +32,8 @@ class BadValues {
 
  private:
   struct Numbers {
-    bool is_term = false;  // A model takes these numbers as they are.
-    int64_t count = 0;     // Of the sampled ones, without codes.
+    bool is_model_term = false;  // A model takes these numbers as they are.
+    int64_t count = 0;           // Of the sampled ones, without codes.
     double low = INFINITY, high = -INFINITY;
     bool is_whole = true;
     std::map<double, int64_t> codes;
@@ -43,14 +43,15 @@ class BadValues {
     absl::flat_hash_map<std::string, int64_t> rows;
   };
 
-  void FindInputs(const Expression& x, bool is_handled);
+  void FindInputs(const Expression& x, bool is_tested);
   static bool IsApart(const Numbers& numbers, double code, int64_t rows);
-  static bool LacksAll(const Words& words);
+  static bool LacksWantedWords(const Words& words);
 
   std::vector<std::string> names_;
   std::map<size_t, Numbers> numbers_;
   std::map<size_t, Words> words_;
-  std::set<size_t> handled_;  // The run itself looks at their values.
+  std::set<size_t> tested_;  // The run's expressions test their values, and so
+                             // may handle codes.
   int64_t rows_ = 0;
 };
 

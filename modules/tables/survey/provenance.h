@@ -55,7 +55,8 @@ v1::Provenance ProvenanceOfSites(const v1::Provenance& provenance,
 v1::Provenance ProvenanceOfFit(const v1::Provenance& provenance,
                                const v1::Fit& fit);
 
-// Returns a warning if the sites name different outcomes, or else "".
+// Returns the reason for a refusal if the sites name different outcomes, or
+// else "".
 std::string DifferentOutcomes(const v1::Provenance& provenance);
 
 // Returns lines such as "Filter: age >= 18" and "Warning: ...", each with a

@@ -23,6 +23,7 @@ namespace {
 constexpr size_t kMaxTableWarnings = 20;
 constexpr size_t kMaxSignsShown = 5;
 constexpr char kConfirmed[] = "confirmed";
+constexpr absl::string_view kAllColumns = "*";
 
 }  // namespace
 
@@ -82,17 +83,22 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
 }
 
 bool IsConfirmed(const CsvOptions& csv, const std::string& column) {
-  return std::ranges::count(csv.confirmed, NameKey(column), NameKey) > 0;
+  return std::ranges::count(csv.confirmed, kAllColumns) > 0 ||
+         std::ranges::count(csv.confirmed, NameKey(column), NameKey) > 0;
 }
 
 absl::Status RefuseBadData(const Warnings& warnings) {
   std::set<std::string> confirmed;
+  bool confirms_all = false;
   for (const Warning& warning : warnings) {
-    if (warning.code == kConfirmed) confirmed.insert(NameKey(warning.subject));
+    if (warning.code != kConfirmed) continue;
+    confirmed.insert(NameKey(warning.subject));
+    confirms_all |= warning.subject == kAllColumns;
   }
   std::vector<std::string> signs;
   for (const Warning& warning : warnings) {
     const bool is_unexplained = warning.code == kSitesDisagree &&
+                                !confirms_all &&
                                 !confirmed.contains(NameKey(warning.subject));
     if (is_unexplained || warning.code == kBadData ||
         warning.code == kDifferentOutcomes) {

@@ -1,4 +1,5 @@
-// Warnings about a site's table that have no values, and so reach the analyst.
+// Warnings about a site's table that show no person's values, and so reach the
+// analyst.
 #ifndef PARLEY_MODULES_TABLES_SURVEY_TABLE_WARNINGS_H_
 #define PARLEY_MODULES_TABLES_SURVEY_TABLE_WARNINGS_H_
 

@@ -40,9 +40,6 @@ TEST(CodeTextTest, KeepsDigitsButNotAProgramsNotation) {
   EXPECT_EQ(CodeText("-.5"), "-0.5");
   EXPECT_EQ(CodeText("-0.0"), "0");
   EXPECT_EQ(CodeText(kDecomposed), kComposed);
-  EXPECT_EQ(CodeText("K\xE4"
-                     "fer"),
-            kComposed);
   EXPECT_EQ(CodeText("\u1112\u1161\u11AB"), "\uD55C");
   EXPECT_FALSE(IsCode("7.00"));
   EXPECT_TRUE(IsCode("0.50"));
@@ -149,9 +146,9 @@ TEST_F(CodesTest, DeclaredCategories) {
 }
 
 TEST_F(CodesTest, CodesInANumericColumnCauseAWarning) {
-  SetSites('x', {{"0420", "420", "7"}});
+  SetSites('x', {{"04.2", "4.2", "7"}});
   Surveyed("model { logistic {} } data { prepare { auto {} } }");
-  EXPECT_THAT(notes_, ElementsAre(HasSubstr("'0420' and '420'")));
+  EXPECT_THAT(notes_, ElementsAre(HasSubstr("'04.2' and '4.2'")));
 }
 
 TEST_F(CodesTest, ClassesStayApart) {

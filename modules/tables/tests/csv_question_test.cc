@@ -167,7 +167,7 @@ TEST_F(CsvQuestionTest, ReadsAFieldAsTheComparisonRequires) {
   EXPECT_EQ(Kept({"yes", "No", "TRUE", "0", ""}, "!x"), "2 4");
   EXPECT_EQ(Kept({"yes", "no"}, "x == 1"), "1");
   EXPECT_EQ(Kept({"no", "no"}, "ifelse(y == 1, TRUE, x)"), "1");
-  EXPECT_EQ(Kept({"B\xE9", "Be\u0301", "Bé", "C"}, "x == 'Bé'"), "1 2 3");
+  EXPECT_EQ(Kept({"Be\u0301", "Bé", "C"}, "x == 'Bé'"), "1 2");
   EXPECT_EQ(Kept({"A-", "B+"}, "x != 'A+'"), "1 2");
   EXPECT_EQ(Kept({"2020-01-31 14:05", "2020/02/01"}, "x <= '2020-01-31'"), "1");
   EXPECT_EQ(Kept({"2020-03-01", ""}, "x - as.Date('2020-02-01') == 29"), "1");

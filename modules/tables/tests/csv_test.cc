@@ -275,8 +275,6 @@ TEST(CsvTest, NamesWhatIsWrongWithTheHeader) {
                        "ill"));
   EXPECT_THAT(load("age,bmi,ill\n1,2,0\n", "ill", {}, "agee"),
               StatusIs(kInvalid, "no column agee; did you mean age?"));
-  EXPECT_THAT(load("age,bmi,age,ill\n1,2,1,0\n", "ill"),
-              StatusIs(kInvalid, "a:1: two columns are named age"));
   EXPECT_THAT(load("\n\n\"age,ill\n1,2\n", "ill"),
               StatusIs(kInvalid, "a:3: expected a closing quote in field 1"));
   EXPECT_THAT(load("age,ill\n1,2\n", "ill", {"age"}),

@@ -152,10 +152,10 @@ class DatasetsTest(GuardTest):
                 (known, 'outcome: "died" columns: "insuranc"')]):
             self.submit(f"r{i}", f'{run} data {{ dataset: "cohort" {data} }} cohort {{ min: 1 }}')
             details.append(self.await_detail(f"r{i}", "a: "))
-        self.write("a/rows.csv", self.read("a/rows.csv").replace("insurance", "hiv"))
+        self.write("a/rows.csv", self.read("a/rows.csv").replace("age", "hiv_age"))
         self.submit("changed", FIT + COHORT + "cohort { min: 1 }")
         details.append(self.await_detail("changed", "the reason is in its own log"))
-        self.assertIn("two columns are named hiv", self.read("a.log"))
+        self.assertIn("hiv_age", self.read("a.log"))
         # A column that is not offered looks like one that does not exist.
         self.assertEqual(details[0].replace("hiv", "hix"), details[1])
         self.assertNotRegex(" ".join(details[1:]), "hiv|insurance|crp")

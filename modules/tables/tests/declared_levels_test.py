@@ -53,6 +53,7 @@ write_typed(transform(parts$large, smoker = factor(smoker, rev(levels(smoker))),
 year <- function(x) as.POSIXlt(x)$year + 1900
 month <- function(x) as.POSIXlt(x)$mon + 1
 lapply(jsonlite::fromJSON("formulas.json"), function(formula) {
+  if (startsWith(formula, 'drug')) d$drug <- relevel(d$drug, 'No')  # Yes is the event.
   fit <- glm(as.formula(formula), binomial, d, control = exact_glm)
   c(results(fit), list(fitted = fitted(fit)))
 })

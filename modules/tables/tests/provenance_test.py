@@ -83,24 +83,23 @@ class ProvenanceTest(unittest.TestCase):
                 self.assertEqual("were trained on" in str(self.recorded()["warnings"]), rounds > 2)
             self.assertRegex((self.folder / "run/status.json").read_text(), "on 48 rows.* 120 rows")
 
-    def test_a_resumed_fit_states_its_sites_outcomes_and_rows(self) -> None:
+    def test_a_resumed_fit_states_its_sites_and_rows(self) -> None:
         run = f"{FIT} data {{ {DATA} }} cohort {{ min: 2 }}"
-        server = self.serve(run + " stop { rounds: 2 }")
+        server = self.serve(run + " stop { rounds: 1 }")
         self.client(server, "c", "nonesuch")
         wait_until(lambda: "nonesuch" in (self.folder / "server.log").read_text(),
                    "the refusal", logs=self.folder)
-        clients = [self.client(server, "a"), self.client(server, "b", "left")]
+        clients = [self.client(server, "a"), self.client(server, "b")]
         self.assertNotEqual(server.wait(), 0)
         for client in clients:
             client.kill()
         server = self.serve(run + " stop { rounds: 30 }", "--resume")
         self.client(server, "a")
-        self.client(server, "b", "left")
+        self.client(server, "b")
         self.assertEqual(server.wait(), 0)
 
         text = self.parley("summary", "run").stdout
-        outcomes = "different outcomes (died at a; left at b)"
-        for fact in ("positive class: yes", outcomes, "Filter: is.na(age) | age >= 30",
+        for fact in ("positive class: yes", "Filter: is.na(age) | age >= 30",
                      "160 offered, 24 filtered out, 16 incomplete, 120 used",
                      "Left out: site c", "Dropped: column ward"):
             self.assertIn(fact, text)
@@ -108,8 +107,6 @@ class ProvenanceTest(unittest.TestCase):
         self.assertEqual(self.parley("summary", "run/report.html").stdout, text)
         self.assertEqual(json.loads(self.parley("summary", "run", "--json").stdout)["provenance"],
                          self.recorded())
-        # It is logged after the survey, and at the end of each coordinator.
-        self.assertEqual((self.folder / "server.log").read_text().count(outcomes), 3)
 
         (self.folder / "run/provenance.json").unlink()  # As in a folder of Parley 0.3.
         self.assertIn("Rows: not counted", self.parley("summary", "run").stdout)
@@ -120,7 +117,7 @@ class ProvenanceTest(unittest.TestCase):
                             "local { gd {} step_size { initial: 1 } } cohort { min: 2 } "
                             "stop { rounds: 1 }")
         self.client(server, "a")
-        self.client(server, "b", "left")
+        self.client(server, "b")
         self.assertEqual(server.wait(), 0)
         self.assertIn("names were not compared", (self.folder / "run/report.html").read_text())
         self.assertIn("names were not compared", (self.folder / "server.log").read_text())
@@ -149,11 +146,10 @@ class ProvenanceTest(unittest.TestCase):
 
     def test_a_cross_site_study_states_its_question(self) -> None:
         (self.folder / "x.textproto").write_text(f"{FIT} data {{ {DATA} }}")
-        (self.folder / "other.csv").write_text(ROWS)
+        (self.folder / "other.csv").write_text(ROWS + "50,w1,no,no\n")
         done = self.parley("study", "cross-site", "x.textproto", "--csv",
-                           "csv:rows.csv,target=died", "csv:other.csv,target=left")
+                           "csv:rows.csv,target=died", "csv:other.csv,target=died")
         self.assertIn("Filter: is.na(age) | age >= 30", done.stderr)
-        self.assertIn("different outcomes", (self.folder / "studies/x-cross-site/log").read_text())
 
     def test_predictions_are_escaped_only_on_a_terminal(self) -> None:
         self.simulate(FIT)

@@ -99,6 +99,36 @@ class SameTable(QuerySitesCase):
         self.assertIn(": 10 rows", self.parley("data csv:t.csv,totals=yes"))
         self.assertIn(": 11 rows", self.parley("data csv:t.csv,totals=no"))
 
+    def test_a_chance_sum_is_no_row_of_totals(self):
+        rows = [[f"P{i}", 5 + i] for i in range(10)]
+        self.save("t.csv", [["name", "x"], *rows, ["Z", 95], *rows])
+        self.assertIn(": 21 rows", self.parley("data csv:t.csv,totals=yes"))
+        self.save("t.csv", [["age", "a", "b"], [50, 1, 2], [60, 1, 1], [70, 1, 2], ["", 3, 5]])
+        self.assertIn("totals=no", self.parley("data t.csv", 1))
+
+    def test_a_row_may_equal_a_header_of_numbers(self):
+        self.save("t.csv", [[0, 1], [1, 0], [0, 1], [1, 1]])
+        self.assertIn(": 3 rows", self.parley("data csv:t.csv,header=yes"))
+
+    def test_a_postcode_is_no_number_even_if_its_first_zero_comes_late(self):
+        codes = [f"{1000 + 7 * (i % 8)}" for i in range(1200)] + ["0420"] * 40
+        self.save("t.csv", [["zip", "y"], *([code, i % 11] for i, code in enumerate(codes))])
+        self.assertEqual(len(self.terms("fit y~zip t.csv")), 9)
+        self.assertRegex(self.parley("describe t.csv"), r"0420 +40 ")
+
+    def test_files_that_cannot_be_used_name_the_cause(self):
+        (self.cwd / "t.txt").write_text("age dose y\n" + "50 1.5 1\n60 2.5 0\n" * 10)
+        for command in ("data t.txt", "data t.txt --target y"):
+            self.assertIn("separated by spaces", self.parley(command, 1))
+        for name in ("a.csv", "b.csv"):
+            self.save(name, [["x", "y"], *([i, i % 7] for i in range(40))])
+        self.assertIn("b.csv is a copy of a.csv", self.parley("fit y~x a.csv b.csv", 2))
+
+    def test_a_code_in_few_rows_is_not_named(self):
+        self.hospitals(lambda i, x, arm, y: [999 if i == 7 else x, arm, y])
+        said = self.parley("fit sbp~creatinine a.csv b.csv c.csv", 1)
+        self.assertIn("replace=creatinine:CODE=NA", said)
+
     def test_a_repeated_name_is_numbered_and_hidden_with_its_first(self):
         self.save("t.csv", [["x", "id", "x", "id", "y", "y"],
                             *([i % 5, i, i % 3, i, i % 2, i % 2] for i in range(40))])
@@ -115,7 +145,8 @@ class SameTable(QuerySitesCase):
         for site in "abc":
             rows = []
             for i in range(300):
-                creatinine, arm = round(math.exp(draw.gauss(0, 0.3)), 2), draw.choice(["new", "old"])
+                creatinine = round(math.exp(draw.gauss(0, 0.3)), 2)
+                arm = draw.choice(["new", "old"])
                 row = [creatinine, arm, round(130 + 10 * creatinine + draw.gauss(0, 5))]
                 rows.append(change(i, *row) if site == "c" else row)
             self.save(f"{site}.csv", [["creatinine", "arm", "sbp"], *rows])

@@ -94,7 +94,7 @@ class TableChecksTest(unittest.TestCase):
     def test_survey_warnings_reach_the_report_and_survive_a_resume(self):
         self.write("a.csv", patients(1, 300))
         self.write("b.csv", patients(2, marker=lambda row, _: row["marker"] * 88.4))
-        sites = ["csv:a.csv,target=y", "csv:b.csv,target=y"]
+        sites = ["csv:a.csv,target=y", "csv:b.csv,target=y,confirm=marker"]
         run = logistic("", 'positive_class: "fine"', rest="cohort { min: 2 }")
         warning = "column marker at site-2 has the mean"
         self.assertIn(warning, self.serve(run, "run", sites)[0])
@@ -105,16 +105,17 @@ class TableChecksTest(unittest.TestCase):
         measures = self.evaluate("run", "a.csv")
         self.assertEqual(measures["positive_class"], "fine")
         self.assertGreater(measures["auc"], 0.5)
-        sites[1] += ",scale=marker:1/88.4"
+        sites[1] = "csv:b.csv,target=y,scale=marker:1/88.4"
         self.assertNotIn("column marker", self.serve(run, "fixed", sites)[0])
         self.assertGreater(self.evaluate("fixed", "a.csv")["auc"], 0.8)
 
     def test_with_secure_sums_only_the_site_is_warned(self):
         self.write("a.csv", patients(1))
         self.write("b.csv", patients(2, marker=lambda row, i: row["marker"] if i % 9 else -99))
+        sites = [f"csv:{name}.csv,target=y,confirm=*" for name in "aab"]
         run = logistic("", 'positive_class: "fine"',
                        rest="cohort { min: 3 } privacy { secure_sum {} }")
-        logs = self.serve(run, "run", [f"csv:{name}.csv,target=y" for name in "aab"])
+        logs = self.serve(run, "run", sites)
         self.assertEqual(["marker:-99=NA" in log for log in logs], [False, False, False, True])
         self.assertEqual(self.evaluate("run", "a.csv")["positive_class"], "fine")
 

@@ -156,11 +156,18 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
   const PathCheck check =
       std::bind_front(CheckStudyPath, folder_->path(), submitter);
   absl::StatusOr<WrittenRun> submitted = ReadRun(request, *options_, check);
-  if (const int32_t peers = submitted.ok() ? PeersIfMore(*submitted) : 0) {
+  if (const int32_t peers =
+          submitted.ok() ? ConnectedPeersAboveMin(*submitted) : 0) {
     // The graph and other defaults depend on the number of peers.
     v1::SubmitRequest for_all = request;
     for_all.add_sets(absl::StrCat("cohort.min=", peers));
     submitted = ReadRun(for_all, *options_, check);
+    if (!submitted.ok()) {
+      submitted = absl::InvalidArgumentError(absl::StrCat(
+          submitted.status().message(), "\nA gossip run takes all ", peers,
+          " connected sites; list those that it should take in "
+          "cohort.clients."));
+    }
   }
   absl::Status added = submitted.status();
   if (added.ok()) {
@@ -306,7 +313,7 @@ absl::Status RunQueue::CheckCanSubmit() {
       absl::StrCat("the queue is full: ", kMaxQueued, " runs are waiting"));
 }
 
-int32_t RunQueue::PeersIfMore(const WrittenRun& run) {
+int32_t RunQueue::ConnectedPeersAboveMin(const WrittenRun& run) {
   const v1::RunConfig& config = run.config;
   if (!config.has_gossip() || config.data().has_train() ||
       run.written.data().partition().has_parts()) {

@@ -63,7 +63,7 @@ class RunQueue {
   void ExpectSitesWithDataset(v1::RunConfig& config);
   // A federated run takes all sites that are there, and so does a gossip run.
   // Returns their number if it exceeds the run's peers, or else 0.
-  int32_t PeersIfMore(const WrittenRun& run);
+  int32_t ConnectedPeersAboveMin(const WrittenRun& run);
   // Writes the file `queue`, with the run `added` last unless that is empty.
   absl::Status Save(const std::string& added = "");
 

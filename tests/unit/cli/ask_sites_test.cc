@@ -133,7 +133,7 @@ TEST(NameFileSitesTest, GivesEachFileAValidNameOfItsOwn) {
        {"St. Mary's.csv", "a/rows.csv", "b/rows.csv", "東京.csv", "大阪.csv"}) {
     const std::filesystem::path path = temp.path() + "/" + name;
     std::filesystem::create_directories(path.parent_path());
-    std::ofstream(path) << "x,y\n";
+    std::ofstream(path) << "x,y\n1," << files.size();
     files.push_back(path);
   }
   files[0] = "csv:" + files[0] + ",ignore=x";

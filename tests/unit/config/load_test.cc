@@ -368,6 +368,8 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                                           "TensorSpec.name",
                                           "Csv.target",
                                           "Csv.table",
+                                          "Csv.encoding",
+                                          "Csv.confirm",
                                           "Csv.ignore",
                                           "Text.alphabet",
                                           "Arrays.target",

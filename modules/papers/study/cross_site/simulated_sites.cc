@@ -111,7 +111,7 @@ class SimulatedSites final : public SiteRunner {
                             ApplySurvey(summaries, config));
     const std::string outcomes = DifferentOutcomes(
         SurveyProvenance({summaries, nullptr, asked, *config, notes}));
-    if (!outcomes.empty()) LogWarning(outcomes);
+    if (!outcomes.empty()) return absl::InvalidArgumentError(outcomes);
     for (const Warning& warning : notes.warnings) LogWarning(warning.text);
     return absl::OkStatus();
   }
