@@ -15,6 +15,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
+#include "common/data/spelling.h"
 #include "modules/tables/csv/csv_columns.h"
 #include "modules/tables/csv/csv_edits.h"
 #include "modules/tables/csv/csv_records.h"
@@ -434,6 +435,18 @@ class Finder {
     if (!commas && layout_.target) columns.push_back(*layout_.target);
     if (layout_.duration) columns.push_back(*layout_.duration);
     std::erase_if(columns, [&](size_t i) { return i >= layout_.file_columns; });
+    const absl::Status found = FindDecimalIn(columns);
+    if (found.ok() || options_.lenient) return found;
+    // The columns that the run does not use may settle an ambiguous number.
+    columns.clear();
+    for (size_t i = 0; i < layout_.file_columns; ++i) {
+      if (!layout_.hidden[i]) columns.push_back(i);
+    }
+    return FindDecimalIn(columns).ok() ? absl::OkStatus() : found;
+  }
+
+  absl::Status FindDecimalIn(const std::vector<size_t>& columns) {
+    const bool commas = layout_.separator == ',';
     Seen point, comma, either;
     for (const CsvRow& row : sample_.rows) {
       if (row.fields.size() != layout_.file_columns) continue;
@@ -540,6 +553,23 @@ class Finder {
     }
   }
 
+  void DoubtPadded(const std::string& name) {
+    const auto is_named = [&name](const auto& option) {
+      return NameKey(option.first) == NameKey(name);
+    };
+    if (std::ranges::any_of(options_.types, is_named) ||
+        std::ranges::any_of(options_.scaled, is_named) ||
+        (options_.maker != nullptr && !options_.maker->columns().empty())) {
+      return;
+    }
+    layout_.doubts.push_back(
+        PublicWarning(kNumbersAsText, name, "column ", name,
+                      " has numbers with leading zeros, so they are read as "
+                      "categories; add type=",
+                      name, ":number if they are quantities, or type=", name,
+                      ":text if they are codes"));
+  }
+
   // As numbers, postcodes such as 0420 would lose their zeros and get a slope.
   void LookForCodes() {
     if (options_.lenient || !layout_.declared.empty()) return;
@@ -552,6 +582,7 @@ class Finder {
         continue;
       if (FindValue(column, HasLeadingZero) != nullptr) {
         layout_.codes.push_back(column);
+        DoubtPadded(layout_.names[column]);
         continue;
       }
       const std::string* const first = FindValue(

@@ -1,6 +1,7 @@
 #include "modules/tables/csv/totals_finder.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <set>
 
@@ -9,7 +10,11 @@ namespace {
 
 // The sums of fewer numbers often occur by chance.
 constexpr int64_t kFewestTerms = 8;
+constexpr int64_t kFewestTermsOfGroup = 2;
 constexpr int64_t kFewestTermsWithGap = 3;
+// From this size on, two sums in one row are no coincidence even with few
+// terms.
+constexpr double kLargeSum = 50;
 
 absl::string_view FieldAt(TotalsFinder::Row row, size_t column) {
   return column < row.size() ? row[column] : "";
@@ -62,21 +67,33 @@ TotalsFinder::Verdict TotalsFinder::Judge(Row row) const {
     }
   }
   std::set<double> sums;  // Copies of one column count once.
-  int64_t means = 0, ordinary = 0;
+  int64_t means = 0, ordinary = 0, near_sums = 0;
   bool has_many_terms = false;
   for (const auto& [column, x] : numbers) {
     const auto is_sum = [column = column, x = x](int64_t terms) {
-      return std::abs(x) > column->largest &&
-             (Equals(x, column->all, column->is_whole, terms) ||
-              Equals(x, column->group, column->is_whole, terms));
+      return std::ranges::any_of(
+          std::array{column->all, column->group}, [&](const Sum& sum) {
+            return std::abs(x) > sum.largest &&
+                   Equals(x, sum, column->is_whole, terms);
+          });
     };
+    // Totals that were not updated after an edit are only close to the sums.
+    near_sums += std::ranges::any_of(
+        std::array{column->all, column->group},
+        [column = column, x = x](const Sum& sum) {
+          return sum.terms >= kFewestTerms &&
+                 std::abs(x) > 4 * column->all.largest &&
+                 std::abs(x - sum.total) < 0.2 * std::abs(x);
+        });
     const auto values = static_cast<double>(column->values);
-    if (is_sum(has_gap ? kFewestTermsWithGap : kFewestTerms)) {
+    if (is_sum(std::abs(x) >= kLargeSum ? kFewestTermsOfGroup
+               : has_gap                ? kFewestTermsWithGap
+                                        : kFewestTerms)) {
       sums.insert(x);
       has_many_terms |= is_sum(kFewestTerms);
     } else if (Equals(x * values, column->all, false, kFewestTerms)) {
       means += column->is_whole && x != std::floor(x);
-    } else if (std::abs(x) <= column->largest && column->largest > 0) {
+    } else if (std::abs(x) <= column->all.largest && column->all.largest > 0) {
       ++ordinary;
     }
   }
@@ -86,6 +103,7 @@ TotalsFinder::Verdict TotalsFinder::Judge(Row row) const {
                                          : Verdict::kDoubtful;
   }
   if (has_gap && has_many_terms && ordinary == 0) return Verdict::kTotals;
+  if (near_sums >= 2 && ordinary == 0) return Verdict::kDoubtful;
   if (matches + means == 0 || (matches == 1 && !has_many_terms) ||
       matches + means < ordinary) {
     return Verdict::kData;
@@ -111,11 +129,11 @@ void TotalsFinder::Add(Row row) {
     if (rows_ == 1) column.first = x;
     for (Sum* sum : {&column.all, &column.group}) {
       sum->total += x;
+      sum->largest = std::max(sum->largest, std::abs(x));
       sum->terms += x != 0;
     }
     ++column.values;
     column.is_whole &= x == std::floor(x);
-    column.largest = std::max(column.largest, std::abs(x));
     column.digits = std::max(column.digits, WholeDigits(field, decimal_));
   }
   if (rows_ != kRowsAlwaysJudged || FirstRowStandsOut()) return;
@@ -142,7 +160,8 @@ bool TotalsFinder::StartsWithTotals() const {
   int64_t sums = 0, others = 0;
   for (const Column& column : columns_) {
     if (!column.is_numeric || column.first == 0) continue;
-    const Sum rest = {column.all.total - column.first, column.all.terms - 1};
+    const Sum rest = {.total = column.all.total - column.first,
+                      .terms = column.all.terms - 1};
     ++(Equals(column.first, rest, column.is_whole, kFewestTerms) ? sums
                                                                  : others);
   }

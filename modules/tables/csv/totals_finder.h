@@ -46,14 +46,14 @@ class TotalsFinder {
   static constexpr size_t kColumnsWatched = 8;
 
   struct Sum {
-    double total = 0;
+    double total = 0, largest = 0;
     int64_t terms = 0;  // Those other than 0.
   };
   struct Column {
     bool is_numeric = true, is_whole = true, is_complete = true;
     Sum all, group;
     int64_t values = 0;
-    double first = 0, largest = 0;
+    double first = 0;
     size_t digits = 0;  // The most before the decimal separator.
   };
 

@@ -152,6 +152,11 @@ def convert_parquet(path: str) -> None:
 
 
 def excel_column(name: str, cells: Sequence[Any], error_type: type) -> Iterable[str]:
+    texts = [x for x in cells if isinstance(x, str)]
+    # In 1,234, the comma may also separate thousands.
+    if all(re.fullmatch(r"-?\d+(,\d+)?", x) for x in texts) and any(
+            re.search(r",(\d\d?|\d{4,})$", x) for x in texts):
+        cells = [float(x.replace(",", ".")) if isinstance(x, str) else x for x in cells]
     types = set(map(type, cells))
     kinds = {"date" if issubclass(each, datetime.date) else "boolean" if each is bool else "number"
              for each in types - {str, type(None), error_type}}
