@@ -48,11 +48,11 @@ services:
     cap_add: [DAC_OVERRIDE, SETGID, SETPCAP, SETUID]  # the entrypoint keeps only the first
     logging: {driver: json-file, options: {max-size: 20m, max-file: "5"}}
 
-  pin:  # docker-compose run --rm pin, to pin the other sites' keys in config/site.textproto
+  pin:  # docker-compose run --rm pin, to pin the other sites' keys
     image: ${PARLEY_IMAGE:-parley-client}
     entrypoint: [sh, /usr/share/parley/entrypoint.sh, parley, pin, /state]
     working_dir: /config
-    volumes: ["./config:/config:z", "state:/state:ro"]
+    volumes: ["./config:/config:ro,z", "state:/state"]
     profiles: [tools]
 
 volumes:

@@ -20,6 +20,7 @@
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
 #include "client/session/hooks.h"
+#include "client/session/pins.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
@@ -331,6 +332,10 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "and exit. Exits without connecting if it is not due\n"
              "yet. Requires --state, and a run with\n"
              "cohort.check_in_seconds.");
+  bool is_device = false;
+  flags->Add("device", &is_device, "",
+             "This client is a fleet's device, as with --once. It has\n"
+             "only the rules against disclosure that its site file sets.");
   flags->Add("lookahead", &lookahead, "BYTES",
              "Receive window for downloads over gRPC. On a fast,\n"
              "distant link, raise it to the bandwidth times the\n"
@@ -433,8 +438,8 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   flags->Add("http", &settings->http, "HOST:PORT",
              "Serve the administrator's page at this loopback\n"
              "address; port 0 picks a free one. Requires --state.\n"
-             "The link, which contains a secret token, is printed\n"
-             "and saved as page-link in that folder.");
+             "The link, which contains a secret token, is saved as\n"
+             "page-link in that folder, and shown on a terminal.");
   flags->Add("log", &settings->log, "FILE",
              "Write the log to this file instead of standard\n"
              "error. SIGHUP reopens it.");
@@ -463,6 +468,13 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   }
   status = site.Apply(settings->gossip.any() ? nullptr : &session.servers,
                       &session.name, &tls, &session.site);
+  if (status.ok()) status = AddPins(settings->state, session.site);
+  const bool has_certificate = !tls.cert.empty() || !tls.kit.empty();
+  if (const auto add_rules = HooksOf<SessionHooks>().add_built_in_rules;
+      add_rules && has_certificate && !is_device && !session.once &&
+      !settings->gossip.any()) {
+    add_rules(!settings->state.empty(), session.site);
+  }
   if (status.ok()) {
     status = ReadSettings(program, data, labels, max_offline, settings);
   }

@@ -6,6 +6,7 @@ add_library(parley_client_session STATIC
   discretion.cc
   final_model.cc
   load_site.cc
+  pins.cc
   machine/check_in.cc
   machine/coordinator_link.cc
   machine/join_request.cc

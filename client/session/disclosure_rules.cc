@@ -1,18 +1,48 @@
 #include "client/session/disclosure_rules.h"
 
+#include <algorithm>
+#include <set>
 #include <string>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
 
 namespace parley {
+namespace {
+
+// Returns the names of the run's pinned sites, or else how many there may be.
+std::string PartnersIn(const v1::Cohort& cohort,
+                       const v1::SiteSecureSum& pins) {
+  std::set<std::string> names;
+  for (const v1::PinnedSite& site : pins.sites()) {
+    if (cohort.clients().empty() ||
+        absl::c_linear_search(cohort.clients(), site.name()))
+      names.insert(site.name());
+  }
+  int32_t sites = std::max(cohort.min(), cohort.expected());
+  if (cohort.max() > 0) sites = std::min(sites, cohort.max());
+  if (sites > std::ssize(names)) return absl::StrJoin(names, ", ");
+  return absl::StrCat("any ", sites - 1, " of ", absl::StrJoin(names, ", "));
+}
+
+}  // namespace
 
 std::string DisclosureRules::TooFew() const {
   return absl::StrCat("fewer than ", min_persons,
                       unit_column.empty() ? " rows" : " persons");
+}
+
+void AddBuiltInRules(bool has_state, v1::Site& site) {
+  if (site.resolved().disclosure_off()) return;
+  if (!site.has_disclosure())
+    site.mutable_disclosure()->set_pool_with_pinned_sites(true);
+  if (site.has_similar_rows() || site.has_approval()) return;
+  site.set_similar_rows(has_state ? v1::Site::HOLD : v1::Site::REFUSE);
+  site.mutable_resolved()->set_automatic_similar_rows(true);
 }
 
 std::string UnitColumnOf(const v1::Site& site) {
@@ -50,14 +80,23 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
       .min_persons =
           site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
       .unit_column = unit,
-      .similar_rows = site.similar_rows()};
+      .similar_rows = site.similar_rows(),
+      .is_automatic =
+          site.resolved().automatic_similar_rows() && !site.has_approval()};
   if (rules.complete || WorkloadOf(config).selects_columns ||
       (HasModel(config) && WorkloadOf(config).is_exact_analysis)) {
     rules.max_leverage = site.has_max_leverage() ? site.max_leverage()
                          : site.min_rows() > 1   ? kDefaultMaxLeverage
                                                  : 1;
   }
-
+  const v1::StudyPlan::Analysis analysis = WorkloadOf(config).analysis;
+  const bool fits = analysis == v1::StudyPlan::FIT;
+  // A plan has its own rule for the sites, and may allow fits without some.
+  if (rules.pools && !rules.has_plan &&
+      (fits || analysis == v1::StudyPlan::TREES || Describes(config)))
+    rules.partners = PartnersIn(config.cohort(), site.secure_sum());
+  rules.pools_terms = rules.pools && fits && !site.has_approval() &&
+                      unit.empty() && rules.max_leverage >= kDefaultMaxLeverage;
   return rules;
 }
 

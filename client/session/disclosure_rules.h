@@ -30,13 +30,26 @@ struct DisclosureRules {
   bool has_plan = false;
   // Small counts may enter secure sums; see SiteDisclosure.
   bool pools = false;
+  // The coordinator checks those terms of an exact fit that are rare here.
+  bool pools_terms = false;
+  // The other sites of a run that may have any site's small counts. Two such
+  // runs with different sites would show the counts by subtraction.
+  std::string partners = {};
   // The threshold also applies to each level of a derived factor.
   bool limits_levels = false;
   int64_t min_persons = kDefaultSiteMinRows;
   std::string unit_column = {};  // If it is empty, each row is a person.
   double max_leverage = 1;
   v1::Site::SimilarRows similar_rows = v1::Site::RECORD;
+  // Nobody at the site has chosen that, so a run is compared only with earlier
+  // ones, and not with the whole data set.
+  bool is_automatic = false;
 };
+
+// Gives a site that has a certificate the full rules, unless its file turns
+// them off. Without a folder for decisions, it refuses the runs that it would
+// hold.
+void AddBuiltInRules(bool has_state, v1::Site& site);
 
 // In these, `site` is the run's, from DataForRun.
 std::string UnitColumnOf(const v1::Site& site);

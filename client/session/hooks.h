@@ -30,6 +30,8 @@ struct SessionHooks {
   Hook<std::unique_ptr<Oversight>(const SessionDriverOptions*,
                                   Oversight::Session*, Sequence*)>
       make_oversight;
+  // As AddBuiltInRules. It is null without the module that enforces them.
+  Hook<void(bool has_state, v1::Site&)> add_built_in_rules;
 
   // The files that a site stores of a run's results.
   struct ResultKind {

@@ -207,17 +207,19 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
                           "approval {}, or remove it");
     }
   }
+  if (site.has_resolved()) complaints.Value("resolved", "cannot be set");
   const TrainingHours hours(site, &complaints);
   CheckSiteSecureSum(site.secure_sum(), complaints);
-  if (site.gossip().with_pinned_sites() && site.secure_sum().sites().empty())
-    complaints.Conflict("gossip.with_pinned_sites",
-                        "requires secure_sum.sites; run parley pin first");
   CheckSiteBudget(site, complaints);
   HooksOf<SessionHooks>().datasets.check(site, complaints);
   CheckSiteApps(site, complaints);
   const auto check_limits = [&problems](const char* field, const auto& offers) {
     for (int i = 0; i < offers.size(); ++i) {
-      for (Problem problem : CheckSite(offers[i].limits())) {
+      std::vector<Problem> own = CheckSite(offers[i].limits());
+      if (offers[i].limits().disclosure().off())
+        Complaints(&own).Value("disclosure.off",
+                               "can be set only for the whole site");
+      for (Problem& problem : own) {
         problem.path.insert(0, absl::StrCat(field, "[", i, "].limits."));
         problems.push_back(std::move(problem));
       }
@@ -278,6 +280,10 @@ absl::StatusOr<v1::Site> LoadSite(const std::string& path) {
     errors.AddProblem(problem);
   for (const Problem& problem : CheckSite(site)) errors.AddProblem(problem);
   PARLEY_RETURN_IF_ERROR(errors.ToStatus());
+  if (site.disclosure().off()) {
+    site.clear_disclosure();
+    site.mutable_resolved()->set_disclosure_off(true);
+  }
   PARLEY_RETURN_IF_ERROR(ResolveBudget(path, &site));
   PARLEY_RETURN_IF_ERROR(ResolveDatasets(path, site));
   if (const std::string& folder = site.approval().folder(); !folder.empty()) {

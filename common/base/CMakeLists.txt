@@ -11,6 +11,7 @@ add_library(parley_base STATIC
   machine.cc
   nearest.cc
   out_of_memory.cc
+  own_user.cc
   printable.cc
   queue_models.cc
   random.cc

@@ -25,6 +25,7 @@ struct Warning {
 using Warnings = std::vector<Warning>;
 
 inline constexpr char kSiteLeftOut[] = "site_left_out";
+inline constexpr char kRareRows[] = "rare_rows";
 
 // Returns a warning that every member of the run may read. Of a site's data, it
 // may have only what that site's survey has released. Its text is the

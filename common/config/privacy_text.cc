@@ -1,6 +1,7 @@
 #include "common/config/privacy_text.h"
 
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 
 namespace parley {
 
@@ -22,6 +23,12 @@ std::string NotCovered(const v1::RunConfig& config) {
   return config.model().has_exported()
              ? "the weights that the model had when it was exported"
              : "";
+}
+
+std::string WhyNoSecureSum(const v1::RunConfig& config) {
+  return config.privacy().has_secure_sum()
+             ? ""
+             : Printable(config.no_secure_sum(), 300);
 }
 
 std::vector<std::string> PrivacySentences(const v1::RunConfig& config) {
@@ -60,6 +67,8 @@ std::vector<std::string> PrivacySentences(const v1::RunConfig& config) {
         "The secure sum is on: the coordinator learns only sums over the "
         "clients, so there are no results by client.");
   }
+  if (const std::string why = WhyNoSecureSum(config); !why.empty())
+    sentences.push_back(absl::StrCat("No secure sum: ", why, "."));
   return sentences;
 }
 

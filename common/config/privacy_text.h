@@ -23,6 +23,10 @@ std::string NotCovered(const v1::RunConfig& config);
 // the reported results.
 std::vector<std::string> PrivacySentences(const v1::RunConfig& config);
 
+// Returns RunConfig.no_secure_sum in a form that is safe to print, or "" if the
+// run has a secure sum after all.
+std::string WhyNoSecureSum(const v1::RunConfig& config);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_CONFIG_PRIVACY_TEXT_H_

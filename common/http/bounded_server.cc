@@ -14,6 +14,7 @@
 
 #include "common/base/executor.h"
 #include "common/base/log.h"
+#include "common/base/own_user.h"
 #include "common/http/connection.h"
 
 namespace parley {
@@ -140,6 +141,10 @@ void BoundedServer::Serve() {
     if (polled[0].revents != 0) break;
     const int socket =
         accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    if (socket >= 0 && !AdmitsConnection(socket)) {
+      close(socket);
+      continue;
+    }
     if (socket >= 0) {
       tasks.Run([this, socket] { process_and_close_socket(socket); });
       continue;

@@ -191,7 +191,8 @@ absl::Status Login::Check(const Visitor& visitor,
   for (const std::string& text : tokens) {
     const TokenLine line = ParseTokenLine(text);
     if (!IsSame(line.token, *given)) continue;
-    if (!line.user.empty() && line.user != kEveryUser && may_view_ != nullptr &&
+    if (!line.user.empty() && line.user != kEveryUser &&
+        line.user != kMetricsUser && may_view_ != nullptr &&
         !may_view_(line.user)) {
       return absl::PermissionDeniedError(
           line.user + " is not authorized to view the live page");

@@ -26,6 +26,8 @@ std::string UserOfToken(absl::string_view line);
 
 // The NAME of a personal token that shows the runs of all studies.
 inline constexpr char kEveryUser[] = "*";
+// The NAME of a token that is valid only for this path.
+inline constexpr char kMetricsUser[] = "/metrics";
 
 // Admits visitors who have a token that is currently in the file, or a verified
 // certificate whose name `may_view` accepts. Thread-safe.

@@ -47,6 +47,7 @@ add_library(parley_report STATIC
   run_status.cc
   run_warnings.cc
   same_sites.cc
+  other_sites.cc
   site_report.cc
   site_status.cc
   ${page_source}

@@ -22,6 +22,7 @@
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/log.h"
+#include "common/base/own_user.h"
 #include "common/rpc/address.h"
 #include "common/rpc/channel.h"
 
@@ -272,6 +273,11 @@ bool Listener::Accept(int listener) {
     if (fd >= first_refused_) {
       full_ = true;
       ReportRefusal(fd, "too many connections are open");
+      close(fd);
+      continue;
+    }
+    if (!AdmitsConnection(fd)) {
+      ReportRefusal(fd, "it belongs to another user of this machine");
       close(fd);
       continue;
     }

@@ -26,7 +26,7 @@ from ._strategy import Aggregate, CoordinatorFunctions, EvaluateCentral
 from ._types import check_exact
 
 TICK = 0.05  # seconds between looks at the program
-_LISTEN = ("--listen", "127.0.0.1:0")
+_LISTEN = ("--listen", "127.0.0.1:0", "--own-user")
 
 
 def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | None = None, *,

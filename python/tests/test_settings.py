@@ -113,6 +113,7 @@ TABLE = {
     "faults": alike("faults { clients: 1 flip_signs {} }", "faults"),
     "study": alike("study {}", "study"),
     "purpose": alike('purpose: "ours"', lambda run, _: run.config.purpose == "ours"),
+    "no_secure_sum": alike('no_secure_sum: "a"', lambda run, _: run.config.no_secure_sum == "a"),
     "loop": alike("loop { steps: 2 }", "loop"),
     "messages": alike("messages {}", "messages"),
     "gossip": alike("gossip {}", lambda run, _: "metrics.consensus" in run.metrics[-1]),

@@ -13,6 +13,7 @@
 #include "common/rpc/tls/certificate_name.h"
 #include "common/rpc/tls/key_material.h"
 #include "common/rpc/tls/openssl_ptr.h"
+#include "parley/v1/access.pb.h"
 
 namespace parley {
 namespace {
@@ -69,7 +70,14 @@ std::string Access::RoleOf(const std::string& certificate) {
   MutexLock lock(mu_);
   if (roles_.size() >= kMaxCachedRoles) roles_.clear();
   const auto [known, added] = roles_.try_emplace(certificate);
-  if (added) known->second = RoleInCertificate(certificate);
+  if (!added) return known->second;
+  known->second = RoleInCertificate(certificate);
+  // A certificate without a role, as of another authority, is a site's.
+  if (v1::Role role;
+      known->second != "coordinator" &&
+      !v1::Role_Parse(absl::AsciiStrToUpper(known->second), &role)) {
+    known->second = "client";
+  }
   return known->second;
 }
 

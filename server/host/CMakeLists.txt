@@ -3,6 +3,7 @@ add_library(parley_server_host STATIC
   endpoint.cc
   final_model_gate.cc
   folder_archive.cc
+  parts/default_secure_sum.cc
   parts/host_sequences.cc
   parts/hosted_run.cc
   parts/lobby.cc

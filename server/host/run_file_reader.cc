@@ -173,7 +173,8 @@ std::string WhyMissing(const std::string& folder, v1::RunFile file) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
-    const std::string& folder, v1::RunFile file, uint64_t offset) {
+    const std::string& folder, v1::RunFile file, uint64_t offset,
+    const std::string& site) {
   PARLEY_ASSIGN_OR_RETURN(Form form, FormOf(file));
   if (file == v1::RUN_FILE_START && IsThere(folder, kPersonalStartFile)) {
     form.name = kPersonalStartFile;
@@ -214,7 +215,9 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
                               opened->plain_->Read(0, opened->end_));
     }
     PARLEY_ASSIGN_OR_RETURN(const Json data, DataOfReport(opened->head_));
-    opened->head_ = ReportForSites(data).ToString();
+    opened->head_ =
+        ReportForSites(site.empty() ? data : WithoutOtherSites(data, site))
+            .ToString();
     opened->head_sent_ = offset;
     opened->at_ = opened->end_ = 0;  // Nothing of the file itself is sent.
   }

@@ -26,9 +26,11 @@ class RunFileReader {
   // links. The model comes from a checkpoint if that is newer than
   // model.safetensors. Returns NotFound if the run or file does not exist,
   // OutOfRange if the file is shorter than `offset`, and InvalidArgument for an
-  // unknown file or an offset in one that is not append-only.
+  // unknown file or an offset in one that is not append-only. A `site` gets no
+  // other site's figures in RUN_FILE_SITE_RESULTS.
   static absl::StatusOr<std::unique_ptr<RunFileReader>> Open(
-      const std::string& folder, v1::RunFile file, uint64_t offset);
+      const std::string& folder, v1::RunFile file, uint64_t offset,
+      const std::string& site = "");
 
   // Returns up to kPiece bytes, or an empty string at the end.
   absl::StatusOr<std::string> Next();

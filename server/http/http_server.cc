@@ -449,7 +449,7 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request,
     };
   }
   const PeerCertificate certificate = CertificateOf(request);
-  return [this, certificate,
+  return [this, certificate, path = request.path,
           visitor = Login::Visitor{
               .authorization =
                   by_token ? request.get_header_value("Authorization") : "",
@@ -466,7 +466,9 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request,
     std::optional<std::string> user;
     PARLEY_RETURN_IF_ERROR(login_->Check(visitor, &user));
     if (!user) return ViewerOf(certificate);
-    if (user->empty()) return ViewerOf({});
+    if (*user == kMetricsUser && path != kMetricsUser)
+      return absl::PermissionDeniedError("this password is only for /metrics");
+    if (user->empty() || *user == kMetricsUser) return ViewerOf({});
     if (*user != kEveryUser && is_revoked_ && is_revoked_(*user))
       return absl::PermissionDeniedError(
           *user +

@@ -1,5 +1,6 @@
 #include "server/program/server_program.h"
 
+#include <grpcpp/grpcpp.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -30,6 +31,7 @@
 #include "common/base/executor.h"
 #include "common/base/flags.h"
 #include "common/base/log.h"
+#include "common/base/own_user.h"
 #include "common/base/queue_models.h"
 #include "common/base/service_manager.h"
 #include "common/base/status_macros.h"
@@ -41,6 +43,7 @@
 #include "common/features/rules/fault_rules.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
+#include "common/rpc/address.h"
 #include "common/rpc/process.h"
 #include "common/rpc/tls/certificate_watch.h"
 #include "common/rpc/tls/key_material.h"
@@ -309,6 +312,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   options.max_clients =
       static_cast<int>(settings.max_clients.value_or(options.max_clients));
   options.keep_runs = settings.keep_runs;
+  options.has_certificates = !settings.rpc.security.tls.ca.empty();
   if (std::error_code ignored; !settings.apps.empty())
     options.apps = std::filesystem::absolute(settings.apps, ignored);
   options.on_expired = [&access](const std::string& run,
@@ -402,6 +406,11 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   }
   LogInfo(config ? absl::StrCat("run ", config->name()) : "the queue",
           " is listening on ", address, ", folder ", settings.folder);
+  if (!IsLoopback(address) && grpc::Version().starts_with("1.51.")) {
+    LogWarning("this build has gRPC ", grpc::Version(),
+               ", with which anyone who reaches the port can exhaust its "
+               "memory; use Parley's portable package, as in docs/packages.md");
+  }
   for (const std::string& further : settings.rpc.further_addresses) {
     LogInfo("also accepting connections on ", further);
   }
@@ -446,6 +455,14 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   return end.state() == v1::STOPPED
              ? ServerExit{kExitStopped, absl::CancelledError(end.detail())}
              : ServerExit{EXIT_FAILURE, absl::AbortedError(end.detail())};
+}
+
+// `parley certs revoke` writes crl.pem beside ca.pem.
+void UseListsBesideAuthority(TlsFiles& tls) {
+  if (tls.ca.empty() || !tls.crl.empty()) return;
+  const auto lists = std::filesystem::path(tls.ca).replace_filename("crl.pem");
+  if (std::error_code ignored; std::filesystem::exists(lists, ignored))
+    tls.crl = lists.string();
 }
 
 absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
@@ -534,6 +551,8 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
       !status.ok()) {
     return usage_error(status);
   }
+  if (settings.own_user) AdmitOnlyOwnUser();
+  UseListsBesideAuthority(settings.rpc.security.tls);
   const absl::StatusOr<std::unique_ptr<AccessFiles>> access =
       OpenAccess(settings);
   if (!access.ok()) return usage_error(access.status());

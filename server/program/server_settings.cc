@@ -168,6 +168,9 @@ void ServerSettings::AddTo(Flags* flags) {
   flags->Add("log", &log, "FILE",
              "Log to this file instead of standard error. SIGHUP reopens\n"
              "it.");
+  flags->Add("own-user", &own_user, "",
+             "Admit only connections to 127.0.0.1 from this user's\n"
+             "processes and from root's. Local runs set it.");
   flags->Add("ready-fd", &ready_fd, "FD",
              "Write \"HOST:PORT\" and a newline to this file descriptor\n"
              "once the coordinator is listening.");

@@ -57,6 +57,7 @@ struct ServerSettings {
   bool http_models = false;
   std::vector<std::string> http_hosts;
   std::string data_root;  // a folder; paths are unrestricted if it is empty
+  bool own_user = false;
   int64_t ready_fd = -1;
   std::optional<int64_t> bridge_fd;
   int64_t threads;

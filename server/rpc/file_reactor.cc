@@ -33,7 +33,7 @@ void FileReactor::Begin(absl::StatusOr<std::string> folder,
                        offset = request.offset(), gate = std::move(gate)] {
     const absl::Status allowed = gate ? gate(folder) : absl::OkStatus();
     if (!allowed.ok()) return End(allowed);
-    auto opened = RunFileReader::Open(folder, file, offset);
+    auto opened = RunFileReader::Open(folder, file, offset, caller().name);
     if (!opened.ok()) return End(opened.status());
     file_ = *std::move(opened);
     SendNext();

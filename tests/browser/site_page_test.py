@@ -53,12 +53,12 @@ class SitePageTest(SiteCase):
     def start_site(self) -> urllib.parse.SplitResult:
         """Starts the client, and returns its link."""
         self.write("site", SITE)
+        file = self.folder / "north/page-link"
+        file.unlink(missing_ok=True)
         self.north = self.client("north", "--site-file", "site", "--http", "127.0.0.1:0",
                                  own_data=False)
-        assert self.north.stdout is not None
-        link = self.north.stdout.readline().decode().split()[-1]
-        self.assertEqual((self.folder / "north" / "page-link").read_text(), link + "\n")
-        return urllib.parse.urlsplit(link)
+        wait_until(lambda: file.exists() and file.read_text().endswith("\n"), logs=self.folder)
+        return urllib.parse.urlsplit(file.read_text().strip())
 
     def decide(self, page: Page, run: str, button: str, picture: str = "") -> None:
         page.wait_for(shows("requests", run))

@@ -8,6 +8,7 @@ Needs Debian's chromium; the exit code is 77, skipped, without it.
 
 from __future__ import annotations
 
+import csv
 import http.client
 import pathlib
 import ssl
@@ -118,8 +119,11 @@ class StudiesTest(SiteCase):
             for run, ending, command in (("secret-fit-1", "fit", "summary"),
                                          ("secret-table-1", "table1", "describe")):
                 wait_until((results / f"{run}.index.json").exists, logs=self.folder)
-                self.assertEqual((results / f"{run}.{ending}.csv").read_text(),
-                                 self.parley(command, f"runs/{run}", "--csv"))
+                rows = list(csv.reader(self.parley(command, f"runs/{run}", "--csv").splitlines()))
+                own = [[cell for cell, name in zip(row, rows[0])
+                        if name == site or name not in ("north", "south")] for row in rows]
+                with (results / f"{run}.{ending}.csv").open(newline="") as file:
+                    self.assertEqual(list(csv.reader(file)), own)
             self.assertEqual(list(results.glob("secret-kept*")), [])
             for path in results.iterdir():
                 self.assertNotIn(b"confidential", path.read_bytes(), path)

@@ -187,7 +187,9 @@ class ChainTest(GuardTest):
         queue = "--queue --listen localhost:0"
         checking, showing = "--tls-ca trusted --tls-crl lists", "--tls-cert shown --tls-key key"
         _, shows = self.serve(f"{queue} --dir shows {showing}", "shows.log")
-        _, checks = self.serve(f"{queue} --dir checks {checking} {OWN} --http 0.0.0.0:0")
+        self.write("policy", 'rule { name: "*" role: VIEWER }')
+        _, checks = self.serve(
+            f"{queue} --dir checks {checking} {OWN} --http 0.0.0.0:0 --policy policy")
         for authorities, shown, lists, verdict, accepts in AGREEMENTS + DIFFERENCES:
             with self.subTest(authorities=authorities, shown=shown, lists=lists):
                 self.set_files(authorities, shown, lists)

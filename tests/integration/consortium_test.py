@@ -66,7 +66,7 @@ class ConsortiumTest(ConsortiumCase):
         self.assertEqual([entry["name"] for entry in self.audit("enrolled")], [*SITES, "alice"])
         self.assertEqual([entry["name"] for entry in self.audit("submitted")], ["alice"])
         link = (self.folder / "west/page-link").read_text().strip()
-        self.assertIn(link, self.log.read_text())
+        self.assertNotIn(link, self.log.read_text())
         wait_until((self.folder / "north/results/fit-1.safetensors").exists, "the final model")
         (self.folder / "ours.textproto").write_text(page.block("# ours").text)
         for command in train:
@@ -84,7 +84,7 @@ class ConsortiumTest(ConsortiumCase):
         for private in ("hub", "hub/tokens", "north", "north/member.key", ".config/parley"):
             self.assertEqual((self.folder / private).stat().st_mode & 0o077, 0, private)
 
-        # Pinning keeps the administrator's text, and can be repeated.
+        # Pinning leaves the site file alone, and can be repeated.
         site_file = self.folder / "north/site.textproto"
         own = site_file.read_text() + "secure_sum { min_other_sites: 3 }  # ours\n"
         # A relative path is resolved beside the link, and not beside its target.
@@ -95,12 +95,13 @@ class ConsortiumTest(ConsortiumCase):
         listed = self.call(*pin)
         self.assertEqual(self.call("parley pin west"), listed)
         self.assertIn("differs", self.call("parley pin north --digest 00", code=1))
-        self.assertEqual(site_file.read_text(), own)
         digest = re.findall(r"^digest (\w+)", listed, re.M)[0]
         for name in ("north", "north", "west"):
             self.call(f"parley pin {name} --digest {digest}")
-        self.assertEqual(site_file.read_text().count("sha256:"), 3)
-        self.assertIn("min_other_sites: 3 }  # ours", site_file.read_text())
+        self.assertEqual((self.folder / "north/pins.textproto").read_text().count("sha256:"), 3)
+        self.assertEqual(site_file.read_text(), own)
+        self.call("parley pin west --remove")
+        self.assertFalse((self.folder / "west/pins.textproto").exists())
 
         self.stop(sites[0])
         self.stop(coordinator)
@@ -196,7 +197,7 @@ class ConsortiumTest(ConsortiumCase):
 
         # A data set does not silently leave the remembered --data on offer.
         (self.folder / "own.textproto").write_text('dataset { name: "a" data: "csv:north.csv" }')
-        self.assertIn("--data none",
+        self.assertIn("only as a data set",
                       self.call("parley join north --site-file own.textproto --no-start"))
         self.assertNotIn("--data none", self.call("parley join north --data none --no-start"))
 

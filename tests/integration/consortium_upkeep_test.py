@@ -35,6 +35,7 @@ query { name: "low" duckdb: "SELECT * FROM rows WHERE x < 0.66" }
 QUERYING_SITE = """approval {}
 dataset { name: "rows" command: ["sh", "-c", "echo >> %s.calls; cat rows.csv"] }
 """
+NONE = "--revocations none"
 
 
 class ConsortiumUpkeepTest(ConsortiumCase):
@@ -92,6 +93,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
 
         # The folders of 0.4 are upgraded and backed up, with a fit that waits for a third site.
         self.adopt_release_04(old)
+        for site in ("north", "south"):  # Otherwise they would ask whether to train after the fit.
+            with (self.folder / site / "site.textproto").open("a") as file:
+                file.write("similar_rows: RECORD\n")
         hub = self.serve_at()
         self.start("parley join north", "page")
         south = self.start("parley join south", "page")
@@ -128,7 +132,8 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertIn("parley restore", self.call("parley serve backups/monday", code=1))
         self.assertIn("those of south", self.call(from_manual("parley restore").replace(
             "member.crl", "north/member.crl").replace(" hub", " trial")))
-        told = self.call("parley restore backups/monday hub")
+        self.assertIn("--revocations", self.call("parley restore backups/monday hub", code=2))
+        told = self.call("parley restore backups/monday hub --revocations none")
         for fact in ("ADMITTED AGAIN", "fit-1", "bob, west", old):
             self.assertIn(fact, told)
         self.assertIn("no record", self.call("parley certs revoke carol --dir hub"))
@@ -167,9 +172,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.stop(site)
         for backup in (f"backup-{taken // 3}", f"backup-{2 * taken // 3}"):
             self.stop(hub)
-            self.assertIn("not empty", self.call(f"parley restore {backup} hub", code=1))
+            self.assertIn("not empty", self.call(f"parley restore {backup} hub {NONE}", code=1))
             shutil.rmtree(self.folder / "hub")
-            self.call(f"parley restore {backup} hub --resume")
+            self.call(f"parley restore {backup} hub {NONE} --resume")
             hub = self.serve()
             site = self.start("parley join north", "page")
             wait_for_text(run / "status.json", "finished")
@@ -192,14 +197,14 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         for file, why in (("certs/crl.pem", "crl.pem is damaged"), ("SHA256SUMS", "complete")):
             path = self.folder / "backup-0" / file
             path.write_text("".join(path.read_text().splitlines(True)[:-1]))
-            self.assertIn(why, self.call("parley restore backup-0 other", code=1))
+            self.assertIn(why, self.call(f"parley restore backup-0 other {NONE}", code=1))
             self.assertEqual(os.listdir(self.folder / "other"), ["restore-failed"])
         self.assertIn("repeat `parley restore`", self.call("parley serve other", code=1))
         (self.folder / "other/stray").touch()
-        self.assertIn("not empty", self.call("parley restore backup-1 other", code=1))
+        self.assertIn("not empty", self.call(f"parley restore backup-1 other {NONE}", code=1))
         self.assertIn("repeat `parley restore`", self.call("parley serve other", code=1))
         (self.folder / "other/stray").unlink()
-        self.call("parley restore backup-1 other")
+        self.call(f"parley restore backup-1 other {NONE}")
 
     def test_running_peers_return_to_a_run_that_is_resumed_after_a_restore(self):
         hub = self.serve()
@@ -212,7 +217,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.stop(hub)
         self.call("parley backup hub backup")
         shutil.rmtree(self.folder / "hub")
-        self.call("parley restore backup hub")
+        self.call(f"parley restore backup hub {NONE}")
         self.serve()
         for log in ("2.log", "3.log"):
             wait_for_text(self.folder / log, "run run-1 has ended")
@@ -228,7 +233,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.call("parley submit run.textproto hub --watch --set data.prepare.auto={} "
                   "--set cohort.expected=2 --set stop.rounds=1")
         log = (self.folder / "hub/runs/run-1/log").read_text()
-        self.assertIn("south left", log)
+        self.assertIn("south declined", log)
         self.assertNotIn("continuing without them", log.partition("starting the run")[2])
 
     def test_runs_continue_in_a_moved_folder_or_are_listed_with_the_reason(self):
@@ -275,7 +280,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             file.write('\nstudy { name: "lost" analysts: "bob" }')
         self.call("parley backup hub backup")
         (self.folder / "hub").rename(self.folder / "moved")
-        told = self.call("parley restore backup restored --resume")
+        told = self.call(f"parley restore backup restored {NONE} --resume")
         self.assertIn("damaged-1 will not resume", told)
         self.assertIn("orphan-1 will not resume", told)
         self.assertRegex(told, "untested-1 will not resume.*gone.csv")
@@ -410,9 +415,12 @@ class ConsortiumUpkeepTest(ConsortiumCase):
                        f' sites {{ name: "b" key: "sha256:{"b" * 64}" }} }}')
         (self.folder / "limits").write_text("max_parameters: 100 max_task_minutes: 1")
         change = "parley join north --site-file limits --no-start -- --label=c=d"
+        self.assertIn("lacks the pinned keys", self.call(change, code=1))
+        with (self.folder / "limits").open("a") as file:
+            file.write(" " + (self.folder / "north/site.textproto").read_text().splitlines()[-1])
         said = self.call(change)
         self.assertIn("saved ones, and omit --evaluate-only\n", said)
-        self.assertIn("site.textproto: min_rows, secure_sum, disclosure, the pinned keys", said)
+        self.assertIn("site.textproto: min_rows, disclosure", said)
         self.assertIn("only after a restart", said)
         self.stop(site)
         self.assertNotRegex(self.call(change), "omit|after a restart")
@@ -465,7 +473,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.addCleanup(os.umask, os.umask(0o077))
         for command in ("invite bob --dir hub", "certs revoke bob --dir hub", "join alice",
                         "certs renew ca hub.example --dir hub", "backup hub copy",
-                        "restore copy restored"):
+                        f"restore copy restored {NONE}"):
             self.call(f"parley {command}")
         for path in self.contents("hub/certs/**/*", "hub/tokens", "alice/*", "restored/**/*"):
             self.assertEqual(path.stat().st_uid, 65534, path)

@@ -174,8 +174,7 @@ class DockerTest(unittest.TestCase):
         self.assertIn("finished", one_host.parley("watch", ".", "--run", run))
         if invited:
             digest = site("run", "--rm", "-T", "pin").split("digest ")[1].split()[0]
-            site("run", "--rm", "-T", "pin", "--digest", digest)
-            self.assertIn("client-2", (site.folder / "config/site.textproto").read_text())
+            self.assertIn("Pinned 2 sites", site("run", "--rm", "-T", "pin", "--digest", digest))
         self.revoke(one_host, site)
         eventually(
             lambda: one_host.inspect("coordinator")["State"]["Health"]["Status"] == "healthy")

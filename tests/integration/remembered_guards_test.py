@@ -31,8 +31,8 @@ RESTARTS = [
     ("--tls-cert certs/next.pem --tls-key certs/next.key",
      {"tls-cert": "certs/next.pem", "tls-key": "certs/next.key"}),
     ("--audit other.log", {"audit": "other.log"}),
-    *((f"--forget {flag}", {flag: ""})
-      for flag in ("tls-crl", "policy", "audit", "data-root", "http-token")),
+    ("--forget tls-crl", {}),  # The list beside the authority's certificate is the default.
+    *((f"--forget {flag}", {flag: ""}) for flag in ("policy", "audit", "data-root", "http-token")),
     ("--forget tls-ca --forget tls-crl", {"tls-ca": "", "tls-crl": ""}),
     ("--forget tls --insecure", dict.fromkeys(TLS, "")),
     ("--forget all", dict.fromkeys(GUARDS, "")),

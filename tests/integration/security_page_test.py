@@ -98,6 +98,17 @@ class SecurityPageTest(unittest.TestCase):
         with urllib.request.urlopen(request, context=context, timeout=PATIENCE) as answer:
             self.assertIn("parley_certificate_end_seconds", answer.read().decode())
 
+        with (self.cwd / "tokens").open("a") as tokens:
+            tokens.write("user=/metrics only-for-prometheus\n")
+        request.add_header("Authorization", "Bearer only-for-prometheus")
+        with urllib.request.urlopen(request, context=context, timeout=PATIENCE) as answer:
+            self.assertIn("parley_certificate_end_seconds", answer.read().decode())
+        request.full_url = f"https://localhost:{http}/"
+        with self.assertRaises(urllib.error.HTTPError) as refused:
+            urllib.request.urlopen(request, context=context, timeout=PATIENCE)
+        self.assertEqual(refused.exception.code, 403)
+        refused.exception.close()
+
         (self.cwd / "mine.csv").write_text("a,b,ill\n" + "1,2,0\n2,1,1\n" * 20)
         self.sh(f"exec parley-client --kit certs/robot-1.kit --server {COORDINATOR}:{port} "
                 "--site-file limits.textproto --data-root . --data csv:mine.csv,target=ill & "

@@ -126,6 +126,7 @@ SETTINGS = [
     ("loop.steps=2", None, ALL),  # It needs a training script.
     ("study={}", None, ALL),  # It needs named sites.
     ("purpose=ours", stored("run.textproto", 'purpose: "ours"'), ()),
+    ("no_secure_sum=ours", stored("run.textproto", 'no_secure_sum: "ours"'), ()),
     ("messages={}", None, ALL),  # It needs an app.
     ("gossip.d_sgd.momentum=0.5", model, ()),
     ("faults={clients: 1 flip_signs {}}", model, ()),

@@ -128,7 +128,8 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
                                    "--listen",
                                    absl::StrCat("127.0.0.1:", options_.port),
                                    "--ready-fd",
-                                   absl::StrCat(ready[1])};
+                                   absl::StrCat(ready[1]),
+                                   "--own-user"};
   if (options_.resume) argv.push_back("--resume");
   if (!options_.live_run.empty()) {
     argv.insert(argv.end(), {"--http", "127.0.0.1:0"});

@@ -382,11 +382,15 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
   for (const auto& [topic, words] : WhatLeaves(request, config))
     leaves.Add(LabelOfTopic(topic), words);
   const std::vector<std::string> privacy = PrivacySentences(config);
+  const std::string why = WhyNoSecureSum(config);
   leaves.Add(
       "Privacy",
-      privacy.empty() || (config.has_gossip() && !config.privacy().has_dp())
-          ? "No secure sum and no differential privacy: these values "
-            "arrive unchanged, under this site's name."
+      !config.has_privacy() ||
+              (config.has_gossip() && !config.privacy().has_dp())
+          ? absl::StrCat(
+                "No secure sum and no differential privacy: these values "
+                "arrive unchanged, under this site's name.",
+                why.empty() ? "" : " The stated reason: ", why)
           : absl::StrJoin(privacy, " "));
   return text;
 }

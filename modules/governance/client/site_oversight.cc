@@ -6,6 +6,7 @@
 
 #include "client/session/hooks.h"
 #include "common/base/status_macros.h"
+#include "common/wire/warnings.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/site_gap.h"
 #include "modules/governance/client/offer_review.h"
@@ -29,7 +30,8 @@ class SiteOversight final : public Oversight {
         gate_(options->row_history) {}
 
   void OnMessage(const v1::ServerMessage& message) override {
-    if (!review_) RemoveCopiesIfIdle(options_.site, message);
+    if (!review_) return RemoveCopiesIfIdle(options_.site, message);
+    if (message.has_task() || message.has_survey()) StopIfWithdrawn();
   }
 
   void OnOffer(uint64_t offer, const v1::Registered& run) override {
@@ -167,6 +169,14 @@ class SiteOversight final : public Oversight {
             AnswerSurvey(survey, options, site_.gate_.table(), privacy));
         PARLEY_ASSIGN_OR_RETURN(holds_, site_.gate_.Commit());
       }
+      if (answer.has_summary() && site_.gate_.has_left_out_rare_persons()) {
+        AddPublicWarnings(
+            {PublicWarning(
+                kRareRows, "",
+                "left out a few rows with rare values, which the model could "
+                "have revealed; they count as incomplete")},
+            answer.mutable_summary()->mutable_warnings());
+      }
       if (!IsInPooledFit(gap))
         ApplyGap(gap, config.data(), *answer.mutable_summary());
       return answer;
@@ -230,6 +240,21 @@ class SiteOversight final : public Oversight {
     if (awaits.ok() && awaits->empty())
       recorder_.SetApproved(review_->approved());
     return {offer, std::move(awaits), options_.wall_clock()};
+  }
+
+  // A run could take dozens of rounds before the next regular review.
+  void StopIfWithdrawn() {
+    if (stopped_ || !review_->needs_approval() || review_->awaits_holds() ||
+        review_->awaits_differences() || verdict_.offer != reviewed_offer_ ||
+        !Admits(verdict_)) {
+      return;
+    }
+    if (auto verdict = CheckOffer(reviewed_offer_); !Admits(verdict))
+      ApplyVerdict(std::move(verdict));
+  }
+
+  static bool Admits(const session_event::Reviewed& verdict) {
+    return verdict.awaits.ok() && verdict.awaits->empty();
   }
 
   // The session always gets the latest verdict. Otherwise, a posted one could
@@ -313,8 +338,7 @@ class SiteOversight final : public Oversight {
     if (!review_->needs_approval() && !is_held_) return;
     const session_event::Reviewed verdict = CheckOffer(reviewed_offer_);
     // Even if held rows are approved, the next review must record them first.
-    const bool admits = verdict.awaits.ok() && verdict.awaits->empty();
-    ApplyVerdict(admits && is_held_ ? hold : verdict);
+    ApplyVerdict(Admits(verdict) && is_held_ ? hold : verdict);
   }
 
   const SessionDriverOptions& options_;
@@ -339,6 +363,7 @@ class SiteOversight final : public Oversight {
 }  // namespace
 
 void GovernanceModule::AddTo(SessionHooks& hooks) {
+  hooks.add_built_in_rules = AddBuiltInRules;
   hooks.make_oversight = [](const SessionDriverOptions* options,
                             Oversight::Session* session,
                             Sequence* sequence) -> std::unique_ptr<Oversight> {

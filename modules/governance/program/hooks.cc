@@ -2,6 +2,8 @@
 // peer.
 #include "client/program/hooks.h"
 
+#include <unistd.h>
+
 #include <cstdio>
 #include <filesystem>
 #include <functional>
@@ -14,10 +16,13 @@
 #include "absl/strings/str_format.h"
 #include "client/session/session_board.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/setup/own_data_form.h"
 #include "modules/governance/client/gate/gate.h"
+#include "modules/governance/client/gate/person_column.h"
 #include "modules/governance/client/offer_review.h"
 #include "modules/governance/client/requested_files.h"
 #include "modules/governance/client/row_history.h"
@@ -26,6 +31,7 @@
 #include "modules/governance/program/request_notifier.h"
 #include "modules/governance/program/site_page.h"
 #include "modules/tables/client/dataset_copy.h"
+#include "modules/tables/sources/table_file.h"
 #include "tools/modules/table.h"
 
 namespace parley {
@@ -41,6 +47,25 @@ void NoteMissingRecord(const ClientSettings& settings) {
   LogInfo(
       "this client keeps no record of what it sends, because it has no "
       "--state");
+}
+
+// A site that is already set up starts anyway, and refuses each run.
+absl::Status CheckPersonsAreNamed(const ClientSettings& settings) {
+  const v1::Site& site = settings.session.site;
+  const auto form = ReadOwnDataForm(settings.own_data);
+  const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+  if (!settings.check || !site.has_disclosure() ||
+      !site.unit_column().empty() || site.min_rows() == 1 || csv == nullptr ||
+      !IsStoredTable(csv->path)) {
+    return absl::OkStatus();
+  }
+  const std::string column = Printable(FindRecurringPersons(settings.own_data));
+  if (column.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      csv->path,
+      " seems to have several rows for each person; add unit_column: \"",
+      column, "\" to the site file, or confirm=", column,
+      " to --data if that column is no person's"));
 }
 
 absl::Status PrepareRecord(const ClientSettings& settings) {
@@ -78,8 +103,11 @@ absl::StatusOr<std::unique_ptr<SitePage>> StartPage(ClientSettings& settings) {
   // The token stays out of the log, which others may read.
   LogInfo("serving the site's page; its link is in ", settings.state, "/",
           kPageLinkFile);
-  absl::PrintF("The site's page: %s\n", page->link());
-  std::fflush(stdout);
+  // A service's standard output is a log too.
+  if (isatty(STDOUT_FILENO) != 0) {
+    absl::PrintF("The site's page: %s\n", page->link());
+    std::fflush(stdout);
+  }
   return page;
 }
 
@@ -139,6 +167,7 @@ absl::Status OverseePeer(const ClientSettings& settings, const RunData& data,
 }  // namespace
 
 void GovernanceModule::AddTo(ProgramHooks& hooks) {
+  hooks.configure.push_back(CheckPersonsAreNamed);
   hooks.start = StartServices;
   hooks.oversee_peer = OverseePeer;
 }

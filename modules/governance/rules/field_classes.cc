@@ -28,7 +28,8 @@ constexpr std::pair<FieldClass, const char*> kFieldClasses[] = {
     {{FieldClass::kHidden, true}, "study.derive.model study.filter.model"},
     {{FieldClass::kHidden, false}, "model.exported.path model.custom.spec"},
     {{FieldClass::kStated, true},
-     "name purpose study checkpoints.withhold_final_model data.dataset "
+     "name purpose no_secure_sum study checkpoints.withhold_final_model "
+     "data.dataset "
      "data.columns data.outcome data.where data.derive data.formula "
      "describe.by describe.survival.time describe.survival.by cohort.clients "
      "local.newton.weights stop.rounds privacy.secure_sum privacy.dp.epsilon "

@@ -158,8 +158,10 @@ class OneApprovalTest(ConsortiumCase):
             self.assertIn("9 incomplete, 285 used", self.ask(f"{LOGIT}{terms}'"))
         table = self.folder / "hungarian.csv"
         table.write_text(table.read_text().replace("\n", ",1\n").replace("num,1", "num,new"))
-        self.assertIn("285", self.ask("describe --column age"))
         self.assertEqual(self.holds, [])
+        self.assertIn("285", self.ask("describe --column age"))
+        (hold,) = self.holds
+        self.assertIn("has been rewritten", hold)
 
     def test_asking_each_time(self):
         self.begin_heart(["va"], "ask")

@@ -46,7 +46,7 @@ class RecordTest(SiteCase):
         self.client("west", *tls["west"])
         three = "cohort { min: 3 }"
         runs = {
-            "table": ('describe {} data { where: "age > 40" }' + three, "filter", "age > 40"),
+            "table": ('describe {} data { where: "age > 55" }' + three, "filter", "age > 55"),
             "train": (TRAIN + TWO + three, "values", "Survey: "),
             "exact": (FIT + 'data { formula: "sick ~ age" } privacy { secure_sum {} }' + three,
                       "values", "Hessian"),

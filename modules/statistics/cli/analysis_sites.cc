@@ -23,7 +23,9 @@ namespace parley {
 void AnalysisSites::AddTo(Flags& flags) {
   question_.AddTo(flags);
   flags.Add("secure-sum", &secure_sum_, "",
-            "Let the coordinator see only the sums over all sites.");
+            "Let the coordinator see only the sums over all sites.\n"
+            "A fit at three or more sites with certificates does so\n"
+            "by default.");
   flags.Add("set", &sets_, "FIELD=VALUE",
             "Set a field of the run file; may be repeated.");
   flags.Section("Sites");

@@ -50,8 +50,13 @@ bool OffersData(const v1::SiteStatus& site, const std::string& dataset) {
       site.datasets(), [&](const auto& one) { return one.name() == dataset; });
 }
 
-int32_t FewestSites(const v1::RunConfig& config) {
-  return config.privacy().has_secure_sum() ? 3 : 1;
+// A queue adds a secure sum only to a run that needs at least three sites.
+int32_t FewestSites(const v1::RunConfig& config,
+                    int32_t with_certificates = 0) {
+  const bool gets_secure_sum = with_certificates >= 3 &&
+                               !config.has_privacy() &&
+                               config.no_secure_sum().empty();
+  return config.privacy().has_secure_sum() || gets_secure_sum ? 3 : 1;
 }
 
 // A description does without the sites that refuse it, and names them.
@@ -177,11 +182,13 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
   const std::set<std::string> named(cohort.clients().begin(),
                                     cohort.clients().end());
   std::set<std::string> chosen;
+  int32_t with_certificates = 0;
   for (const v1::SiteStatus& site : known.site()) {
     if (!OffersData(site, dataset)) continue;
     if (!named.empty() && !named.contains(site.name())) continue;
     if (IsAvailable(site)) {
       chosen.insert(site.name());
+      with_certificates += site.certificate_end() > 0;
     } else if (cohort.has_min()) {
       warnings.push_back(PrivateWarning(
           kSiteLeftOut, site.name(), "site ", site.name(),
@@ -200,7 +207,7 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
   if (OmitsRefusingSites(config) && !cohort.has_min() && named.empty() &&
       (count > 0 ||
        (dataset.empty() && std::ranges::none_of(known.site(), IsAvailable)))) {
-    cohort.set_min(FewestSites(config));
+    cohort.set_min(FewestSites(config, with_certificates));
   }
   if (cohort.has_min()) {
     if (!OmitsRefusingSites(config))

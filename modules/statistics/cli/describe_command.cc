@@ -46,10 +46,10 @@ struct DescribeFlags {
   std::vector<std::string> columns, categorical, sets, sites;
   std::string target, time, times, by, table_by, weights, folder;
   QuestionFlags question;
-  bool secure_sum = false, correlations = false;
+  bool secure_sum = false, by_site = false, correlations = false;
 
   bool any() const {
-    return min_rows || clients || secure_sum || correlations ||
+    return min_rows || clients || secure_sum || by_site || correlations ||
            question.any() ||
            !(target + time + times + by + table_by + weights + folder)
                 .empty() ||
@@ -67,6 +67,11 @@ absl::StatusOr<v1::RunConfig> DescribingRun(const DescribeFlags& flags) {
     config.mutable_data()->add_columns(name);
   for (const auto& name : flags.sites)
     config.mutable_cohort()->add_clients(name);
+  if (flags.secure_sum && flags.by_site)
+    return absl::InvalidArgumentError(
+        "--by-site cannot be combined with --secure-sum");
+  if (flags.by_site)
+    config.set_no_secure_sum("the table has a column for each site");
   if (flags.secure_sum) config.mutable_privacy()->mutable_secure_sum();
   if (flags.clients) {
     if (*flags.clients < 1 || *flags.clients > 1'000'000) {
@@ -197,7 +202,10 @@ int DescribeCommand(int argc, const char* const* argv) {
             "that can take part.");
   flags.Add("secure-sum", &what.secure_sum, "",
             "Let the coordinator see only the sites' sums, and apply\n"
-            "--min-rows to those. There is then no table by site.");
+            "--min-rows to those. That is the default with three or\n"
+            "more sites that have certificates.");
+  flags.Add("by-site", &what.by_site, "",
+            "Add a column for each site, and so use no secure sum.");
   flags.Add("set", &what.sets, "FIELD=VALUE",
             "Set a field of the run file; may be repeated.");
   flags.Add("dir", &what.folder, "DIR",

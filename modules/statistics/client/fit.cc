@@ -26,6 +26,7 @@
 #include "modules/statistics/fit/fit_declaration.h"
 #include "modules/statistics/fit/fit_design.h"
 #include "modules/statistics/fit/likelihood.h"
+#include "modules/statistics/fit/pooled_terms.h"
 #include "modules/statistics/fit/site_effects.h"
 #include "modules/statistics/rules/workloads.h"
 #include "modules/tables/prepare/set_sketch.h"
@@ -72,7 +73,8 @@ class FitSumTrainer final : public SumTrainer {
         treatment_(WeightsOriginOf(config, FitDesignOf(config)).treatment),
         rows_(std::move(rows)),
         effective_rows_(effective_rows),
-        likelihood_(shape_, rows_.All()) {
+        likelihood_(shape_, rows_.All()),
+        pooled_terms_(shape_.features + 1) {
     if (!shape_.horizons.empty())
       strata_ = likelihood_.Strata(kDefaultSiteMinRows);
   }
@@ -81,8 +83,10 @@ class FitSumTrainer final : public SumTrainer {
     PARLEY_ASSIGN_OR_RETURN(Permit permit,
                             DeclareDesign(config_, rows_.All(), site));
     CoverDerivatives(permit);
-    for (const char* entry :
-         {"fit:site_effects", "fit:fractional", "fit:treatment"})
+    pooled_terms_ =
+        FindPooledTerms(FitDesignOf(config_), rows_.All(), site.options());
+    for (const char* entry : {"fit:site_effects", "fit:fractional",
+                              "fit:pooled_terms", "fit:treatment"})
       permit.Covers(entry);
     if (!shape_.horizons.empty() && site.options().threshold.min_rows > 0) {
       min_at_risk_ = site.options().rule.min_persons;
@@ -138,6 +142,8 @@ class FitSumTrainer final : public SumTrainer {
     if (question.site_effects() &&
         shape_.intercept == FitShape::Intercept::kCommon)
       derivatives.site_effects = SiteEffectSums(derivatives);
+    if (question.site_effects() && config_.privacy().has_secure_sum())
+      derivatives.pooled_terms = pooled_terms_;
     if (question.has_treatment())
       derivatives.treatment = TreatmentSums(
           shape_, rows_.All(), static_cast<int>(question.treatment()));
@@ -272,6 +278,7 @@ class FitSumTrainer final : public SumTrainer {
   const Dataset<double> rows_;
   const double effective_rows_;
   Likelihood likelihood_;
+  std::vector<double> pooled_terms_;
   std::vector<BaselineStratum> strata_;
   int64_t min_at_risk_ = 0;
 };

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
@@ -99,6 +100,16 @@ Warnings CompareSites(const v1::DescribeQuestion& question,
   return CheckSiteNumbers(sites, /*log=*/false, ColumnOrigins());
 }
 
+// A secure sum shows only roughly how large the sites' means are.
+bool HasOtherUnits(const DescriptionCounts& kinds, int column) {
+  std::set<int64_t> exponents;
+  for (const auto& [text, sites] : kinds.Texts(Counted::kHasSize, column)) {
+    if (int exponent = 0; absl::SimpleAtoi(text, &exponent))
+      exponents.insert(exponent);
+  }
+  return !exponents.empty() && *exponents.rbegin() - *exponents.begin() > 3;
+}
+
 absl::Status DescribedRowsChanged(const char* results) {
   return absl::FailedPreconditionError(absl::StrCat(
       "a site's rows have changed during the description, so its ", results,
@@ -137,11 +148,11 @@ absl::StatusOr<Describer> Describer::Create(
         "data.columns"));
   }
   if (options.secure) {
-    // Four counts for each column, one for each decade, and room for too many
-    // classes and groups.
-    question.set_chunks(4 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
-                        4 * kMaxDescribedClasses *
-                            SketchChunks(kMaxLevelBytes));
+    // Four counts and a few sizes for each column, one for each decade, and
+    // room for too many classes and groups.
+    question.set_chunks(
+        12 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
+        4 * kMaxDescribedClasses * SketchChunks(kMaxLevelBytes));
   }
   for (const std::string& name : question.columns()) {
     describer.columns_.push_back({name});
@@ -341,7 +352,17 @@ absl::Status Describer::CheckTable(const DescriptionCounts& sum) const {
           "--categorical"));
     }
     // Table 1 shows each word for a category in a row of its own.
-    if (options_.secure || question_.categorical(i)) continue;
+    if (question_.categorical(i)) continue;
+    if (options_.secure) {
+      if (HasOtherUnits(kinds_, i)) {
+        warnings.push_back(PublicWarning(
+            kSitesDisagree, name, "the means of column ", name,
+            " differ more than eightfold between sites, so they may use "
+            "different units; a site can read its file as csv:FILE,scale=",
+            name, ":FACTOR", HowToConfirm(name)));
+      }
+      continue;
+    }
     std::ranges::move(CompareSites(question_, by_site_, i, name),
                       std::back_inserter(warnings));
   }

@@ -80,6 +80,10 @@ enum class Counted : char {
   kHasClass = 'K',  // The text is its name.
   kHasGroup = 'G',
   kHasDecade = 'E',  // The index is DecadeOf(longest time) + kMaxDecade.
+  // With a secure sum, for a measurement that is positive and varies little.
+  // The
+  // text is the exponent of the power of two that is next above its mean.
+  kHasSize = 'Z',
   // So does the answer to LEVELS.
   kHasLevel = 'L',
   // Counts sites too, beside kHasClass, kHasGroup, kHasLevel and, unless

@@ -22,6 +22,7 @@ constexpr std::pair<const char*, std::vector<double> Derivatives::*>
     kFitLists[] = {{"fit:extras", &Derivatives::extras},
                    {"fit:site_effects", &Derivatives::site_effects},
                    {"fit:fractional", &Derivatives::fractional},
+                   {"fit:pooled_terms", &Derivatives::pooled_terms},
                    {"fit:treatment", &Derivatives::treatment}};
 constexpr size_t kFitCountsSize = 5;
 constexpr int64_t kFitScalars = 3;       // The reals before the gradient.

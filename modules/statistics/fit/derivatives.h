@@ -85,6 +85,8 @@ struct Derivatives {
   std::vector<double> site_effects = {}, treatment = {};
   // With site_effects and weights: the sites with a weight that is not whole.
   std::vector<double> fractional = {};
+  // With site_effects and a secure sum, as in FindPooledTerms.
+  std::vector<double> pooled_terms = {};
   std::vector<int64_t> texts = {};  // A sketch, as in set_sketch.h.
 
   // Returns `weighted`, or what it would be without either.

@@ -12,6 +12,7 @@
 #include "common/config/workload.h"
 #include "common/data/spelling.h"
 #include "modules/statistics/fit/fit_design.h"
+#include "modules/statistics/fit/pooled_terms.h"
 
 namespace parley {
 namespace {
@@ -122,6 +123,8 @@ absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
                             ? features
                             : std::min(features, kMaxJointFeatures);
   Likelihood likelihood(design.shape, rows);
+  const std::vector<double> pooled =
+      FindPooledTerms(design, rows, site.options());
   const auto declare =
       [&](std::vector<double> weights,
           const std::vector<std::string>& compared) -> absl::StatusOr<Permit> {
@@ -141,7 +144,7 @@ absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
         products.Separate();
         products.Add(ones);
       }
-      if (products.Add(block[j % block.size()])) continue;
+      if (pooled[j] > 0 || products.Add(block[j % block.size()])) continue;
       // The name of a category would say what is unique about the person.
       const std::string term = j < std::ssize(design.terms)
                                    ? design.terms[j].group
@@ -153,7 +156,7 @@ absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
     }
     for (auto& outcome :
          OutcomesOf(config.model(), rows, likelihood.offsets())) {
-      if (products.Add(std::move(outcome))) continue;
+      if (pooled.back() > 0 || products.Add(std::move(outcome))) continue;
       return site.RevealsPerson(
           "the outcome, given the model's terms,",
           "use a more frequent or transformed outcome, or fewer terms");

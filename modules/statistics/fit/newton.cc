@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/wire/failure.h"
+#include "modules/statistics/fit/pooled_terms.h"
 
 namespace parley {
 namespace {
@@ -341,6 +342,12 @@ absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
       here.Invert(stepped ? kSingularShare : kCollinearShare);
   const bool collinear = !aliases.empty();
   if (collinear && !stepped) return Collinearity(design, aliases[0], here);
+  if (first) {
+    std::vector<double> variances(terms);
+    for (int j = 0; j < terms; ++j)
+      variances[j] = state.used(j) ? here.inverse(j, j) : 0;
+    PARLEY_RETURN_IF_ERROR(CheckPooledTerms(design, at, variances));
+  }
   if (first && shape.intercept == FitShape::Intercept::kCommon) {
     const double intercept = NullIntercept(shape.family, at);
     if (!std::isfinite(intercept)) {

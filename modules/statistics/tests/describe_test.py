@@ -219,7 +219,8 @@ class DescribeTest(unittest.TestCase):
         self.write("a.csv", "age,sign,seen,visit,marker\n" + "".join(
             f"{i},{'+-'[i % 2]},2020-01-{i % 25 + 1:02},2021-0{i % 2 + 1}-01,{i or '<0.4'}\n"
             for i in range(100)))
-        words = ["describe", "a.csv", "--derive", "band=cut(age, c(-1, 19, 59, 100))",
+        words = ["describe", "csv:a.csv,confirm=marker",
+                 "--derive", "band=cut(age, c(-1, 19, 59, 100))",
                  "--derive", "size=factor(ifelse(age < 50, 'small', 'big'), c('small', 'big'))",
                  "--by", "size"]
         lines = list(csv.reader(io.StringIO(self.parley(*words, "--csv"))))
@@ -234,9 +235,10 @@ class DescribeTest(unittest.TestCase):
         for fact in ("By size", "Outcome: not named", "column marker has text instead of a number"):
             self.assertIn(fact, text)
 
-    def test_different_outcomes_are_named(self):
-        text = self.parley("describe", "csv:east.csv,target=died", "csv:north.csv,target=arm")
-        self.assertRegex(text, "Warning: .*different outcomes.*arm at north; died at east")
+    def test_different_outcomes_are_refused(self):
+        text = self.parley("describe", "csv:east.csv,target=died", "csv:north.csv,target=arm",
+                           code=1)
+        self.assertRegex(text, "different outcomes.*arm at north; died at east")
 
     def test_training_describes_the_complete_rows(self):
         server = self.serve(f"describe {{ by: 'arm' }} cohort {{ min: 1 }} {TRAIN} "
@@ -390,7 +392,8 @@ class DescribeTest(unittest.TestCase):
             f"{9 if i in (0, 6) else 1 + i % 7 / 99},"
             f"{1 + (i == 0) / 1000},{int(i > 2)}\n" for i in range(90)))
         for name in "bc":
-            self.write(f"{name}.csv", "kind,fair,heavy,odd,zero\n" + "c,1,1,1,1\n" * 20)
+            self.write(f"{name}.csv", "kind,fair,heavy,odd,zero\n" + "c,1,1,1,1\n" * 20
+                       + "\n" * (name == "c"))  # A copy of a file would be refused.
 
         def shown(weights, *flags):
             found = self.describe("a.csv", "b.csv", "c.csv", "--weights", weights, *flags)
@@ -443,7 +446,8 @@ class DescribeTest(unittest.TestCase):
         for name in "abc":
             self.write(f"{name}.csv", "x,odd,near,gap,capped\n" + "".join(
                 f"{i},{i % 2},{'yes' if i % 2 or i in (20, 40) else 'no'},"
-                f"{i % 11 if i > 2 else ''},{min(i, 58)}\n" for i in range(60)))
+                f"{i % 11 if i > 2 else ''},{min(i, 58)}\n" for i in range(60))
+                + "\n" * "abc".index(name))  # A copy of a file would be refused.
 
         def pairs(withheld, *flags):
             found = self.describe("a.csv", "b.csv", "c.csv", "--correlations", *flags)

@@ -268,6 +268,9 @@ void GroupSums::Pool(absl::Span<const RowList> classes) {
       *sketch_.add_cells() = std::move(cell);
   }
   if (sketch_.groups().empty()) return;
+  // A table in which this site has only one class must still be known as one.
+  if (sketch_.cells().empty() && classes.size() > 2)
+    *sketch_.add_cells() = sketch_.groups(0);
   const int64_t least = site_.options_.rule.min_persons;
   RowList few;
   for (const RowList& rows : classes) {
@@ -335,8 +338,12 @@ bool ProductSums::Add(std::vector<double> column) {
   for (size_t i = 0; i < weights_.size(); ++i)
     column[i] *= std::sqrt(std::abs(weights_[i]));
   space_.Add(column);
-  return passes_ =
-             passes_ && !space_.Isolates(persons_, site_.options_.max_leverage);
+  const Declarations::Options& rules = site_.options_;
+  if (space_.Isolates(persons_, rules.max_leverage)) passes_ = false;
+  // An estimate for two persons and its robust error give both their values.
+  if (passes_ && rules.complete && rules.rule.min_persons > 2)
+    passes_ = space_.IsolatedPairs(persons_).empty();
+  return passes_;
 }
 
 Permit ProductSums::Finish(const std::vector<std::string>& columns) {

@@ -6,11 +6,28 @@
 #include <cmath>
 #include <cstdint>
 #include <map>
+#include <utility>
 #include <vector>
 
 #include "absl/types/span.h"
 
 namespace parley {
+namespace {
+
+// Returns the rows of each person whose trace exceeds `limit`.
+std::map<int64_t, std::vector<int64_t>> RowsAbove(
+    absl::Span<const int64_t> persons, const std::vector<double>& traces,
+    double limit) {
+  std::map<int64_t, std::vector<int64_t>> rows;
+  const size_t count = persons.empty() ? traces.size() : persons.size();
+  for (int64_t i = 0; std::cmp_less(i, count); ++i) {
+    const int64_t person = persons.empty() ? i : persons[i];
+    if (traces[person] > limit) rows[person].push_back(i);
+  }
+  return rows;
+}
+
+}  // namespace
 
 void ColumnSpace::Add(absl::Span<const double> column) {
   const int64_t rows = std::ssize(leverages_);
@@ -45,28 +62,64 @@ void ColumnSpace::Add(absl::Span<const double> column) {
   ++rank_;
 }
 
-bool ColumnSpace::Isolates(absl::Span<const int64_t> persons,
-                           double limit) const {
-  limit += 1e-9;  // A leverage that equals the limit must pass.
-  const int64_t rows = std::ssize(leverages_);
-  if (std::ranges::any_of(leverages_, [&](double x) { return x > limit; }))
-    return true;
-  if (persons.empty()) return false;
-  // The trace of a person's block bounds its eigenvalues.
+std::vector<double> ColumnSpace::TracesOf(
+    absl::Span<const int64_t> persons) const {
+  if (persons.empty()) return leverages_;
   std::vector<double> traces(std::ranges::max(persons) + 1);
-  for (int64_t i = 0; i < rows; ++i) traces[persons[i]] += leverages_[i];
-  std::map<int64_t, std::vector<int64_t>> candidates;
-  for (int64_t i = 0; i < rows; ++i) {
-    if (traces[persons[i]] > limit) candidates[persons[i]].push_back(i);
+  for (size_t i = 0; i < persons.size(); ++i)
+    traces[persons[i]] += leverages_[i];
+  return traces;
+}
+
+bool ColumnSpace::Exceeds(const std::vector<int64_t>& rows,
+                          double limit) const {
+  if (std::ranges::any_of(rows,
+                          [&](int64_t i) { return leverages_[i] > limit; }))
+    return true;
+  const Eigen::Map<const Eigen::MatrixXd> basis(basis_.data(),
+                                                std::ssize(leverages_), rank_);
+  Eigen::MatrixXd own(rows.size(), rank_);
+  for (int64_t i = 0; i < std::ssize(rows); ++i)
+    own.row(i) = basis.row(rows[i]);
+  // Both products have the same largest eigenvalue.
+  if (own.rows() > own.cols()) own.transposeInPlace();
+  Eigen::MatrixXd slack = -own * own.transpose();
+  slack.diagonal().array() += limit;
+  return slack.llt().info() != Eigen::Success;
+}
+
+std::set<int64_t> ColumnSpace::Isolated(absl::Span<const int64_t> persons,
+                                        double limit) const {
+  limit += 1e-9;  // A leverage that equals the limit must pass.
+  std::set<int64_t> isolated;
+  for (const auto& [person, rows] :
+       RowsAbove(persons, TracesOf(persons), limit)) {
+    if (Exceeds(rows, limit)) isolated.insert(person);
   }
-  const Eigen::Map<const Eigen::MatrixXd> basis(basis_.data(), rows, rank_);
-  for (const auto& [person, own] : candidates) {
-    Eigen::MatrixXd slack = limit * Eigen::MatrixXd::Identity(rank_, rank_);
-    for (const int64_t i : own)
-      slack -= basis.row(i).transpose() * basis.row(i);
-    if (slack.llt().info() != Eigen::Success) return true;
+  return isolated;
+}
+
+std::set<int64_t> ColumnSpace::IsolatedPairs(
+    absl::Span<const int64_t> persons) const {
+  constexpr double kAlmostAll = 0.99;
+  const std::vector<double> traces = TracesOf(persons);
+  std::set<int64_t> isolated;
+  const double largest = traces.empty() ? 0 : std::ranges::max(traces);
+  if (largest <= kAlmostAll / 2) return isolated;
+  const auto candidates = RowsAbove(persons, traces, kAlmostAll - largest);
+  for (const auto& [first, first_rows] : candidates) {
+    if (traces[first] <= kAlmostAll / 2) continue;
+    for (const auto& [second, second_rows] : candidates) {
+      if (second == first || traces[second] > traces[first] ||
+          traces[first] + traces[second] <= kAlmostAll) {
+        continue;
+      }
+      std::vector<int64_t> both = first_rows;
+      both.insert(both.end(), second_rows.begin(), second_rows.end());
+      if (Exceeds(both, kAlmostAll)) isolated.insert({first, second});
+    }
   }
-  return false;
+  return isolated;
 }
 
 }  // namespace parley

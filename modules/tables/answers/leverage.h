@@ -6,6 +6,7 @@
 #define PARLEY_MODULES_TABLES_ANSWERS_LEVERAGE_H_
 
 #include <cstdint>
+#include <set>
 #include <vector>
 
 #include "absl/types/span.h"
@@ -22,9 +23,16 @@ class ColumnSpace {
   // nothing.
   void Add(absl::Span<const double> column);
 
-  // Returns whether a person's leverage exceeds `limit`. `persons` has each
+  // Returns the persons whose leverage exceeds `limit`. `persons` has each
   // row's person as a small number, or is empty if each row is one.
-  bool Isolates(absl::Span<const int64_t> persons, double limit) const;
+  std::set<int64_t> Isolated(absl::Span<const int64_t> persons,
+                             double limit) const;
+  bool Isolates(absl::Span<const int64_t> persons, double limit) const {
+    return !Isolated(persons, limit).empty();
+  }
+  // Returns the persons who, with one other, have almost all of some
+  // combination of the columns, as the only two in a category do.
+  std::set<int64_t> IsolatedPairs(absl::Span<const int64_t> persons) const;
 
   void Reserve(int64_t columns) { basis_.reserve(columns * leverages_.size()); }
 
@@ -33,6 +41,10 @@ class ColumnSpace {
   const std::vector<double>& basis() const { return basis_; }
 
  private:
+  // Returns the sum of each person's leverages, which bounds their joint one.
+  std::vector<double> TracesOf(absl::Span<const int64_t> persons) const;
+  bool Exceeds(const std::vector<int64_t>& rows, double limit) const;
+
   int64_t rank_ = 0;
   std::vector<double> basis_;
   std::vector<double> leverages_;

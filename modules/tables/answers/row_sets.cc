@@ -196,6 +196,15 @@ bool DifferenceRule::HasCloseCell(const v1::GroupSketch& table,
   return std::ranges::any_of(table.cells(), [&](const v1::RowSet& cell) {
     if (std::ranges::count(other.cells(), DigestOf(cell), DigestOf) > 0)
       return false;
+    // If the other table lacks a few persons' whole cell, and the partners'
+    // cells are the same in both, the totals differ by these persons.
+    if (table.rows() != other.rows() && !other.cells().empty() &&
+        IsSmall(Apart(cell, none)) && !Accepts(cell, none) &&
+        std::ranges::none_of(other.cells(), [&](const v1::RowSet& set) {
+          return IsSmall(Apart(set, none));
+        })) {
+      return true;
+    }
     const auto is_close = [&](const v1::RowSet& set) {
       const int64_t apart = Apart(cell, set), a = Apart(cell, none),
                     b = Apart(set, none);

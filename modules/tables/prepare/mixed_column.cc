@@ -77,7 +77,9 @@ absl::StatusOr<std::string> CheckMixedColumn(
   const std::string remedy = absl::StrCat(
       ". `parley data FILE` shows such values. Correct them in the file or "
       "with csv:FILE,replace=",
-      name, ":TEXT=NUMBER (NA for a missing value); if they are categories, ",
+      name, ":TEXT=NUMBER (NA for a missing value), or add type=", name,
+      ":number if they are numbers with leading zeros; if they are "
+      "categories, ",
       "add column { name: \"", name,
       "\" text {} } to data.prepare, or in a formula write factor(", name, ")");
   // So few rare numbers may be codes, or a rare yes or no.

@@ -62,6 +62,18 @@ absl::Status AddLackingColumns(const v1::Data& data,
 // The summaries are kept by client, because an error has to name those that
 // disagree. A run with `privacy` has only column names in them, and asks for
 // the statistics as sums.
+// Sites count the rows that they have left out for their rarity as incomplete.
+absl::Status CheckRareRows(const Warnings& warnings, const v1::RowFlow& flow) {
+  const auto rare = std::ranges::find(warnings, kRareRows, &Warning::code);
+  if (rare == warnings.end() || 20 * flow.incomplete() <= flow.offered())
+    return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the model would lack ", flow.incomplete(), " of ", flow.offered(),
+      " rows, which is more than a twentieth (", rare->text,
+      "); list fewer columns in data.columns, or let the sites merge rare "
+      "categories and classes with replace="));
+}
+
 class Survey final : public Inquiry {
  public:
   Survey(const v1::RunConfig& config, Outbox* out)
@@ -212,6 +224,7 @@ class Survey final : public Inquiry {
       warnings.push_back(
           PublicWarning(kDifferentOutcomes, "", Printable(text, 2000)));
     PARLEY_RETURN_IF_ERROR(RefuseBadData(warnings));
+    PARLEY_RETURN_IF_ERROR(CheckRareRows(warnings, provenance.flow()));
     AddPublicWarnings(warnings, provenance.mutable_warnings());
     for (const Warning& note : notes.warnings) out_.Warn(note.text);
     for (const Warning& warning : warnings) out_.Warn(warning.text);

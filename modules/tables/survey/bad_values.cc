@@ -85,7 +85,7 @@ void BadValues::Add(const CsvRows& rows) {
       continue;
     }
     // A 9 is too often a real value.
-    if (x != 9 && absl::c_linear_search(kMissingCodes, x)) {
+    if (x == -1 || (x != 9 && absl::c_linear_search(kMissingCodes, x))) {
       ++numbers.codes[x];
       continue;
     }
@@ -107,6 +107,8 @@ bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
   const bool is_measured =
       numbers.is_model_term || !numbers.is_whole || range >= 10;
   if (numbers.count < kFewestValues || range == 0 || !is_measured) return false;
+  // Beside 0 and 1, it is an ordinary value.
+  if (code == -1) return numbers.low >= 10 && rows > 1;
   if (code < 0 && numbers.low >= 0) return true;
   // One outlier may be 99 by chance.
   if (rows == 1 && std::abs(code) < 100 && numbers.is_whole) return false;

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/base/printable.h"
+#include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
 #include "common/wire/warnings.h"
 #include "modules/tables/question/column_model.h"
@@ -92,6 +93,8 @@ v1::Provenance ProvenanceOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   v1::Provenance provenance;
   provenance.set_dataset(data.dataset());
+  if (const std::string why = WhyNoSecureSum(config); !why.empty())
+    provenance.set_no_secure_sum(why);
   if (config.has_study()) provenance.set_study(config.study().name());
   if (const SqlSource sql = PlannedSql(config); !sql.empty())
     provenance.set_sql(sql.text);
@@ -299,6 +302,8 @@ std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {
         absl::StrJoin(spline.knots(), ", "));
   }
   add("Rows: ", FlowText(provenance));
+  if (provenance.has_no_secure_sum())
+    add("No secure sum: ", provenance.no_secure_sum());
   if (provenance.has_study() && provenance.flow().incomplete() > 0)
     add("Incomplete: rows with missing values, and any that a site has left "
         "out of the study");

@@ -194,6 +194,9 @@ void AddMergedCategories(const AppliedSurvey& survey,
     if (merged.empty() || reported.others()) {
       add(survey.asked.data().formula().empty()
               ? "they are too rare to be reported (see data.prepare.min_rows)"
+          : survey.asked.has_study()
+              ? "they are too rare to be reported; to keep them apart, amend "
+                "the plan with a derived column factor(x, levels = c(...))"
               : "they are too rare to be reported; to keep them apart, list "
                 "all levels with factor(x, levels = c(...))");
     }

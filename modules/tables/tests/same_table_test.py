@@ -106,6 +106,23 @@ class SameTable(QuerySitesCase):
         self.save("t.csv", [["age", "a", "b"], [50, 1, 2], [60, 1, 1], [70, 1, 2], ["", 3, 5]])
         self.assertIn("totals=no", self.parley("data t.csv", 1))
 
+    def test_small_subtotals_and_stale_totals_are_no_patients(self):
+        rows = [["A", 50 + i, 100 + 7 * i] for i in range(12)]
+
+        def total(part):
+            return ["Total", *(sum(row[i] for row in part) for i in (1, 2))]
+
+        for lines in ([*rows[:3], total(rows[:3]), *rows[3:], total(rows[3:]), total(rows)],
+                      [*rows, total(rows[:-1])]):
+            self.save("t.csv", [["ward", "age", "cost"], *lines])
+            self.assertIn("totals=yes", self.parley("data t.csv", 1))
+            self.assertIn(": 12 rows", self.parley("data csv:t.csv,totals=yes"))
+
+    def test_an_unused_column_settles_the_decimal_mark(self):
+        rows = [[f"{1 + i % 7}.500", "30,2", 2 * (i % 7) + i % 2] for i in range(56)]
+        self.save("t.csv", [["count", "bmi", "y"], *rows], separator=";")
+        self.assertAlmostEqual(self.terms("fit y~count t.csv")["count"], 0.002)
+
     def test_a_row_may_equal_a_header_of_numbers(self):
         self.save("t.csv", [[0, 1], [1, 0], [0, 1], [1, 1]])
         self.assertIn(": 3 rows", self.parley("data csv:t.csv,header=yes"))
@@ -154,15 +171,17 @@ class SameTable(QuerySitesCase):
     def test_a_strong_sign_stops_the_run_until_it_is_corrected_or_confirmed(self):
         fit, secure = "fit sbp~creatinine+arm", "fit sbp~creatinine+arm --secure-sum"
         signs = (
+            (lambda i, x, arm, y: [x, arm, -1 if i < 15 else y], "sbp",
+             "replace=sbp:-1=NA", (fit,)),
             (lambda i, x, arm, y: [-99 if i == 7 else x, arm, y], "creatinine",
              "replace=creatinine:-99=NA", (fit, secure, "describe")),
             (lambda i, x, arm, y: [round(x * 88.4), arm, y], "creatinine",
-             "scale=creatinine:1/88.4", (fit, secure, "describe")),
+             "scale=creatinine:1/88.4", (fit, secure, "describe", "describe --secure-sum")),
             (lambda i, x, arm, y: [x, arm.title(), y], "arm",
              "replace=arm:New=new,replace=arm:Old=old", (fit, secure)),
             (lambda i, x, arm, y: [x, {"new": "A", "old": "B"}[arm], y], "arm",
              "replace=arm:A=new,replace=arm:B=old",
-             (fit, """fit sbp~treated --derive=treated=arm=="new" """)),
+             (fit, secure, """fit sbp~treated --derive=treated=arm=="new" """)),
             (lambda i, x, arm, y: ["<0.4" if i < 30 else x, arm, y], "creatinine",
              "replace=creatinine:<0.4=0.3", ("describe",)))
         for change, column, remedy, commands in signs:

@@ -136,7 +136,7 @@ def _run_server(project: Project, options: argparse.Namespace, run_config: dict[
     if len(node_configs) != clients:
         node_configs = [*(node_configs or [{}])] * clients
     flags = ["--listen", options.listen or "127.0.0.1:0", *flags,
-             *["--http", "127.0.0.1:0"] * options.live]
+             *["--own-user"] * (not options.listen), *["--http", "127.0.0.1:0"] * options.live]
     with contextlib.ExitStack() as stack:
         nodes = None if options.listen else stack.enter_context(
             LocalNodes(project, node_configs, options.workers))

@@ -28,7 +28,8 @@ struct RunHostOptions {
   std::optional<int64_t> keep_runs = std::nullopt;
   std::vector<CustomStrategy> strategies = {};
   Bridge* bridge = nullptr;  // As in FederatedRunOptions; null with a queue.
-  std::string apps = {};     // The absolute path of --apps, if it is given.
+  bool has_certificates = false;  // Clients must present one.
+  std::string apps = {};  // The absolute path of --apps, if it is given.
 
   // These are borrowed, and must outlive the host. `setup` needs a thread of
   // its own, because it blocks. The others are as in FederatedRunOptions.

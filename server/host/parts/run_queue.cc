@@ -21,6 +21,7 @@
 #include "common/setup/probe_data.h"
 #include "server/aggregators/script_functions.h"
 #include "server/assembly/installed_app.h"
+#include "server/host/parts/default_secure_sum.h"
 #include "server/round/run_model.h"
 
 namespace parley {
@@ -168,6 +169,21 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
           " connected sites; list those that it should take in "
           "cohort.clients."));
     }
+  }
+  if (submitted.ok() && options_->has_certificates &&
+      WantsSecureSum(submitted->config)) {
+    v1::SubmitRequest secure = request;
+    secure.add_sets("privacy.secure_sum={}");
+    std::vector<v1::Register> clients;
+    {
+      MutexLock lock(*mu_);
+      for (const v1::Register* client :
+           router_->Eligible(CohortWithinStudy(submitted->config),
+                             WantedOffer(submitted->config)))
+        clients.push_back(*client);
+    }
+    ChooseSecureSum(
+        clients, [&] { return ReadRun(secure, *options_, check); }, *submitted);
   }
   absl::Status added = submitted.status();
   if (added.ok()) {

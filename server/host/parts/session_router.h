@@ -56,6 +56,9 @@ class SessionRouter {
   // A client has only one session for runs that it has not joined. This makes
   // those in a stuck survey reconnect if another run can use them.
   void LeaveStuckSurveys(Answers* out);
+  // Returns the registrations that such a run would accept, from all sessions.
+  std::vector<const v1::Register*> Eligible(const v1::Cohort& cohort,
+                                            const std::string& dataset) const;
   // Returns the number of connected clients that such a run would accept.
   // With `trains`, those that only evaluate do not count.
   int32_t CountEligible(const v1::Cohort& cohort, const std::string& dataset,
@@ -96,9 +99,6 @@ class SessionRouter {
   // Returns whether enough of the connected clients would take part in the run,
   // which may be stuck only because they are waiting in another one.
   bool CouldGather(const HostedRun& run) const;
-  // Returns the registrations that such a run would accept, from all sessions.
-  std::vector<const v1::Register*> Eligible(const v1::Cohort& cohort,
-                                            const std::string& dataset) const;
 
   const RunHostOptions* const options_;
   const RunTable* const runs_;

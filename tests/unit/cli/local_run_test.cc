@@ -97,11 +97,12 @@ TEST_F(LocalRunTest, StartsAllAndWaitsForTheirEnd) {
                        "\nwhile [ ! -e 1 ] || [ ! -e 2 ]; do :; done\n"),
           absl::StrCat("echo \"$@\"\ncd ", temp_.path(),
                        "\ncase $4 in *1) touch 1;; *) touch 2;; esac\n")));
-  EXPECT_THAT(temp_.Read("server.log"),
-              testing::MatchesRegex(absl::StrCat(
-                  "--run-file demo.textproto --dir ", temp_.path(),
-                  " --listen 127.0.0.1:0 --ready-fd [0-9]+ --set seed=2 "
-                  "--set stop.rounds=3\n")));
+  EXPECT_THAT(
+      temp_.Read("server.log"),
+      testing::MatchesRegex(absl::StrCat(
+          "--run-file demo.textproto --dir ", temp_.path(),
+          " --listen 127.0.0.1:0 --ready-fd [0-9]+ --own-user --set seed=2 "
+          "--set stop.rounds=3\n")));
   EXPECT_EQ(temp_.Read("client-0001.log"),
             "--server 127.0.0.1:1 --name client-0001 --data part:0\n");
   EXPECT_EQ(temp_.Read("client-0002.log"),

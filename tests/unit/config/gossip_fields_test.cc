@@ -138,6 +138,7 @@ const std::map<std::string, Use>& Uses() {
       {"tags", kHonoured},
       {"study", kHonoured},
       {"purpose", kHonoured},
+      {"no_secure_sum", kHonoured},
       {"diagnostics.direction_gap", kRefused},
       {"diagnostics.average_direction", kHonoured},
       // For MakeGossipRun, SimulateGossip and CountGossip.

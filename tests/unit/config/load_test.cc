@@ -417,6 +417,7 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                                           "SurvivalCurves.by",
                                           "Personal.tensors",
                                           "RunConfig.purpose",
+                                          "RunConfig.no_secure_sum",
                                           "DpStart.not_covered"};
   for (const FieldPath& path : AllFields()) {
     const FieldDescriptor* field = path.back();

@@ -14,7 +14,7 @@ v1::Site SiteOfText(const std::string& text) {
 }
 
 TEST(SiteAppsTest, AnAppHasItsOwnSizesAndTheSitesGuards) {
-  ASSERT_EQ(v1::Site::descriptor()->field_count(), 29)
+  ASSERT_EQ(v1::Site::descriptor()->field_count(), 30)
       << "decide in site_apps.cc whether the new field applies to apps";
   const v1::Site site = SiteOfText(
       "max_parameters: 10 max_task_minutes: 3 min_rows: 10 unit_column: 'id' "

@@ -139,10 +139,20 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
   return root.string();
 }
 
-// Warns about settings in the site file `earlier` that `site` omits.
-void WarnOfOmittedSettings(const std::string& earlier, const v1::Site& site) {
+// Warns about settings in the site file `earlier` that `site` omits, and fails
+// if they include pins.
+absl::Status CheckOmittedSettings(const std::string& earlier,
+                                  const v1::Site& site) {
   absl::StatusOr<v1::Site> before = LoadSite(earlier);
-  if (!before.ok()) return;
+  if (!before.ok()) return absl::OkStatus();
+  if (!before->secure_sum().sites().empty() &&
+      site.secure_sum().sites().empty()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the new site file lacks the pinned keys of ", earlier,
+                     "; copy its secure_sum block, or delete that block to "
+                     "give up the pins"));
+  }
+  before->clear_resolved();
   before->clear_ledger();  // LoadSite fills it in.
   std::vector<const google::protobuf::FieldDescriptor*> had, has;
   v1::Site::GetReflection()->ListFields(*before, &had);
@@ -152,15 +162,27 @@ void WarnOfOmittedSettings(const std::string& earlier, const v1::Site& site) {
     if (std::ranges::count(has, field) == 0)
       omitted.emplace_back(field->name());
   }
-  if (!before->secure_sum().sites().empty() &&
-      site.secure_sum().sites().empty()) {
-    omitted.emplace_back(
-        "the pinned keys (run `parley pin` again after this change)");
-  }
   if (!omitted.empty()) {
     LogWarning("the new site file omits these settings of ", earlier, ": ",
                absl::StrJoin(omitted, ", "));
   }
+  return absl::OkStatus();
+}
+
+// Returns whether one of the site's data sets is the file of `data`.
+bool IsFileOfDataset(const std::string& data, const v1::Site& site) {
+  const auto paths_of = [](const std::string& spec) {
+    auto kind = ReadOwnDataForm(spec);
+    return kind.ok() ? PathsOf({.kind = *std::move(kind)})
+                     : std::vector<std::string>();
+  };
+  const std::vector<std::string> own = paths_of(data);
+  return std::ranges::any_of(site.dataset(), [&](const auto& dataset) {
+    const std::vector<std::string> other = paths_of(dataset.data());
+    std::error_code ignored;
+    return !own.empty() && !other.empty() &&
+           std::filesystem::equivalent(own[0], other[0], ignored);
+  });
 }
 
 // Updates `settings` from the request, and returns the client's flags.
@@ -183,6 +205,11 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   v1::Site limits;
   if (!settings.site().empty() || IsPresent(site)) {
     PARLEY_ASSIGN_OR_RETURN(limits, LoadSite(site));
+  }
+  // Otherwise it would offer the columns that the data set hides.
+  if (request.data.empty() && IsFileOfDataset(settings.data(), limits)) {
+    LogWarning("this site offers ", settings.data(), " only as a data set");
+    settings.clear_data();
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string root,
                           FolderOfSiteData(settings.data(), limits));
@@ -217,7 +244,8 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   flags.AddDefault("--data-root", root.empty() ? folder + "/data" : root);
   flags.AddDefault("--max-offline", "inf");
   if (!settings.data().empty()) flags.AddDefault("--data", settings.data());
-  if (site != earlier_site) WarnOfOmittedSettings(earlier_site, limits);
+  if (site != earlier_site)
+    PARLEY_RETURN_IF_ERROR(CheckOmittedSettings(earlier_site, limits));
   const std::vector<std::string> offered = flags.ValuesOf("--data");
   if (!limits.dataset().empty() && !offered.empty()) {
     LogWarning("besides its data sets, this site offers all columns of ",
@@ -270,6 +298,7 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
   const std::string& folder = request.folder;
   const std::string again = "parley join " + ShellWord(folder);
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
+  if (settings.device()) flags.AddDefault("--device", "true");
   // A restart does not depend on the coordinator being up.
   if (!settings.checked() || (request.no_start && !settings.device())) {
     // This finds the address that responds. The checks explain any failure.
@@ -430,7 +459,7 @@ int JoinCommand(int argc, const char* const* argv) {
        "key, verifies the coordinator and obtains a certificate, which then\n"
        "renews itself. A site also runs the checks of `parley-client "
        "--check`,\n"
-       "prints the link to its administrator's page, and serves runs until it\n"
+       "shows the link to its administrator's page, and serves runs until it\n"
        "is stopped.\n",
        "To keep LINE out of the process table, pass - and write it to "
        "standard\n"

@@ -11,24 +11,19 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_split.h"
+#include "client/session/pins.h"
 #include "client/session/site.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/certs/invitation.h"
 #include "common/certs/request.h"
-#include "common/config/config_text.h"
 #include "common/files/file_io.h"
-#include "common/files/private_file.h"
-#include "common/files/rewrite_file.h"
 #include "common/rpc/member_client.h"
 #include "tools/cli/command.h"
 #include "tools/shared/consortium_folder.h"
 
 namespace parley {
 namespace {
-
-constexpr char kPinMark[] = "  # parley pin";
 
 using KeysByName = std::map<std::string, std::string>;
 
@@ -54,46 +49,13 @@ absl::StatusOr<KeysByName> FetchKeysToPin(const std::string& path,
   return keys;
 }
 
-// Returns a site's file with these pins in place of the earlier ones. All other
-// text stays as its administrator wrote it.
-std::string WithPins(const std::string& text, const v1::Site& site,
-                     const KeysByName& keys) {
-  std::vector<std::string> lines = absl::StrSplit(text, '\n');
-  std::erase_if(lines,
-                [](const auto& line) { return line.ends_with(kPinMark); });
-  std::string pins;
-  // A plan can waive pins alone, so an earlier requirement must stay visible.
-  if (site.has_secure_sum() && site.secure_sum().ByteSizeLong() == 0)
-    pins = "\n  min_other_sites: 2";
-  for (const auto& [name, key] : keys) {
-    absl::StrAppend(&pins, "\n  sites { name: \"", name, "\" key: \"", key,
-                    "\" }", kPinMark);
-  }
-  std::string rest = absl::StrJoin(lines, "\n");
-  const ConfigText::Place place =
-      ConfigText::Parse(rest, v1::Site::default_instance()).Find("secure_sum");
-  if (!place.exact) return absl::StrCat(rest, "\nsecure_sum {", pins, "\n}\n");
-  size_t at = 0;
-  for (int i = 1; i < place.line; ++i) at = rest.find('\n', at) + 1;
-  at = rest.find_first_of("{<", rest.find("secure_sum", at)) + 1;
-  return rest.insert(at, rest[at] == '\n' ? pins : pins + "\n");
-}
-
-absl::Status WritePins(const std::string& path, const KeysByName& keys) {
-  PARLEY_ASSIGN_OR_RETURN(const v1::Site before, LoadSite(path));
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
-  // The site's file is replaced only by one that the client will accept.
-  const std::string pinned = WithPins(text, before, keys);
-  const std::string trial = path + ".pinned";
-  PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(trial, pinned));
-  const absl::StatusOr<v1::Site> site = LoadSite(trial);
-  unlink(trial.c_str());
-  PARLEY_RETURN_IF_ERROR(site.status());
-  if (site->secure_sum().sites_size() != std::ssize(keys)) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        path, " has pins that were written by hand; remove them first"));
-  }
-  return RewriteFile(path, pinned);
+absl::Status WritePins(const std::string& folder, const KeysByName& keys) {
+  std::string text = "# Written by `parley pin`.\nsecure_sum {\n";
+  for (const auto& [name, key] : keys)
+    absl::StrAppend(&text, "  sites { name: \"", name, "\" key: \"", key,
+                    "\" }\n");
+  text += "}\n";
+  return ReplaceFile(folder + kPinsFile, text);
 }
 
 bool AgreesToPin() {
@@ -106,13 +68,32 @@ bool AgreesToPin() {
   return answer == "y" || answer == "yes";
 }
 
-absl::Status PinSites(const std::string& folder, const std::string& expected) {
+absl::Status CheckFolder(const std::string& folder) {
   if (!IsPresent(folder + kMemberKit)) {
     return absl::NotFoundError(
         folder + " is not the folder of a site that has used `parley join`");
   }
   v1::JoinSettings settings;
   PARLEY_RETURN_IF_ERROR(ReadFolderSettings(folder + kJoinSettings, settings));
+  const std::string path = SiteFileOf(folder, settings);
+  PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(path));
+  if (site.secure_sum().sites().empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      path +
+      " has pins of its own in secure_sum.sites; delete those lines first");
+}
+
+absl::Status RemovePins(const std::string& folder) {
+  PARLEY_RETURN_IF_ERROR(CheckFolder(folder));
+  if (unlink((folder + kPinsFile).c_str()) != 0)
+    return FileError("remove", folder + kPinsFile);
+  absl::PrintF(
+      "After a restart, this site takes part in runs with any sites.\n");
+  return absl::OkStatus();
+}
+
+absl::Status PinSites(const std::string& folder, const std::string& expected) {
+  PARLEY_RETURN_IF_ERROR(CheckFolder(folder));
   PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(folder + kMemberKit));
   PARLEY_ASSIGN_OR_RETURN(KeysByName keys,
                           FetchKeysToPin(folder + kMemberKit, kit));
@@ -136,13 +117,12 @@ absl::Status PinSites(const std::string& folder, const std::string& expected) {
     return absl::FailedPreconditionError(
         "nothing was pinned, because a secure sum needs at least three sites");
   }
-  const std::string site = SiteFileOf(folder, settings);
-  PARLEY_RETURN_IF_ERROR(WritePins(site, keys));
+  PARLEY_RETURN_IF_ERROR(WritePins(folder, keys));
   absl::PrintF(
       "Pinned %d sites in %s. After a restart, this site takes part only in "
       "secure sums with them, unless it approves a plan that asks for an "
       "exception.\n",
-      keys.size(), site);
+      keys.size(), folder + kPinsFile);
   return absl::OkStatus();
 }
 
@@ -150,6 +130,7 @@ absl::Status PinSites(const std::string& folder, const std::string& expected) {
 
 int PinCommand(int argc, const char* const* argv) {
   std::string digest;
+  bool removes = false;
   Flags flags(
       {"parley pin", "DIR",
        "Pins the other sites' keys at the site that has joined in DIR, so "
@@ -161,8 +142,7 @@ int PinCommand(int argc, const char* const* argv) {
        "digest, without going through the coordinator's operator. If they all\n"
        "match, the keys are genuine.\n"
        "\n"
-       "The keys replace earlier pins in the site's file. After a restart, "
-       "the\n"
+       "The keys replace earlier pins in the folder. After a restart, the\n"
        "site refuses runs without a secure sum, or with any other site.\n"
        "It can approve an exception for a study with results by site, unless\n"
        "its file sets secure_sum.min_other_sites.\n"
@@ -172,11 +152,14 @@ int PinCommand(int argc, const char* const* argv) {
        1, 1});
   flags.Add("digest", &digest, "DIGEST",
             "Pin without asking if the list has this digest.");
+  flags.Add("remove", &removes, "", "Give up the site's pins.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (const absl::Status s = flags.CheckNotEmpty({"digest"}); !s.ok()) {
     return flags.UsageError(s);
   }
-  const absl::Status pinned = PinSites(flags.arguments()[0], digest);
+  const std::string& folder = flags.arguments()[0];
+  const absl::Status pinned =
+      removes ? RemovePins(folder) : PinSites(folder, digest);
   return pinned.ok() ? kExitOk : Complain(pinned);
 }
 

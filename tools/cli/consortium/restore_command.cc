@@ -297,7 +297,8 @@ int RestoreCommand(int argc, const char* const* argv) {
        2, 2});
   flags.Add("revocations", &request.revocations, "FILE",
             "A newer revocation list, such as member.crl in any\n"
-            "member's folder; may be repeated.");
+            "member's folder; may be repeated. It is required. With\n"
+            "none, members that were revoked since are admitted again.");
   flags.Add("resume", &request.resume, "",
             "Resume unfinished runs instead of stopping them. Use it\n"
             "only if the coordinator has not run since the backup.");
@@ -306,6 +307,13 @@ int RestoreCommand(int argc, const char* const* argv) {
     return flags.UsageError(
         absl::InvalidArgumentError("a folder's name is empty"));
   }
+  if (request.revocations.empty()) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "the backup lacks any later revocations; pass a member's member.crl as "
+        "--revocations, or --revocations none if nobody has been revoked "
+        "since"));
+  }
+  std::erase(request.revocations, "none");
   request.backup = FullPath(flags.arguments()[0]);
   request.hub = FullPath(flags.arguments()[1]);
   const absl::Status done = RestoreHub(request);

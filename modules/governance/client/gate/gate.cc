@@ -18,6 +18,7 @@
 #include "client/sdk/sum_trainer.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
+#include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
@@ -28,12 +29,18 @@
 #include "common/setup/own_data_form.h"
 #include "common/wire/failure.h"
 #include "modules/governance/client/gate/gated_trainer.h"
+#include "modules/governance/client/gate/person_column.h"
 #include "modules/governance/client/gate/plan_differences.h"
+#include "modules/governance/client/gate/rare_persons.h"
 #include "modules/governance/client/gate/site_gap.h"
 #include "modules/tables/csv/csv_columns.h"
 
 namespace parley {
 namespace {
+
+// A site leaves out at most one of so many persons, and otherwise refuses. The
+// coordinator has a stricter limit for all sites together.
+constexpr int64_t kPersonsPerRarePerson = 3;
 
 absl::Status RefusedRows(absl::string_view why) {
   return Marked(absl::FailedPreconditionError(why), kOverLimitMark);
@@ -119,6 +126,23 @@ absl::Status Gate::CheckCluster() const {
       "unit_column");
 }
 
+// Otherwise one person's rows would be a group that is large enough.
+absl::Status Gate::CheckUnit() {
+  if (!rules_.complete || !rules_.unit_column.empty() ||
+      rules_.min_persons <= 1)
+    return absl::OkStatus();
+  if (!person_column_) person_column_ = FindRecurringPersons(data_.spec);
+  if (person_column_->empty()) return absl::OkStatus();
+  // The analyst must not learn the name of a hidden column.
+  LogWarning("the values of column ", Printable(*person_column_),
+             " recur, and seem to identify persons");
+  return RefusedBySite(
+      "this site's table seems to have several rows for each person; its "
+      "administrator must name the column that identifies them, or add "
+      "confirm=COLUMN to its data if that column is no person's",
+      "unit_column");
+}
+
 absl::Status Gate::CheckSize() const {
   DisclosureRules raised = rules_;
   if (rules_.has_question) {
@@ -199,7 +223,7 @@ void Gate::SetDecisions(SiteDecisions decisions) {
   decisions_ = std::move(decisions);
 }
 
-absl::Status Gate::ApplyChoice() {
+absl::Status Gate::ApplyChoice(RowReader reader) {
   accepted_.clear();
   snapshot_.LeaveOut(nullptr);
   SmallDifferences found = decisions_.differences;
@@ -207,7 +231,7 @@ absl::Status Gate::ApplyChoice() {
     return one.dataset() != config_.data().dataset();
   });
   if (!checks_rows_ || decisions_.choice == v1::SmallDifference::ASK)
-    return absl::OkStatus();
+    return LeaveOut({}, reader);
   // A new export may have changed the hashes of those who are left out.
   const bool accepts = decisions_.choice == v1::SmallDifference::ACCEPT;
   if (!accepts || decisions_.unread || std::ranges::any_of(found, IsUnread)) {
@@ -217,18 +241,52 @@ absl::Status Gate::ApplyChoice() {
   }
   if (accepts) {
     accepted_ = std::move(found);
-    return absl::OkStatus();
+    return LeaveOut({}, reader);
   }
   std::set<uint64_t> persons;
   for (const v1::SmallDifference& one : found) {
     if (one.kind() != v1::SmallDifference::PARTS)
       persons.insert(one.persons().begin(), one.persons().end());
   }
+  return LeaveOut(std::move(persons), reader);
+}
+
+absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
+  const bool searches = checks_rows_ && LeavesOutRarePersons(rules_, config_) &&
+                        AllowsSettings(data_.site, config_).ok();
+  if (std::exchange(has_left_out_rare_, false)) census_.key.clear();
+  if (persons.empty() && !searches) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(PersonHasher hash_of,
                           PersonHasher::Create(data_.spec, rules_.unit_column));
-  snapshot_.LeaveOut([persons, hash_of](const CsvRows& rows) mutable {
-    return persons.contains(hash_of(rows));
-  });
+  const auto leave_out = [&](const std::set<uint64_t>& some) {
+    snapshot_.LeaveOut([some, hash_of](const CsvRows& rows) mutable {
+      return some.contains(hash_of(rows));
+    });
+  };
+  if (!persons.empty()) leave_out(persons);
+  std::set<uint64_t> all = persons;
+  std::optional<int64_t> most;
+  // Without some persons, others may be held out than before. CheckRows reports
+  // any error of these readings.
+  while (searches &&
+         UpdateCensus(data_.spec, config_, reader, rules_, census_).ok()) {
+    if (!most) most = census_.PersonsIn(census_.used) / kPersonsPerRarePerson;
+    absl::StatusOr<std::set<uint64_t>> rare =
+        FindRarePersons(data_.spec, config_, rules_, census_, *most);
+    if (!rare.ok() || rare->empty()) break;
+    all.merge(*rare);
+    if (!has_left_out_rare_) {
+      leave_out(all);
+      PARLEY_ASSIGN_OR_RETURN(std::set<uint64_t> companions,
+                              FindCompanions(data_.spec, config_, rules_));
+      all.merge(companions);
+    }
+    has_left_out_rare_ =
+        std::cmp_less_equal(all.size() - persons.size(), *most);
+    leave_out(has_left_out_rare_ ? all : persons);
+    census_.key.clear();
+    if (!has_left_out_rare_) break;
+  }
   return absl::OkStatus();
 }
 
@@ -241,6 +299,7 @@ void Gate::MakeTable() {
           checks_rows_ || IsReadableTwice(data_.spec) ? rules_.max_leverage : 1,
       .complete = rules_.complete,
       .pools = rules_.pools,
+      .pools_terms = rules_.pools_terms,
       .refuse = RefusedBySite};
   if (checks_rows_) {
     if (!rules_.unit_column.empty()) options.persons = census_.persons;
@@ -273,7 +332,10 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   std::string key;
   if (csv != nullptr && (checks_rows_ || reader == RowReader::kSurvey)) {
     const std::string version = snapshot_.Follow(csv->path, csv->location());
-    if (std::exchange(version_, version) != version) census_.key.clear();
+    if (std::exchange(version_, version) != version) {
+      census_.key.clear();
+      person_column_.reset();
+    }
     key =
         absl::StrCat(version, reader == RowReader::kSurvey, data.spec, ";",
                      data.site.SerializeAsString(), config.SerializeAsString());
@@ -282,6 +344,7 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
     snapshot_.FreeMemory();
   }
   key_.clear();
+  if (data.spec != data_.spec) person_column_.reset();
   data_ = data;
   config_ = config;
   rules_ = RulesFor(data.site, config);
@@ -289,7 +352,7 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   committed_.reset();
   is_held_ = false;
   const TableSnapshot::Scope scope(snapshot_);
-  PARLEY_RETURN_IF_ERROR(ApplyChoice());
+  PARLEY_RETURN_IF_ERROR(ApplyChoice(reader));
   PARLEY_RETURN_IF_ERROR(CheckRows(reader));
   PARLEY_RETURN_IF_ERROR(CheckOtherFolds(reader));
   MakeTable();
@@ -317,6 +380,7 @@ absl::Status Gate::CheckRows(RowReader reader) {
       UpdateCensus(data_.spec, config_, reader, rules_, census_).status();
   if (IsNoSuchColumn(read)) return SuggestLacking(read, data_.spec, config_);
   PARLEY_RETURN_IF_ERROR(read);
+  PARLEY_RETURN_IF_ERROR(CheckUnit());
   PARLEY_RETURN_IF_ERROR(CheckCluster());
   const bool may_lack =
       config_.local().newton().lacking() != 0 && !config_.evaluation().only();

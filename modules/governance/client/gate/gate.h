@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -65,6 +66,7 @@ class Gate {
   // With local.newton.lacking, what the site lacks. If it is left out, nothing
   // may be computed from its rows.
   const v1::SiteGap& gap() const { return gap_; }
+  bool has_left_out_rare_persons() const { return has_left_out_rare_; }
   // Declares the trainer's sums. Returns one that sends no others, withholds
   // the results of too few rows, and reports the gap.
   absl::StatusOr<std::unique_ptr<Trainer>> Guard(
@@ -84,7 +86,9 @@ class Gate {
   absl::Status CheckRows(RowReader reader);
   // Finds the plan's differences for the run's data set, and leaves out any
   // persons.
-  absl::Status ApplyChoice();
+  absl::Status ApplyChoice(RowReader reader);
+  // Leaves out these persons, and the few for whom it would refuse the run.
+  absl::Status LeaveOut(std::set<uint64_t> persons, RowReader reader);
   void MakeTable();
   absl::Status CheckOtherFolds(RowReader reader);
   absl::Status CheckAsFold(RowReader reader, bool trains);
@@ -92,6 +96,7 @@ class Gate {
   v1::RowHistory Entries() const;
   void ListAsSimilar(const Holds& differences, bool refused, bool held,
                      v1::RowHistory& history) const;
+  absl::Status CheckUnit();
   absl::Status CheckCluster() const;
   absl::Status CheckSize() const;
   absl::Status CheckGroups() const;
@@ -122,6 +127,9 @@ class Gate {
   v1::RowHistory other_folds_;
   std::optional<Holds> committed_;
   bool is_held_ = false;
+  bool has_left_out_rare_ = false;
+  // FindRecurringPersons of the snapshot's file, once it has been called.
+  std::optional<std::string> person_column_;
   bool has_trainer_ = false;  // It has the rows that were checked.
 };
 

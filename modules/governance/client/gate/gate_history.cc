@@ -23,6 +23,7 @@ v1::RowHistory Gate::Entries() const {
   run.mutable_sets()->Assign(
       census_.sets.begin(),
       is_accepted_fold ? census_.sets.begin() + 1 : census_.sets.end());
+  run.mutable_sets(0)->set_partners(rules_.partners);
   const auto label = [&rows = census_.sets[0]](auto& entry) {
     entry.set_run(rows.run());
     entry.set_rows(DigestOf(rows));
@@ -60,7 +61,7 @@ Holds Gate::Preview(const RunData& data, const v1::RunConfig& config,
   // A session keeps its trainer, and so its rows, if the run is offered again.
   const bool keeps_rows = has_trainer_ && reader == RowReader::kTrainer;
   if (!ChecksRows(data, config) ||
-      !(keeps_rows ? ApplyChoice() : Check(data, config, reader)).ok() ||
+      !(keeps_rows ? ApplyChoice(reader) : Check(data, config, reader)).ok() ||
       !ComparesRows())
     return {};
   // Otherwise a hold for the model's terms comes when the site has joined the

@@ -14,7 +14,6 @@
 namespace parley {
 namespace {
 
-constexpr size_t kMaxRecodedValues = 5;
 constexpr int64_t kMaxCountedValues = 100;
 
 void AddSources(const Expression& x,
@@ -55,6 +54,9 @@ RareValues::RareValues(const CsvLayout& layout, Options options)
     if (index < layout.file_columns) continue;
     const Expression& x =
         layout.derived[index - layout.file_columns].expression;
+    // A copy of a column, as entry times are, has only the file's own values.
+    if (x.op == Expression::Op::kColumn && !x.is_factor && index != labels_)
+      continue;
     Column& column = columns_[index];
     column.derived = true;
     column.has_levels =

@@ -15,6 +15,9 @@
 
 namespace parley {
 
+// The values of a column with at most so many are not checked for rarity.
+inline constexpr size_t kMaxRecodedValues = 5;
+
 // Returns the columns of the file from which each of layout.names is computed.
 std::vector<std::set<size_t>> SourcesOfColumns(const CsvLayout& layout);
 

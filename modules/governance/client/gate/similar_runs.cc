@@ -150,7 +150,10 @@ void RunComparison::Prepare(const v1::RowSet& rows,
 
 Holds RunComparison::Add(const v1::RowHistory& run, int64_t left_out) {
   for (const v1::RowSet& rows : run.sets())
-    CompareRows(rows, rules_.has_plan ? 0 : std::exchange(left_out, 0));
+    CompareRows(rows, rules_.has_plan || rules_.is_automatic
+                          ? 0
+                          : std::exchange(left_out, 0));
+  if (!own_sets_.empty()) ComparePartners(own_sets_.front());
   for (const v1::GroupSketch& sketch : run.groups()) CompareGroups(sketch);
   for (const v1::ColumnSketch& sketch : run.sketches()) CompareSums(sketch);
   return holds_;
@@ -193,29 +196,57 @@ void RunComparison::CompareRows(const v1::RowSet& rows, int64_t left_out) {
 }
 
 // A new column or date in every row changes all hashes, which leaves only the
-// sizes to compare. Equal sizes count as the same rows.
+// sizes to compare.
 void RunComparison::CompareSizes(int own) {
   const v1::RowSet& rows = history_.sets(own);
   std::map<int64_t, const v1::RowSet*> unmatched;
+  bool is_known_export = false;
   for (int i = 0; i < own && rows.first_row() != 0; ++i) {
     const v1::RowSet& set = history_.sets(i);
     if (set.dataset() != rows.dataset()) continue;
     if (set.first_row() == rows.first_row()) {
       unmatched.erase(SizeOf(set));
+      is_known_export |= set.accepted();
     } else if (set.first_row() != 0 && ShareFewRows(rows, set)) {
       unmatched.emplace(SizeOf(set), &set);
     }
   }
-  if (unmatched.contains(SizeOf(rows))) return;
   for (const auto& [size, set] : unmatched) {
     const int64_t apart = std::abs(size - SizeOf(rows));
-    if (!rule_.IsSmall(apart)) continue;
+    if (!rule_.IsSmall(apart) || unmatched.contains(SizeOf(rows))) continue;
     return Hold(
         absl::StrCat("The table has been rewritten since run ", set->run(),
                      ", whose rows may differ from this run's by only ", apart,
                      "."),
         /*for_rows=*/true);
   }
+  // One person may have been added or corrected, so each such export takes a
+  // decision. A site that refused it could never use the table again.
+  if (unmatched.empty() || is_known_export ||
+      rules_.similar_rows != v1::Site::HOLD)
+    return;
+  Hold(absl::StrCat("The table has been rewritten since run ",
+                    unmatched.begin()->second->run(),
+                    ", so this site cannot tell whether only a few rows or "
+                    "values have changed."),
+       /*for_rows=*/true);
+}
+
+void RunComparison::ComparePartners(int own) {
+  const v1::RowSet& rows = history_.sets(own);
+  const v1::RowSet* other = nullptr;
+  for (int i = 0; i < own && !rows.partners().empty(); ++i) {
+    const v1::RowSet& set = history_.sets(i);
+    if (set.dataset() != rows.dataset() || set.partners().empty()) continue;
+    if (set.partners() == rows.partners()) return;
+    if (other == nullptr) other = &set;
+  }
+  if (other == nullptr) return;
+  Hold(absl::StrCat("Its other sites are ", rows.partners(),
+                    ", but those of run ", other->run(), " were ",
+                    other->partners(),
+                    ". The difference could show a site's small groups."),
+       /*for_rows=*/false);
 }
 
 // A hold for other rows covers all sums that differ in their rows.

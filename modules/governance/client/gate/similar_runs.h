@@ -51,6 +51,7 @@ class RunComparison {
   void CompareRows(const v1::RowSet& rows, int64_t left_out);
   // Compares the set with that index with those of other exports of the table.
   void CompareSizes(int own);
+  void ComparePartners(int own);
   void CompareGroups(const v1::GroupSketch& sketch);
   void CompareSums(const v1::ColumnSketch& sketch);
   bool IsolatesAccepted(const v1::ColumnSketch& a, const v1::ColumnSketch& b,

@@ -1,0 +1,229 @@
+"""Sites that have a certificate, and have changed no setting."""
+
+import json
+import os
+import pathlib
+import random
+import re
+import shutil
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
+from site_case import SiteCase  # noqa: E402
+from waiting import wait_until  # noqa: E402
+
+SiteCase.bin = pathlib.Path(sys.argv.pop(1)).resolve()
+SITES = ("north", "south", "west")
+WARDS = "cd4 ~ factor(ward, levels = c('A', 'B', 'burns')) - 1"
+NEWTON = "model { linear_regression {} } local { newton {} } cohort { min: 3 } "
+
+
+class DefaultSitesTest(SiteCase):
+    def setUp(self):
+        super().setUp()
+        self.parley("certs", "init")
+        self.parley("certs", "add", "localhost", "--role", "coordinator")
+        self.parley("certs", "add", "ann", "--role", "analyst")
+        self.parley("certs", "add", *SITES)
+        self.serve(*self.tls("localhost"))
+        self.address = self.address.replace("127.0.0.1", "localhost")
+        self.credentials = self.tls("ann")
+        for site in SITES:
+            self.table(site)
+
+    def tls(self, name):
+        files = self.folder / "certs"
+        return (f"--tls-ca={files}/ca.pem", f"--tls-cert={files}/{name}.pem",
+                f"--tls-key={files}/{name}.key")
+
+    def table(self, site, rows=200, burns=0, visits=1, day="2030-01-01"):
+        draw = random.Random(site)
+        lines = [f"{i // visits},{draw.randrange(20, 90)},{'burns' if i < burns else 'AB'[i % 2]},"
+                 f"{draw.gauss(800, 200):.1f},{day}\n" for i in range(rows)]
+        self.write(f"{site}.csv", "patient_id,age,ward,cd4,exported\n" + "".join(lines))
+
+    def connect(self, *flags, sites=SITES):
+        clients = [
+            self.client(site, *self.tls(site), *flags, "--data",
+                        f"csv:{site}.csv,target=cd4,ignore=exported", own_data=False)
+            for site in sites]
+        wait_until(lambda: self.ask("sites").count(" idle ") == len(sites), logs=self.folder)
+        return clients
+
+    def ask(self, *words, code=0):
+        return self.parley(*words, self.address, *self.credentials, code=code)
+
+    def assert_held(self, site, *words):
+        asker = self.start(self.bin / "parley", *words, self.address, *self.credentials)
+        (request,) = wait_until(lambda: self.objects("approve", site), logs=self.folder)
+        self.assertIsNone(asker.poll())
+        self.parley("approve", "--dir", site, request["run"], "--yes")
+        self.assertEqual(asker.wait(100), 0)
+
+    def test_no_estimate_describes_two_persons_whatever_a_site_file_omits(self):
+        self.write("own", "max_megabits_per_second: 200")
+        self.table("west", burns=2)
+        self.connect("--site-file", "own")
+        self.assertIn("max_leverage", self.ask("fit", WARDS, "--robust", code=1))
+
+    def test_a_site_file_can_turn_the_rules_off(self):
+        self.table("west", burns=1)
+        self.write("own", "disclosure { off: true }")
+        self.connect("--site-file", "own")
+        self.assertIn("burns", self.ask("fit", WARDS))
+
+    def test_a_run_without_one_patient_is_held(self):
+        self.connect(sites=["north"])
+        self.ask("fit", "cd4 ~ 1")
+        self.assert_held("north", "fit", "cd4 ~ 1", "--where", "patient_id != 5")
+
+    def test_an_export_that_changes_every_row_takes_one_decision(self):
+        self.connect(sites=["north"])
+        self.ask("fit", "cd4 ~ age")
+        self.table("north", rows=215, day="2030-02-01")
+        self.assert_held("north", "fit", "cd4 ~ age")
+        self.ask("fit", "cd4 ~ age", "--where", "age > 50")
+        self.table("north", rows=215, day="2030-03-01")  # One value may have been corrected.
+        self.assert_held("north", "fit", "cd4 ~ age")
+
+    def test_several_rows_for_each_person_need_a_unit_column(self):
+        self.table("north", visits=10)
+        self.assertIn('add unit_column: "patient_id"', self.parley(
+            "--check", "--server", self.address, *self.tls("north"), "--data", "csv:north.csv",
+            code=2, program="parley-client"))
+        self.connect(sites=["north"])
+        self.assertIn("unit_column", self.ask("fit", "cd4 ~ age", code=1))
+        self.assertIn("column patient_id recur", (self.folder / "north.log").read_text())
+
+    def test_a_rare_row_is_left_out_with_nine_others(self):
+        self.table("north", burns=30)
+        self.table("west", burns=1)
+        self.connect()
+        run = self.submit("r", NEWTON + 'data { columns: ["age", "ward"] prepare { auto {} } }')
+        self.finish(run)
+        fit = json.loads(self.parley("summary", f"runs/{run}", "--json"))
+        self.assertEqual((fit["rows"], fit["provenance"]["flow"]["incomplete"]), (590, 10))
+        self.assertIn("rare_rows", str(fit["provenance"]["warnings"]))
+
+    def test_a_site_gets_the_pooled_results_and_its_own(self):
+        self.table("west", rows=173)
+        self.connect()
+        self.assertIn("west", self.ask("describe", "--column", "age", "--by-site"))
+        self.ask("fit", "cd4 ~ age", "--by-site")
+        results = self.folder / "south/results"
+        wait_until(lambda: len(list(results.glob("*.index.json"))) == 2, logs=self.folder)
+        self.assertIn("variable,level,Overall,south\n",
+                      (results / "describe-1.table1.csv").read_text())
+        self.assertRegex((results / "fit-1.fit.txt").read_text(), r"south +200 ")
+        for file in results.iterdir():
+            with self.subTest(file.name):
+                self.assertNotRegex(file.read_bytes(), rb'[ ,:"]173[ ,}"\n]')
+
+    def test_three_sites_use_a_secure_sum_unless_the_run_rules_it_out(self):
+        self.connect()
+        self.assertNotIn("No secure sum", self.ask("fit", "cd4 ~ age"))
+        self.assertNotRegex(self.ask("describe", "--column", "age"), r"Overall.* west")
+        self.finish(self.submit("r", NEWTON + 'data { columns: "age" prepare { auto {} } }'))
+        self.assertRegex(self.ask("fit", "cd4 ~ age", "--by-site"), "No secure sum: .*by_site")
+        self.assertNotIn("secure sum", self.ask("fit", "cd4 ~ age", "--site", "north"))
+        secure = {file.parent.name for file in self.folder.glob("runs/*/run.textproto")
+                  if "secure_sum {" in file.read_text()}
+        self.assertEqual(secure, {"fit-1", "describe-1", "r-1"})
+
+    def connect_pinned(self, sites):
+        for site in sites:
+            keys = {other: re.search(r"sha256:\w+", self.parley(
+                "certs", "fingerprint", f"certs/{other}.pem"))[0] for other in sites if other != site}
+            (self.folder / site).mkdir()
+            self.write(f"{site}/pins.textproto", "secure_sum {%s}" % "".join(
+                f'sites {{ name: "{name}" key: "{key}" }}' for name, key in keys.items()))
+        self.connect(sites=sites)
+
+    def test_among_pinned_sites_the_pooled_count_decides(self):
+        self.table("north", burns=30)
+        self.table("west", burns=1)
+        self.connect_pinned(SITES)
+        burns = [float(line.split(",")[3]) for site in SITES
+                 for line in (self.folder / f"{site}.csv").read_text().split() if "burns" in line]
+        fit = json.loads(self.ask("fit", "cd4 ~ ward - 1", "--json", "--quiet"))
+        self.assertAlmostEqual(fit["terms"][2]["coefficient"], sum(burns) / 31)
+
+    def test_pinned_sites_give_no_estimate_for_two_persons_of_all(self):
+        for site, count in zip(SITES, (1, 0, 1)):
+            table = self.folder / f"{site}.csv"
+            head, *lines = table.read_text().split()
+            table.write_text(f"{head},hiv\n" + "".join(
+                f"{line},{int(i < count)}\n" for i, line in enumerate(lines)))
+        self.connect_pinned(SITES)
+        self.assertIn("even at all sites together", self.ask("fit", "cd4 ~ age + hiv", code=1))
+
+    def test_pinned_sites_hold_a_run_whose_difference_is_one_site(self):
+        self.parley("certs", "add", "east")
+        self.table("east")
+        self.connect_pinned([*SITES, "east"])
+        self.ask("describe", "--column", "ward")
+        self.ask("fit", "cd4 ~ age")
+        asker = self.start(self.bin / "parley", "describe", "--column", "ward", self.address,
+                           *(f"--site={site}" for site in SITES), *self.credentials)
+        for site in SITES:
+            (request,) = wait_until(lambda site=site: self.objects("approve", site), logs=self.folder)
+            self.assertIsNone(asker.poll())
+            self.parley("approve", "--dir", site, request["run"], "--yes")
+        self.assertEqual(asker.wait(100), 0)
+
+    def test_a_withdrawal_stops_the_next_answer(self):
+        self.write("own", "approval {}")
+        self.connect("--site-file", "own", sites=["north"])
+        run = self.submit("long", """
+            model { linear_regression {} } data { columns: "age" prepare { auto {} } }
+            local { gd {} step_size { initial: 0.01 } } cohort { min: 1 }
+            stop { rounds: 1000000 }""")
+
+        def answers():
+            return sum(entry["answers"] for entry in self.entries("north", run))
+
+        self.await_request("north", run)
+        for _ in range(3):
+            before = answers()
+            self.parley("approve", "--dir", "north", run, "--yes")
+            wait_until(lambda: answers() > before + 5, logs=self.folder)
+            self.parley("approve", "--dir", "north", run, "--withdraw")
+            before = answers()
+            wait_until(lambda: "waiting for approval" in self.ask("sites"), logs=self.folder)
+            self.assertLessEqual(answers(), before + 1)
+
+    def test_a_revocation_needs_no_flag(self):
+        self.parley("certs", "revoke", "ann")
+        command = [self.bin / "parley", "ls", self.address, *self.credentials]
+        wait_until(lambda: subprocess.run(command, capture_output=True).returncode != 0)
+
+    def test_a_certificate_without_a_role_is_a_site(self):
+        subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "
+                       "-subj /CN=eve -CA ca.pem -CAkey ca.key -keyout eve.key -out eve.pem",
+                       shell=True, check=True, capture_output=True, cwd=self.folder / "certs")
+        self.write("r", NEWTON)
+        self.assertIn("has the role site",
+                      self.parley("submit", "r", self.address, *self.tls("eve"), code=1))
+
+    @unittest.skipUnless(os.getuid() == 0, "only root can be another user")
+    def test_another_user_cannot_stop_a_local_run(self):
+        self.write("r", """
+            model { linear_regression {} } local { gd {} step_size { initial: 0.01 } }
+            data { train { csv { path: "north.csv" target: "cd4" } } columns: "age"
+                   partition { parts: 2 } prepare { auto {} } } stop { rounds: 100000000 }""")
+        run = self.start(self.bin / "parley", "run", "r", "--dir", "local")
+        wait_until((self.folder / "local/address").exists, logs=self.folder)
+        address = (self.folder / "local/address").read_text().split()[0]
+        self.folder.chmod(0o755)
+        command = [shutil.copy(self.bin / "parley", self.folder), "stop", address]
+        refused = subprocess.run(command, user=65534, cwd="/", env={}, capture_output=True)
+        self.assertIn(address.encode(), refused.stderr)
+        self.assertIsNone(run.poll())
+        self.parley("stop", address)
+        run.wait(100)
+
+
+if __name__ == "__main__":
+    unittest.main()
