@@ -19,6 +19,7 @@ add_library(parley_rpc STATIC
   library_log.cc
   listener.cc
   long_field.cc
+  old_grpc.cc
   process.cc
   proxy.cc
   tls/psk_tls.cc

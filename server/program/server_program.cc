@@ -1,6 +1,5 @@
 #include "server/program/server_program.h"
 
-#include <grpcpp/grpcpp.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -43,7 +42,7 @@
 #include "common/features/rules/fault_rules.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
-#include "common/rpc/address.h"
+#include "common/rpc/old_grpc.h"
 #include "common/rpc/process.h"
 #include "common/rpc/tls/certificate_watch.h"
 #include "common/rpc/tls/key_material.h"
@@ -406,11 +405,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   }
   LogInfo(config ? absl::StrCat("run ", config->name()) : "the queue",
           " is listening on ", address, ", folder ", settings.folder);
-  if (!IsLoopback(address) && grpc::Version().starts_with("1.51.")) {
-    LogWarning("this build has gRPC ", grpc::Version(),
-               ", with which anyone who reaches the port can exhaust its "
-               "memory; use Parley's portable package, as in docs/packages.md");
-  }
+  WarnOfOldGrpc(address);
   for (const std::string& further : settings.rpc.further_addresses) {
     LogInfo("also accepting connections on ", further);
   }

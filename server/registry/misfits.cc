@@ -36,6 +36,8 @@ void Misfits::Add(const std::string& client, const v1::Leave& leave) {
       leave.cause().code() == v1::Cause::NO_UPDATES_LEFT) {
     exhausted_.insert(client);
   }
+  if (refusals_.contains(client) && leave.cause().code() == v1::Cause::NO_ROWS)
+    without_rows_[client] = refusals_.at(client);
 }
 
 void Misfits::Hold(const std::string& client, const v1::Leave& leave) {

@@ -40,6 +40,7 @@ class Misfits {
   void OnAdmitted(const std::string& client) {
     refusals_.erase(client);
     exhausted_.erase(client);
+    without_rows_.erase(client);
     holders_.erase(client);
     unasked_.erase(client);
   }
@@ -65,6 +66,10 @@ class Misfits {
   }
   // Those of them that have no updates left in their privacy budget.
   const std::set<std::string>& exhausted() const { return exhausted_; }
+  // The reasons of those that have no rows that they could use for the run.
+  const std::map<std::string, std::string>& without_rows() const {
+    return without_rows_;
+  }
   bool Holds(const std::string& client) const {
     return holders_.contains(client);
   }
@@ -90,6 +95,7 @@ class Misfits {
   std::map<std::string, std::string> refusals_;
   std::map<std::string, std::string> unasked_;
   std::set<std::string> exhausted_;
+  std::map<std::string, std::string> without_rows_;
   // The causes of the holds. Their reasons are in refusals_.
   std::map<std::string, v1::Cause::Code> holders_;
   bool asked_ = false;  // whether the run asked for any of them

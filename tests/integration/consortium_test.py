@@ -88,7 +88,7 @@ class ConsortiumTest(ConsortiumCase):
         site_file = self.folder / "north/site.textproto"
         own = site_file.read_text() + "secure_sum { min_other_sites: 3 }  # ours\n"
         # A relative path is resolved beside the link, and not beside its target.
-        own += 'dataset { name: "raw" data: "csv:../north.csv" hidden: true }\n'
+        own += 'dataset { name: "raw" data: "csv:../south.csv" hidden: true }\n'
         site_file = site_file.rename(self.folder / "linked.textproto")
         (self.folder / "north/site.textproto").symlink_to(site_file)
         site_file.write_text(own)

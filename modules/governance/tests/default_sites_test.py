@@ -107,6 +107,13 @@ class DefaultSitesTest(SiteCase):
         self.assertEqual((fit["rows"], fit["provenance"]["flow"]["incomplete"]), (590, 10))
         self.assertIn("rare_rows", str(fit["provenance"]["warnings"]))
 
+    def test_a_run_ends_if_a_site_cannot_leave_out_its_rare_rows(self):
+        self.table("west", rows=20, burns=1)
+        self.table("north", burns=30)
+        self.connect()
+        run = self.submit("r", NEWTON + 'data { columns: ["age", "ward"] prepare { auto {} } }')
+        self.assertIn("too few sites can take part: west", self.ask("watch", "--run", run, code=1))
+
     def test_a_site_gets_the_pooled_results_and_its_own(self):
         self.table("west", rows=173)
         self.connect()
@@ -134,8 +141,8 @@ class DefaultSitesTest(SiteCase):
 
     def connect_pinned(self, sites):
         for site in sites:
-            keys = {other: re.search(r"sha256:\w+", self.parley(
-                "certs", "fingerprint", f"certs/{other}.pem"))[0] for other in sites if other != site}
+            keys = {name: re.search(r"sha256:\w+", self.parley(
+                "certs", "fingerprint", f"certs/{name}.pem"))[0] for name in sites if name != site}
             (self.folder / site).mkdir()
             self.write(f"{site}/pins.textproto", "secure_sum {%s}" % "".join(
                 f'sites {{ name: "{name}" key: "{key}" }}' for name, key in keys.items()))
@@ -147,7 +154,8 @@ class DefaultSitesTest(SiteCase):
         self.connect_pinned(SITES)
         burns = [float(line.split(",")[3]) for site in SITES
                  for line in (self.folder / f"{site}.csv").read_text().split() if "burns" in line]
-        fit = json.loads(self.ask("fit", "cd4 ~ ward - 1", "--json", "--quiet"))
+        self.ask("fit", "cd4 ~ ward - 1")
+        fit = json.loads(self.parley("summary", "runs/fit-1", "--json"))
         self.assertAlmostEqual(fit["terms"][2]["coefficient"], sum(burns) / 31)
 
     def test_pinned_sites_give_no_estimate_for_two_persons_of_all(self):
@@ -168,7 +176,7 @@ class DefaultSitesTest(SiteCase):
         asker = self.start(self.bin / "parley", "describe", "--column", "ward", self.address,
                            *(f"--site={site}" for site in SITES), *self.credentials)
         for site in SITES:
-            (request,) = wait_until(lambda site=site: self.objects("approve", site), logs=self.folder)
+            (request,) = wait_until(lambda s=site: self.objects("approve", s), logs=self.folder)
             self.assertIsNone(asker.poll())
             self.parley("approve", "--dir", site, request["run"], "--yes")
         self.assertEqual(asker.wait(100), 0)

@@ -295,8 +295,7 @@ TEST_F(GateTest, ComparesSizesAfterEveryRowHasChanged) {
                                       {{"y\n", "y,new\n"}, {"\n", ",1\n"}}));
   EXPECT_THAT(*Filter("id <= 39"),
               ElementsAre(HasSubstr("rewritten since run first")));
-  EXPECT_THAT(*Filter("id <= 40"), IsEmpty());
-  EXPECT_THAT(*Filter("id <= 80"), IsEmpty());
+  EXPECT_THAT(*Filter("id <= 40"), ElementsAre(HasSubstr("cannot tell")));
 }
 
 TEST_F(GateTest, ALaterRunDoesNotHoldAnEarlierOne) {

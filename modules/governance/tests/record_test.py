@@ -40,10 +40,12 @@ class RecordTest(SiteCase):
         self.serve(*tls["localhost"])
         self.address = self.address.replace("127.0.0.1", "localhost")
         self.credentials = tls["ann"]
-        self.write("site", 'submitters: "ann"')  # This site receives offers.
-        self.client("north", *tls["north"])
+        # The private run's noisy bounds may clip a single person, which would cause a hold.
+        self.write("open", "similar_rows: RECORD")
+        self.write("site", 'similar_rows: RECORD submitters: "ann"')  # This site receives offers.
+        self.client("north", *tls["north"], "--site-file", "open")
         self.client("south", *tls["south"], "--site-file", "site")
-        self.client("west", *tls["west"])
+        self.client("west", *tls["west"], "--site-file", "open")
         three = "cohort { min: 3 }"
         runs = {
             "table": ('describe {} data { where: "age > 55" }' + three, "filter", "age > 55"),

@@ -199,7 +199,7 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
   std::vector<std::string> covered = {
       // Only the coordinator acts on these.
       "aggregation", "cohort", "checkpoints", "limits", "evaluation.custom",
-      "stop.patience",
+      "stop.patience", "no_secure_sum",
       // Only simulated runs have this.
       "faults",
       // The coordinator passes these on under their names of 0.1.

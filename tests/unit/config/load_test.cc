@@ -242,27 +242,28 @@ local { sgd { batch_size: -1 } step_size { initial: 0.1 } }
 precision: FLOAT16
 stop { rounds: 0 }
 )";
-  EXPECT_EQ(ErrorsOf(kText, {"cohort.quorum=1.5", "cohort.foo=1"}),
-            "x.textproto:3: Expected integer, got: \"five\"\n"
-            "x.textproto:4: Partition has no field part; did you mean parts? "
-            "It has parts, iid, dirichlet, shards, power_law, index_file, "
-            "by_column, feature_shift, consecutive\n"
-            "x.textproto:6: RunConfig has no field lokal; did you mean local? "
-            "It has name, model, data, local, aggregation, cohort, evaluation, "
-            "stop, start, seed, precision, wire, round_values, checkpoints, "
-            "limits, tags, diagnostics, gossip, privacy, describe, personal, "
-            "faults, loop, study, purpose, messages, equal_steps\n"
-            "x.textproto:7: local.sgd.batch_size is -1: must be >= 1 and <= "
-            "1000000000\n"
-            "x.textproto:8: DType has no value FLOAT16; did you mean FLOAT32? "
-            "It has FLOAT32, FLOAT64\n"
-            "x.textproto:9: stop.rounds is 0: must be >= 1 and <= 1000000000\n"
-            "--set cohort.foo=1: Cohort has no field foo; it has fraction, "
-            "min, min_to_continue, max, over_selection, deadline_seconds, "
-            "quorum, too_few, "
-            "clients, label, expected, check_in_seconds\n"
-            "--set cohort.quorum=1.5: cohort.quorum is 1.5: must be > 0 and <= "
-            "1");
+  EXPECT_EQ(
+      ErrorsOf(kText, {"cohort.quorum=1.5", "cohort.foo=1"}),
+      "x.textproto:3: Expected integer, got: \"five\"\n"
+      "x.textproto:4: Partition has no field part; did you mean parts? "
+      "It has parts, iid, dirichlet, shards, power_law, index_file, "
+      "by_column, feature_shift, consecutive\n"
+      "x.textproto:6: RunConfig has no field lokal; did you mean local? "
+      "It has name, model, data, local, aggregation, cohort, evaluation, "
+      "stop, start, seed, precision, wire, round_values, checkpoints, "
+      "limits, tags, diagnostics, gossip, privacy, describe, personal, "
+      "faults, loop, study, purpose, messages, equal_steps, no_secure_sum\n"
+      "x.textproto:7: local.sgd.batch_size is -1: must be >= 1 and <= "
+      "1000000000\n"
+      "x.textproto:8: DType has no value FLOAT16; did you mean FLOAT32? "
+      "It has FLOAT32, FLOAT64\n"
+      "x.textproto:9: stop.rounds is 0: must be >= 1 and <= 1000000000\n"
+      "--set cohort.foo=1: Cohort has no field foo; it has fraction, "
+      "min, min_to_continue, max, over_selection, deadline_seconds, "
+      "quorum, too_few, "
+      "clients, label, expected, check_in_seconds\n"
+      "--set cohort.quorum=1.5: cohort.quorum is 1.5: must be > 0 and <= "
+      "1");
 }
 
 TEST(LoadTest, BrokenTextIsAnErrorWithItsLine) {

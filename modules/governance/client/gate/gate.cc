@@ -46,6 +46,17 @@ absl::Status RefusedRows(absl::string_view why) {
   return Marked(absl::FailedPreconditionError(why), kOverLimitMark);
 }
 
+// The coordinator then ends a run that needs this site, instead of waiting.
+absl::Status ForLackOfRows(absl::Status refusal) {
+  return refusal.ok() ? refusal
+                      : WithCause(std::move(refusal), v1::Cause::NO_ROWS);
+}
+
+absl::Status RefusedForRareValues(absl::string_view why,
+                                  absl::string_view rule) {
+  return ForLackOfRows(RefusedBySite(why, rule));
+}
+
 // Returns whether the client reads the data itself, and can read it twice.
 bool IsReadableTwice(const std::string& spec) {
   const auto form = ReadOwnDataForm(spec);
@@ -301,6 +312,8 @@ void Gate::MakeTable() {
       .pools = rules_.pools,
       .pools_terms = rules_.pools_terms,
       .refuse = RefusedBySite};
+  if (LeavesOutRarePersons(rules_, config_))
+    options.refuse = RefusedForRareValues;
   if (checks_rows_) {
     if (!rules_.unit_column.empty()) options.persons = census_.persons;
     options.training = RowCensus::ListOf(census_.trains);
@@ -392,7 +405,9 @@ absl::Status Gate::CheckRows(RowReader reader) {
     FindLackingVariables(data_.spec, config_, gap_);
   }
   if (gap_.left_out()) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(CheckGroups());
+  PARLEY_RETURN_IF_ERROR(LeavesOutRarePersons(rules_, config_)
+                             ? ForLackOfRows(CheckGroups())
+                             : CheckGroups());
   // A total over several sites may consist of each one's largest persons.
   const int64_t pooled_rows =
       (rules_.min_persons - 1) * census_.most_rows_of_person + 1;

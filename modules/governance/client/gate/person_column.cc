@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 #include "common/base/text_mark.h"
 #include "common/setup/own_data_form.h"
@@ -41,7 +42,10 @@ bool IsNameOfIdentifier(std::string name) {
          });
 }
 
-bool LooksLikeIdentifier(absl::string_view field) {
+bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
+  if (absl::StartsWithIgnoreCase(name, "zip") ||
+      absl::StartsWithIgnoreCase(name, "post"))
+    return false;
   field = Unmarked(field);
   return !field.empty() && absl::ascii_isalpha(field[0]) &&
          std::ranges::search_n(field, kFewestDigitsOfId, true, {},
@@ -64,7 +68,8 @@ std::string FindRecurringPersons(const std::string& spec) {
   for (size_t i = 0; i < rows->written().size(); ++i) {
     const std::string& name = rows->layout().names[i];
     if (!IsConfirmed(csv, name) &&
-        (IsNameOfIdentifier(name) || LooksLikeIdentifier(rows->written()[i]))) {
+        (IsNameOfIdentifier(name) ||
+         LooksLikeIdentifier(name, rows->written()[i]))) {
       candidates[i];
     }
   }
