@@ -52,9 +52,12 @@ absl::Status CheckSize(const v1::Site& site, const v1::Roster& roster) {
   const int32_t most = graph.complete() ? graph.size : graph.threshold;
   if (std::cmp_less(most, RequiredClients(site))) {
     return SiteRefuses(
-        absl::StrCat("the secure sum may hide this site's result among only ",
-                     most - 1, " other sites, but this site requires ",
-                     RequiredClients(site) - 1),
+        absl::StrCat(
+            "the secure sum may hide this site's result among only ", most - 1,
+            " other sites, but this site requires ", RequiredClients(site) - 1,
+            site.secure_sum().sites().empty()
+                ? ""
+                : "; to go on without a site, name the others with --site"),
         "secure_sum.min_other_sites");
   }
   return absl::OkStatus();

@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/config/run_queries.h"
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
@@ -14,19 +15,27 @@
 namespace parley {
 namespace {
 
-// Returns the names of the run's pinned sites, or else how many there may be.
-std::string PartnersIn(const v1::Cohort& cohort,
-                       const v1::SiteSecureSum& pins) {
+void AddPartners(const v1::RunConfig& config, const v1::SiteSecureSum& pins,
+                 DisclosureRules& rules) {
+  const v1::Cohort& cohort = config.cohort();
   std::set<std::string> names;
   for (const v1::PinnedSite& site : pins.sites()) {
     if (cohort.clients().empty() ||
         absl::c_linear_search(cohort.clients(), site.name()))
       names.insert(site.name());
   }
-  int32_t sites = std::max(cohort.min(), cohort.expected());
-  if (cohort.max() > 0) sites = std::min(sites, cohort.max());
-  if (sites > std::ssize(names)) return absl::StrJoin(names, ", ");
-  return absl::StrCat("any ", sites - 1, " of ", absl::StrJoin(names, ", "));
+  rules.partners = absl::StrJoin(names, ", ");
+  const bool samples = (cohort.has_fraction() && cohort.fraction() < 1) ||
+                       (cohort.max() > 0 && cohort.max() <= std::ssize(names));
+  if (!samples &&
+      std::max(cohort.min(), cohort.expected()) > std::ssize(names)) {
+    if (rules.is_pooled)
+      rules.required_partners = static_cast<int32_t>(names.size());
+  } else {
+    // No other run is known to have the same ones.
+    rules.partners = absl::StrCat("some of ", rules.partners, " in ",
+                                  Printable(config.name()));
+  }
 }
 
 }  // namespace
@@ -92,9 +101,11 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   const v1::StudyPlan::Analysis analysis = WorkloadOf(config).analysis;
   const bool fits = analysis == v1::StudyPlan::FIT;
   // A plan has its own rule for the sites, and may allow fits without some.
-  if (rules.pools && !rules.has_plan &&
-      (fits || analysis == v1::StudyPlan::TREES || Describes(config)))
-    rules.partners = PartnersIn(config.cohort(), site.secure_sum());
+  if (rules.pools && !rules.has_plan) {
+    rules.is_pooled =
+        fits || analysis == v1::StudyPlan::TREES || Describes(config);
+    AddPartners(config, site.secure_sum(), rules);
+  }
   rules.pools_terms = rules.pools && fits && !site.has_approval() &&
                       unit.empty() && rules.max_leverage >= kDefaultMaxLeverage;
   return rules;

@@ -32,9 +32,11 @@ struct DisclosureRules {
   bool pools = false;
   // The coordinator checks those terms of an exact fit that are rare here.
   bool pools_terms = false;
-  // The other sites of a run that may have any site's small counts. Two such
-  // runs with different sites would show the counts by subtraction.
+  // The run's sums may have any site's small counts. Another run with different
+  // `partners` would show them by subtraction.
+  bool is_pooled = false;
   std::string partners = {};
+  int32_t required_partners = 0;  // So that `partners` is true of each sum.
   // The threshold also applies to each level of a derived factor.
   bool limits_levels = false;
   int64_t min_persons = kDefaultSiteMinRows;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/model_file.h"
 #include "client/session/personal_setup.h"
 #include "client/session/private_peer.h"
@@ -104,7 +105,11 @@ HeldModel::DeriveStart StartDeriver(const v1::RunConfig& config,
 PrivacySetup PrivacySetupOf(const SessionDriverOptions& options,
                             const v1::RunConfig& config, uint64_t run_id,
                             const std::string& submitted_by) {
-  return {options.name,     options.site,       options.state_folder,
+  v1::Site site = options.site;
+  if (const int32_t others = RulesFor(site, config).required_partners;
+      others > site.secure_sum().min_other_sites())
+    site.mutable_secure_sum()->set_min_other_sites(others);
+  return {options.name,     std::move(site),    options.state_folder,
           options.identity, config.name(),      run_id,
           submitted_by,     options.may_restart};
 }

@@ -78,9 +78,13 @@ void StatusReporter::ReportStatus() {
     status.set_detail(Explain());
   }
   if (!phases.empty()) phases[0]->DescribeClients(status);
-  // A site may hold a run after it has got a task.
+  // A site may hold or refuse a run after it has got a task.
   for (v1::ClientStatus& row : *status.mutable_client()) {
-    if (misfits.Holds(row.name())) row.set_state("waiting");
+    if (misfits.Holds(row.name())) {
+      row.set_state("waiting");
+    } else if (misfits.refusals().contains(row.name())) {
+      row.set_state("failed");
+    }
   }
   for (const auto& [name, reason] : misfits.refusals()) {
     if (!phases.empty() && phases[0]->tasks().Find(name)) continue;

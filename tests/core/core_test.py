@@ -22,7 +22,8 @@ OWN_DATA = RUN.replace(DATA, "cohort { min: 2 }")
 # A new field of a site's file must be listed here or in the table of modules.
 ENFORCED_BY_THE_FRAMEWORK = {
     "models", "max_parameters", "max_local_steps", "max_task_minutes", "max_update_bytes",
-    "secure_sum", "max_epsilon", "delta", "ledger", "max_megabits_per_second", "gossip", "app"}
+    "secure_sum", "max_epsilon", "delta", "ledger", "max_megabits_per_second", "gossip", "app",
+    "resolved"}
 
 
 class CoreTest(SiteCase):

@@ -99,7 +99,7 @@ class AdviceTest(unittest.TestCase):
         self.assertEqual(self.advice(r"values of (\w+)", f"parley fit 'y ~ I(age^2)' a.csv {file}"),
                          "age")
         file = self.spoil({r"^(\S+?),4[0-3],": r"\1,-999,"})
-        self.assertEqual(self.advice(r"-999.*mistake, (.*)", "parley simulate run.textproto --set "
+        self.assertEqual(self.advice(r"-999.* is; (.*);", "parley simulate run.textproto --set "
                                      f"data.train.csv.path={file}"), "correct the file")
 
     def test_spellings_that_the_model_merges_change_nothing(self) -> None:

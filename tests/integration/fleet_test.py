@@ -207,7 +207,7 @@ class FleetTest(SiteCase):
         # A client that stays may have the model of another run in its --save-model file.
         saved.unlink()
         own = self.write("own.safetensors", "another model")
-        self.device(1, f"--save-model={own}", *key("device1"))
+        self.device(1, "--device", f"--save-model={own}", *key("device1"))
         wait_until(saved.exists)
         self.assertEqual(own.read_text(), "another model")
 

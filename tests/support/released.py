@@ -7,6 +7,7 @@ import io
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import unittest
@@ -140,7 +141,9 @@ class ReleasedCase(unittest.TestCase):
 
     def check_table(self, name: str, *words: str, emptied: tuple[str, ...] = ()) -> None:
         """Allows for columns that later releases add, and expects no values in `emptied`."""
-        then, now = rows_of((self.released / name).read_text()), rows_of(self.parley(*words))
+        # The distribution functions may differ in their last digits.
+        then, now = (rows_of(re.sub(r"\d+\.\d{12,}", lambda x: f"{float(x[0]):.12g}", text))
+                     for text in ((self.released / name).read_text(), self.parley(*words)))
         then = [row | dict.fromkeys(emptied, "") for row in then]
         now = [{key: row[key] for key in then[0]} for row in now]
         # A record orders the runs of one second by their files' times, which git does not keep.

@@ -199,7 +199,8 @@ absl::StatusOr<std::string> ReadLists(const std::string& path) {
     return absl::InvalidArgumentError(
         absl::StrCat(source.name, ": ", lists.status().message()));
   }
-  LogInfo("certificates revoked by ", path, ": ", lists->CountEntries());
+  if (lists->CountEntries() > 0)
+    LogInfo("certificates revoked by ", path, ": ", lists->CountEntries());
   return std::move(source.text);
 }
 

@@ -42,13 +42,14 @@ void DropRepeats(v1::RowHistory& history) {
     if (sketch.rows() == 0) named.insert(sketch.run());
   }
   auto& sets = *history.mutable_sets();
-  std::set<std::tuple<uint64_t, std::string, uint64_t, bool, std::string>> seen;
+  std::set<std::tuple<uint64_t, std::string, uint64_t, bool, std::string, bool>>
+      seen;
   int kept = 0;
   for (int i = 0; i < sets.size(); ++i) {
     const v1::RowSet& set = sets[i];
     const bool is_new =
         seen.emplace(DigestOf(set), set.dataset(), set.first_row(),
-                     set.accepted(), set.partners())
+                     set.accepted(), set.partners(), set.pooled())
             .second;
     // The position of an approved set says which sets the approval covers.
     const bool is_needed = set.approved() || named.contains(set.run());

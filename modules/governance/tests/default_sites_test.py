@@ -157,6 +157,9 @@ class DefaultSitesTest(SiteCase):
         self.ask("fit", "cd4 ~ ward - 1")
         fit = json.loads(self.parley("summary", "runs/fit-1", "--json"))
         self.assertAlmostEqual(fit["terms"][2]["coefficient"], sum(burns) / 31)
+        # A column that is made from the skipped one could hide a person behind it.
+        self.assertIn("max_leverage", self.ask("fit", "cd4 ~ ward + d", "--derive",
+                                               'd=age + 3 * (ward == "B")', code=1))
 
     def test_pinned_sites_give_no_estimate_for_two_persons_of_all(self):
         for site, count in zip(SITES, (1, 0, 1)):
@@ -180,6 +183,16 @@ class DefaultSitesTest(SiteCase):
             self.assertIsNone(asker.poll())
             self.parley("approve", "--dir", site, request["run"], "--yes")
         self.assertEqual(asker.wait(100), 0)
+
+    def test_a_description_waits_for_a_site_that_holds_it_midway(self):
+        self.parley("certs", "add", "east")
+        self.table("east")
+        table = self.folder / "west.csv"
+        table.write_text(re.sub(r"\n5,\d+,", "\n5,,", table.read_text()))
+        self.connect(sites=[*SITES, "east"])
+        self.ask("fit", "cd4 ~ age")
+        self.assert_held("west", "describe", "--column", "cd4")
+        self.assertIn("800", self.parley("describe", "runs/describe-1"))
 
     def test_a_withdrawal_stops_the_next_answer(self):
         self.write("own", "approval {}")

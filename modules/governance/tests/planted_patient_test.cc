@@ -177,13 +177,18 @@ std::string RandomQuestion(int kind, Rng& rng) {
 // no rows, which is the worst case.
 class Analyst {
  public:
-  Analyst(const std::string& file, bool persons, bool gated, bool pools)
+  Analyst(const std::string& file, bool persons, bool gated, bool pools,
+          bool has_plan = true)
       : spec_("csv:" + file), gated_(gated), pools_(pools) {
     if (pools) {
       site_.mutable_disclosure()->set_pool_with_pinned_sites(true);
       site_.mutable_secure_sum()->add_sites();
     }
-    site_.mutable_approval();
+    if (has_plan) {
+      site_.mutable_approval();
+    } else {
+      AddBuiltInRules(/*has_state=*/true, site_);
+    }
     if (persons) site_.set_unit_column("id");
   }
 
@@ -418,17 +423,18 @@ class Analyst {
 
 // Returns how the analyst finds the secret, or "". Counts the answers by kind.
 std::string Investigate(int seed, bool gated, std::map<int, int>& answered,
-                        int only_kind = -1, bool pools = false) {
+                        int only_kind = -1, bool pools = false,
+                        bool has_plan = true) {
   Rng rng(seed, "patient", 0, "test");
   const int visits = seed % 3 == 0 ? 12 : 1;
   const std::string file = TestFolder() + "/rows.csv";
   WriteAll(file, Patients(rng, visits));
-  Analyst analyst(file, visits > 1, gated, pools);
+  Analyst analyst(file, visits > 1, gated, pools, has_plan);
   for (int i = 0; i < (only_kind < 0 ? 4 * kKinds : 16); ++i) {
     const int kind = only_kind < 0 ? (5 * seed + i) % kKinds : only_kind;
     const std::string question = RandomQuestion(kind, rng);
     if (pools && question.find("by_site") != question.npos) continue;
-    const auto run = LoadRunText(
+    auto run = LoadRunText(
         question + kPlan + (pools ? " privacy { secure_sum {} }" : ""),
         absl::StrCat("run", i));
     EXPECT_OK(run);
@@ -436,6 +442,7 @@ std::string Investigate(int seed, bool gated, std::map<int, int>& answered,
     EXPECT_THAT(DifferencesFromPlan(run->study(), *run,
                                     {"north", "alice", "", false, {}}),
                 ::testing::IsEmpty());
+    if (!has_plan) run->clear_study();
     const absl::Status status = analyst.Ask(*run);
     EXPECT_FALSE(absl::IsInternal(status)) << status;
     answered[kind] += status.ok();
@@ -457,6 +464,18 @@ TEST(PlantedPatientTest, IsFoundOnlyWithoutTheGate) {
   for (int kind = 0; kind < kFirstOfTrees; ++kind)
     EXPECT_GE(answered[kind], seeds / 2) << kind;
   EXPECT_EQ(answered[kFirstOfTrees] + answered[kFirstOfTrees + 1], 0);
+}
+
+TEST(PlantedPatientTest, IsNotFoundAtADefaultSiteWithoutAPlan) {
+  std::map<int, int> answered;
+  for (int seed = 23; seed < 26; ++seed) {
+    EXPECT_EQ(Investigate(seed, /*gated=*/true, answered, -1, /*pools=*/false,
+                          /*has_plan=*/false),
+              "")
+        << seed;
+  }
+  for (int kind = 0; kind < kFirstOfTrees; ++kind)
+    EXPECT_GT(answered[kind], 0) << kind;
 }
 
 // Weighted tables, correlations, validations and baselines each suffice to find

@@ -6,7 +6,6 @@
 #include <set>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
@@ -21,6 +20,7 @@
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/description/weighted_table.h"
 #include "modules/statistics/fit/result_notes.h"
+#include "modules/tables/prepare/pooled_sizes.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/table_warnings.h"
@@ -100,16 +100,6 @@ Warnings CompareSites(const v1::DescribeQuestion& question,
   return CheckSiteNumbers(sites, /*log=*/false, ColumnOrigins());
 }
 
-// A secure sum shows only roughly how large the sites' means are.
-bool HasOtherUnits(const DescriptionCounts& kinds, int column) {
-  std::set<int64_t> exponents;
-  for (const auto& [text, sites] : kinds.Texts(Counted::kHasSize, column)) {
-    if (int exponent = 0; absl::SimpleAtoi(text, &exponent))
-      exponents.insert(exponent);
-  }
-  return !exponents.empty() && *exponents.rbegin() - *exponents.begin() > 3;
-}
-
 absl::Status DescribedRowsChanged(const char* results) {
   return absl::FailedPreconditionError(absl::StrCat(
       "a site's rows have changed during the description, so its ", results,
@@ -148,11 +138,11 @@ absl::StatusOr<Describer> Describer::Create(
         "data.columns"));
   }
   if (options.secure) {
-    // Four counts and a few sizes for each column, one for each decade, and
+    // Four counts and SizeSums for each column, one for each decade, and
     // room for too many classes and groups.
-    question.set_chunks(
-        12 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
-        4 * kMaxDescribedClasses * SketchChunks(kMaxLevelBytes));
+    question.set_chunks(8 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
+                        4 * kMaxDescribedClasses *
+                            SketchChunks(kMaxLevelBytes));
   }
   for (const std::string& name : question.columns()) {
     describer.columns_.push_back({name});
@@ -354,13 +344,10 @@ absl::Status Describer::CheckTable(const DescriptionCounts& sum) const {
     // Table 1 shows each word for a category in a row of its own.
     if (question_.categorical(i)) continue;
     if (options_.secure) {
-      if (HasOtherUnits(kinds_, i)) {
-        warnings.push_back(PublicWarning(
-            kSitesDisagree, name, "the means of column ", name,
-            " differ more than eightfold between sites, so they may use "
-            "different units; a site can read its file as csv:FILE,scale=",
-            name, ":FACTOR", HowToConfirm(name)));
-      }
+      SizeSums sizes;
+      for (int k = 0; k < std::ssize(sizes); ++k)
+        sizes[k] = kinds_.Get(Counted::kHasSize, i, k);
+      std::ranges::move(CheckSizes(name, sizes), std::back_inserter(warnings));
       continue;
     }
     std::ranges::move(CompareSites(question_, by_site_, i, name),

@@ -80,9 +80,7 @@ enum class Counted : char {
   kHasClass = 'K',  // The text is its name.
   kHasGroup = 'G',
   kHasDecade = 'E',  // The index is DecadeOf(longest time) + kMaxDecade.
-  // With a secure sum, for a measurement that is positive and varies little.
-  // The
-  // text is the exponent of the power of two that is next above its mean.
+  // With a secure sum. The stratum is the place in SizeSums.
   kHasSize = 'Z',
   // So does the answer to LEVELS.
   kHasLevel = 'L',

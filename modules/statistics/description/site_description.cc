@@ -16,6 +16,7 @@
 #include "modules/statistics/description/small_cells.h"
 #include "modules/statistics/description/survival_curves.h"
 #include "modules/statistics/description/weighted_sums.h"
+#include "modules/tables/prepare/pooled_sizes.h"
 
 namespace parley {
 namespace {
@@ -79,27 +80,20 @@ struct SiteCategories {
   std::vector<bool> released;
 };
 
-// Returns the text of Counted::kHasSize. The mean of a skewed or centred column
-// says little about its unit.
-std::optional<int> SizeOfMeasurement(const SiteColumn& column,
-                                     int64_t min_rows) {
-  constexpr int64_t kFewestNumbers = 20;
+SizeSums SizeOfColumn(const SiteColumn& column, int64_t min_rows) {
   if (column.has_texts() || column.has_dates() ||
       !column.HasMoreValuesThan(kMostCodes))
-    return std::nullopt;
-  double sum = 0, squares = 0;
-  int64_t count = 0;
+    return {};
+  double count = 0, sum = 0, squares = 0;
   for (const double x : column.numbers()) {
     if (std::isnan(x)) continue;
+    ++count;
     sum += x;
     squares += x * x;
-    ++count;
   }
-  const bool varies_little =
-      squares * static_cast<double>(count) < 1.5 * sum * sum;
-  if (count < std::max(kFewestNumbers, min_rows) || sum <= 0 || !varies_little)
-    return std::nullopt;
-  return std::ilogb(sum / static_cast<double>(count)) + 1;
+  return count < static_cast<double>(min_rows)
+             ? SizeSums()
+             : SizeOfMeasurement(count, sum, squares);
 }
 
 // Returns 1 for an event, 0 for a censoring, and another number for an error.
@@ -332,9 +326,10 @@ class SiteDescriber {
       out_.Add(Counted::kHasDates, i, 0, column->has_dates());
       out_.Add(Counted::kHasManyValues, i, 0,
                column->HasMoreValuesThan(kMostCodes));
-      if (const auto size =
-              pooled_ ? SizeOfMeasurement(*column, min_rows_) : std::nullopt)
-        out_.Add(Counted::kHasSize, i, 0, 1, absl::StrCat(*size));
+      const SizeSums sizes =
+          pooled_ ? SizeOfColumn(*column, min_rows_) : SizeSums();
+      for (int k = 0; k < std::ssize(sizes); ++k)
+        out_.Add(Counted::kHasSize, i, k, sizes[k]);
     }
     NameLevels(Counted::kHasClass, 0, by_);
     if (!options_.by.empty()) {

@@ -33,6 +33,14 @@ bool IsFileColumn(const std::string& column,
          origin->second.sources.contains(origin->first);
 }
 
+// Such a column could hide one person behind a term that the site skips.
+bool CombinesColumns(const Declarations::Options& site) {
+  return std::ranges::any_of(site.origins, [&site](const auto& origin) {
+    return origin.second.sources.size() > 1 &&
+           !IsFileColumn(origin.first, site);
+  });
+}
+
 // Returns whether the features mark categories, of which one has few rows.
 bool HasRareCategory(const FitDesign& design,
                      const std::vector<int64_t>& features,
@@ -61,8 +69,8 @@ std::vector<double> FindPooledTerms(const FitDesign& design,
                                     const Batch<double>& rows,
                                     const Declarations::Options& site) {
   std::vector<double> pooled(design.shape.features + 1);
-  if (!site.pools_terms || !CountsPersons(design) || rows.sparse() ||
-      rows.rows == 0)
+  if (!site.pools_terms || !CountsPersons(design) || CombinesColumns(site) ||
+      rows.sparse() || rows.rows == 0)
     return pooled;
   std::map<std::string, std::vector<int64_t>> features_of;
   for (int64_t j = 0; j < design.shape.features; ++j) {

@@ -55,11 +55,11 @@ class PinnedStudyTest(ConsortiumCase):
                          "(?s)By site.*3 of the sites merged rows")
         self.assertIn("By site", self.call(f"{FIT} --study plan --folds site"))
         self.call(f"{FIT} --study plan --secure-sum")
-        self.assertIn(WAIVER, self.approved(f"{FIT} --study plan --where age>60 --set name=old",
-                                            name="old-1"))
+        self.assertIn(WAIVER, self.approved(f"{FIT} --study plan --where age>60 --by-site "
+                                            "--set name=old", name="old-1"))
         for command in (FIT, f"{FIT} --study plan --trees 2 --set model.trees.min_child_weight=3"):
-            self.assertIn(REFUSAL, self.call(command, code=1))
-        self.assertIn("add --secure-sum", self.call(TABLE, code=1))
+            self.assertIn(REFUSAL, self.call(f"{command} --set no_secure_sum=test", code=1))
+        self.assertIn("add --secure-sum", self.call(f"{TABLE} --by-site", code=1))
 
     def test_the_exception_needs_an_approval_that_showed_it(self):
         north, _, _ = self.connect("FIT, FIT_BY_SITE", north="approval {} secure_sum {}", west="")
@@ -69,7 +69,7 @@ class PinnedStudyTest(ConsortiumCase):
             self.assertIn(REFUSAL, self.call(f"{FIT} --study plan --site {site}", code=1))
         self.stop(north)
         rules = self.folder / "north/site.textproto"
-        rules.write_text(rules.read_text().replace("min_other_sites: 2", ""))
+        rules.write_text(rules.read_text().replace("secure_sum {}", ""))
         self.site("parley join north")
         self.call(f"{FIT} --study plan --secure-sum")
         self.assertIn(WAIVER, self.approved(f"{FIT} --study plan --site north", ["north"]))
@@ -79,7 +79,7 @@ class PinnedStudyTest(ConsortiumCase):
         data.write_text(data.read_text().replace(",F,", ",,", 1))
         data = self.folder / "west.csv"
         data.write_text(data.read_text().replace(",F,", ",M,").replace(",M,", ",F,", 1))
-        self.connect("DESCRIPTION, FIT", **dict.fromkeys(SITES, ""))
+        self.connect("DESCRIPTION, FIT", **dict.fromkeys(SITES, "max_leverage: 0.8"))
         self.assertIn("may need an amendment",
                       self.call(f"{FIT} --study plan --secure-sum", code=1))
         self.assertNotIn("amendment", self.call(f"{FIT} --secure-sum", code=1))

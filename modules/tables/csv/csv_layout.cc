@@ -14,6 +14,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/text_mark.h"
+#include "common/base/utf8.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
 #include "modules/tables/csv/csv_columns.h"
@@ -230,9 +231,16 @@ class Finder {
         return ValueOfCode(field).has_value();
       });
     };
-    if (has_number(header) || !has_number(rows.back())) return;
+    if (has_number(header) || std::ranges::none_of(rows, has_number)) return;
     std::erase_if(rows, [&header](const CsvRow& row) {
-      return row.line > header.line && row.fields == header.fields;
+      // After `cat`, the first field may begin with a byte order mark.
+      return row.line > header.line &&
+             row.fields.size() == header.fields.size() &&
+             absl::StrContains(row.fields[0], header.fields[0]) &&
+             (row.fields[0] == header.fields[0] ||
+              row.fields[0].starts_with(kByteOrderMark)) &&
+             std::equal(row.fields.begin() + 1, row.fields.end(),
+                        header.fields.begin() + 1);
     });
   }
 

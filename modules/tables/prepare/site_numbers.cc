@@ -213,7 +213,8 @@ Warning CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
   // In a column that is centred near 0, only the deviations show the unit.
   if (scaled || (times(spread) > 30 && usual.IsMeasurement())) {
     // Other patients would also change the shape of the distribution.
-    const bool is_strong = scaled && times(factor / spread) < 1.4 &&
+    const bool is_strong = scaled && times(factor) > 1.9 &&
+                           times(factor / spread) < 1.4 &&
                            apart > (times(factor) > 6 ? 0.5 : 1.5);
     return SiteFinding(
         own.site,

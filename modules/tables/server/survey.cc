@@ -13,6 +13,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/hooks.h"
+#include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
@@ -204,6 +205,14 @@ class Survey final : public Inquiry {
     Warnings warnings = SurveyWarnings(summaries_, completed);
     for (Warning& warning : WarningsOfSites(site_warnings_))
       warnings.push_back(std::move(warning));
+    if (questions_ != nullptr && !summaries_.empty()) {
+      std::string outcome = DurationColumnOf(completed.model());
+      if (outcome.empty() &&
+          TargetKindOf(completed.model()) == TargetKind::kReal)
+        outcome = summaries_.front().summary.outcome();
+      std::ranges::move(questions_->Doubts(outcome),
+                        std::back_inserter(warnings));
+    }
     std::vector<std::string> unnamed;
     for (const auto& [client, summary] : summaries_) {
       if (summary.column().empty()) unnamed.push_back(client);

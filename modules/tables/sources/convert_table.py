@@ -154,8 +154,9 @@ def convert_parquet(path: str) -> None:
 def excel_column(name: str, cells: Sequence[Any], error_type: type) -> Iterable[str]:
     texts = [x for x in cells if isinstance(x, str)]
     # In 1,234, the comma may also separate thousands.
-    if all(re.fullmatch(r"-?\d+(,\d+)?", x) for x in texts) and any(
-            re.search(r",(\d\d?|\d{4,})$", x) for x in texts):
+    decimals = sum(bool(re.search(r",(\d\d?|\d{4,})$", x)) for x in texts)
+    # A few entries such as 1,3 are more likely lists of answers.
+    if 2 * decimals > len(texts) and all(re.fullmatch(r"-?\d+(,\d+)?", x) for x in texts):
         cells = [float(x.replace(",", ".")) if isinstance(x, str) else x for x in cells]
     types = set(map(type, cells))
     kinds = {"date" if issubclass(each, datetime.date) else "boolean" if each is bool else "number"
@@ -275,9 +276,12 @@ def labelled_column(name: str, label: str, values: list[Any], is_text: bool,
         declare(name, "category", label, levels.values(), warning)
         fields = {code: field(text) for code, text in levels.items()}
         return (fields.get(x, MISSING) for x in values)
-    absent = {code for code in codes & labels.keys()
-              if re.fullmatch(rf"{NO_ANSWER}(\W+{NO_ANSWER})*\W*", labels[code], re.I)}
-    if absent and not is_text:
+    # A longer label, such as "Unknown primary", may describe a value among the others.
+    highest = max(codes - labels.keys(), default=0)
+    absent = {code for code in codes & labels.keys() if not is_text and (
+        re.fullmatch(rf"{NO_ANSWER}(\W+{NO_ANSWER})*\W*", labels[code], re.I)
+        or (re.match(NO_ANSWER, labels[code], re.I) and not 0 <= code <= highest + 1))}
+    if absent:
         declare(name, "number", label,
                 warning="has codes with labels such as Refused, which count as missing")
         return (field(None if x in absent else x) for x in values)

@@ -28,11 +28,23 @@ bool MayBeCodeOrNegative(absl::string_view field) {
   return field[0] == '-' || field[0] == '8' || field[0] == '9';
 }
 
+// Several reasons for a missing value get neighbouring codes, such as 98
+// and 99.
+bool IsUsualCode(double x) {
+  // A 9 is too often a real value.
+  if (x > 0 && x < 10) return false;
+  return x == -1 || absl::c_any_of(kMissingCodes, [x](double code) {
+           const double step = code < 0 ? 1 : -1;
+           return x == code || (code == std::floor(code) &&
+                                (x == code + step || x == code + 2 * step));
+         });
+}
+
 }  // namespace
 
 BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
                      const v1::RunConfig& config)
-    : names_(read.names) {
+    : names_(read.names), takes_options_(!config.data().has_train()) {
   if (read.filter) FindInputs(*read.filter, /*is_tested=*/true);
   words_.clear();  // A site may well have none of the rows that a run selects.
   for (const DerivedColumn& column : read.derived)
@@ -46,7 +58,11 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
   if (read.target && TargetKindOf(config.model()) == TargetKind::kReal)
     numbers_[*read.target];
   const auto is_exempt = [&](size_t column) {
-    return column >= read.file_columns || IsConfirmed(csv, names_[column]);
+    const bool is_declared =
+        std::ranges::count(config.data().prepare().column(), names_[column],
+                           &v1::PrepareColumn::name) > 0;
+    return column >= read.file_columns || IsConfirmed(csv, names_[column]) ||
+           (is_declared && !takes_options_);
   };
   std::erase_if(numbers_, [&](const auto& column) {
     return is_exempt(column.first) || tested_.contains(column.first);
@@ -84,8 +100,7 @@ void BadValues::Add(const CsvRows& rows) {
         ReadNumber(field, rows.layout().decimal, x) != nullptr) {
       continue;
     }
-    // A 9 is too often a real value.
-    if (x == -1 || (x != 9 && absl::c_linear_search(kMissingCodes, x))) {
+    if (IsUsualCode(x)) {
       ++numbers.codes[x];
       continue;
     }
@@ -109,6 +124,7 @@ bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
   if (numbers.count < kFewestValues || range == 0 || !is_measured) return false;
   // Beside 0 and 1, it is an ordinary value.
   if (code == -1) return numbers.low >= 10 && rows > 1;
+  if (rows == 1 && !absl::c_linear_search(kMissingCodes, code)) return false;
   if (code < 0 && numbers.low >= 0) return true;
   // One outlier may be 99 by chance.
   if (rows == 1 && std::abs(code) < 100 && numbers.is_whole) return false;
@@ -129,6 +145,15 @@ bool BadValues::LacksWantedWords(const Words& words) {
   });
 }
 
+std::string BadValues::Remedy(const std::string& name,
+                              const std::string& replacement) const {
+  if (!takes_options_)
+    return "correct the file; if the values are right, list the column in "
+           "data.prepare.column";
+  return absl::StrCat("read the file as csv:FILE,replace=", name, ":",
+                      replacement, HowToConfirm(name));
+}
+
 Warnings BadValues::Finish() const {
   Warnings found;
   for (const auto& [column, numbers] : numbers_) {
@@ -143,9 +168,8 @@ Warnings BadValues::Finish() const {
           is_common ? " has the value " + value
                     : " has a value such as 999 or -99, which `parley data "
                       "FILE` shows,",
-          " apart from its other values, as a code for a missing value is; "
-          "read the file as csv:FILE,replace=",
-          name, ":", value, "=NA", HowToConfirm(name)));
+          " apart from its other values, as a code for a missing value is; ",
+          Remedy(name, value + "=NA")));
     }
   }
   for (const auto& [column, words] : words_) {
@@ -155,9 +179,8 @@ Warnings BadValues::Finish() const {
     found.push_back(PublicWarning(
         kBadData, names_[column], "column ", name, " is compared with \"",
         wanted,
-        "\", but has no such value; if the site has another word for it, read "
-        "the file as csv:FILE,replace=",
-        name, ":WORD=", wanted, HowToConfirm(name)));
+        "\", but has no such value; if the site has another word for it, ",
+        Remedy(name, "WORD=" + wanted)));
   }
   return found;
 }

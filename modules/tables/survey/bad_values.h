@@ -46,8 +46,11 @@ class BadValues {
   void FindInputs(const Expression& x, bool is_tested);
   static bool IsApart(const Numbers& numbers, double code, int64_t rows);
   static bool LacksWantedWords(const Words& words);
+  std::string Remedy(const std::string& name,
+                     const std::string& replacement) const;
 
   std::vector<std::string> names_;
+  bool takes_options_;  // A run file's own data has no options.
   std::map<size_t, Numbers> numbers_;
   std::map<size_t, Words> words_;
   std::set<size_t> tested_;  // The run's expressions test their values, and so

@@ -42,6 +42,9 @@ class Questionnaire {
   virtual DeclaredOrder LabelOrder() const { return {}; }
   // Returns the sum of the clients' flows, or null if it was not asked for.
   virtual const v1::RowFlow* Flow() const { return nullptr; }
+  // Returns the signs of bad data in the sums. `outcome` is the name of a
+  // numeric outcome or of its time, or else empty.
+  virtual Warnings Doubts(const std::string& /*outcome*/) const { return {}; }
   // Adds any other results to `config`, and returns warnings about them.
   virtual Warnings Complete(v1::RunConfig&) const { return {}; }
 };

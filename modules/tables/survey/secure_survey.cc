@@ -19,6 +19,7 @@
 #include "common/setup/class_labels.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/pooled_sizes.h"
 #include "modules/tables/prepare/set_sketch.h"
 
 namespace parley {
@@ -81,6 +82,16 @@ int64_t ChunksOf(const StringCounts& strings) {
   return chunks;
 }
 
+void AddSize(const v1::ColumnSummary& column, std::vector<int64_t>& sizes) {
+  const auto value = [](const v1::ExactSum& sum) {
+    return ExactSum::FromProto(sum).value_or(ExactSum()).ToDouble();
+  };
+  const SizeSums own =
+      SizeOfMeasurement(static_cast<double>(column.numbers()),
+                        value(column.sum()), value(column.square_sum()));
+  sizes.insert(sizes.end(), own.begin(), own.end());
+}
+
 absl::StatusOr<Tally> TallyTotals(
     const std::vector<const v1::ColumnSummary*>& columns,
     const v1::DataSummary& summary) {
@@ -103,6 +114,13 @@ absl::StatusOr<Tally> TallyTotals(
   tally.SetCounts("rows", {summary.rows()});
   tally.SetCounts("counts", counts);
   tally.SetReals("sums", sums);
+  std::vector<int64_t> sizes;
+  for (const v1::ColumnSummary* column : columns) AddSize(*column, sizes);
+  // The last one is the outcome, or else its time.
+  AddSize(summary.response().empty() ? v1::ColumnSummary()
+                                     : *summary.response().rbegin(),
+          sizes);
+  tally.SetCounts("sizes", sizes);
   tally.SetCounts("label_chunks", {ChunksOf(labels)});
   const v1::RowFlow& flow = summary.flow();
   tally.SetCounts("flow", {flow.offered(), flow.filtered_out(),
@@ -176,6 +194,20 @@ class SecureQuestionnaire final : public Questionnaire {
 
   DeclaredOrder LabelOrder() const override { return label_order_; }
 
+  Warnings Doubts(const std::string& outcome) const override {
+    Warnings warnings;
+    SizeSums sums;
+    if (sizes_.size() != sums.size() * (ways_.size() + 1)) return warnings;
+    for (size_t i = 0; i <= ways_.size(); ++i) {
+      if (i < ways_.size() ? ways_[i].has_text() : outcome.empty()) continue;
+      std::copy_n(&sizes_[sums.size() * i], sums.size(), sums.begin());
+      std::ranges::move(
+          CheckSizes(i < ways_.size() ? ways_[i].name() : outcome, sums),
+          std::back_inserter(warnings));
+    }
+    return warnings;
+  }
+
   const v1::RowFlow* Flow() const override { return flow_ ? &*flow_ : nullptr; }
 
  private:
@@ -204,6 +236,7 @@ class SecureQuestionnaire final : public Questionnaire {
       flow_->set_held_out(flow[3]);
       flow_->set_used(flow[4]);
     }
+    sizes_ = sum.Counts("sizes");
     v1::SurveyQuestion next;
     next.set_flow(true);
     next.set_as_written(!ways_.empty());
@@ -338,6 +371,7 @@ class SecureQuestionnaire final : public Questionnaire {
   const int64_t pooled_rows_;
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Pooled> columns_;
+  std::vector<int64_t> sizes_;
   v1::DataSummary labels_;
   DeclaredOrder label_order_;
   std::optional<v1::RowFlow> flow_;

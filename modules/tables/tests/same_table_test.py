@@ -133,6 +133,12 @@ class SameTable(QuerySitesCase):
         self.assertEqual(len(self.terms("fit y~zip t.csv")), 9)
         self.assertRegex(self.parley("describe t.csv"), r"0420 +40 ")
 
+    def test_a_repeated_header_leaves_a_postcode_a_category(self):
+        rows = "zip,y\n" + "".join(f"0{100 + i % 2},{i}\n" for i in range(40))
+        for text in (rows + "\ufeff" + rows, rows + "zip,y\n"):
+            (self.folder / "a.csv").write_text(text, encoding="utf-8")
+            self.assertIn("zip: 0101", self.parley("fit y~zip a.csv"))
+
     def test_files_that_cannot_be_used_name_the_cause(self):
         (self.cwd / "t.txt").write_text("age dose y\n" + "50 1.5 1\n60 2.5 0\n" * 10)
         for command in ("data t.txt", "data t.txt --target y"):
@@ -177,6 +183,10 @@ class SameTable(QuerySitesCase):
              "replace=creatinine:-99=NA", (fit, secure, "describe")),
             (lambda i, x, arm, y: [round(x * 88.4), arm, y], "creatinine",
              "scale=creatinine:1/88.4", (fit, secure, "describe", "describe --secure-sum")),
+            (lambda i, x, arm, y: [round(x * 10, 2), arm, y], "creatinine",
+             "scale=creatinine:0.1", (secure, "describe --secure-sum")),
+            (lambda i, x, arm, y: [-99 + i % 2 if i < 6 else x, arm, y], "creatinine",
+             "replace=creatinine:-99=NA,replace=creatinine:-98=NA", (fit, "describe")),
             (lambda i, x, arm, y: [x, arm.title(), y], "arm",
              "replace=arm:New=new,replace=arm:Old=old", (fit, secure)),
             (lambda i, x, arm, y: [x, {"new": "A", "old": "B"}[arm], y], "arm",

@@ -135,6 +135,14 @@ class InquiryProgram final : public RoundProgram {
           !context_.registry.misfits().HoldsText().empty()) {
         return step::Wait{.reason = terms_.calling};
       }
+      // A site that holds the run in the middle leaves it, and only then says
+      // why.
+      const absl::Time until = context_.gone_at + Phase::kPatience;
+      const int64_t known = static_cast<int64_t>(context_.registry.size()) +
+                            context_.registry.misfits().Unwilling();
+      if (terms_.awaits_holders && known < config_.cohort().expected() &&
+          context_.gone_at > context_.begun_at && context_.out.now < until)
+        return step::Wait{.reason = terms_.calling, .until = until};
       return StartOrWait(round, /*started=*/true);
     }
     conflict_since_ = absl::InfiniteFuture();
@@ -198,7 +206,8 @@ class InquiryProgram final : public RoundProgram {
   }
 
   int32_t Needed() const {
-    return inquiry_->NeedsSameSites()
+    // If a site leaves, the roll call decides whether to wait for it.
+    return inquiry_->NeedsSameSites() || terms_.awaits_holders
                ? static_cast<int32_t>(series_->sites().size())
                : quorum_;
   }

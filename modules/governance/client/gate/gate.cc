@@ -267,6 +267,7 @@ absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
                         AllowsSettings(data_.site, config_).ok();
   if (std::exchange(has_left_out_rare_, false)) census_.key.clear();
   if (persons.empty() && !searches) return absl::OkStatus();
+  const TableSnapshot::Scope scope(snapshot_);
   PARLEY_ASSIGN_OR_RETURN(PersonHasher hash_of,
                           PersonHasher::Create(data_.spec, rules_.unit_column));
   const auto leave_out = [&](const std::set<uint64_t>& some) {

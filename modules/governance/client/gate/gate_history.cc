@@ -24,6 +24,7 @@ v1::RowHistory Gate::Entries() const {
       census_.sets.begin(),
       is_accepted_fold ? census_.sets.begin() + 1 : census_.sets.end());
   run.mutable_sets(0)->set_partners(rules_.partners);
+  run.mutable_sets(0)->set_pooled(rules_.is_pooled);
   const auto label = [&rows = census_.sets[0]](auto& entry) {
     entry.set_run(rows.run());
     entry.set_rows(DigestOf(rows));

@@ -237,15 +237,19 @@ void RunComparison::ComparePartners(int own) {
   const v1::RowSet* other = nullptr;
   for (int i = 0; i < own && !rows.partners().empty(); ++i) {
     const v1::RowSet& set = history_.sets(i);
-    if (set.dataset() != rows.dataset() || set.partners().empty()) continue;
-    if (set.partners() == rows.partners()) return;
-    if (other == nullptr) other = &set;
+    if (set.dataset() != rows.dataset()) continue;
+    if (set.partners() == rows.partners()) {
+      if (set.pooled() || !rows.pooled()) return;
+    } else if (other == nullptr && (set.pooled() || rows.pooled())) {
+      other = &set;
+    }
   }
   if (other == nullptr) return;
-  Hold(absl::StrCat("Its other sites are ", rows.partners(),
-                    ", but those of run ", other->run(), " were ",
-                    other->partners(),
-                    ". The difference could show a site's small groups."),
+  Hold(absl::StrCat(
+           "Its other sites are ", rows.partners(), ", but those of run ",
+           other->run(), " were ",
+           other->partners().empty() ? "not recorded" : other->partners(),
+           ". If they differ, that could show a site's small groups."),
        /*for_rows=*/false);
 }
 
