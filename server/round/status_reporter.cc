@@ -84,6 +84,7 @@ void StatusReporter::ReportStatus() {
       row.set_state("waiting");
     } else if (misfits.refusals().contains(row.name())) {
       row.set_state("failed");
+      row.set_reason(misfits.refusals().at(row.name()));
     }
   }
   for (const auto& [name, reason] : misfits.refusals()) {

@@ -191,7 +191,7 @@ class DefaultSitesTest(SiteCase):
         table.write_text(re.sub(r"\n5,\d+,", "\n5,,", table.read_text()))
         self.connect(sites=[*SITES, "east"])
         self.ask("fit", "cd4 ~ age")
-        self.assert_held("west", "describe", "--column", "cd4")
+        self.assert_held("west", "describe", "--column", "ward")
         self.assertIn("800", self.parley("describe", "runs/describe-1"))
 
     def test_a_withdrawal_stops_the_next_answer(self):

@@ -20,7 +20,7 @@
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/description/weighted_table.h"
 #include "modules/statistics/fit/result_notes.h"
-#include "modules/tables/prepare/pooled_sizes.h"
+#include "modules/tables/prepare/pooled_checks.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/table_warnings.h"

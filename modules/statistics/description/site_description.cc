@@ -16,7 +16,7 @@
 #include "modules/statistics/description/small_cells.h"
 #include "modules/statistics/description/survival_curves.h"
 #include "modules/statistics/description/weighted_sums.h"
-#include "modules/tables/prepare/pooled_sizes.h"
+#include "modules/tables/prepare/pooled_checks.h"
 
 namespace parley {
 namespace {

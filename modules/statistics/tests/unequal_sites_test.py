@@ -272,7 +272,7 @@ class UnequalSites(QuerySitesCase):
                          r"different units.* about 1\d.* times as large at pixels")
         secure = "fit y~a+b+c --family binomial --secure-sum large.csv more.csv "
         self.parley(secure + "newborns.csv")
-        self.assertIn("has other units", self.parley(secure + "grams.csv", 1))
+        self.assertIn("may use different units", self.parley(secure + "grams.csv", 1))
 
     def test_a_test_set_may_not_have_a_new_category(self):
         self.write("new.csv", "x,ward,y\n1,c,0\n2,a,1\n")

@@ -24,6 +24,7 @@
 #include "common/files/file_io.h"
 #include "common/setup/own_data_form.h"
 #include "common/wire/checksum.h"
+#include "common/wire/failure.h"
 #include "modules/tables/client/dataset_copy.h"
 #include "modules/tables/client/dataset_offers.h"
 #include "modules/tables/client/load_datasets.h"
@@ -346,13 +347,18 @@ void TablesModule::AddTo(SessionHooks& hooks) {
   hooks.tables.warnings =
       [](const std::string& spec,
          const v1::RunConfig& config) -> absl::StatusOr<Warnings> {
-    PARLEY_RETURN_IF_ERROR(
-        Marked(CheckOwnAgainstPooled(spec, config), kPublicMark));
+    // With this cause, the coordinator ends a run that needs this site.
+    const auto stops = [](const absl::Status& sign) {
+      return sign.ok()
+                 ? sign
+                 : WithCause(Marked(sign, kPublicMark), v1::Cause::NO_ROWS);
+    };
+    PARLEY_RETURN_IF_ERROR(stops(CheckOwnAgainstPooled(spec, config)));
     // No survey has looked at the table of a run that continues a model.
     if ((config.start().has_run() || config.start().has_file()) &&
         !config.privacy().has_dp()) {
       PARLEY_RETURN_IF_ERROR(
-          Marked(RefuseBadData(TableWarnings(spec, config, {})), kPublicMark));
+          stops(RefuseBadData(TableWarnings(spec, config, {}))));
     }
     // Only a warning: a run that Parley 0.2 began must continue in this order.
     const absl::Status order = CheckOwnColumnOrder(config, spec);

@@ -17,8 +17,6 @@ namespace {
 
 // Longer lists, such as wards or towns, may well differ between sites.
 constexpr size_t kFewCategories = 4;
-// A smaller site may lack some by chance.
-constexpr double kRowsToLackCategories = 50;
 constexpr size_t kMostReplacements = 5;
 
 using RowsByText = std::map<std::string, double>;
@@ -251,21 +249,7 @@ std::string CheckAgainstPooled(const ClientColumn& site,
           name, ":OLD=NEW", HowToConfirm(name));
     }
   }
-  // If this site lacks exactly as many categories as it has, the sites are
-  // likely to have two sets of words.
-  std::erase(all, "");
-  const auto lacking = std::ranges::count_if(
-      all, [&own](const std::string& text) { return !own.contains(text); });
-  if (own.size() < 2 || own.size() > kFewCategories ||
-      site.summary->other_texts() > 0 || all.size() != 2 * own.size() ||
-      lacking != std::ssize(own) || FilledRows(site) < kRowsToLackCategories) {
-    return "";
-  }
-  return absl::StrCat(
-      "in column ", name, ", the sites have the categories ", QuotedTexts(all),
-      ", but this site has only half of them, so they may code the same ones "
-      "differently; a site can read its file as csv:FILE,replace=",
-      name, ":OLD=NEW", HowToConfirm(name));
+  return "";
 }
 
 Warnings CheckSiteLabels(const std::vector<ClientColumn>& sites,

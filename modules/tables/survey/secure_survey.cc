@@ -19,7 +19,7 @@
 #include "common/setup/class_labels.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/prepare/column_summarizer.h"
-#include "modules/tables/prepare/pooled_sizes.h"
+#include "modules/tables/prepare/pooled_checks.h"
 #include "modules/tables/prepare/set_sketch.h"
 
 namespace parley {
@@ -132,15 +132,19 @@ Tally TallyValues(const v1::SurveyQuestion& question,
                   const std::vector<const v1::ColumnSummary*>& columns,
                   const v1::DataSummary& summary) {
   StringCounts strings;
-  std::vector<int64_t> others;
+  std::vector<int64_t> others, marks;
   for (const v1::ColumnSummary* column : columns) {
     AddValues(*column, static_cast<int>(others.size()), strings);
     others.push_back(column->other_texts());
+    marks.push_back(0);
+    for (const v1::TextCount& value : column->text())
+      marks.back() += MarkOfWord(TextOf(value, /*as_written=*/true));
   }
   if (question.values().labels()) AddLabels(summary, strings);
   Tally tally;
   tally.SetCounts("sketch", MakeSetSketch(strings, question.values().chunks()));
   tally.SetCounts("others", others);
+  tally.SetCounts("marks", marks);
   return tally;
 }
 
@@ -176,6 +180,12 @@ class SecureQuestionnaire final : public Questionnaire {
 
   absl::Status Take(const Tally& sum, int32_t clients) override {
     const v1::SurveyQuestion asked = *std::exchange(question_, std::nullopt);
+    clients_ = clients;
+    const std::vector<int64_t> marks = sum.Counts("marks");
+    for (int i = 0;
+         std::ssize(marks) == asked.columns_size() && i < asked.columns_size();
+         ++i)
+      words_[asked.columns(i)].marks = marks[i];
     return asked.has_totals() ? TakeTotals(sum, clients)
                               : TakeValues(asked, sum);
   }
@@ -196,6 +206,9 @@ class SecureQuestionnaire final : public Questionnaire {
 
   Warnings Doubts(const std::string& outcome) const override {
     Warnings warnings;
+    for (const auto& [name, found] : words_)
+      std::ranges::move(CheckWords(name, found.words, found.marks, clients_),
+                        std::back_inserter(warnings));
     SizeSums sums;
     if (sizes_.size() != sums.size() * (ways_.size() + 1)) return warnings;
     for (size_t i = 0; i <= ways_.size(); ++i) {
@@ -354,6 +367,7 @@ class SecureQuestionnaire final : public Questionnaire {
           static_cast<uint64_t>(column.other_texts()) + count));
       return true;
     }
+    words_[asked.columns(number)].words.insert(value);
     v1::TextCount& added = *column.add_text();
     added.set_text(FieldText(value, FieldForm()));
     added.set_rows(count);
@@ -371,6 +385,12 @@ class SecureQuestionnaire final : public Questionnaire {
   const int64_t pooled_rows_;
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Pooled> columns_;
+  struct Words {
+    std::set<std::string> words;
+    int64_t marks = 0;
+  };
+  std::map<std::string, Words> words_;  // By column.
+  int32_t clients_ = 0;
   std::vector<int64_t> sizes_;
   v1::DataSummary labels_;
   DeclaredOrder label_order_;

@@ -136,7 +136,7 @@ class SameTable(QuerySitesCase):
     def test_a_repeated_header_leaves_a_postcode_a_category(self):
         rows = "zip,y\n" + "".join(f"0{100 + i % 2},{i}\n" for i in range(40))
         for text in (rows + "\ufeff" + rows, rows + "zip,y\n"):
-            (self.folder / "a.csv").write_text(text, encoding="utf-8")
+            (self.cwd / "a.csv").write_text(text, encoding="utf-8")
             self.assertIn("zip: 0101", self.parley("fit y~zip a.csv"))
 
     def test_files_that_cannot_be_used_name_the_cause(self):

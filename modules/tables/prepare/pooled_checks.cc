@@ -1,9 +1,13 @@
-#include "modules/tables/prepare/pooled_sizes.h"
+#include "modules/tables/prepare/pooled_checks.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
+#include <vector>
 
+#include "absl/strings/str_join.h"
 #include "common/base/printable.h"
+#include "common/wire/checksum.h"
 #include "modules/tables/prepare/site_checks.h"
 
 namespace parley {
@@ -18,7 +22,8 @@ SizeSums SizeOfMeasurement(double count, double sum, double squares) {
   if (!(variation > 1e-12 && variation < 1) || sum == squares) return {};
   const int64_t size =
       std::clamp<int64_t>(std::llround(4 * std::log2(mean)) + 400, 0, 800);
-  return {1, variation < 0.3 * 0.3, size, size * size};
+  // Risks and other shares differ much between sites.
+  return {1, variation < 0.3 * 0.3 && mean > 1, size, size * size};
 }
 
 Warnings CheckSizes(const std::string& column, const SizeSums& sums) {
@@ -40,6 +45,40 @@ Warnings CheckSizes(const std::string& column, const SizeSums& sums) {
       "-fold between sites, so they may use different units; the site with the "
       "other unit can read its file as csv:FILE,scale=",
       name, ":FACTOR", HowToConfirm(name))};
+}
+
+int64_t MarkOfWord(const std::string& word) {
+  return static_cast<int64_t>(Checksum(word) >> 32);
+}
+
+Warnings CheckWords(const std::string& column,
+                    const std::set<std::string>& words, int64_t marks,
+                    int64_t sites) {
+  // Longer lists, such as wards or towns, may well differ between sites.
+  if (words.size() < 4 || words.size() > 8 || words.size() % 2 != 0) return {};
+  for (unsigned half = 0; half < 1U << words.size(); ++half) {
+    if (2 * std::popcount(half) != std::ssize(words)) continue;
+    std::array<int64_t, 2> sums = {};
+    std::array<std::vector<std::string>, 2> lists;
+    unsigned rest = half;
+    for (const std::string& word : words) {
+      sums[rest & 1] += MarkOfWord(word);
+      lists[rest & 1].push_back(QuoteValue(Printable(word, 40)));
+      rest >>= 1;
+    }
+    for (int64_t some = 1; 2 * some <= sites; ++some) {
+      if (some * sums[0] + (sites - some) * sums[1] != marks) continue;
+      const std::string name = Printable(column);
+      return {PublicWarning(
+          kSitesDisagree, column, "column ", name, " has ",
+          absl::StrJoin(lists[0], ", "), " at ", some, " of the sites, but ",
+          absl::StrJoin(lists[1], ", "),
+          " at the others, so they may code the same categories differently; a "
+          "site can read its file as csv:FILE,replace=",
+          name, ":OLD=NEW", HowToConfirm(name))};
+    }
+  }
+  return {};
 }
 
 }  // namespace parley
