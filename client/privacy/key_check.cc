@@ -58,7 +58,9 @@ absl::Status CheckSize(const v1::Site& site, const v1::Roster& roster) {
             site.secure_sum().sites().empty()
                 ? ""
                 : "; to go on without a site, name the others with --site"),
-        "secure_sum.min_other_sites");
+        site.secure_sum().sites().empty()
+            ? "secure_sum.min_other_sites"
+            : "pins, or secure_sum.min_other_sites");
   }
   return absl::OkStatus();
 }

@@ -201,7 +201,7 @@ class GossipRelayTest(ConsortiumCase):
         self.join_with_pins()
         # The middle peer dials one neighbour, and is dialled by the other.
         self.stop(self.peers[1])
-        rules = self.folder / name(1) / "site.textproto"
+        rules = self.folder / name(1) / "pins.textproto"
         rules.write_text(re.sub("sha256:.{8}", "sha256:00000000", rules.read_text()))
         self.join(1)
         self.submit()

@@ -52,7 +52,8 @@ void DropRepeats(v1::RowHistory& history) {
                      set.accepted(), set.partners(), set.pooled())
             .second;
     // The position of an approved set says which sets the approval covers.
-    const bool is_needed = set.approved() || named.contains(set.run());
+    const bool is_needed =
+        set.approved() || set.pooled_terms() || named.contains(set.run());
     if (is_new || is_needed || i >= sets.size() - kLatestKept)
       sets.SwapElements(kept++, i);
   }

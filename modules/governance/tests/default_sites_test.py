@@ -160,6 +160,9 @@ class DefaultSitesTest(SiteCase):
         # A column that is made from the skipped one could hide a person behind it.
         self.assertIn("max_leverage", self.ask("fit", "cd4 ~ ward + d", "--derive",
                                                'd=age + 3 * (ward == "B")', code=1))
+        # This run leaves the patient out, so the two estimates would differ by one value.
+        self.write("r", NEWTON + 'data { columns: "ward" prepare { auto {} } }')
+        self.assert_held("west", "submit", "--watch", "r")
 
     def test_pinned_sites_give_no_estimate_for_two_persons_of_all(self):
         for site, count in zip(SITES, (1, 0, 1)):

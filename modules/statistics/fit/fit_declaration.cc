@@ -125,6 +125,7 @@ absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
   Likelihood likelihood(design.shape, rows);
   const std::vector<double> pooled =
       FindPooledTerms(design, rows, site.options());
+  if (std::ranges::max(pooled) > 0) site.PoolTerm();
   const auto declare =
       [&](std::vector<double> weights,
           const std::vector<std::string>& compared) -> absl::StatusOr<Permit> {

@@ -133,6 +133,10 @@ class Declarations {
   Permit PooledSums(const std::string& column, absl::Span<const double> values,
                     absl::Span<const RowList> groups);
 
+  // Says that a fit has a term that only the coordinator checks.
+  void PoolTerm() { has_pooled_terms_ = true; }
+  bool has_pooled_terms() const { return has_pooled_terms_; }
+
   // Returns what the permits have covered since the last call.
   Coverage TakeCoverage() { return std::exchange(coverage_, {}); }
   // The groups and sketches that the gate has yet to compare and record.
@@ -155,6 +159,7 @@ class Declarations {
   void AddSketch(const std::vector<std::string>& columns, const Sketch& sketch);
 
   Options options_;
+  bool has_pooled_terms_ = false;
   Coverage coverage_;
   v1::RowHistory pending_;
   std::set<uint64_t> seen_;  // The checksums of all that has been pending.

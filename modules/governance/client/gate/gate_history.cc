@@ -25,6 +25,7 @@ v1::RowHistory Gate::Entries() const {
       is_accepted_fold ? census_.sets.begin() + 1 : census_.sets.end());
   run.mutable_sets(0)->set_partners(rules_.partners);
   run.mutable_sets(0)->set_pooled(rules_.is_pooled);
+  run.mutable_sets(0)->set_pooled_terms(table_->has_pooled_terms());
   const auto label = [&rows = census_.sets[0]](auto& entry) {
     entry.set_run(rows.run());
     entry.set_rows(DigestOf(rows));

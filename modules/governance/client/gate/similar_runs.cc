@@ -153,7 +153,10 @@ Holds RunComparison::Add(const v1::RowHistory& run, int64_t left_out) {
     CompareRows(rows, rules_.has_plan || rules_.is_automatic
                           ? 0
                           : std::exchange(left_out, 0));
-  if (!own_sets_.empty()) ComparePartners(own_sets_.front());
+  if (!own_sets_.empty()) {
+    ComparePartners(own_sets_.front());
+    ComparePooledTerms(own_sets_.front(), run.sets(0).pooled_terms());
+  }
   for (const v1::GroupSketch& sketch : run.groups()) CompareGroups(sketch);
   for (const v1::ColumnSketch& sketch : run.sketches()) CompareSums(sketch);
   return holds_;
@@ -250,6 +253,30 @@ void RunComparison::ComparePartners(int own) {
            other->run(), " were ",
            other->partners().empty() ? "not recorded" : other->partners(),
            ". If they differ, that could show a site's small groups."),
+       /*for_rows=*/false);
+}
+
+// However many rows two runs differ by, a term's few persons may be among them,
+// while the other sites' sums for that term stay the same.
+void RunComparison::ComparePooledTerms(int own, bool has_pooled_terms) {
+  v1::RowSet& rows = *history_.mutable_sets(own);
+  // The survey has added the set before the terms were known.
+  if (has_pooled_terms) rows.set_pooled_terms(true);
+  const v1::RowSet* other = nullptr;
+  for (int i = 0; i < own; ++i) {
+    const v1::RowSet& set = history_.sets(i);
+    if (set.dataset() != rows.dataset()) continue;
+    if (DigestOf(set) == DigestOf(rows)) {
+      if (set.pooled_terms() || !rows.pooled_terms()) return;
+    } else if (other == nullptr &&
+               (set.pooled_terms() || rows.pooled_terms())) {
+      other = &set;
+    }
+  }
+  if (other == nullptr) return;
+  Hold(absl::StrCat("Its rows differ from those of run ", other->run(),
+                    ", and one of the two has a term for only one or two "
+                    "persons of this site. The difference could show them."),
        /*for_rows=*/false);
 }
 

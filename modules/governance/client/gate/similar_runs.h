@@ -52,6 +52,7 @@ class RunComparison {
   // Compares the set with that index with those of other exports of the table.
   void CompareSizes(int own);
   void ComparePartners(int own);
+  void ComparePooledTerms(int own, bool has_pooled_terms);
   void CompareGroups(const v1::GroupSketch& sketch);
   void CompareSums(const v1::ColumnSketch& sketch);
   bool IsolatesAccepted(const v1::ColumnSketch& a, const v1::ColumnSketch& b,
