@@ -24,6 +24,13 @@ CSV_FORM = "separator=comma,decimal_comma=no,header=yes"
 Numbers = npt.NDArray[np.float64]
 
 
+def form_of(frame: Any) -> str:
+    """Returns the options for a frame's file, with the columns whose values it confirms."""
+    names = frame.attrs.get("confirm", [])
+    names = [names] if isinstance(names, str) else names
+    return CSV_FORM + "".join(f",confirm={name}" for name in names)
+
+
 @dataclass(frozen=True)
 class Rows:
     """A client's data after preprocessing, as returned by task.rows.
@@ -60,7 +67,7 @@ class OwnData:
         self._texts = {name for name, column in data.items()
                        if (column.dtype.name == "category" or is_text(column))
                        and column.dropna().astype(str).str.fullmatch(r"[\d.]+").any()}
-        self.word = f"csv:{self._file.name},{CSV_FORM},target={target}"
+        self.word = f"csv:{self._file.name},{form_of(data)},target={target}"
 
     def summary(self, config: Any) -> Any:
         """What the run wants to know of it. ValueError: it does not go with the run."""

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ._frames import TEXT_MARK, csv_text, field, is_text
-from ._own_data import CSV_FORM
+from ._own_data import form_of
 
 _STRING = re.compile(r"""`(?:\\.|[^`\\])*`|(["'])((?:\\.|[^\\])*?)\1""")
 # The texts that are missing in a CSV file; see IsMissingMark in common/data/csv/csv_number.cc.
@@ -100,5 +100,5 @@ def write_frames(frames: Mapping[Any, Any], scratch: pathlib.Path) -> list[str]:
         path = scratch / str(number) / f"{site_name(name)}.csv"
         path.parent.mkdir()
         path.write_text(csv_text(frame, texts, row_name=""), encoding="utf-8")
-        places.append(f"csv:{path},{CSV_FORM}")
+        places.append(f"csv:{path},{form_of(frame)}")
     return places

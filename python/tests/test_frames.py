@@ -101,8 +101,11 @@ def test_frames_from_stata_and_spss_files(tmp_path):
     rows.to_stata(tmp_path / "a.dta", write_index=False, value_labels=labels)
     pyreadstat.write_sav(rows, str(tmp_path / "a.sav"), variable_value_labels=labels,
                          missing_ranges={"pain": [99]})
-    assert_same_fit(pandas.read_stata(tmp_path / "a.dta", convert_missing=True),
-                    pandas.read_stata(tmp_path / "a.dta"))
+    stata = pandas.read_stata(tmp_path / "a.dta", convert_missing=True)
+    with pytest.raises(RuntimeError, match="confirm=pain"):
+        assert_same_fit(stata)
+    stata.attrs["confirm"] = "pain"
+    assert_same_fit(stata, pandas.read_stata(tmp_path / "a.dta"))
     assert_same_fit(pandas.read_spss(tmp_path / "a.sav"))
 
 
@@ -110,7 +113,7 @@ def test_a_client_warns_if_its_strings_are_read_as_numbers(caplog):
     from parley import _own_data, _proto
     config = _proto.RunConfig(model={"linear_regression": {}}, data={"prepare": {"auto": {}}},
                               local={"newton": {}}, cohort={"min": 1})
-    rows = with_outcome({"code": draw(["01", "02"], 1), "word": draw(["yes", "no"], 2)})
+    rows = with_outcome({"code": draw(["1", "2"], 1), "word": draw(["yes", "no"], 2)})
     with caplog.at_level(logging.WARNING, "parley"):
         _own_data.OwnData(rows, "y").summary(config)
     assert [record.args[0] for record in caplog.records if "strings" in record.msg] == ["code"]

@@ -25,7 +25,7 @@ BLOCKS = [block for block in Page("docs/proxies.md").blocks if "by" in block.mar
 # 4 MB of parameters.
 RUN = """
 model { mlp { hidden: 1000 } }
-data { train { mixture { rows: 8 features: 1000 classes: 2 } } partition { parts: 2 } }
+data { train { mixture { rows: 24 features: 1000 classes: 2 } } partition { parts: 2 } }
 local { gd { steps: 1 } step_size { initial: 0.001 } }
 limits { lease_seconds: 60 }
 stop { rounds: 2 }

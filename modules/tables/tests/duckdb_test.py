@@ -148,7 +148,8 @@ class DuckDbTest(QuerySitesCase):
         self.write("parts", run + 'data { train { csv { path: "t.csv" target: "y" } } '
                                   'partition { parts: 2 } }')
         self.parley("simulate parts --dir out")
-        self.assertIn("data.train: a row looks like", (self.cwd / "out/report.html").read_text())
+        self.assertIn("data.train: left out 1 row of totals",
+                      (self.cwd / "out/report.html").read_text())
 
 
 if __name__ == "__main__":

@@ -131,7 +131,7 @@ class QueriesTest(QuerySitesCase):
         self.assertIn("SQL: WHERE id < 60", result()[1])
         self.assertEqual(self.lines(f"fit y~x {self.address} --study plan")[0]["rows"], 60)
 
-        result = ask("SELECT x, y FROM rows")
+        result = ask("SELECT * FROM rows")
         self.approve("a", "s")
         self.assertIn("120 rows", result()[1])
 

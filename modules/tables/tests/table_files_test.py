@@ -127,11 +127,11 @@ class TableFilesTest(unittest.TestCase):
         pathlib.Path("run.textproto").write_text(run)
         parley("simulate", "run.textproto")
 
-    def test_an_event_named_no_is_pointed_out(self) -> None:
+    def test_yes_is_the_event_whatever_its_code(self) -> None:
         words = ("fit", "race ~ kg", "--family", "binomial", "table:a.sav,replace=race:black=Yes,"
                  "replace=race:other=No,replace=race:white=No")
         done = parley(*words)
-        self.assertIn("the event is No", done.stdout + done.stderr)
+        self.assertIn("positive class: Yes", done.stdout)
 
     def test_labels(self) -> None:
         self.assertEqual(columns_of("odd.sav"), {

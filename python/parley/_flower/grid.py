@@ -34,8 +34,10 @@ _MAX_STEP = 1000  # messages, so that a step fits a frame of the bridge
 _MAX_HEADER = 1000  # bytes
 _MAX_WARNINGS = 30
 _LOAD_SECONDS = 120  # for which a run waits for further sites that load the app
+# Flower's codes for these, whose names its newer releases lack.
+_MESSAGE_UNAVAILABLE, _REPLY_UNAVAILABLE = 3, 4
 _ERROR_CODES = {"FAILED": ErrorCode.CLIENT_APP_RAISED_EXCEPTION, "GONE": ErrorCode.NODE_UNAVAILABLE,
-                "EXPIRED": ErrorCode.MESSAGE_UNAVAILABLE}
+                "EXPIRED": _MESSAGE_UNAVAILABLE}
 
 _log = logging.getLogger("parley")
 
@@ -157,7 +159,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
                 elif sent.reply is not None:
                     del self._unpulled[message_id]
                     replies.append(sent.reply if time.monotonic() < sent.expires else _error(
-                        sent.request, ErrorCode.REPLY_MESSAGE_UNAVAILABLE, "the reply has expired"))
+                        sent.request, _REPLY_UNAVAILABLE, "the reply has expired"))
                     self._progress.add_reply(replies[-1])
         return replies
 
@@ -342,7 +344,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
     def _unknown(self, message_id: str) -> Any:
         request = common.Message(common.RecordDict(), SERVER_NODE_ID, "system")
         set_metadata(request.metadata, message_id=message_id)
-        return _error(request, ErrorCode.MESSAGE_UNAVAILABLE,
+        return _error(request, _MESSAGE_UNAVAILABLE,
                       "there is no such message, or its reply has been pulled")
 
 

@@ -13,6 +13,8 @@ from flwr.common.constant import ErrorCode
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp import strategy as stock
 
+MESSAGE_UNAVAILABLE = 3  # Newer releases of Flower have no name for this code.
+
 app = ServerApp()
 
 
@@ -103,13 +105,13 @@ def messages(grid: Grid, context: Context) -> None:
     # A busy node holds up no other, and its reply can be pulled after a timeout.
     slow, expiring = wait_for(first, "go"), query(first, ttl=0.05)
     assert not grid.send_and_receive([slow], timeout=0.05)
-    assert grid.send_and_receive([expiring])[0].error.code == ErrorCode.MESSAGE_UNAVAILABLE
+    assert grid.send_and_receive([expiring])[0].error.code == MESSAGE_UNAVAILABLE
     with futures.ThreadPoolExecutor() as pool:
         assert all(pool.map(lambda _: grid.send_and_receive([query(second)])[0].has_content(),
                             range(8)))
     pathlib.Path("go").touch()
     assert pull(grid, slow.metadata.message_id).has_content()
-    assert pull(grid, slow.metadata.message_id).error.code == ErrorCode.MESSAGE_UNAVAILABLE
+    assert pull(grid, slow.metadata.message_id).error.code == MESSAGE_UNAVAILABLE
     assert not grid.push_messages([query(12345)])
 
 

@@ -101,7 +101,10 @@ write_frames <- function(frames, scratch) {
                  do.call(paste, c(list(seq_len(nrow(frame))), columns, sep = ","))),
                paths[i], useBytes = TRUE)
   }
-  sprintf("csv:%s,header=yes,separator=comma,decimal_comma=no", paths)
+  confirmed <- vapply(frames, function(frame) {
+    paste(sprintf(",confirm=%s", attr(frame, "confirm")), collapse = "")
+  }, "")
+  sprintf("csv:%s,header=yes,separator=comma,decimal_comma=no%s", paths, confirmed)
 }
 
 # A CSV file cannot say that a column is a factor, or how its levels are ordered. Returns a file
