@@ -26,6 +26,8 @@ from flwr.server import strategy as strategies  # noqa: E402
 from flwr.supercore import telemetry  # noqa: E402
 from flwr.supercore.task_identity import TaskIdentity  # noqa: E402
 
+from flower_reference import Polled  # noqa: E402
+
 EXAMPLE = TOP / "examples" / "python" / "flower_app"
 PAGE = (TOP / "docs" / "flower.md").read_text()
 ONE_MACHINE, OLD_LINE, NEW_LINE, APP_LINE = re.findall(
@@ -57,7 +59,7 @@ def assert_close(ours, flowers):
         np.testing.assert_allclose(one, other, rtol=1e-5, atol=1e-6)
 
 
-class Grid:
+class Grid(Polled):
     """Delivers the messages of Flower's strategies to a ClientApp in this process."""
 
     def __init__(self, app, nodes, run_config):

@@ -19,6 +19,7 @@ import pytest
 
 import parley
 from conftest import BIN, TOP, wait_until
+from flower_reference import Polled
 from ports import reserve_port
 
 os.environ.update(FLWR_TELEMETRY_ENABLED="0", PARLEY_APP_PYTHON=sys.executable)
@@ -97,7 +98,7 @@ def flowers_result(strategy, nodes=4, failing=-1):
         except MemoryError:
             return Message(Error(2), reply_to=message)
 
-    class Direct:
+    class Direct(Polled):
         def get_node_ids(self):
             return list(contexts)
 

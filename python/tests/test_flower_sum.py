@@ -32,6 +32,7 @@ from flwr.server import strategy as older  # noqa: E402
 from flwr.server.workflow import DefaultWorkflow  # noqa: E402
 from flwr.serverapp import strategy as stock  # noqa: E402
 
+from flower_reference import Polled  # noqa: E402
 from parley._flower import digits, internals  # noqa: E402
 from parley._flower.grid import ParleyGrid  # noqa: E402
 from parley._flower.held_reply import HeldReply, identify  # noqa: E402
@@ -51,7 +52,7 @@ def in_a_new_folder(tmp_path, monkeypatch):
     random.seed(0)  # Flower shuffles the nodes.
 
 
-class Direct:
+class Direct(Polled):
     """A Grid with nothing of Parley."""
 
     def __init__(self, client):

@@ -10,7 +10,9 @@ with open(sys.argv[1], "rb") as file:
 print(*project["dependencies"], *project["optional-dependencies"]["export"], "pytest", "pandas",
       "scikit-learn", "matplotlib", "safetensors", "tensorboard", "kubernetes-validate",
       "xgboost-cpu", "shap", "statsmodels", *project["optional-dependencies"]["tables"], "openpyxl",
-      "transformers", "peft", "timm", "flwr", "opacus", "lightning", "markdown-it-py", sep="\n")
+      "transformers", "peft", "timm", "flwr", "opacus", "lightning", "markdown-it-py",
+      "grpcio-health-checking",  # Only the oldest Flower needs it.
+      sep="\n")
 PYTHON
 )
 # Flower apps are also tested with the oldest release that they support.

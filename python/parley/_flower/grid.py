@@ -24,7 +24,8 @@ from .._bridge import Call
 from .._wire import Array
 from . import codec
 from .host import say
-from .internals import ErrorCode, RunNotRunningException, set_metadata
+from .internals import (ErrorCode, RunNotRunningException, set_metadata,
+                        strategies_without_polling)
 from .progress import Progress
 from .project import SERVER_NODE_ID, node_id
 from .rounds import Rounds
@@ -149,11 +150,14 @@ class ParleyGrid(Grid):  # type: ignore[misc]
             self._take(*(step.answer for step in steps if step.messages))
         return ids
 
-    def pull_messages(self, message_ids: Iterable[str]) -> list[Any]:
+    def pull_messages(self, reply_to_message_ids: Iterable[str] | None = None, *,
+                      message_ids: Iterable[str] | None = None) -> list[Any]:
+        """Older releases of Flower have the second name. Without either, pulls every reply."""
         replies = []
+        wanted = message_ids if reply_to_message_ids is None else reply_to_message_ids
         with self._changed:
             self._check_open()
-            for message_id in dict.fromkeys(message_ids):
+            for message_id in dict.fromkeys(self._unpulled if wanted is None else wanted):
                 if (sent := self._unpulled.get(message_id)) is None:
                     replies.append(self._unknown(message_id))
                 elif sent.reply is not None:
@@ -183,7 +187,7 @@ class ParleyGrid(Grid):  # type: ignore[misc]
     def watching(self) -> Iterator[None]:
         """Run the ServerApp within it. Raises RunFailed if the app has achieved nothing."""
         try:
-            with calls_handled_by(self._handle):
+            with calls_handled_by(self._handle), strategies_without_polling():
                 yield
         except SystemExit as exit:  # A strategy may stop the run in this way.
             if exit.code not in (0, None):

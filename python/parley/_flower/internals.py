@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
-OLDEST, NEWEST = "1.23", "1.42"  # the releases of Flower that whole apps are tested with
+OLDEST, NEWEST = "1.23", "1.47"  # the releases of Flower that whole apps are tested with
 
 # Where each part is, from the newest release to the oldest.
 _PARTS = {
@@ -66,7 +66,7 @@ def _try_all_parts() -> None:
     set_sender(1, 1)
     metadata = app.Message(app.RecordDict(), 1, "query").metadata
     set_metadata(metadata, message_id="", run_id=1, src_node_id=1)
-    with results_read_by(lambda _, content: content):
+    with results_read_by(lambda _, content: content), strategies_without_polling():
         pass
 
 
@@ -117,6 +117,19 @@ def set_sender(run_id: int, node: int) -> None:
     with contextlib.suppress(ImportError):  # Older releases have no such global state.
         identity = pkgutil.resolve_name("flwr.supercore.task_identity:TaskIdentity")
         identity.task_id, identity.run_id, identity.node_id = 1, run_id, node
+
+
+@contextlib.contextmanager
+def strategies_without_polling() -> Iterator[None]:
+    """Makes Strategy.start wait in the grid. Newer releases ask it for replies once a second."""
+    module = pkgutil.resolve_name("flwr.serverapp.strategy.strategy")
+    original = vars(module).get("send_and_receive")
+    module.send_and_receive = (
+        lambda grid, messages, timeout: grid.send_and_receive(messages, timeout=timeout))
+    try:
+        yield
+    finally:
+        module.send_and_receive = original
 
 
 @contextlib.contextmanager

@@ -102,8 +102,8 @@ class SecureGrid(ParleyGrid):
                              "so it would read single replies")
         return super().push_messages(messages)
 
-    def pull_messages(self, message_ids: Iterable[str]) -> list[Any]:
-        return [self._seal(reply) for reply in super().pull_messages(message_ids)]
+    def pull_messages(self, *ids: Any, **named: Any) -> list[Any]:
+        return [self._seal(reply) for reply in super().pull_messages(*ids, **named)]
 
     def send_and_receive(self, messages: Iterable[Any], *,
                          timeout: float | None = None) -> list[Any]:
