@@ -108,7 +108,10 @@ class ConsortiumTest(ConsortiumCase):
         self.assertIn("parley serve", self.call("parley watch hub", code=1))
         self.start(restart[0], "live at")
         self.site(restart[1])
-        self.call(f"{FIT} --secure-sum --min-sites 4")
+        # The runs before the pinning may have had other sites.
+        fit = self.start(f"{FIT} --min-sites 4", "waiting for approval")
+        self.assertIn("not recorded", self.call("parley approve --dir north fit-2 --yes"))
+        self.assertEqual(fit.wait(120), 0)
         self.site(f"parley join {self.invite('invented')} --data csv:west.csv")
         self.assertIn("not pinned", self.call(f"{FIT} --secure-sum --min-sites 5", code=1))
 

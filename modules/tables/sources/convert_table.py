@@ -255,7 +255,8 @@ def convert_excel(path: str, table: str, header: int) -> None:
     if at > 1:
         line("#parley-note", f"using row {at} as the header and skipping the rows above it")
     for number in declared_totals(path, table or sheets[0]):
-        if number > at and rows.pop(number, None):
+        if number > at and number in rows:
+            del rows[number]
             line("#parley-note", "warning: left out 1 row of totals")
     filled = [row for number, row in rows.items() if number >= at and row.keys() & rows[at]]
     used = [[row.get(place) for row in filled] for place in sorted(set().union(*filled))]
