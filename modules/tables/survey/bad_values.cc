@@ -8,6 +8,7 @@
 #include "common/base/text_mark.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
 #include "modules/tables/prepare/site_checks.h"
@@ -53,16 +54,14 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
     const auto way = WayOf(config.data().prepare(), names_[column]);
     if (!way || !way->has_text())
       numbers_[column].is_model_term = HasModel(config);
+    if (way && DeclaresRange(way->number()))
+      numbers_[column].declared = {way->number().low(), way->number().high()};
   }
   if (read.duration) numbers_[*read.duration];
   if (read.target && TargetKindOf(config.model()) == TargetKind::kReal)
     numbers_[*read.target];
   const auto is_exempt = [&](size_t column) {
-    const bool is_declared =
-        std::ranges::count(config.data().prepare().column(), names_[column],
-                           &v1::PrepareColumn::name) > 0;
-    return column >= read.file_columns || IsConfirmed(csv, names_[column]) ||
-           (is_declared && !takes_options_);
+    return column >= read.file_columns || IsConfirmed(csv, names_[column]);
   };
   std::erase_if(numbers_, [&](const auto& column) {
     return is_exempt(column.first) || tested_.contains(column.first);
@@ -117,6 +116,8 @@ void BadValues::Add(const CsvRows& rows) {
 }
 
 bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
+  if (code >= numbers.declared.first && code <= numbers.declared.second)
+    return false;
   const double range = numbers.high - numbers.low;
   // Among a few codes, 99 is a category like the others.
   const bool is_measured =
@@ -148,7 +149,7 @@ bool BadValues::LacksWantedWords(const Words& words) {
 std::string BadValues::Remedy(const std::string& name,
                               const std::string& replacement) const {
   if (!takes_options_)
-    return "correct the file; if the values are right, list the column in "
+    return "correct the file; if the values are right, state their range in "
            "data.prepare.column";
   return absl::StrCat("read the file as csv:FILE,replace=", name, ":",
                       replacement, HowToConfirm(name));

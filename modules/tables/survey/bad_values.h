@@ -36,6 +36,8 @@ class BadValues {
     int64_t count = 0;           // Of the sampled ones, without codes.
     double low = INFINITY, high = -INFINITY;
     bool is_whole = true;
+    std::pair<double, double> declared = {INFINITY,
+                                          -INFINITY};  // By the run file.
     std::map<double, int64_t> codes;
   };
   struct Words {
