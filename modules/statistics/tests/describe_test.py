@@ -393,7 +393,7 @@ class DescribeTest(unittest.TestCase):
             f"{1 + (i == 0) / 1000},{int(i > 2)}\n" for i in range(90)))
         for name in "bc":
             self.write(f"{name}.csv", "kind,fair,heavy,odd,zero\n" + "c,1,1,1,1\n" * 20
-                       + "\n" * (name == "c"))  # A copy of a file would be refused.
+                       + "\n" * (name == "c"))  # A copy of a file would be left out.
 
         def shown(weights, *flags):
             found = self.describe("a.csv", "b.csv", "c.csv", "--weights", weights, *flags)
@@ -447,7 +447,7 @@ class DescribeTest(unittest.TestCase):
             self.write(f"{name}.csv", "x,odd,near,gap,capped\n" + "".join(
                 f"{i},{i % 2},{'yes' if i % 2 or i in (20, 40) else 'no'},"
                 f"{i % 11 if i > 2 else ''},{min(i, 58)}\n" for i in range(60))
-                + "\n" * "abc".index(name))  # A copy of a file would be refused.
+                + "\n" * "abc".index(name))  # A copy of a file would be left out.
 
         def pairs(withheld, *flags):
             found = self.describe("a.csv", "b.csv", "c.csv", "--correlations", *flags)

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <filesystem>
 #include <map>
-#include <span>
 #include <utility>
 #include <variant>
 
@@ -11,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/ranges.h"
 #include "common/files/file_hash.h"
@@ -92,14 +92,21 @@ absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
     if (std::any_of(files.begin(), file, is_same)) {
       return absl::InvalidArgumentError(file->csv.path + " is named twice");
     }
-    for (const SiteCsvFile& other : std::span(files.begin(), file)) {
-      if (!IsCopy(file->csv, other.csv)) continue;
-      return absl::InvalidArgumentError(absl::StrCat(
-          file->csv.path, " is a copy of ", other.csv.path,
-          ", so its rows would count twice; leave one of them out"));
+  }
+  std::vector<SiteCsvFile> distinct;
+  for (SiteCsvFile& file : files) {
+    const auto original =
+        std::ranges::find_if(distinct, [&file](const SiteCsvFile& other) {
+          return IsCopy(file.csv, other.csv);
+        });
+    if (original == distinct.end()) {
+      distinct.push_back(std::move(file));
+    } else {
+      LogWarning(file.csv.path, " is a copy of ", original->csv.path,
+                 ", and is left out so that no row counts twice");
     }
   }
-  return files;
+  return distinct;
 }
 
 std::string CsvArgumentOf(const CsvOptions& csv) {

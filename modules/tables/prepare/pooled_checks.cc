@@ -35,7 +35,7 @@ Warnings CheckSizes(const std::string& column, const SizeSums& sums) {
   // The distance that one site would need from all others to explain the
   // scatter.
   const double distance = std::sqrt(scatter * sites / (sites - 1));
-  const double limit = sums[1] == sums[0] ? 3.9 : 10.5;
+  const double limit = sums[1] == sums[0] ? 3.9 : 12.5;
   // Among many sites, small differences add up to such a distance.
   if (distance < limit || 4 * std::sqrt(scatter / sites) < limit) return {};
   const std::string name = Printable(column);

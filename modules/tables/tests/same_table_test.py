@@ -145,7 +145,8 @@ class SameTable(QuerySitesCase):
             self.assertIn("separated by spaces", self.parley(command, 1))
         for name in ("a.csv", "b.csv"):
             self.save(name, [["x", "y"], *([i, i % 7] for i in range(40))])
-        self.assertIn("b.csv is a copy of a.csv", self.parley("fit y~x a.csv b.csv", 2))
+        self.assertIn("b.csv is a copy of a.csv", self.parley("fit y~x a.csv b.csv"))
+        self.assertEqual(self.lines("fit y~x a.csv b.csv")[-1]["rows"], 40)
 
     def test_a_code_in_few_rows_is_not_named(self):
         self.hospitals(lambda i, x, arm, y: [999 if i == 7 else x, arm, y])
