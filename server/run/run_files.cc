@@ -25,6 +25,7 @@
 #include "common/report/metrics_log.h"
 #include "common/report/report_run.h"
 #include "common/report/result_files.h"
+#include "common/report/round_ranking.h"
 #include "common/report/run_status.h"
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
