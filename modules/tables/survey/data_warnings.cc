@@ -43,9 +43,9 @@ void AddEach(const std::vector<std::string>& texts, Warning kind,
 
 Warnings Shortened(Warnings warnings) {
   if (warnings.size() <= kMostDataWarnings) return warnings;
-  std::ranges::stable_partition(warnings, [](const Warning& warning) {
-    return warning.code == kSitesDisagree;
-  });
+  std::stable_partition(
+      warnings.begin(), warnings.end(),
+      [](const Warning& warning) { return warning.code == kSitesDisagree; });
   const size_t more = warnings.size() - kMostDataWarnings;
   warnings.resize(kMostDataWarnings);
   warnings.push_back(PublicWarning(

@@ -48,9 +48,9 @@ bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
     return false;
   field = Unmarked(field);
   return !field.empty() && absl::ascii_isalpha(field[0]) &&
-         std::ranges::search_n(field, kFewestDigitsOfId, true, {},
-                               absl::ascii_isdigit)
-                 .begin() != field.end();
+         std::search_n(field.begin(), field.end(), kFewestDigitsOfId, true,
+                       [](char c, bool) { return absl::ascii_isdigit(c); }) !=
+             field.end();
 }
 
 }  // namespace
