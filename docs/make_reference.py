@@ -38,13 +38,13 @@ TYPES = {"int": "integer", "float": "number", "bool": "boolean", "str": "string"
 # The comments of model.proto describe the protocol. These describe the same fields in a run file.
 MODEL_PROTO = {
     "ParameterSpec": ("The tensors of a custom model.", {
-        "dtype": ("Type of the tensors, which must equal `precision`. Default: `precision`.", ""),
-        "tensors": ("The model's tensors, in order.", "")}),
+        "dtype": "Type of the tensors, which must equal `precision`. Default: `precision`.",
+        "tensors": "The model's tensors, in order."}),
     "TensorSpec": ("One tensor of a custom model.", {
-        "name": ("Unique name of the tensor.", ""),
-        "shape": ("Size of each dimension; empty for a scalar.", "0..2^40"),
-        "merge": ("How the tensor is combined across clients; see `model.custom.merge.rule`. "
-                  "Default: from `model.custom.merge`.", "")}),
+        "name": "Unique name of the tensor.",
+        "shape": "Size of each dimension; empty for a scalar.",
+        "merge": "How the tensor is combined across clients; see `model.custom.merge.rule`. "
+                 "Default: from `model.custom.merge`."}),
 }
 
 
@@ -55,9 +55,8 @@ def load_schema() -> Schema:
     schema = Schema(descriptor_pb2.FileDescriptorSet.FromString(files))
     for name, (doc, texts) in MODEL_PROTO.items():
         message = schema.messages[name]
-        fields = (dataclasses.replace(field, description=description, spec=spec)
-                  for field in message.fields
-                  for description, spec in [texts.get(field.name, ("", ""))])
+        fields = (dataclasses.replace(field, description=texts.get(field.name, ""))
+                  for field in message.fields)
         schema.messages[name] = dataclasses.replace(message, doc=doc, fields=tuple(fields))
     return schema
 
@@ -83,12 +82,6 @@ def join(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
-def split_spec(field: Field) -> tuple[str, str]:
-    """Splits "1..1e9, default 32" into the range and the rest. Either may be empty."""
-    found = re.search(r"(?:^|, )(default .+|the default|required|set by Parley)$", field.spec)
-    return (field.spec[:found.start()], found[1]) if found else (field.spec, "")
-
-
 def markdown(text: str) -> str:
     """Converts a comment to one line of Markdown that is safe in a table."""
     pieces = " ".join(text.split()).split("`")
@@ -103,7 +96,7 @@ def link(text: str, path: str) -> str:
 
 def row(schema: Schema, paths: dict[str, list[str]], path: str, field: Field) -> str:
     text, _, default = markdown(field.description).partition(" Default: ")
-    bounds, rest = split_spec(field)
+    bounds, rest = field.bounds, field.unset
     if rest.startswith("default "):
         default = f"`{rest.removeprefix('default ')}`"
     default = default.removesuffix(".") or rest.replace("the default", "selected") or "–"

@@ -5,7 +5,7 @@ find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
 set(messages model run measures summary privacy coordinator peer admin journal event_file study
     decentralization access site bridge ledger survey fit description provenance row_history
-    site_record enrolment trees validation relay warning)
+    site_record enrolment trees validation relay warning setting)
 set(services coordinator peer admin enrolment relay)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 
@@ -37,24 +37,12 @@ foreach(name IN LISTS messages)
     VERBATIM)
 endforeach()
 
-# The ranges and defaults of the settings, for common/config/field_notes.cc.
-set(settings model run study decentralization)
-list(TRANSFORM settings REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/\\0.proto")
-list(JOIN settings "," joined)
-set(notes ${out}/parley/v1/field_notes.inc)
-set(script ${PROJECT_SOURCE_DIR}/cmake/field_notes.cmake)
-add_custom_command(
-  OUTPUT ${notes}
-  COMMAND ${CMAKE_COMMAND} -DOUTPUT=${notes} -DPROTOS=${joined} -P ${script}
-  DEPENDS ${settings} ${script}
-  VERBATIM)
-
-add_library(parley_proto STATIC ${message_sources} ${notes})
+add_library(parley_proto STATIC ${message_sources})
 target_include_directories(parley_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
 target_link_libraries(parley_proto PUBLIC protobuf::libprotobuf)
 # No round reads or writes these messages, except the relay's, which are mostly one copied field.
 set(cold run admin event_file study decentralization access site survey fit description provenance
-    row_history site_record enrolment summary ledger validation relay)
+    row_history site_record enrolment summary ledger validation relay setting)
 set(hot ${messages})
 list(REMOVE_ITEM hot ${cold})
 # Generated sources have names in common. Those of protobuf 3.21 are known, so a unity build

@@ -58,7 +58,8 @@ def compile_protocol(out):
             return
         errors.append(f"{' '.join(compiler)}: {done.stderr.strip()}")
     raise SystemExit("parley: cannot compile the .proto files: no working protoc found; install "
-                     "protobuf-compiler (apt) or grpcio-tools (pip)\n" + "\n".join(errors))
+                     "protobuf-compiler and libprotobuf-dev (apt), or grpcio-tools (pip)\n"
+                     + "\n".join(errors))
 
 
 def load(file):

@@ -2,7 +2,7 @@ add_library(parley_config STATIC
   config_errors.cc
   config_text.cc
   defaults.cc
-  field_notes.cc
+  stated_defaults.cc
   field_path.cc
   goals.cc
   local_options.cc

@@ -9,11 +9,11 @@
 
 #include "absl/strings/match.h"
 #include "common/config/default_macros.h"
-#include "common/config/field_notes.h"
 #include "common/config/hooks.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/stated_defaults.h"
 #include "common/config/survey_needs.h"
 #include "common/config/training_defaults.h"
 #include "common/config/workload.h"
@@ -244,7 +244,7 @@ void FillDefaults(v1::RunConfig* config) {
 
   v1::Limits* limits = config->mutable_limits();
   const bool limits_clients = limits->has_clients();
-  FillNotedDefaults(config, FieldsLeftUnset(*config));
+  FillStatedDefaults(config, FieldsLeftUnset(*config));
   if (!limits_clients) {
     limits->set_clients(std::max(limits->clients(), ValidParts(*config)));
   }

@@ -1,5 +1,5 @@
-// The defaults of a run file. Plain values come from the comments in run.proto
-// (field_notes.h); those that depend on other fields are computed here.
+// The defaults of a run file. Plain values come from the options in run.proto
+// (stated_defaults.h); those that depend on other fields are computed here.
 #ifndef PARLEY_COMMON_CONFIG_DEFAULTS_H_
 #define PARLEY_COMMON_CONFIG_DEFAULTS_H_
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/log.h"
-#include "common/config/field_notes.h"
+#include "parley/v1/setting.pb.h"
 
 namespace parley {
 namespace {
@@ -69,8 +69,8 @@ class Walker {
         }
       } else if (!field.has_presence() || get.HasField(message, &field)) {
         Check(message, field, -1, path);
-      } else if (const Range* range = FindRange(field);
-                 range != nullptr && range->required) {
+      } else if (const std::optional<Range> range = FindRange(field);
+                 range.has_value() && range->required) {
         problems_.push_back({Problem::Kind::kMissing, path,
                              "is missing: " + range->ToString()});
       }
@@ -100,8 +100,8 @@ class Walker {
         break;
     }
     const Number number = GetNumber(message, field, index);
-    const Range* range = FindRange(field);
-    if (range == nullptr) {
+    const std::optional<Range> range = FindRange(field);
+    if (!range.has_value()) {
       Add(path, absl::StrCat("is ", number.text,
                              ": the field has no valid range defined (this is "
                              "a bug in Parley)"));
@@ -147,9 +147,23 @@ std::string Range::ToString() const {
                       high_open ? "< " : "<= ", FormatNumber(high));
 }
 
-const Range* FindRange(const google::protobuf::FieldDescriptor& field) {
-  const FieldNote* note = FindFieldNote(field);
-  return note != nullptr && note->range.has_value() ? &*note->range : nullptr;
+std::optional<Range> FindRange(const FieldDescriptor& field) {
+  const FieldDescriptor::CppType type = field.cpp_type();
+  const bool number = type != FieldDescriptor::CPPTYPE_MESSAGE &&
+                      type != FieldDescriptor::CPPTYPE_STRING &&
+                      type != FieldDescriptor::CPPTYPE_ENUM &&
+                      type != FieldDescriptor::CPPTYPE_BOOL;
+  if (!number || !field.options().HasExtension(v1::setting))
+    return std::nullopt;
+  const v1::Setting& setting = field.options().GetExtension(v1::setting);
+  Range range{.low_open = setting.has_above(),
+              .high_open = setting.has_below(),
+              .required = setting.required()};
+  if (setting.has_min()) range.low = setting.min();
+  if (setting.has_above()) range.low = setting.above();
+  if (setting.has_max()) range.high = setting.max();
+  if (setting.has_below()) range.high = setting.below();
+  return range;
 }
 
 std::string FormatNumber(double x) {

@@ -1,5 +1,4 @@
-// The range of every number in a run file, as the comment behind its field in
-// run.proto states it (field_notes.h).
+// The range of every number in a run file, as its option `setting` states it.
 #ifndef PARLEY_COMMON_CONFIG_RANGES_H_
 #define PARLEY_COMMON_CONFIG_RANGES_H_
 
@@ -7,6 +6,7 @@
 #include <google/protobuf/message.h>
 
 #include <limits>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,8 +25,8 @@ struct Range {
   std::string ToString() const;  // "must be > 0 and <= 1"
 };
 
-// Returns null if the field states no range. For a number, that is a bug.
-const Range* FindRange(const google::protobuf::FieldDescriptor& field);
+// Returns nothing if the field states no range. For a number, that is a bug.
+std::optional<Range> FindRange(const google::protobuf::FieldDescriptor& field);
 
 // A number as people write it: 1.5, 20000, 1e+09.
 std::string FormatNumber(double x);

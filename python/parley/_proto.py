@@ -37,6 +37,8 @@ def _load() -> dict[str, Any]:
             add(nested, f"{prefix}{message.name}.")
 
     for file in described:
+        if file.package != "parley.v1":
+            continue
         descriptor = _pool.FindFileByName(file.name)
         for message in descriptor.message_types_by_name.values():
             add(message, "")

@@ -29,7 +29,8 @@ stop {{ rounds: {rounds} }}
 
 
 def make_stubs(proto_dir, folder, *more):
-    names = ("model", "run", "measures", "warning", "summary", "privacy", "coordinator", *more)
+    names = ("setting", "model", "run", "measures", "warning", "summary", "privacy", "coordinator",
+             *more)
     protos = [f"parley/v1/{name}.proto" for name in names]
     plugin = "--plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin"
     subprocess.run(["protoc", "-I", proto_dir, f"--python_out={folder}", f"--grpc_out={folder}",

@@ -23,7 +23,7 @@ import numpy as np
 from google.protobuf import descriptor_pb2, message_factory, text_format  # type: ignore[import]
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "docs"))
-from make_reference import PAGE, TOP, join, load_schema, page, paths_of, split_spec  # noqa: E402
+from make_reference import PAGE, TOP, join, load_schema, page, paths_of  # noqa: E402
 from _schema import Field  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -75,21 +75,19 @@ NOT_FILLED_IN = {"data.train.csv.header", "evaluation.measures", "limits.unfit_s
 
 
 def number(text: str) -> int | float:
-    """Parses "0.5", "1e9", "2^31-1" or "64 MiB"."""
+    """Parses "0.5", "1e9" or "2^31-1"."""
     if found := re.fullmatch(r"2\^(\d+)(-1)?", text):
         return (1 << int(found[1])) + int(found[2] or 0)
-    if found := re.fullmatch(r"(\d+) ([MG])iB", text):
-        return int(found[1]) << {"M": 20, "G": 30}[found[2]]
     return float(text)
 
 
 def limits_of(field: Field) -> list[tuple[int | float, int | float]]:
     """Returns (last valid value, first invalid value) for both ends of the stated range."""
-    text = split_spec(field)[0].replace("..", " <= x <= ")
+    text = field.bounds.replace("..", " <= x <= ")
     text = {"any number": "-inf < x < inf", "> 0": "0 < x < inf", ">= 0": "0 <= x < inf",
             "<= 1": "-inf < x <= 1"}.get(text, text)
     found = re.fullmatch(r"(\S+) (<=?) x (<=?) (\S+)", text)
-    assert found, f"{field.name} needs a range in the comment after it, got '{field.spec}'"
+    assert found, f"{field.name} needs a range in its option, got '{field.spec}'"
     limits: list[tuple[int | float, int | float]] = []
     for bound, sign, outward in ((number(found[1]), found[2], -1), (number(found[4]), found[3], 1)):
         beyond = math.nextafter(bound, outward * math.inf)
@@ -176,7 +174,7 @@ class ReferenceTest(unittest.TestCase):
 
     def test_required_fields_are_those_of_the_program(self) -> None:
         for path, block in BLOCKS.items():
-            required = [f.name for f in block.fields if split_spec(f)[1] == "required"]
+            required = [f.name for f in block.fields if f.unset == "required"]
             errors = self.errors(path, "") if required else {}
             for name in (join(path, name) for name in required):
                 with self.subTest(name):
@@ -208,7 +206,7 @@ class ReferenceTest(unittest.TestCase):
             return block_at(text_format.Parse(done.stdout, run_config()), path)
 
         for path, field in fields():
-            name, stated = join(path, field.name), split_spec(field)[1]
+            name, stated = join(path, field.name), field.unset
             if "default" not in stated or name in NOT_FILLED_IN:
                 continue
             described = block_at(run_config(), path).DESCRIPTOR.fields_by_name[field.name]

@@ -137,7 +137,7 @@ SETTINGS = [
 def fields_of(message):
     schema = (TOP / "proto/parley/v1/run.proto").read_text()
     body = re.search(rf"^message {message} {{\n(.*?)^}}", schema, re.S | re.M).group(1)
-    return re.findall(r"^ +(?:optional |repeated )?\w+ (\w+) = \d+;", body, re.M)
+    return re.findall(r"^ +(?:optional |repeated )?\w+ (\w+) = \d+\b", body, re.M)
 
 
 class SettingsTest(unittest.TestCase):

@@ -9,7 +9,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
-#include "common/config/field_notes.h"
+#include "common/config/stated_defaults.h"
 #include "common/config/survey_needs.h"
 #include "common/config/text_format.h"
 #include "common/config/workload.h"
@@ -123,7 +123,7 @@ class PlanCheck {
                 HasRole(plan_, at_.own_target, ColumnUse::kOutcome),
             "The plan's outcomes do not include the site's own target");
     const auto text_of = [](v1::PrepareColumn column) {
-      FillNotedDefaults(&column);
+      FillStatedDefaults(&column);
       return OneLineText(column);
     };
     for (const v1::PrepareColumn& column : needs_.declarations) {

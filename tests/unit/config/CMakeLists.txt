@@ -1,7 +1,7 @@
 parley_test(config_test PARSERS
   SOURCES build_test.cc central_evaluator_test.cc client_features_test.cc combinations_test.cc
           defaults_test.cc diagnostics_test.cc stored_run_test.cc exported_run_test.cc
-          examples_test.cc explain_test.cc field_notes_test.cc
+          examples_test.cc explain_test.cc stated_defaults_test.cc
           gossip_fields_test.cc ineffective_settings_test.cc load_test.cc measure_rules_test.cc
           model_notes_test.cc newton_rules_test.cc overrides_test.cc own_data_test.cc
           ranges_test.cc rules_test.cc run_gossip_test.cc

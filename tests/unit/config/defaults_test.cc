@@ -164,9 +164,9 @@ TEST_F(DefaultsTest, EveryFieldHasOneOrMeansSomethingUnset) {
       ++fields;
       v1::RunConfig config = FilledWith(path);
       const Message& message = *HolderOf(path, &config);
-      const Range* range = FindRange(field);
+      const std::optional<Range> range = FindRange(field);
       if (!message.GetReflection()->HasField(message, &field) &&
-          !(range != nullptr && range->required)) {
+          !(range.has_value() && range->required)) {
         ExpectMeaning(NameOf(path));
       }
     }

@@ -99,7 +99,7 @@ TEST(RangesTest, EveryNumberHasARange) {
   const std::vector<FieldPath> numbers = AllNumbers();
   EXPECT_GT(numbers.size(), 60u);
   for (const FieldPath& path : numbers) {
-    EXPECT_NE(FindRange(*path.back()), nullptr)
+    EXPECT_NE(FindRange(*path.back()), std::nullopt)
         << NameOf(path) << ": state its range in the comment behind it";
   }
 }

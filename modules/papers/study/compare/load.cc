@@ -13,11 +13,11 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
-#include "common/config/field_notes.h"
 #include "common/config/field_path.h"
 #include "common/config/model_options.h"
 #include "common/config/overrides.h"
 #include "common/config/run_queries.h"
+#include "common/config/stated_defaults.h"
 #include "common/setup/load.h"
 #include "modules/papers/study/pipeline/study_file.h"
 
@@ -439,7 +439,7 @@ absl::StatusOr<Plan> LoadPlan(absl::string_view text, const std::string& path,
           "compare", "see examples/compare_quick.textproto");
     }
     v1::Compare& compare = *study->mutable_compare();
-    FillNotedDefaults(&compare);
+    FillStatedDefaults(&compare);
     if (compare.path().empty()) {
       std::error_code ignored;
       compare.set_path(std::filesystem::absolute(path, ignored).parent_path());

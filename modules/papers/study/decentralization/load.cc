@@ -11,10 +11,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
-#include "common/config/field_notes.h"
 #include "common/config/field_path.h"
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
+#include "common/config/stated_defaults.h"
 #include "common/setup/build.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
@@ -51,7 +51,7 @@ void Fill(v1::StudyConfig* study) {
   if (sweep.total_batch().empty()) {
     for (const int batch : {1024, 8192}) sweep.add_total_batch(batch);
   }
-  FillNotedDefaults(
+  FillStatedDefaults(
       &sweep, /*skip=*/{"Decentralization.arm", "Decentralization.validation"});
   if (sweep.tune() && sweep.step_size().empty()) {
     for (const double eta : {0.1, 0.2, 0.4, 0.8, 1.6}) sweep.add_step_size(eta);

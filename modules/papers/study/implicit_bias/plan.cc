@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
-#include "common/config/field_notes.h"
 #include "common/config/field_path.h"
+#include "common/config/stated_defaults.h"
 #include "common/setup/load.h"
 #include "modules/papers/study/implicit_bias/variants.h"
 #include "modules/papers/study/pipeline/study_file.h"
@@ -22,7 +22,7 @@ using Split = v1::ImplicitBias::Split;
 std::string LabelOf(const Split& split) {
   if (!split.label().empty()) return split.label();
   v1::Partition partition = split.partition();
-  FillNotedDefaults(&partition);
+  FillStatedDefaults(&partition);
   const std::string kind = KindOf(partition);
   switch (partition.kind_case()) {
     case v1::Partition::kDirichlet:
@@ -358,7 +358,7 @@ void FillStudyDefaults(v1::StudyConfig* config) {
   }
   if (!config->has_implicit_bias()) return;
   v1::ImplicitBias* sweep = config->mutable_implicit_bias();
-  FillNotedDefaults(sweep, /*skip=*/{"ImplicitBias.partition"});
+  FillStatedDefaults(sweep, /*skip=*/{"ImplicitBias.partition"});
   if (sweep->local_steps().empty()) sweep->add_local_steps(1);
   for (Algorithm& algorithm : *sweep->mutable_algorithm()) {
     if (algorithm.has_ppm() && algorithm.ppm().log_lambda().empty()) {

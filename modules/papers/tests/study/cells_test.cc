@@ -212,7 +212,7 @@ void CheckRangesOf(const google::protobuf::Descriptor& message) {
         CheckRangesOf(*field.message_type());
       }
     } else if (field.cpp_type() != FieldDescriptor::CPPTYPE_STRING) {
-      EXPECT_NE(FindRange(field), nullptr) << field.full_name();
+      EXPECT_NE(FindRange(field), std::nullopt) << field.full_name();
     }
   }
 }
