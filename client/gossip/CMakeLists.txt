@@ -44,6 +44,7 @@ add_library(parley_client_gossip STATIC
   pairwise/pairwise_exchange.cc
   pairwise/pairwise_links.cc
   pairwise/pairwise_machine.cc
+  pairwise/pairwise_pace.cc
   peer_dialer.cc
   peer_report.cc
   peer_state.cc

@@ -43,6 +43,7 @@ struct Neighbour : PeerContact {
   int64_t decided = 0;
   int64_t offered = 0;  // By a lower index, and not yet taken; or 0.
   std::optional<gossip_parts::Doubt> doubt;
+  int64_t step = 0;    // The latest that it has announced.
   bool drawn = false;  // It is a neighbour in the graph, and not only the ring.
   bool done = false;   // It has made all its steps.
   absl::Time heard = absl::InfinitePast();  // Its latest message.

@@ -39,6 +39,7 @@ std::vector<GossipEffect> PairwiseMachine::Step(GossipEvent event,
   // One step may pass through several phases, in this order.
   if (phase_ == Phase::kJoining) AdvanceJoining();
   if (phase_ == Phase::kSteps) AdvanceSteps();
+  if (phase_ == Phase::kSteps) lead_.Announce();
   if (is_running() && !copier_.is_needed() && !end_.has_all_votes())
     exchange_.Advance();
   if (phase_ == Phase::kAnswering && !exchange_.is_busy()) AdvanceAnswering();
@@ -87,6 +88,7 @@ void PairwiseMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
     n.done = false;
   n.heard = now_;
   n.chunks = 0;
+  n.step = hello.round();
   if (phase_ == Phase::kAnswering && !leaving_)
     links_.SendPairing(peer, v1::PeerPairing::DONE);
   end_.OnLinkUp(peer);
@@ -110,6 +112,8 @@ void PairwiseMachine::OnMessage(int peer, const v1::PeerMessage& message) {
   exchange_.OnMessage(peer, message);
   if (message.has_ballot()) {
     end_.OnBallot(message.ballot());
+  } else if (message.pairing().kind() == v1::PeerPairing::STEP) {
+    links_.Get(peer).step = message.pairing().step();
   } else if (message.has_rows()) {
     if (auto news = weigher_.Merge(message.rows()))
       links_.dialer().Broadcast(*news);
@@ -229,7 +233,7 @@ void PairwiseMachine::BeginNextStep() {
       links_.SendPairing(peer, v1::PeerPairing::DONE);
     return;
   }
-  if (HasTooFewPeers()) return;
+  if (HasTooFewPeers() || lead_.IsAhead()) return;
   between_steps_ = trained_ = false;
   context_.Emit(gossip_effect::Train{step_});
   if (const std::optional<int> peer = DrawNeighbour()) exchange_.Want(*peer);
@@ -316,6 +320,7 @@ absl::Time PairwiseMachine::NextWakeUp() const {
   consider(links_.dialer().WakeAt());
   consider(weigher_.WakeAt(now_));
   consider(exchange_.WakeAt());
+  if (phase_ == Phase::kSteps) consider(lead_.WakeAt());
   if (phase_ == Phase::kAnswering) consider(end_.WakeAt());
   if (phase_ == Phase::kJoining) {
     consider(phase_since_ + options_.edge_timeout);

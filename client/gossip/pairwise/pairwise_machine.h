@@ -6,6 +6,7 @@
 //   PairwiseLinks      the neighbours and the links to them
 //   PairwiseCopier     the model for a peer that has lost its own
 //   PairwiseExchange   the exchanges
+//   PairwisePace       how far the peer may be ahead of its neighbours
 //   PairwiseEnd        when the final average begins
 #ifndef PARLEY_CLIENT_GOSSIP_PAIRWISE_PAIRWISE_MACHINE_H_
 #define PARLEY_CLIENT_GOSSIP_PAIRWISE_PAIRWISE_MACHINE_H_
@@ -21,6 +22,7 @@
 #include "client/gossip/pairwise/pairwise_copier.h"
 #include "client/gossip/pairwise/pairwise_end.h"
 #include "client/gossip/pairwise/pairwise_exchange.h"
+#include "client/gossip/pairwise/pairwise_pace.h"
 #include "client/gossip/row_weigher.h"
 
 namespace parley {
@@ -112,6 +114,7 @@ class PairwiseMachine {
   pairwise_parts::PairwiseLinks links_;
   pairwise_parts::PairwiseCopier copier_{&context_, &links_};
   pairwise_parts::PairwiseExchange exchange_{&context_, &links_};
+  pairwise_parts::PairwisePace lead_{&context_, &links_};
   pairwise_parts::PairwiseEnd end_{&context_, &links_};
   RowWeigher weigher_{options_};
   CheckpointPace pace_{options_.model_bytes};
@@ -119,7 +122,7 @@ class PairwiseMachine {
   Phase phase_ = Phase::kNew;
   absl::Time phase_since_;
   absl::Time others_began_ = absl::InfiniteFuture();  // Before this peer did.
-  bool is_late_ = false;  // A neighbour is past its first step.
+  bool is_late_ = false;    // A neighbour is past its first step.
   bool saw_start_ = false;  // A neighbour was not.
   bool between_steps_ = false;
   bool trained_ = false;

@@ -107,6 +107,27 @@ TEST(PairwiseRun, OneThatIsTenTimesSlowerSlowsNobodyElse) {
   EXPECT_GT(with[3], 9 * alike[3]);
 }
 
+// Without the limit on a peer's lead, the slow peer would make 90 of its steps
+// after all others, and the model would end at its minimum.
+TEST(PairwiseRun, WithWeightsByRowsASlowPeerDoesNotTakeOverTheModel) {
+  InlineExecutor pool;
+  const auto delta = [](int peer, int64_t, const Vector& at) {
+    return Vector{-0.05 * (at[0] - (peer == 3 ? 4 : 0))};
+  };
+  GossipWorldOptions options = Pairs(&pool, "complete", 4, 100, 1, delta);
+  options.algorithm.weighs_rows = true;
+  options.final_average = true;
+  // The slow peer's step is longer than the timeout of an edge.
+  options.step_time = [](int peer) {
+    return absl::Seconds(peer == 3 ? 20 : 2);
+  };
+  ASSERT_OK_AND_ASSIGN(const auto world,
+                       GossipWorld::Create(std::move(options)));
+  ASSERT_OK(world->Run());
+  EXPECT_NEAR(ModelsOf(*world)[0][0], 1, 0.15);
+  EXPECT_LT(world->world().Now(), absl::UnixEpoch() + absl::Seconds(2020));
+}
+
 // All have the same minimum, to which all come, though steps are stale.
 TEST(PairwiseRun, AllComeToTheMinimumThatTheyShare) {
   InlineExecutor pool;

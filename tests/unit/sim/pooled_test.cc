@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
@@ -81,11 +80,6 @@ TEST_F(PooledTest, EveryRowCountsOnceInEveryMode) {
         "gossip { decent_lam {} }", "gossip { gradient_tracking {} }",
         "gossip { d2 {} }", "gossip { choco {} }", "gossip { ad_psgd {} }"}) {
     for (const char* setting : {"seed=1", "local.sgd.epochs=1"}) {
-      // With epochs, asynchronous peers end at different times, and the model
-      // leans towards the last ones.
-      if (absl::StrContains(mode, "ad_psgd") &&
-          absl::StrContains(setting, "epochs"))
-        continue;
       SCOPED_TRACE(absl::StrCat(mode, " ", setting));
       WriteSites(++seed);
       ASSERT_OK_AND_ASSIGN(const SimulatorResult result,
