@@ -11,23 +11,22 @@ namespace parley::rendezvous_parts {
 namespace {
 
 constexpr char kSurplusNotice[] =
-    "the run has all its peers; waiting in case one of them declines";
+    "the run has the peers that it needs to begin; waiting until it has begun";
 
 }  // namespace
 
 // Until the run begins, a registered client may still decline it and free its
-// place. Surplus clients therefore wait, and are refused only afterwards.
-absl::Status PeerDesk::CheckRoomFor(const std::string& name) {
-  const bool was_surplus = state_.peers.begun() && surplus_.erase(name) > 0;
-  if (state_.peers.Takes(name) && !was_surplus) return absl::OkStatus();
+// place. Surplus clients therefore wait. Those that have their own data then
+// join like any peer that comes later, and the others find no part left.
+absl::Status PeerDesk::CheckRoomFor(const std::string& name) const {
+  if (state_.peers.Takes(name)) return absl::OkStatus();
   const std::string reason = absl::StrCat(
       "run ", state_.config().name(), " already has ", state_.peers.peers(),
-      " peers, which is its limit, and cannot admit '", name, "'");
+      " peers, and cannot admit '", name, "'");
   if (state_.peers.begun() ||
-      std::ssize(surplus_) >= state_.registry.max_clients())
+      std::ssize(deferred_) >= state_.registry.max_clients())
     return absl::FailedPreconditionError(reason);
-  surplus_.insert(name);
-  return absl::UnavailableError(reason + " unless one of them declines");
+  return absl::UnavailableError(reason + " before it has begun");
 }
 
 void PeerDesk::AnswerSurplus(SessionId hurried) {
@@ -69,7 +68,6 @@ void PeerDesk::OnRegister(SessionId id, Session& session,
   }
   const auto admission = state_.reception.Admit(id, session, request, fits);
   if (!admission) return;
-  surplus_.erase(admission->client->name);
   declined_.erase(admission->client->name);
   failed_.erase(admission->client->name);
   state_.diverged.erase(admission->client->name);

@@ -37,13 +37,13 @@ class PeerDesk {
   absl::Time wake_at() const;
 
  private:
-  absl::Status CheckRoomFor(const std::string& name);
+  absl::Status CheckRoomFor(const std::string& name) const;
   void NoteOwnCheckpoint(const v1::Register& request);
 
   RunState& state_;
   MembershipPublisher& publisher_;
-  std::set<std::string> surplus_;  // They came when all places were taken.
-  // Their registrations, each with the time of its next notice.
+  // The registrations that came when all places were taken, each with the time
+  // of its next notice.
   std::map<SessionId, std::pair<v1::Register, absl::Time>> deferred_;
   std::set<std::string> declined_;  // They have left on purpose.
   // They have left with an error while training, so a restart may help.

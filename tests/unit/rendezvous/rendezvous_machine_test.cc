@@ -165,7 +165,7 @@ TEST(RendezvousMachineTest, AClientThatDeclinesFreesItsPlace) {
   world.Join("c", "h:3");
   EXPECT_TRUE(world.Said("all 2 peers are ready"));
   ASSERT_TRUE(world.peer("d").goodbye);
-  EXPECT_THAT(world.peer("d").goodbye->reason(), HasSubstr("cannot admit"));
+  EXPECT_THAT(world.peer("d").goodbye->reason(), HasSubstr("already assigned"));
   EXPECT_FALSE(world.peer("d").goodbye->retry());
 }
 
@@ -281,6 +281,24 @@ TEST(RendezvousMachineTest, SurplusClientStaysConnectedUntilTheRunBegins) {
   for (const std::string name : {"a", "b"}) world.Join(name, name + ":1");
   ASSERT_TRUE(world.peer("c").goodbye);
   EXPECT_FALSE(world.peer("c").goodbye->retry());
+}
+
+TEST(RendezvousMachineTest, ASurplusSiteWithItsOwnDataJoinsTheRun) {
+  v1::RunConfig config = GossipRun(2, 50);
+  config.mutable_data()->clear_train();
+  RendezvousWorld world(config);
+  const auto join = [&world](const std::string& name, bool listens) {
+    v1::Register hello = world.Hello(name);
+    hello.set_wants_part(false);
+    if (listens) hello.set_peer_address(name + ":1");
+    world.Join(name, hello);
+  };
+  for (const char* name : {"a", "b", "c"}) join(name, /*listens=*/false);
+  for (const char* name : {"a", "b"}) join(name, /*listens=*/true);
+  ASSERT_TRUE(world.peer("c").welcome);
+  join("c", /*listens=*/true);
+  world.AdvanceWith(absl::Seconds(10), {"a", "b", "c"});
+  EXPECT_TRUE(world.Said(": 3 peers"));
 }
 
 TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
