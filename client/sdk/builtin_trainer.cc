@@ -1,19 +1,21 @@
 #include "client/sdk/builtin_trainer.h"
 
 #include <algorithm>
+#include <numeric>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "client/sdk/dp_sgd.h"
 #include "client/sdk/local_method.h"
 #include "client/sdk/row_weights.h"
+#include "client/sdk/same_rows.h"
 #include "client/sdk/start_loss_method.h"
 #include "client/sdk/sum_trainer.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/measures/model_measures.h"
-#include "common/wire/rows_hash.h"
 
 namespace parley {
 namespace {
@@ -163,33 +165,15 @@ class SummingTrainer final : public Trainer {
 };
 
 template <typename T>
-uint64_t HashOfBatch(const Batch<T>& rows) {
-  const auto bytes = [](const auto* values, int64_t count) {
-    return absl::string_view(reinterpret_cast<const char*>(values),
-                             count * sizeof(*values));
-  };
-  return HashOfRows(rows.rows, [&](int64_t i, std::string& row) {
-    absl::StrAppend(&row, bytes(rows.target + i, 1));
-    if (rows.sparse()) {
-      const int64_t first = rows.row_begin[i];
-      const int64_t count = rows.row_begin[i + 1] - first;
-      absl::StrAppend(&row, bytes(rows.column + first, count),
-                      bytes(rows.value + first, count));
-    } else {
-      absl::StrAppend(&row,
-                      bytes(rows.dense + i * rows.features, rows.features));
-    }
-  });
-}
-
-template <typename T>
 absl::StatusOr<std::unique_ptr<Trainer>> WithSums(
     const BuiltinTrainerOptions<T>& options,
     std::unique_ptr<Trainer> evaluator) {
   if (!options.make_sums) return evaluator;
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<SumTrainer> sums,
                           options.make_sums(options.train, options.held_out));
-  sums->rows_hash = HashOfBatch(options.train.All());
+  std::vector<uint64_t> hashes;
+  AppendRowHashes(options.train, &hashes);
+  sums->rows_hash = std::reduce(hashes.begin(), hashes.end());
   return std::make_unique<SummingTrainer>(std::move(sums),
                                           std::move(evaluator));
 }

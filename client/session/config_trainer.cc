@@ -6,12 +6,14 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/sdk/same_rows.h"
 #include "client/session/hooks.h"
 #include "client/session/site_workload.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
+#include "common/config/first_rows.h"
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
@@ -94,7 +96,18 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFor(const v1::RunConfig& config,
     }
     options.pools_classes = true;
   }
-  return MakeBuiltinTrainer(std::move(options));
+  // A fleet's rows change all the time, and with privacy.dp a refusal would
+  // reveal something about them.
+  if (!own || !RestsOnFirstRows(config) || ChecksIn(config) ||
+      config.privacy().has_dp()) {
+    return MakeBuiltinTrainer(std::move(options));
+  }
+  std::vector<uint64_t> hashes;
+  AppendRowHashes(options.train, &hashes);
+  AppendRowHashes(options.held_out, &hashes);
+  PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Trainer> trainer,
+                          MakeBuiltinTrainer(std::move(options)));
+  return RequireSameRows(std::move(trainer), std::move(hashes));
 }
 
 template <typename T>

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/first_rows.h"
 #include "common/files/file_io.h"
 #include "common/setup/load.h"
 #include "common/wire/checksum.h"
@@ -17,10 +18,12 @@ namespace {
 
 constexpr char kDataHashFile[] = "/data-hash";
 
-// Returns the files whose rows are held out by their position.
-std::vector<std::string> PositionalFiles(const v1::Data& data) {
+// Returns the files that must not change while the run lasts.
+std::vector<std::string> FixedFiles(const v1::RunConfig& config) {
   std::vector<std::string> files;
-  if (data.held_out() == 0 || data.held_out_by_content()) return files;
+  const v1::Data& data = config.data();
+  const bool by_position = data.held_out() > 0 && !data.held_out_by_content();
+  if (!by_position && !RestsOnFirstRows(config)) return files;
   v1::Source source = data.train();
   ChangePaths(&source, [&files](const std::string& path) {
     std::error_code error;
@@ -49,7 +52,7 @@ absl::StatusOr<std::string> HashOfFiles(const std::vector<std::string>& files) {
 
 absl::Status RecordDataHash(const v1::RunConfig& config,
                             const std::string& folder) {
-  const std::vector<std::string> files = PositionalFiles(config.data());
+  const std::vector<std::string> files = FixedFiles(config);
   if (files.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(const std::string hash, HashOfFiles(files));
   return ReplaceFile(folder + kDataHashFile, hash);
@@ -57,7 +60,7 @@ absl::Status RecordDataHash(const v1::RunConfig& config,
 
 absl::Status CheckDataHash(const v1::RunConfig& config,
                            const std::string& folder) {
-  const std::vector<std::string> files = PositionalFiles(config.data());
+  const std::vector<std::string> files = FixedFiles(config);
   const absl::StatusOr<std::string> recorded =
       ReadWhole(folder + kDataHashFile);
   if (files.empty() || absl::IsNotFound(recorded.status()))
@@ -68,8 +71,8 @@ absl::Status CheckDataHash(const v1::RunConfig& config,
   return absl::FailedPreconditionError(absl::StrCat(
       "cannot resume the run, because its training data has changed (",
       absl::StrJoin(files, ", "),
-      "), so other rows would be held out than before; restore the data, or "
-      "start a new run"));
+      "), and its held-out rows, preparation or best round rest on the earlier "
+      "data; restore that, or start a new run"));
 }
 
 }  // namespace parley
