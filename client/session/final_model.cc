@@ -9,9 +9,11 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/session/model_file.h"
+#include "client/session/personal_model_file.h"
 #include "client/session/site_results.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -100,6 +102,29 @@ absl::Status DownloadFinalModel(CoordinatorTransport& transport,
   std::filesystem::rename(part, path, error);
   if (error) return FileError("write", path);
   return SyncFolder(std::filesystem::absolute(path, error).parent_path());
+}
+
+// Gives a site that has missed the end of a run its personal model of the best
+// round. The shared model's notes say which round that was.
+absl::Status SettlePersonalModel(CoordinatorTransport& transport,
+                                 const SessionDriverOptions& options,
+                                 const std::string& run,
+                                 const std::function<bool()>& goes_on) {
+  const std::string path =
+      FindUnsettledPersonalModel(options.state_folder, run);
+  if (path.empty()) return absl::OkStatus();
+  const std::string shared = path + ".shared";
+  const absl::Cleanup remove = [&] {
+    for (const char* ending : {"", ".onnx"})
+      RemoveFile(shared + ending).IgnoreError();
+  };
+  PARLEY_RETURN_IF_ERROR(DownloadFinalModel(
+      transport, options, run, options.max_model_bytes, shared, "", goes_on));
+  PARLEY_ASSIGN_OR_RETURN(FileNotes notes, ReadFileNotes(shared));
+  int64_t round = 0;
+  if (!absl::SimpleAtoi(notes[kRoundNote], &round))
+    return absl::DataLossError("the final model does not state its round");
+  return RestoreBestPersonalModel(path, round);
 }
 
 absl::Status DownloadReport(CoordinatorTransport& transport,
@@ -229,8 +254,8 @@ std::vector<FinalModelOutcome> ReceiveOwedResults(
   const std::string& state = options.state_folder;
   for (const OwedResults::Debt& debt : options.owed_results->TakeDue(now)) {
     const std::string& run = debt.config.name();
-    absl::Status status;
-    if (debt.lacks_model) {
+    absl::Status status = SettlePersonalModel(transport, options, run, goes_on);
+    if (status.ok() && debt.lacks_model) {
       status =
           DownloadFinalModel(transport, options, run, options.max_model_bytes,
                              FinalModelPath("", state, run), "", goes_on);

@@ -1,9 +1,11 @@
 #include "client/session/personal_model_file.h"
 
 #include <optional>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
 #include "common/setup/model_notes.h"
@@ -11,7 +13,9 @@
 namespace parley {
 namespace {
 
-std::string KeptPath(const std::string& path) { return path + ".best"; }
+constexpr char kKeptEnding[] = ".best";
+
+std::string KeptPath(const std::string& path) { return path + kKeptEnding; }
 
 // Returns nothing if the site has not saved such a model.
 std::optional<int64_t> RoundOf(const std::string& path) {
@@ -22,6 +26,19 @@ std::optional<int64_t> RoundOf(const std::string& path) {
 }
 
 }  // namespace
+
+std::string FindUnsettledPersonalModel(const std::string& state_folder,
+                                       const std::string& run) {
+  for (const std::string& name :
+       ListFolderEntries(state_folder).value_or(std::vector<std::string>())) {
+    absl::string_view model = name;
+    if (!absl::ConsumeSuffix(&model, kKeptEnding)) continue;
+    std::string path = absl::StrCat(state_folder, "/", model);
+    if (ReadFileNotes(path).value_or(FileNotes())[kPersonalRunNote] == run)
+      return path;
+  }
+  return "";
+}
 
 absl::Status KeepBestPersonalModel(const std::string& path,
                                    int64_t best_round) {

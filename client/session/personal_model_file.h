@@ -14,6 +14,14 @@ namespace parley {
 // replaces it at the end. The files' notes are the only state, so this also
 // holds for a client that restarts during the run.
 
+// The note of a personal model that names its run.
+inline constexpr char kPersonalRunNote[] = "parley_run";
+
+// Returns the path of the site's personal model of `run` if the model of its
+// best round is still kept beside it, and otherwise an empty string.
+std::string FindUnsettledPersonalModel(const std::string& state_folder,
+                                       const std::string& run);
+
 // Call it before a task, with the run's best round so far.
 absl::Status KeepBestPersonalModel(const std::string& path, int64_t best_round);
 

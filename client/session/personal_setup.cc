@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/final_model.h"
 #include "client/session/model_file.h"
+#include "client/session/personal_model_file.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/local_options.h"
@@ -62,6 +63,7 @@ absl::StatusOr<PersonalSettings> PersonalSettingsOf(
   }
   PARLEY_ASSIGN_OR_RETURN(FileNotes notes,
                           PreparePersonalFile(config, bench, path));
+  notes[kPersonalRunNote] = config.name();
   settings.path = path;
   settings.save = [path, spec = bench.spec, notes = std::move(notes)](
                       const ParameterVector& parameters,
