@@ -16,7 +16,7 @@ import numpy as np
 TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests" / "support"))
 from guards import GuardTest  # noqa: E402
-from processes import rounds_of  # noqa: E402
+from processes import rounds_of, throttled  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 HAS_RUNTIME = any(pathlib.Path(os.environ.get("PARLEY_ONNXRUNTIME", "/none")).glob("*.so*"))
@@ -304,6 +304,32 @@ class PersonalTest(GuardTest):
         self.check_call("parley predict ditto a.csv")
         for source in ("layers", "layers/model.safetensors", "layers --best"):
             self.assert_refused(f"parley predict {source} a.csv", "only the shared tensors")
+
+    def test_a_site_that_missed_the_end_gets_its_model_of_the_best_round(self):
+        self.write_sites()
+        server, address = self.serve("--queue --dir runs --listen 127.0.0.1:0")
+        self.client(address, "a")
+        for name, personal in (("ditto", DITTO), ("layers", LAYERS)):
+            # No round after the third improves the model.
+            text = OWN.replace("0.05", "0.05 step_decay { at_rounds: 3 factor: 1e-30 }")
+            self.write(f"{name}.textproto", text % ("", personal + """
+                cohort { min: 2 min_to_continue: 1 } stop { rounds: 200 }
+                checkpoints { best_by: LOSS }"""))
+            site = self.client(address, "b", f"--state {name}")
+            folder = self.cwd / f"runs/{name}-1"
+            with throttled([server]):
+                self.check_call(f"parley submit {name}.textproto {address}")
+                self.wait_until(lambda: len(rounds_of(folder)) > 6)
+                self.kill(site)
+            self.wait_until((folder / "status.json").exists)
+            best = self.notes_and_tensors(folder / "best.safetensors")[0]["parley_round"]
+            (model,) = self.cwd.glob(f"{name}/personal-*.safetensors")
+            self.assertNotEqual(self.notes_and_tensors(model)[0]["parley_round"], best)
+            site = self.client(address, "b", f"--state {name}")
+            self.wait_until(lambda: "saved the results" in self.read("b.log"))
+            self.assertEqual(self.notes_and_tensors(model)[0]["parley_round"], best)
+            self.assertEqual(list(self.cwd.glob(f"{name}/personal-*")), [model])
+            self.kill(site)
 
     def test_a_site_counts_the_steps_of_both_models(self):
         self.write_sites()
