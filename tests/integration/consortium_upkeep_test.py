@@ -236,6 +236,20 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         self.assertIn("south declined", log)
         self.assertNotIn("continuing without them", log.partition("starting the run")[2])
 
+    def test_a_run_that_was_stopped_in_its_survey_gets_its_sites_back(self):
+        self.serve()
+        self.site(f"parley join {self.invite('north')} --data csv:rows.csv,target=y")
+        north_log = self.log
+        self.call("parley submit run.textproto hub --set data.prepare.auto={} "
+                  "--set cohort.min=2 --set stop.rounds=1")
+        self.until(lambda: "is collecting" in north_log.read_text(), "the survey")
+        self.call("parley stop hub --run run-1")
+        self.until(lambda: "no longer taking part" in north_log.read_text(), "the stop")
+        self.site(f"parley join {self.invite('south')} --data csv:rows.csv,target=y")
+        self.call("parley submit --resume run-1 hub --watch")
+        self.assertCountEqual(rounds_of(self.folder / "hub/runs/run-1")[0]["counted"],
+                              ["north", "south"])
+
     def test_runs_continue_in_a_moved_folder_or_are_listed_with_the_reason(self):
         def runs():
             return {run["run"]: run for run in map(
