@@ -72,7 +72,8 @@ class SameRowsTrainer final : public ForwardingTrainer {
                       earlier.begin() + kRowsSample, earlier.end())) {
       return absl::OkStatus();
     }
-    return absl::FailedPreconditionError(
+    // With this code the site tries again, so restoring the file is enough.
+    return absl::DataLossError(
         "this site's data has changed since the run began, and the run's "
         "preparation or best round rests on the earlier rows; restore them, or "
         "start a new run");

@@ -55,7 +55,7 @@ TEST_F(SameRowsTest, OneCorrectedRowIsRefusedUntilItIsRestored) {
   ASSERT_OK(BeginWithBestRound());
   values_[7] += 0.5;
   EXPECT_THAT(BeginWithBestRound(),
-              StatusIs(absl::StatusCode::kFailedPrecondition, "has changed"));
+              StatusIs(absl::StatusCode::kDataLoss, "has changed"));
   values_[7] -= 0.5;
   EXPECT_OK(BeginWithBestRound());
 }
@@ -65,7 +65,7 @@ TEST_F(SameRowsTest, AnAddedRowDoesNotHideAnotherUnit) {
   for (float& value : values_) value *= 2.2F;
   values_.push_back(-1);
   EXPECT_THAT(BeginWithBestRound(),
-              StatusIs(absl::StatusCode::kFailedPrecondition, "has changed"));
+              StatusIs(absl::StatusCode::kDataLoss, "has changed"));
 }
 
 TEST_F(SameRowsTest, ARunThatOnlyTrainsTakesCorrectedRows) {
