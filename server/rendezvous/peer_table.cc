@@ -50,7 +50,9 @@ bool PeerTable::Waits(const std::string& name) const {
 
 bool PeerTable::Takes(const std::string& name) const {
   if (begun()) {
-    return IndexOf(name) >= 0 || Waits(name) ||
+    if (IndexOf(name) >= 0 || Waits(name)) return true;
+    // A newcomer would wait in vain for a list of peers that never changes.
+    return !stays_ &&
            entries_.size() + waiting_.size() < static_cast<size_t>(kMostPeers);
   }
   return gathering_.contains(name) ||

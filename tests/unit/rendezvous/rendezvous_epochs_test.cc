@@ -339,6 +339,16 @@ TEST_F(RendezvousEpochsTest, AnAlgorithmThatCannotKeepsItsMembership) {
       world.TimesSaid("ad_psgd does not support adding or removing peers"), 1);
 }
 
+TEST_F(RendezvousEpochsTest, WhereTheMembershipStaysANewcomerIsRefused) {
+  v1::RunConfig config = GossipRun(3, kRounds);
+  config.mutable_gossip()->mutable_ad_psgd();
+  RendezvousWorld& world = Begin(config);
+  world.Join("late", "h:9");
+  ASSERT_TRUE(world.peer("late").goodbye);
+  EXPECT_THAT(world.peer("late").goodbye->reason(),
+              ::testing::HasSubstr("cannot admit 'late'"));
+}
+
 // What is left then is the exact average, of those that are there.
 TEST_F(RendezvousEpochsTest, AfterTheLastRoundNoGraphIsNeeded) {
   for (const bool pairs : {false, true}) {
