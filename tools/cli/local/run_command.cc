@@ -95,8 +95,12 @@ void PrintResult(const RunSummary& run) {
 }
 
 // How the run in `folder` ended, once nothing runs any more.
-int Report(const std::string& folder, const absl::Status& ran, bool json) {
+int Report(const std::string& folder, const absl::Status& ran, bool resumed,
+           bool json) {
   const auto run = ReadRunSummary(folder);
+  // After a refused resumption, the folder still describes the earlier end.
+  if (resumed && !ran.ok() && run.ok() && run->state == "finished")
+    return Complain(ran);
   if (run.ok() && json) {
     absl::PrintF("%s\n", ToJson(*run).ToString());
   } else if (run.ok()) {
@@ -363,15 +367,15 @@ int RunCommand(int argc, const char* const* argv) {
   if (!made.ok()) return Complain(made.status());
   options.folder = *made;
 
+  const bool resumes = options.resume && HasBegun(*made);
   absl::Status ran;
   {
     ProgressPrinter printer(json ? stderr : stdout);
-    const bool resumes = options.resume && HasBegun(*made);
     printer.Say(absl::StrCat(resumes ? "resuming run " : "run ", config->name(),
                              " with ", options.clients, " clients in ", *made));
     ran = LocalRun(std::move(options), &printer).Run();
   }
-  return Report(*made, ran, json);
+  return Report(*made, ran, resumes, json);
 }
 
 }  // namespace parley
