@@ -176,6 +176,12 @@ absl::Status CheckHasPeers(const v1::RunConfig& config) {
       "set cohort.min or data.partition.parts");
 }
 
+absl::Status TakesAllSitesError(const absl::Status& misfit, int32_t sites) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      misfit.message(), "\nA gossip run takes all ", sites,
+      " connected sites; list those that it should take in cohort.clients."));
+}
+
 bool RanksRounds(const v1::RunConfig& config) {
   return ChoosesBest(config) || config.stop().has_patience();
 }

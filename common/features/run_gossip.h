@@ -34,6 +34,10 @@ int MinimumPeers(const v1::RunConfig& config, int peers);
 // Returns InvalidArgument if a coordinator cannot know how many peers to await.
 absl::Status CheckHasPeers(const v1::RunConfig& config);
 
+// Adds the cause to `misfit`, the error of a run that is invalid only because
+// it takes more sites than it asked for.
+absl::Status TakesAllSitesError(const absl::Status& misfit, int32_t sites);
+
 // Returns whether the run has stop.patience or keeps its best round.
 bool RanksRounds(const v1::RunConfig& config);
 

@@ -175,6 +175,12 @@ void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
   v1::RunConfig original = filled;
   DropFacts(written, &original);
   Keep(written, &original, now, config);
+  // A gossip run may have taken more sites than its file asked for.
+  if (filled.has_gossip() && !filled.data().has_train() &&
+      now.data().partition().parts() > 0 &&
+      now.data().partition().parts() == written.data().partition().parts()) {
+    *config->mutable_data()->mutable_partition() = filled.data().partition();
+  }
   // The run began without the target's scale, or its survey could not find it.
   if (MeasuresTarget(config->privacy().dp())) {
     config->mutable_privacy()->mutable_dp()->clear_target();

@@ -59,8 +59,8 @@ std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform) {
   return LogLoss(MarginLoss::kExponential, negated, weights);
 }
 
-std::vector<std::string> CountedClients(const v1::RoundCommitted& round,
-                                        v1::TaskKind kind) {
+std::vector<std::string> CountedNames(const v1::RoundCommitted& round,
+                                      v1::TaskKind kind) {
   std::vector<std::string> clients;
   for (const v1::TaskOutcome& outcome : round.outcomes()) {
     if (outcome.counted() && outcome.kind() == kind) {

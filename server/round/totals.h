@@ -29,8 +29,8 @@ std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform);
 
 // Returns the sorted names of the clients whose tasks of that kind have
 // counted.
-std::vector<std::string> CountedClients(const v1::RoundCommitted& round,
-                                        v1::TaskKind kind);
+std::vector<std::string> CountedNames(const v1::RoundCommitted& round,
+                                      v1::TaskKind kind);
 
 }  // namespace parley
 

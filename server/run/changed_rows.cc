@@ -12,6 +12,7 @@
 #include "common/report/gossip_watch.h"
 #include "common/report/metrics_log.h"
 #include "common/wire/warnings.h"
+#include "server/round/totals.h"
 #include "server/store/journal.h"
 #include "server/store/run_store.h"
 
@@ -37,7 +38,11 @@ absl::Status ForEachRowCount(const v1::RunConfig& config,
     if (KindOf(bytes) != v1::JournalRecord::kRoundCommitted ||
         !record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
       return;
-    for (const v1::TaskOutcome& task : record.round_committed().outcomes()) {
+    const v1::RoundCommitted& round = record.round_committed();
+    if (const v1::TaskOutcome* const sum = TotalOf(round, v1::TRAIN)) {
+      return take(std::ssize(CountedNames(round, v1::TRAIN)), sum->weight());
+    }
+    for (const v1::TaskOutcome& task : round.outcomes()) {
       if (task.counted() && task.kind() == v1::TRAIN)
         total +=
             task.weight() - std::exchange(latest[task.client()], task.weight());
@@ -53,7 +58,7 @@ absl::Status WarnOfChangedRows(const v1::RunConfig& config,
                                const std::string& folder, ReportRun& run) {
   if (!run.provenance || !run.provenance->has_flow() ||
       run.provenance->sites().empty() || config.privacy().has_dp() ||
-      config.privacy().has_secure_sum() || config.model().has_custom() ||
+      config.model().has_custom() ||
       WorkloadOf(config).answers != Workload::Answers::kUpdates)
     return absl::OkStatus();
   v1::Provenance& provenance = *run.provenance;
@@ -69,9 +74,8 @@ absl::Status WarnOfChangedRows(const v1::RunConfig& config,
       "rows_changed", "",
       absl::StrFormat(
           "some or all rounds were trained on %.0f rows, but the row counts "
-          "and "
-          "the "
-          "preparation are from the %.0f rows that the sites had at the start",
+          "and the preparation are from the %.0f rows that the sites had at "
+          "the start",
           trained, surveyed));
   if (trained != surveyed && std::ranges::count(run.warnings, warning) == 0) {
     AddPublicWarnings({warning}, provenance.mutable_warnings());

@@ -4,7 +4,9 @@
 usage: own_data_test.py BIN_DIR
 """
 
+import json
 import pathlib
+import signal
 import sys
 import unittest
 
@@ -13,6 +15,8 @@ from sklearn.linear_model import LogisticRegression
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from peers import PATIENCE, PeersTest, status_of  # noqa: E402
+from processes import rounds_of  # noqa: E402
+from waiting import suspend, wait_until  # noqa: E402
 
 PeersTest.BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RUN = """model { logistic {} } cohort { min: 3 } stop { rounds: 300 }
@@ -56,6 +60,31 @@ class OwnDataTest(PeersTest):
                     np.testing.assert_allclose([model["weight"].item(), model["bias"].item()],
                                                [pooled.coef_.item(), pooled.intercept_.item()],
                                                atol=0.01)
+
+    def test_every_surveyed_site_becomes_a_peer(self):
+        run, folder = self.write_run("gossip", "gossip {} data { prepare { auto {} } }")
+        run.write_text(run.read_text().replace("min: 3", "min: 2"))
+        with self.serve(run, folder) as server:
+            # All three then reach the coordinator at about the same time.
+            suspend(server.process)
+            self.start_sites(server)
+            wait_until(lambda: all(self.log_path(site).exists() for site in range(3)))
+            server.process.send_signal(signal.SIGCONT)
+            self.assertEqual(server.wait(), 0)
+        surveyed = json.loads((folder / "provenance.json").read_text())["sites"]
+        self.assertCountEqual(rounds_of(folder)[0]["counted"], [site["name"] for site in surveyed])
+
+    def test_rows_that_were_added_to_a_secure_sum_are_reported(self):
+        run, folder = self.write_run("secure",
+                                     "privacy { secure_sum {} } data { prepare { auto {} } }")
+        for flags in (("--set", "stop.rounds=2"), ("--set", "stop.rounds=4", "--resume")):
+            with self.serve(run, folder, *flags) as server:
+                for site in self.start_sites(server):
+                    self.assertEqual(site.wait(PATIENCE), 0)
+                self.assertEqual(server.wait(), 0)
+            with open(self.folder / "0.csv", "a") as rows:
+                rows.write("0.25,1\n" * 7)
+        self.assertIn("trained on 607 rows", (folder / "report.html").read_text())
 
     def test_a_small_site_that_has_only_the_rare_class_counts_in_full(self):
         random = np.random.default_rng(2)

@@ -7,6 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "common/features/rules/validate.h"
+#include "common/features/run_gossip.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/attendance.h"
 #include "server/algorithms/cohort_selector.h"
@@ -17,6 +19,18 @@ namespace {
 
 ProgramStep Fail(const absl::Status& status) {
   return step::End{v1::FAILED, std::string(status.message())};
+}
+
+// The preparation counts the rows of all surveyed sites, so all of them must be
+// peers, even if the run asked for fewer.
+absl::Status MakePeersOf(int32_t sites, v1::RunConfig* config) {
+  if (!config->has_gossip() || config->data().has_train() ||
+      config->has_loop() || sites <= config->data().partition().parts()) {
+    return absl::OkStatus();
+  }
+  config->mutable_data()->mutable_partition()->set_parts(sites);
+  const absl::Status fits = CheckRun(*config);
+  return fits.ok() ? fits : TakesAllSitesError(fits, sites);
 }
 
 class InquiryProgram final : public RoundProgram {
@@ -245,6 +259,8 @@ class InquiryProgram final : public RoundProgram {
       Advance();
       return Begin(round);
     }
+    PARLEY_RETURN_IF_ERROR(
+        MakePeersOf(static_cast<int32_t>(sites.size()), &config));
     for (const auto& [name, answer] : roll_call_->answers()) {
       v1::TaskOutcome& outcome = *round.record.add_outcomes();
       outcome.set_client(name);

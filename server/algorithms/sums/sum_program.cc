@@ -302,7 +302,7 @@ class SumProgram final : public TrainingProgram, private SumHost {
   }
 
   ProgramStep AfterEvaluation(Round& round, const PhaseOutcome& outcome) {
-    evaluated_ = CountedClients(round.record, v1::EVALUATE);
+    evaluated_ = CountedNames(round.record, v1::EVALUATE);
     ahead_ = ahead_ && evaluated_ == sites() && TakeSumAhead(round).ok();
     return TrainingProgram::AfterPhase(round, outcome);
   }

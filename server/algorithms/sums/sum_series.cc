@@ -44,7 +44,7 @@ void SumSeries::RequireAllSites(step::RunPhase& phase) const {
 
 absl::StatusOr<SiteSum> SumSeries::Close(const Round& round, v1::TaskKind kind,
                                          const std::string& rule) {
-  std::vector<std::string> sites = CountedClients(round.record, kind);
+  std::vector<std::string> sites = CountedNames(round.record, kind);
   if (!rule.empty() && !sites_.empty() && sites != sites_) {
     return absl::FailedPreconditionError(absl::StrCat(
         rule, ", but ", sites.size(), " of ", sites_.size(), " responded"));

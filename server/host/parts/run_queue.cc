@@ -163,12 +163,8 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
     v1::SubmitRequest for_all = request;
     for_all.add_sets(absl::StrCat("cohort.min=", peers));
     submitted = ReadRun(for_all, *options_, check);
-    if (!submitted.ok()) {
-      submitted = absl::InvalidArgumentError(absl::StrCat(
-          submitted.status().message(), "\nA gossip run takes all ", peers,
-          " connected sites; list those that it should take in "
-          "cohort.clients."));
-    }
+    if (!submitted.ok())
+      submitted = TakesAllSitesError(submitted.status(), peers);
   }
   if (submitted.ok() && options_->has_certificates &&
       WantsSecureSum(submitted->config)) {
