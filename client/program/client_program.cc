@@ -44,7 +44,9 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/data/source.h"
+#include "common/files/file_io.h"
 #include "common/files/output.h"
+#include "common/files/private_file.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/process.h"
 #include "common/rpc/tls/certificate_watch.h"
@@ -255,6 +257,13 @@ int Main(int argc, char** argv, const ClientProgram& program) {
     return *code;
   }
   if (settings.check) return RunChecks(program, settings);
+  for (const std::string& folder : {settings.state, settings.gossip.folder}) {
+    if (folder.empty()) continue;
+    // There may be room by the time that the client has something to keep.
+    const absl::Status made = MakePrivateFolder(folder);
+    if (!made.ok() && !IsDiskFull(made))
+      return Finish(made, settings.bridge.get());
+  }
   if (settings.gossip.any()) return GossipMain(program, settings, flags);
   const std::shared_ptr<Bridge> bridge = settings.bridge;
   settings.session.software =

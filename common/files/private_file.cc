@@ -1,8 +1,14 @@
 #include "common/files/private_file.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <filesystem>
+#include <system_error>
+
+#include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 
 namespace parley {
@@ -17,6 +23,33 @@ absl::Status ReplacePrivateFile(const std::string& path,
   if (fd < 0) return FileError("write", path);
   close(fd);
   return ReplaceFile(path, text);
+}
+
+absl::Status MakePrivateFolder(const std::string& folder) {
+  PARLEY_RETURN_IF_ERROR(
+      MakeFolders(std::filesystem::path(folder).parent_path()));
+  if (mkdir(folder.c_str(), 0700) == 0) return absl::OkStatus();
+  struct stat info = {};
+  if (errno != EEXIST || stat(folder.c_str(), &info) != 0)
+    return FileError("create the folder", folder);
+  // A container's volume has that bit too, but belongs to the image's user.
+  if ((info.st_mode & S_ISVTX) != 0 && info.st_uid == 0) {
+    return absl::FailedPreconditionError(
+        folder +
+        " is shared by all users, so it cannot keep keys or results; choose a "
+        "folder inside it");
+  }
+  // A group keeps the access that it has been given to a folder in use.
+  std::error_code ignored;
+  const mode_t closed =
+      S_IRWXO | (std::filesystem::is_empty(folder, ignored) ? S_IRWXG : 0);
+  // A container's volume may belong to another user, who then decides.
+  if (S_ISDIR(info.st_mode) && (info.st_mode & closed) != 0 &&
+      chmod(folder.c_str(), info.st_mode & ~closed & ~S_IFMT) != 0 &&
+      errno != EPERM) {
+    return FileError("make private", folder);
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace parley

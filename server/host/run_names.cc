@@ -59,7 +59,8 @@ absl::StatusOr<std::string> MakeNextRunFolder(const std::string& parent,
   for (int64_t n = std::max(first, HighestNumbers(remembered)[name] + 1);;
        ++n) {
     std::string folder = absl::StrCat(parent, "/", name, "-", n);
-    if (mkdir(folder.c_str(), 0755) == 0) {
+    // A group keeps the access that it has been given to a coordinator.
+    if (mkdir(folder.c_str(), 0750) == 0) {
       PARLEY_RETURN_IF_ERROR(SyncFolder(parent));
       return folder;
     }

@@ -42,6 +42,7 @@
 #include "common/features/rules/fault_rules.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
+#include "common/files/private_file.h"
 #include "common/rpc/old_grpc.h"
 #include "common/rpc/process.h"
 #include "common/rpc/tls/certificate_watch.h"
@@ -562,10 +563,16 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
   StopSignals signals;     // before there are threads
   ServiceManager manager;  // likewise
   absl::StatusOr<ServerExit> ended;
+  // The folder of `parley serve` is private already, and may have a group.
+  const absl::Status closed = settings.authority.empty()
+                                  ? MakePrivateFolder(settings.folder)
+                                  : absl::OkStatus();
   if (absl::Status status =
           settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
       !status.ok()) {
     ended = status;
+  } else if (!closed.ok() && !IsDiskFull(closed)) {
+    ended = closed;
   } else {
     ended = Run(std::move(settings), std::move(run), bridge, **access, signals,
                 manager);

@@ -88,32 +88,6 @@ bool HasRunningProcess(const std::string& folder) {
   return is_locked;
 }
 
-absl::Status MakePrivateFolder(const std::string& folder) {
-  PARLEY_RETURN_IF_ERROR(
-      MakeFolders(std::filesystem::path(folder).parent_path()));
-  if (mkdir(folder.c_str(), 0700) == 0) return absl::OkStatus();
-  struct stat info = {};
-  if (errno != EEXIST || stat(folder.c_str(), &info) != 0)
-    return FileError("create the folder", folder);
-  if ((info.st_mode & S_ISVTX) != 0) {
-    return absl::FailedPreconditionError(
-        folder +
-        " is shared by all users, so it cannot keep keys; choose a folder "
-        "inside it");
-  }
-  // A group keeps the access that it has been given to a folder in use.
-  std::error_code ignored;
-  const mode_t closed =
-      S_IRWXO | (std::filesystem::is_empty(folder, ignored) ? S_IRWXG : 0);
-  // A container's volume may belong to another user, who then decides.
-  if (S_ISDIR(info.st_mode) && (info.st_mode & closed) != 0 &&
-      chmod(folder.c_str(), info.st_mode & ~closed & ~S_IFMT) != 0 &&
-      errno != EPERM) {
-    return FileError("make private", folder);
-  }
-  return absl::OkStatus();
-}
-
 absl::Status ReadFolderSettings(const std::string& path,
                                 google::protobuf::Message& settings) {
   PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadConfigFile(path));

@@ -59,9 +59,6 @@ std::string SiteFileOf(const std::string& folder,
 // before taking that lock, which it would release.
 bool HasRunningProcess(const std::string& folder);
 
-// Creates a folder that only its owner can open, unless it exists.
-absl::Status MakePrivateFolder(const std::string& folder);
-
 // Returns NotFound if there is no file, and InvalidArgument if it is damaged.
 absl::Status ReadFolderSettings(const std::string& path,
                                 google::protobuf::Message& settings);

@@ -19,6 +19,7 @@
 #include "common/config/privacy_text.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
+#include "common/files/private_file.h"
 #include "common/model/start_loss.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
@@ -115,13 +116,13 @@ absl::StatusOr<RunSummary> SummarizeFolder(const std::string& folder) {
 }  // namespace
 
 absl::Status MakeEmptyFolder(const std::string& folder) {
-  PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
   std::error_code error;
   if (!fs::is_empty(folder, error) && !error) {
     return absl::AlreadyExistsError(absl::StrCat(
         folder,
         " is not empty; choose another folder with --dir, or omit the flag"));
   }
+  PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
   return CheckOutputFolder(folder);
 }
 

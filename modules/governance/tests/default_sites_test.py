@@ -218,6 +218,16 @@ class DefaultSitesTest(SiteCase):
             wait_until(lambda: "waiting for approval" in self.ask("sites"), logs=self.folder)
             self.assertLessEqual(answers(), before + 1)
 
+    def test_folders_with_results_are_closed_to_other_users(self):
+        for existing in ("north", "local"):
+            (self.folder / existing).mkdir()
+            (self.folder / existing).chmod(0o755)
+        self.connect()
+        self.ask("fit", "cd4 ~ age")
+        self.parley("fit", "cd4 ~ age", "csv:north.csv", "--dir", "local")
+        for folder in ("north", "south", "runs", "runs/fit-1", "local"):
+            self.assertEqual((self.folder / folder).stat().st_mode & 0o007, 0, folder)
+
     def test_a_revocation_needs_no_flag(self):
         self.parley("certs", "revoke", "ann")
         command = [self.bin / "parley", "ls", self.address, *self.credentials]

@@ -17,6 +17,7 @@
 #include "absl/strings/escaping.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/files/private_file.h"
 #include "common/rpc/tls/openssl_ptr.h"
 #include "tools/shared/consortium_folder.h"
 

@@ -21,6 +21,7 @@
 #include "common/base/status_macros.h"
 #include "common/certs/signing.h"
 #include "common/files/file_io.h"
+#include "common/files/private_file.h"
 #include "common/rpc/address.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/tls/key_material.h"

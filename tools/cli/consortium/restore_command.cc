@@ -23,6 +23,7 @@
 #include "common/certs/online_authority.h"
 #include "common/config/workload.h"
 #include "common/files/file_io.h"
+#include "common/files/private_file.h"
 #include "common/setup/load.h"
 #include "common/setup/probe_data.h"
 #include "server/access/audit_log.h"
