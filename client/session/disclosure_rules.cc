@@ -18,13 +18,16 @@ namespace {
 void AddPartners(const v1::RunConfig& config, const v1::SiteSecureSum& pins,
                  DisclosureRules& rules) {
   const v1::Cohort& cohort = config.cohort();
+  const auto& asked =
+      rules.has_plan ? config.study().sites() : cohort.clients();
   std::set<std::string> names;
   for (const v1::PinnedSite& site : pins.sites()) {
-    if (cohort.clients().empty() ||
-        absl::c_linear_search(cohort.clients(), site.name()))
+    if (asked.empty() || absl::c_linear_search(asked, site.name()))
       names.insert(site.name());
   }
   rules.partners = absl::StrJoin(names, ", ");
+  // A plan holds a run that leaves one of its sites out of pooled counts.
+  if (rules.has_plan) return;
   const bool samples = (cohort.has_fraction() && cohort.fraction() < 1) ||
                        (cohort.max() > 0 && cohort.max() <= std::ssize(names));
   if (!samples &&
@@ -100,10 +103,10 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   }
   const v1::StudyPlan::Analysis analysis = WorkloadOf(config).analysis;
   const bool fits = analysis == v1::StudyPlan::FIT;
-  // A plan has its own rule for the sites, and may allow fits without some.
-  if (rules.pools && !rules.has_plan) {
-    rules.is_pooled =
-        fits || analysis == v1::StudyPlan::TREES || Describes(config);
+  if (rules.pools) {
+    // A plan's fits pool no terms.
+    rules.is_pooled = (fits && !rules.has_plan) ||
+                      analysis == v1::StudyPlan::TREES || Describes(config);
     AddPartners(config, site.secure_sum(), rules);
   }
   rules.pools_terms = rules.pools && fits && !site.has_approval() &&

@@ -298,6 +298,35 @@ TEST_F(GateTest, ComparesSizesAfterEveryRowHasChanged) {
   EXPECT_THAT(*Filter("id <= 40"), ElementsAre(HasSubstr("cannot tell")));
 }
 
+TEST_F(GateTest, ASiteThatRefusesSimilarRowsRefusesARewrittenExport) {
+  data_.site.mutable_disclosure();
+  data_.site.set_similar_rows(v1::Site::REFUSE);
+  ASSERT_OK(Filter("id <= 40", "first"));
+  WriteAll(file_, absl::StrReplaceAll(Patients(1, 100),
+                                      {{"y\n", "y,new\n"}, {"\n", ",1\n"}}));
+  EXPECT_THAT(Filter("id <= 40"), RefusedFor("similar_rows"));
+}
+
+TEST_F(GateTest, APlansPooledTableIsComparedWithRunsFromBeforePinning) {
+  data_.site.mutable_disclosure()->set_pool_with_pinned_sites(true);
+  data_.site.mutable_approval();
+  data_.site.set_similar_rows(v1::Site::HOLD);
+  const auto describe = [this](const char* name) {
+    v1::RunConfig run = *LoadRunText(
+        "data { columns: 'age' } describe {} privacy { secure_sum {} } "
+        "cohort { min: 3 } study { name: 's' purpose: 'p' analysts: 'alice' "
+        "sites: ['a', 'b', 'c'] end_date: '2999-01-01' outcomes: 'y' "
+        "covariates: 'age' analyses: DESCRIPTION }",
+        name);
+    return Admit(run).value();
+  };
+  ASSERT_THAT(describe("before"), IsEmpty());
+  for (const char* partner : {"b", "c"})
+    data_.site.mutable_secure_sum()->add_sites()->set_name(partner);
+  EXPECT_THAT(describe("after"),
+              ElementsAre(HasSubstr("run before were not recorded")));
+}
+
 TEST_F(GateTest, ALaterRunDoesNotHoldAnEarlierOne) {
   data_.site.set_similar_rows(v1::Site::HOLD);
   ASSERT_THAT(*Filter("id <= 50", "first"), IsEmpty());

@@ -125,10 +125,11 @@ absl::StatusOr<Holds> Gate::Commit() {
   }
   if (refused) {
     return RefusedBySite(
-        absl::StrCat("the run's rows ", rules_.complete ? "or groups " : "",
-                     "differ from those of an earlier run, or from the whole "
-                     "data set, by ",
-                     rules_.TooFew()),
+        absl::StrCat("the run's rows or groups may differ from those of an "
+                     "earlier run or export, or from the whole data set, by ",
+                     rules_.TooFew(),
+                     "; with --state and the setting HOLD, this site's "
+                     "administrator could approve it"),
         "similar_rows");
   }
   if (is_held_) return differences;

@@ -224,10 +224,8 @@ void RunComparison::CompareSizes(int own) {
         /*for_rows=*/true);
   }
   // One person may have been added or corrected, so each such export takes a
-  // decision. A site that refused it could never use the table again.
-  if (unmatched.empty() || is_known_export ||
-      rules_.similar_rows != v1::Site::HOLD)
-    return;
+  // decision.
+  if (unmatched.empty() || is_known_export) return;
   Hold(absl::StrCat("The table has been rewritten since run ",
                     unmatched.begin()->second->run(),
                     ", so this site cannot tell whether only a few rows or "
