@@ -213,6 +213,20 @@ absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
 
 namespace {
 
+// An epsilon for single rows does not hold for a person who has several.
+absl::Status ProtectsPersons(const std::string& unit_column,
+                             const v1::RunConfig& config) {
+  const v1::Dp& dp = config.privacy().dp();
+  if (!config.privacy().has_dp() || unit_column.empty() ||
+      dp.unit() == v1::Dp::CLIENT || dp.unit_column() == unit_column)
+    return absl::OkStatus();
+  return RefusedBySite(
+      absl::StrCat("this site protects all rows of a person together, so the "
+                   "run must set privacy.dp.unit_column to \"",
+                   unit_column, "\" or privacy.dp.unit to CLIENT"),
+      "unit_column");
+}
+
 // `site` may also be the limits of a data set.
 absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Privacy& privacy = config.privacy();
@@ -252,15 +266,8 @@ absl::Status HasProtections(const v1::Site& site, const v1::RunConfig& config) {
         "privacy.dp",
         "max_epsilon");
   }
-  if (site.has_max_epsilon() && !site.unit_column().empty() &&
-      privacy.dp().unit() != v1::Dp::CLIENT &&
-      privacy.dp().unit_column() != site.unit_column()) {
-    return RefusedBySite(
-        absl::StrCat("this site protects all rows of a person together, so the "
-                     "run must set privacy.dp.unit_column to \"",
-                     site.unit_column(), "\" or privacy.dp.unit to CLIENT"),
-        "unit_column");
-  }
+  if (site.has_max_epsilon())
+    PARLEY_RETURN_IF_ERROR(ProtectsPersons(site.unit_column(), config));
   // Whether the limit is reached would reveal how many rows the run selects.
   if (site.has_max_local_steps() && privacy.has_dp() && !ProtectsRows(config) &&
       config.local().has_sgd() && !config.local().sgd().has_steps() &&
@@ -283,7 +290,8 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
   for (const v1::SiteDataset& dataset : site.dataset()) {
     PARLEY_RETURN_IF_ERROR(HasProtections(dataset.limits(), config));
   }
-  return HasProtections(site, config);
+  PARLEY_RETURN_IF_ERROR(HasProtections(site, config));
+  return ProtectsPersons(UnitColumnOf(site), config);
 }
 
 absl::Status AllowsSubmitter(const v1::Site& site,

@@ -128,6 +128,9 @@ TEST_F(SitePrivacyTest, RequiresDifferentialPrivacyForItsUnit) {
   ExpectRefused(site, config, "unit_column to \"patient\"");
   dp.set_unit_column("visit");
   ExpectRefused(site, config, "unit_column to \"patient\"");
+  v1::Site without_budget;
+  without_budget.set_unit_column("patient");
+  ExpectRefused(without_budget, config, "unit_column to \"patient\"");
   dp.set_unit_column("patient");
   EXPECT_OK(AllowsPrivacy(site, config));
   dp.clear_unit_column();
