@@ -3,6 +3,7 @@
 #include <cstddef>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/printable.h"
@@ -40,6 +41,27 @@ size_t FindClosing(absl::string_view text, size_t at) {
   return text.size();
 }
 
+// Shortens each absolute path to the name of its file.
+std::string WithoutFolders(absl::string_view text) {
+  std::string told;
+  for (size_t at = 0; at < text.size();) {
+    const bool begins_path =
+        text[at] == '/' &&
+        (at == 0 || absl::StrContains(" :=(\"", text[at - 1]));
+    size_t file = at;
+    // A folder's name may have spaces, but one before a slash begins a path.
+    for (size_t i = at + 1; begins_path && i < text.size(); ++i) {
+      if (absl::StrContains(",:;\"\n", text[i])) break;
+      if (text[i] != '/') continue;
+      if (text[i - 1] == ' ' || i == at + 1) break;  // The latter is a URL.
+      file = i;
+    }
+    absl::StrAppend(&told, file > at ? ".../" : text.substr(at, 1));
+    at = file + 1;
+  }
+  return told;
+}
+
 }  // namespace
 
 std::string WithoutValues(absl::string_view reason) {
@@ -51,7 +73,7 @@ std::string WithoutValues(absl::string_view reason) {
     told += "'...'";
     at = FindClosing(reason, open + 1) + 1;
   }
-  return Printable(told, kMost);
+  return Printable(WithoutFolders(told), kMost);
 }
 
 absl::string_view ReasonToReport(const v1::RunConfig& config,

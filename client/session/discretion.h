@@ -13,6 +13,7 @@ namespace parley {
 
 // Returns `reason`, cut to 2000 bytes, with all single-quoted text replaced by
 // '...'. Errors quote data values that way, and those must not leave the site.
+// Absolute paths lose their folders.
 std::string WithoutValues(absl::string_view reason);
 
 // Returns the text of `error`, unless the run has privacy.dp and the text may

@@ -19,6 +19,15 @@ TEST(DiscretionTest, ValuesStayHere) {
   EXPECT_LT(WithoutValues(std::string(5000, 'x')).size(), 2010u);
 }
 
+TEST(DiscretionTest, FoldersStayHere) {
+  EXPECT_EQ(WithoutValues("--data csv:/srv/hiv clinic/a.csv,target=y: cannot "
+                          "open /srv/a.csv or /home/ann/b.csv"),
+            "--data csv:.../a.csv,target=y: cannot open .../a.csv or "
+            ".../b.csv");
+  for (const char* text : {"20 Mbit/s in a/b/c", "age / 2 / 3", "https://a/b"})
+    EXPECT_EQ(WithoutValues(text), text);
+}
+
 TEST(DiscretionTest, QuotesWithinAValueDoNotEndIt) {
   for (const char* value : {"5' 11 tall", "'", "''", "a'", "'a' or b", ""}) {
     EXPECT_EQ(WithoutValues("column x: " + QuoteValue(value) + " is invalid"),
