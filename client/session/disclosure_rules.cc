@@ -9,7 +9,6 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/config/run_queries.h"
-#include "common/config/weights_column.h"
 #include "common/config/workload.h"
 
 namespace parley {
@@ -64,6 +63,14 @@ std::string UnitColumnOf(const v1::Site& site) {
              : site.dataset(0).limits().unit_column();
 }
 
+bool StatesDisclosureRule(const v1::Site& site) {
+  // A site that has turned the rules off may still count persons in its budget.
+  return site.min_rows() > 1 ||
+         (site.has_max_leverage() && site.max_leverage() < 1) ||
+         site.similar_rows() != v1::Site::RECORD ||
+         (!UnitColumnOf(site).empty() && !site.resolved().disclosure_off());
+}
+
 DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   const v1::Site& of_data =
       site.dataset().empty() ? site : site.dataset(0).limits();
@@ -76,34 +83,25 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
       (covers_persons(site) || covers_persons(of_data))) {
     return {.lifted = true};
   }
-  const v1::Data& data = config.data();
+  if (!site.has_disclosure() && !StatesDisclosureRule(site)) return {};
+  const bool has_partners = site.disclosure().pool_with_pinned_sites() &&
+                            !config.has_gossip() &&
+                            !site.secure_sum().sites().empty();
   DisclosureRules rules = {
-      .complete = site.has_disclosure(),
-      .has_question =
-          HasQuestion(data) || !data.dataset().empty() ||
-          !data.formula().empty() || !config.describe().weights().empty() ||
-          !WeightsColumnOf(config).empty() ||
-          WorkloadOf(config).selects_columns || !config.describe().by().empty(),
+      .apply = true,
       .has_plan = site.has_approval() && config.has_study(),
-      .pools = site.disclosure().pool_with_pinned_sites() &&
-               !config.has_gossip() && !site.secure_sum().sites().empty() &&
-               !WaivesSecureSum(site, config),
-      .limits_levels = site.has_min_rows(),
+      .pools = has_partners && !WaivesSecureSum(site, config),
       .min_persons =
           site.has_min_rows() ? site.min_rows() : kDefaultSiteMinRows,
       .unit_column = unit,
+      .max_leverage =
+          site.has_max_leverage() ? site.max_leverage() : kDefaultMaxLeverage,
       .similar_rows = site.similar_rows(),
       .is_automatic =
           site.resolved().automatic_similar_rows() && !site.has_approval()};
-  if (rules.complete || WorkloadOf(config).selects_columns ||
-      (HasModel(config) && WorkloadOf(config).is_exact_analysis)) {
-    rules.max_leverage = site.has_max_leverage() ? site.max_leverage()
-                         : site.min_rows() > 1   ? kDefaultMaxLeverage
-                                                 : 1;
-  }
   const v1::StudyPlan::Analysis analysis = WorkloadOf(config).analysis;
   const bool fits = analysis == v1::StudyPlan::FIT;
-  if (rules.pools) {
+  if (has_partners) {
     // A plan's fits pool no terms.
     rules.is_pooled = (fits && !rules.has_plan) ||
                       analysis == v1::StudyPlan::TREES || Describes(config);

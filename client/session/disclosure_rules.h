@@ -17,15 +17,11 @@ inline constexpr double kDefaultMaxLeverage = 0.9;
 struct DisclosureRules {
   // Returns a text such as "fewer than 10 persons".
   std::string TooFew() const;
-  // Returns whether the run is compared with others, and remembered.
-  bool compares() const { return has_question || complete; }
 
   // The site's own budget pays for the run's noise, so no rule applies.
   bool lifted = false;
-  // The rules cover every kind of run and answer, as with Site.disclosure.
-  bool complete = false;
-  // The run chooses rows or columns, which every site checks.
-  bool has_question = false;
+  // A site has all of the rules, or none and the defaults below.
+  bool apply = false;
   // The administrator approves the run's filter, in a plan or by itself.
   bool has_plan = false;
   // Small counts may enter secure sums; see SiteDisclosure.
@@ -37,9 +33,7 @@ struct DisclosureRules {
   bool is_pooled = false;
   std::string partners = {};
   int32_t required_partners = 0;  // So that `partners` is true of each sum.
-  // The threshold also applies to each level of a derived factor.
-  bool limits_levels = false;
-  int64_t min_persons = kDefaultSiteMinRows;
+  int64_t min_persons = 1;
   std::string unit_column = {};  // If it is empty, each row is a person.
   double max_leverage = 1;
   v1::Site::SimilarRows similar_rows = v1::Site::RECORD;
@@ -52,6 +46,9 @@ struct DisclosureRules {
 // them off. Without a folder for decisions, it refuses the runs that it would
 // hold.
 void AddBuiltInRules(bool has_state, v1::Site& site);
+
+// Returns whether `site` asks for one of the rules, and so has all of them.
+bool StatesDisclosureRule(const v1::Site& site);
 
 // In these, `site` is the run's, from DataForRun.
 std::string UnitColumnOf(const v1::Site& site);

@@ -207,6 +207,13 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
                           "approval {}, or remove it");
     }
   }
+  v1::Site rules = site;
+  rules.mutable_resolved()->set_disclosure_off(true);
+  if (site.disclosure().off() && StatesDisclosureRule(rules)) {
+    complaints.Conflict("disclosure.off",
+                        "turns off min_rows, max_leverage and similar_rows "
+                        "too; remove either them or it");
+  }
   if (site.has_resolved()) complaints.Value("resolved", "cannot be set");
   const TrainingHours hours(site, &complaints);
   CheckSiteSecureSum(site.secure_sum(), complaints);

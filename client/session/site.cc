@@ -394,7 +394,7 @@ absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
   // The gate has counted them exactly if the data is CSV, which has named
   // columns.
   if (const double share = config.data().held_out();
-      rules.complete && share > 0 && config.data().columns().empty() &&
+      rules.apply && share > 0 && config.data().columns().empty() &&
       sums->rows() * share / (1 - share) <
           static_cast<double>(rules.min_persons))
     return RefusedSplit(rules);

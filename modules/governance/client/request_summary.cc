@@ -133,7 +133,7 @@ void AddThresholds(const RunData& data, const v1::RunConfig& run,
                    v1::RunRequest& request) {
   const DisclosureRules rules = RulesFor(data.site, run);
   v1::Site own;
-  own.set_min_rows(rules.compares() ? rules.min_persons : data.site.min_rows());
+  own.set_min_rows(rules.apply ? rules.min_persons : data.site.min_rows());
   own.set_max_leverage(ChecksRows(data, run) ||
                                WorkloadOf(run).is_exact_analysis
                            ? rules.max_leverage
@@ -141,7 +141,7 @@ void AddThresholds(const RunData& data, const v1::RunConfig& run,
   own.set_similar_rows(ChecksRows(data, run) ? rules.similar_rows
                                              : v1::Site::RECORD);
   own.set_unit_column(rules.unit_column);
-  if (rules.complete) own.mutable_disclosure();
+  if (rules.apply) own.mutable_disclosure();
   if (data.site.has_secure_sum() && !run.has_gossip() &&
       !WaivesSecureSum(data.site, run))
     own.mutable_secure_sum();

@@ -199,7 +199,7 @@ class ApprovalTest(unittest.TestCase):
         self.client("north", site=None)
         self.client("south")
         rows = 'data { where: "age > %d" %s } cohort { min: 2 }'
-        train = "model { logistic {} }" + LOCAL + "stop { rounds: 2 }"
+        train = "model { logistic {} }" + LOCAL.replace(": 20", ": 30") + "stop { rounds: 2 }"
         prepare = "prepare { auto {} }"
         for name, text in {
                 "survey": train + rows % (66, prepare),
@@ -236,10 +236,10 @@ class ApprovalTest(unittest.TestCase):
                    + LOCAL + "stop { rounds: 1 }")
         self.write("peers", "".join(
             f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}' for name in "ab"))
+        self.write("site", "disclosure {}")
         done = subprocess.run(
             [BIN / "parley-client", "--gossip", "ring", "--peers-file", "peers", "--name", "a",
-             "--dir",
-             "out", "--data", "csv:north.csv,target=sick"],
+             "--dir", "out", "--data", "csv:north.csv,target=sick", "--site-file", "site"],
             cwd=self.folder, text=True, capture_output=True, timeout=PATIENCE, check=False)
         self.assertIn("fewer than 10 rows", done.stderr)
 

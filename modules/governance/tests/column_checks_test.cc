@@ -136,10 +136,13 @@ TEST_F(ColumnChecksTest, RefusesIsolatingFitsAndNamesTheTerm) {
   EXPECT_EQ(Refusal(Fit("sbp ~ ward - 1")), "");
 }
 
-TEST_F(ColumnChecksTest, ReleasedSiteFilesKeepTheirMeaning) {
+TEST_F(ColumnChecksTest, AnyRuleInASiteFileTurnsOnAllOfThem) {
   EXPECT_EQ(Refusal(Fit("sbp ~ ward"), ""), "");
   EXPECT_EQ(Refusal(Fit("sbp ~ ward"), "min_rows: 10 max_leverage: 1"), "");
-  EXPECT_EQ(Refusal(Sgd(1, "held_out: 0.01"), "min_rows: 10"), "");
+  for (const char* rule : {"min_rows: 5", "max_leverage: 0.5",
+                           "unit_column: 'id'", "similar_rows: REFUSE"}) {
+    EXPECT_THAT(Refusal(Sgd(1), rule), HasSubstr("batch_size")) << rule;
+  }
 }
 
 TEST_F(ColumnChecksTest, BatchesAndHeldOutRowsNeedEnoughPersons) {
@@ -192,6 +195,8 @@ TEST_F(ColumnChecksTest, TreesNeedPartnersAndLargeLeaves) {
           "min_rows: 10"),
       HasSubstr("max_epsilon"));
   EXPECT_THAT(Refusal(trees(9), kPooling), HasSubstr("at least 10"));
+  EXPECT_THAT(Refusal(trees(12), absl::StrCat(kPooling, " min_rows: 12")),
+              HasSubstr("trees.min_rows to at least 12"));
   EXPECT_EQ(Refusal(trees(10), kPooling), "");
   EXPECT_TRUE(gate_.table().options().threshold.pools_categories);
   const auto weighted = [&](int least, const std::string& weight) {

@@ -66,7 +66,11 @@ auto RefusedFor(const char* reason) {
 
 class GateTest : public ::testing::Test {
  protected:
-  GateTest() { WriteAll(file_, Patients(1, 100)); }
+  GateTest() {
+    WriteAll(file_, Patients(1, 100));
+    data_.site.mutable_disclosure();
+    data_.site.set_min_rows(10);
+  }
 
   // As a client that has just been started.
   absl::StatusOr<Holds> Admit(const v1::RunConfig& config,
@@ -125,11 +129,16 @@ TEST_F(GateTest, ARunCanOnlyRaiseTheThreshold) {
   EXPECT_OK(Admit(run));
 }
 
-TEST_F(GateTest, LeavesRunsWithoutAQuestionAlone) {
+TEST_F(GateTest, ASiteHasAllRulesOrNone) {
   WriteAll(file_, Patients(4, 6));
-  EXPECT_OK(Admit(QuestionRun("", "old")));
+  const std::vector runs = {QuestionRun("", "plain"),
+                            FilteredRun("id == 5", "one")};
+  for (const v1::RunConfig& run : runs)
+    EXPECT_THAT(Admit(run), RefusedFor("fewer"));
+  data_.site.Clear();
+  EXPECT_OK(Admit(runs[0]));
+  EXPECT_OK(Admit(runs[1]));
   EXPECT_FALSE(std::filesystem::exists(history_));
-  EXPECT_THAT(Admit(QuestionRun("outcome: 'y'", "new")), RefusedFor("fewer"));
 }
 
 TEST_F(GateTest, RowsOfWeightZeroAreNotUsed) {
@@ -194,7 +203,8 @@ TEST_F(GateTest, RefusesAnOutcomeThatWouldListRareValues) {
   run.mutable_model()->mutable_linear_regression();
   EXPECT_OK(Admit(run));
   data_.spec = "csv:" + file_ + ",target=id";
-  EXPECT_OK(Admit(QuestionRun("outcome: 'id'", "own")));
+  EXPECT_THAT(Admit(QuestionRun("outcome: 'id'", "own")),
+              RefusedFor("as a class"));
 }
 
 TEST_F(GateTest, RecordsSimilarRowsByDefault) {
@@ -267,8 +277,6 @@ TEST_F(GateTest, CountsAgainIfALogOrACatalogBesideTheFileChanges) {
 }
 
 TEST_F(GateTest, AsksOnceForEachSetOfRows) {
-  data_.site.mutable_disclosure();
-  data_.site.set_min_rows(10);
   data_.site.set_similar_rows(v1::Site::HOLD);
   ASSERT_THAT(*Filter("id <= 50", "first"), IsEmpty());
   Gate gate(std::make_shared<RowHistory>(history_));
@@ -286,8 +294,6 @@ TEST_F(GateTest, AsksOnceForEachSetOfRows) {
 }
 
 TEST_F(GateTest, ComparesSizesAfterEveryRowHasChanged) {
-  data_.site.mutable_disclosure();
-  data_.site.set_min_rows(10);
   data_.site.set_similar_rows(v1::Site::HOLD);
   ASSERT_THAT(*Filter("id <= 40", "first"), IsEmpty());
   EXPECT_THAT(*Filter("id > 58", "disjoint"), IsEmpty());
@@ -299,7 +305,6 @@ TEST_F(GateTest, ComparesSizesAfterEveryRowHasChanged) {
 }
 
 TEST_F(GateTest, ASiteThatRefusesSimilarRowsRefusesARewrittenExport) {
-  data_.site.mutable_disclosure();
   data_.site.set_similar_rows(v1::Site::REFUSE);
   ASSERT_OK(Filter("id <= 40", "first"));
   WriteAll(file_, absl::StrReplaceAll(Patients(1, 100),
@@ -447,7 +452,8 @@ class GuardedSessionTest : public SessionDriverTest {
       options.row_history = history_;
       options.survey = [](const v1::RunConfig&) { return v1::DataSummary(); };
     };
-    other_ = {"csv:" + file + ",target=y", {}};
+    site_.mutable_disclosure();
+    other_ = {"csv:" + file + ",target=y", site_};
   }
 
   v1::ServerMessage Admission(const std::string& where) {
@@ -477,7 +483,7 @@ class GuardedSessionTest : public SessionDriverTest {
   }
   // A later preview then finds nothing, as for the terms of a large table.
   void ClearHistory() {
-    ASSERT_OK(history_->Update([](v1::RowHistory& all) { all.clear_sets(); }));
+    ASSERT_OK(history_->Update([](v1::RowHistory& all) { all.Clear(); }));
   }
   // Accepts the offer, and then gives its reading a reason for a hold.
   void AcceptBeforeASimilarRun(bool surveys = false) {
@@ -650,7 +656,7 @@ TEST_F(GuardedSessionTest, ConvertsAFileForItsRequestOffTheControlThread) {
   Start();
   Offer("id <= 50");
   EXPECT_THAT(*folder.List(), IsEmpty());
-  Work();
+  while (work_.RunOne()) Settle();
   EXPECT_THAT(*folder.List(), SizeIs(1));
 }
 

@@ -300,7 +300,8 @@ class DescribeTest(unittest.TestCase):
                          self.describe("run"))
 
     def test_site_limits_and_refusals(self):
-        server = self.serve(f"{ONLY} {TRAIN} data {{ columns: ['age', 'score'] }}")
+        server = self.serve(f"describe {{ {CURVES} }} cohort {{ min: 2 }} {TRAIN} "
+                            "data { columns: ['age', 'score'] }")
         self.write("other.svm", "1 1:1\n")
         self.write("mlp.site", 'models: "mlp"')
         self.write("strict.site", "min_rows: 1000")
@@ -309,12 +310,13 @@ class DescribeTest(unittest.TestCase):
                                         data="csv:east.csv,target=died").wait(PATIENCE), 0)
         self.assertIn("requires CSV data", (self.folder / "svm.log").read_text())
         self.assertIn("not allowed", (self.folder / "picky.log").read_text())
-        self.client(server, "east", "--site-file", "strict.site")
+        self.assertNotEqual(
+            self.client(server, "east", "--site-file", "strict.site").wait(PATIENCE), 0)
         description = self.finish(server, SITES[1:])
         self.assertEqual(description["strata"][0]["rows"], (self.table.site != "east").sum())
         self.assertEqual([v["name"] for v in description["variables"]],
                          ["died", "age", "score", "arm"])
-        self.assertEqual(omitted(description), ["picky", "svm", "east"])
+        self.assertEqual(omitted(description), ["east", "picky", "svm"])
         self.assertEqual(len(server.rounds()), 2)
 
     def test_lost_site_is_named_and_a_killed_coordinator_resumes(self):

@@ -413,7 +413,7 @@ class FitAnalysesTest(unittest.TestCase):
                               "cohort { min: 1 }",
                               'derive { name: "v" expression: "exp(-id / 2)" }'))
         server = self.serve()
-        for limits, reason in (("", "10 effective rows"),
+        for limits, reason in (("disclosure {} max_leverage: 1", "10 effective rows"),
                                ("min_rows: 1 min_rows_per_term: 5", "requires 5 for each")):
             (self.folder / "site.textproto").write_text(limits)
             east = self.client(server, "east", "--site-file", "site.textproto")

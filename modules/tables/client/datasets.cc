@@ -91,7 +91,8 @@ void AddLimits(const v1::Site& own, v1::Site& site) {
 // Fills in the defaults of `disclosure`. Nobody reads the runs of an approved
 // plan, so all rules apply to them.
 void CompleteRules(const v1::RunConfig& config, v1::Site& site) {
-  if (config.has_study() && site.has_approval()) site.mutable_disclosure();
+  if ((config.has_study() && site.has_approval()) || StatesDisclosureRule(site))
+    site.mutable_disclosure();
   if (!site.has_disclosure()) return;
   if (!site.has_min_rows()) site.set_min_rows(kDefaultSiteMinRows);
   if (!site.has_max_leverage()) site.set_max_leverage(kDefaultMaxLeverage);
@@ -273,7 +274,8 @@ absl::StatusOr<RunData> ChooseData(const v1::Site& site,
                                     dataset.duckdb())));
   }
   // A data set cannot loosen the defaults of the whole site.
-  if (site.has_disclosure()) CompleteRules(config, data.site);
+  if (site.has_disclosure() || StatesDisclosureRule(data.site))
+    CompleteRules(config, data.site);
   PARLEY_RETURN_IF_ERROR(AddDataset(
       site, dataset, static_cast<int>(place - site.dataset().begin()), config,
       data));

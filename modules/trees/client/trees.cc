@@ -97,9 +97,7 @@ absl::Status AllowsTreeSettings(const v1::Site& site,
         "on noise only within a max_epsilon of its own",
         "min_rows");
   }
-  if (rules.complete) {
-    PARLEY_RETURN_IF_ERROR(AllowsLeaves(rules, config));
-  }
+  PARLEY_RETURN_IF_ERROR(AllowsLeaves(rules, config));
   const int64_t rows = config.model().trees().min_rows();
   if (rows >= site.min_rows()) {
     return absl::OkStatus();

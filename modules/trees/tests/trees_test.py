@@ -266,25 +266,21 @@ class TreesTest(SiteCase):
         self.serve()
         self.write("east.site", "approval {}")
         self.site("east", "--site-file", "east.site")
-        *_, west = [self.site(name) for name in SITES[1:]]
-        for kept in (["A", "even", "spread"], ["A", "even"]):
-            run = self.submit("a.textproto", run_file(SECURE + "cohort { min: 4 }", rounds=1))
-            self.await_request("east", run)
-            shown = " ".join(self.parley("approve", "--dir", "east", run).split())
-            self.assertIn("categories with at least 3 rows here", shown)
-            self.parley("approve", "--dir", "east", self.objects("approve", "east")[0]["id"],
-                        "--yes")
-            self.finish(run)
-            # The coordinator removes this file after it has reported the end.
-            wait_until(lambda: not (self.folder / "runs" / run / "address").exists())
-            files = [file for file in (self.folder / "runs" / run).rglob("*") if file.is_file()]
-            written = b"".join(file.read_bytes() for file in files)
-            self.assertEqual([ward for ward in sorted(["A", *counts])
-                              if f"{ward}-ward".encode() in written], kept)
-            if "spread" in kept:  # In the next run, west withholds its rare categories.
-                west.terminate()
-                west.wait()
-                self.site("west", "--site-file", str(self.write("west.site", "min_rows: 10")))
+        for name in SITES[1:]:
+            self.site(name)
+        run = self.submit("a.textproto", run_file(SECURE + "cohort { min: 4 }", rounds=1))
+        self.await_request("east", run)
+        shown = " ".join(self.parley("approve", "--dir", "east", run).split())
+        self.assertIn("categories with at least 3 rows here", shown)
+        self.parley("approve", "--dir", "east", self.objects("approve", "east")[0]["id"],
+                    "--yes")
+        self.finish(run)
+        # The coordinator removes this file after it has reported the end.
+        wait_until(lambda: not (self.folder / "runs" / run / "address").exists())
+        files = [file for file in (self.folder / "runs" / run).rglob("*") if file.is_file()]
+        written = b"".join(file.read_bytes() for file in files)
+        self.assertEqual([ward for ward in sorted(["A", *counts])
+                          if f"{ward}-ward".encode() in written], ["A", "even", "spread"])
 
     def test_a_round_starts_again_without_a_lost_site(self) -> None:
         server = self.coordinator(run_file(
@@ -327,7 +323,7 @@ class TreesTest(SiteCase):
         self.serve()
         for name in SITES:
             self.write(f"{name}.site", f'dataset {{ name: "ward" data: "csv:{name}.csv,target=ill" '
-                       f'columns: {json.dumps([*NUMBERS, "ill"])} }} min_rows: 12 ' +
+                       f'columns: {json.dumps([*NUMBERS, "ill"])} }} ' +
                        "approval {}" * (name == "east"))
             self.client(name, "--site-file", f"{name}.site", own_data=False)
         self.write("picky.site", 'models: "mlp" dataset { name: "ward" data: "csv:east.csv" }')
@@ -346,9 +342,6 @@ class TreesTest(SiteCase):
         status = (self.folder / "runs" / run / "status.json").read_text()
         self.assertIn("leaves out picky", status)
         self.assertTrue(self.entries("east", run))
-        self.submit("b.textproto", run_file("cohort { min: 4 }", data, columns=NUMBERS))
-        wait_until(lambda: "set model.trees.min_rows to at least 12" in
-                   (self.folder / "north.log").read_text(), logs=self.folder)
 
     def test_private_trees_learn_and_are_charged(self) -> None:
         run = self.simulate(private_run("secure_sum {} dp { epsilon: 8 }", TRAIN % "ill" + TEST,

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 #include <cstdint>
-#include <filesystem>
 #include <memory>
 #include <set>
 #include <string>
@@ -23,6 +22,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/weights_column.h"
 #include "common/config/workload.h"
 #include "common/features/rules/validate.h"
 #include "common/measures/model_measures.h"
@@ -57,15 +57,12 @@ absl::Status RefusedForRareValues(absl::string_view why,
   return ForLackOfRows(RefusedBySite(why, rule));
 }
 
-// Returns whether the client reads the data itself, and can read it twice.
-bool IsReadableTwice(const std::string& spec) {
-  const auto form = ReadOwnDataForm(spec);
-  return form.ok() &&
-         std::ranges::none_of(PathsOf(DataSource{.kind = *form}),
-                              [](const std::string& path) {
-                                std::error_code ignored;
-                                return std::filesystem::is_other(path, ignored);
-                              });
+bool ChoosesRowsOrColumns(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return HasQuestion(data) || !data.dataset().empty() ||
+         !data.formula().empty() || !config.describe().weights().empty() ||
+         !WeightsColumnOf(config).empty() ||
+         WorkloadOf(config).selects_columns || !config.describe().by().empty();
 }
 
 // Adds advice to an error that local.newton.lacking would prevent.
@@ -103,12 +100,11 @@ absl::Status AllowsWeightedCurves(const v1::RunConfig& config,
 bool ChecksRows(const RunData& data, const v1::RunConfig& config) {
   const DisclosureRules rules = RulesFor(data.site, config);
   const auto form = ReadOwnDataForm(data.spec);
+  // Even a site without rules hides columns, and reports what it lacks.
+  const v1::Newton& newton = config.local().newton();
   return form.ok() && std::holds_alternative<CsvOptions>(*form) &&
          !config.model().has_custom() &&
-         (rules.has_question || rules.complete ||
-          !config.local().newton().cluster().empty() ||
-          !rules.unit_column.empty() ||
-          (rules.max_leverage < 1 && IsReadableTwice(data.spec)));
+         (rules.apply || !newton.cluster().empty() || newton.lacking() != 0);
 }
 
 Gate::Gate(std::shared_ptr<RowHistory> history)
@@ -124,7 +120,7 @@ absl::Status Gate::CheckCluster() const {
       FindCsvLayout(ReaderOptions(data_.spec, config_, RowReader::kSurvey)));
   const Expression& id = layout.derived.back().expression.args[0];
   if (id.op == Expression::Op::kDerived) {
-    if (!rules_.complete) return absl::OkStatus();
+    if (!rules_.apply) return absl::OkStatus();
     return RefusedBySite(
         "at this site, local.newton.cluster must not be a derived column",
         "disclosure");
@@ -139,8 +135,7 @@ absl::Status Gate::CheckCluster() const {
 
 // Otherwise one person's rows would be a group that is large enough.
 absl::Status Gate::CheckUnit() {
-  if (!rules_.complete || !rules_.unit_column.empty() ||
-      rules_.min_persons <= 1)
+  if (!rules_.unit_column.empty() || rules_.min_persons <= 1)
     return absl::OkStatus();
   if (!person_column_) person_column_ = FindRecurringPersons(data_.spec);
   if (person_column_->empty()) return absl::OkStatus();
@@ -156,7 +151,7 @@ absl::Status Gate::CheckUnit() {
 
 absl::Status Gate::CheckSize() const {
   DisclosureRules raised = rules_;
-  if (rules_.has_question) {
+  if (ChoosesRowsOrColumns(config_)) {
     raised.min_persons =
         std::max({rules_.min_persons, config_.data().prepare().min_rows(),
                   config_.describe().min_rows()});
@@ -176,7 +171,7 @@ absl::Status Gate::CheckSize() const {
 absl::Status Gate::CheckGroups() const {
   const int64_t persons = census_.PersonsIn(census_.used);
   if (const double share = config_.data().held_out();
-      rules_.complete && share > 0 && HasModel(config_)) {
+      rules_.apply && share > 0 && HasModel(config_)) {
     const std::vector<bool> held_out = census_.HeldOut();
     const int64_t fewest = ProtectsRows(config_)
                                ? std::llround(std::min(share, 1 - share) *
@@ -204,8 +199,7 @@ absl::Status Gate::CheckGroups() const {
 
 // `rows` is 0 if the gate does not read them.
 absl::Status Gate::CheckBatches(int64_t rows) const {
-  if (!rules_.complete || !config_.local().has_sgd() ||
-      config_.evaluation().only())
+  if (!config_.local().has_sgd() || config_.evaluation().only())
     return absl::OkStatus();
   auto batch = static_cast<double>(config_.local().sgd().batch_size());
   // DP-SGD samples at a rate that follows from the rows that the run claims.
@@ -213,7 +207,7 @@ absl::Status Gate::CheckBatches(int64_t rows) const {
       rows > 0 && claimed > 0) {
     batch *= static_cast<double>(rows) / static_cast<double>(claimed);
   }
-  if (batch >= static_cast<double>(threshold_.min_rows))
+  if (!rules_.apply || batch >= static_cast<double>(threshold_.min_rows))
     return absl::OkStatus();
   return RefusedBySite(
       absl::StrCat(
@@ -307,9 +301,8 @@ void Gate::MakeTable() {
       .threshold = threshold_,
       .rule = {threshold_.min_rows > 0 && checks_rows_ ? rules_.min_persons
                                                        : threshold_.min_rows},
-      .max_leverage =
-          checks_rows_ || IsReadableTwice(data_.spec) ? rules_.max_leverage : 1,
-      .complete = rules_.complete,
+      .max_leverage = rules_.max_leverage,
+      .complete = rules_.apply,
       .pools = rules_.pools,
       .pools_terms = rules_.pools_terms,
       .refuse = RefusedBySite};
@@ -319,7 +312,7 @@ void Gate::MakeTable() {
     if (!rules_.unit_column.empty()) options.persons = census_.persons;
     options.training = RowCensus::ListOf(census_.trains);
   }
-  if (checks_rows_ && rules_.complete) {
+  if (checks_rows_ && rules_.apply) {
     options.hashes = census_.hashes;
     options.origins = census_.origins;
     // Commit reports a history that cannot be read.
@@ -376,8 +369,7 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
 
 absl::Status Gate::CheckRows(RowReader reader) {
   gap_.Clear();
-  threshold_ = {.min_rows = data_.site.min_rows(),
-                .bin_means = !rules_.complete};
+  threshold_ = {.min_rows = data_.site.min_rows(), .bin_means = !rules_.apply};
   if (!checks_rows_) {
     if (!rules_.unit_column.empty()) {
       PARLEY_RETURN_IF_ERROR(AllowsSettings(data_.site, config_));
@@ -457,8 +449,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> Gate::Guard(
   // A design includes the outcome of the training rows.
   const bool has_design =
       trains && (sums == nullptr || WorkloadOf(config_).is_exact_analysis);
-  if (checks && rules_.complete &&
-      TargetKindOf(config_.model()) == TargetKind::kReal &&
+  if (checks && TargetKindOf(config_.model()) == TargetKind::kReal &&
       (!has_design || config_.data().held_out() > 0)) {
     PARLEY_RETURN_IF_ERROR(
         DeclareEvaluation(data_.spec, config_, census_, *table_));

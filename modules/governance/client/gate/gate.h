@@ -104,7 +104,7 @@ class Gate {
 
   // A site that is left out reveals nothing of its rows, except by its levels.
   bool ComparesRows() const {
-    return checks_rows_ && rules_.compares() &&
+    return checks_rows_ && rules_.apply &&
            (!gap_.left_out() || !gap_.levels().empty());
   }
 

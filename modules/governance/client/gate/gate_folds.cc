@@ -66,8 +66,7 @@ absl::Status Gate::CheckOtherFolds(RowReader reader) {
   std::set<std::string> conditions = ConditionsOf(config_.data().where());
   const auto first = std::ranges::find_if(conditions, ExcludesFirstFold);
   // Without the tag, the run is the analyst's own split.
-  if (!ComparesRows() || !rules_.complete || first == conditions.end() ||
-      !HasModel(config_) ||
+  if (!ComparesRows() || first == conditions.end() || !HasModel(config_) ||
       std::ranges::count(config_.tags(), kNoReportTag) == 0)
     return absl::OkStatus();
   const Syntax fold = ParseOrName(conditions.extract(first).value()).args[0];

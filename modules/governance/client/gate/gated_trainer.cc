@@ -58,7 +58,7 @@ class GatedTrainer final : public ForwardingTrainer, private SumTrainer {
 
   absl::StatusOr<TrainResult> Checked(absl::StatusOr<TrainResult> result,
                                       const char* what) const {
-    if (!rules_.complete || !result.ok() || result->examples == 0 ||
+    if (!rules_.apply || !result.ok() || result->examples == 0 ||
         result->examples >= static_cast<double>(rules_.min_persons))
       return result;
     return RefusedBySite(
@@ -104,7 +104,7 @@ std::unique_ptr<Trainer> WithGate(std::unique_ptr<Trainer> trainer,
                                   int64_t min_batch_rows, Coverage coverage) {
   // A training loop counts steps or tokens, and knows nothing of rows.
   if (trainer->AsLoop() != nullptr ||
-      (!rules.complete && trainer->AsSums() == nullptr))
+      (!rules.apply && trainer->AsSums() == nullptr))
     return trainer;
   return std::make_unique<GatedTrainer>(std::move(trainer), rules,
                                         min_batch_rows, std::move(coverage));

@@ -87,7 +87,7 @@ std::set<int64_t> PersonsOfRareClasses(const SiteColumn& outcome,
 bool LeavesOutRarePersons(const DisclosureRules& rules,
                           const v1::RunConfig& config) {
   const v1::Data& data = config.data();
-  return rules.complete && rules.max_leverage < 1 && HasModel(config) &&
+  return rules.max_leverage < 1 && HasModel(config) &&
          !WorkloadOf(config).selects_columns && !config.evaluation().only() &&
          !config.privacy().has_dp() && data.has_prepare() &&
          data.formula().empty() && data.where().empty() &&

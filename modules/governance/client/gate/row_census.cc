@@ -250,18 +250,11 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   PARLEY_ASSIGN_OR_RETURN(const std::string state, StateOfFile(csv.path));
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
   const CsvLayout& layout = rows.layout();
-  // Unless its rules are complete, the site has agreed to send the labels of
-  // its own target.
-  const bool own_target =
-      !rules.complete && layout.target &&
-      *layout.target < layout.file_columns &&
-      (csv.outcome_column.empty() || csv.outcome_column == csv.target);
   RareValues rare(layout,
                   {.min_persons = rules.min_persons,
-                   .labels = !own_target && HasModel(config) &&
-                             !config.privacy().has_dp() &&
+                   .labels = HasModel(config) && !config.privacy().has_dp() &&
                              TargetKindOf(config.model()) != TargetKind::kReal,
-                   .levels = HasModel(config) && rules.limits_levels});
+                   .levels = HasModel(config)});
   std::optional<size_t> weights;
   for (size_t i = 0; i < csv.auxiliary.size(); ++i) {
     if (reader == RowReader::kTrainer &&
@@ -274,14 +267,14 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
       config.data().held_out() > 0 && HasModel(config) && !ProtectsRows(config);
   RowCensus taken = {
       .key = absl::StrCat(
-          state, ";", rules.TooFew(), rules.complete, splits, ";", rare.Key(),
-          ";", weights ? absl::StrCat(*weights) : "", ";",
+          state, ";", rules.TooFew(), rules.apply, splits, ";", rare.Key(), ";",
+          weights ? absl::StrCat(*weights) : "", ";",
           absl::StrJoin(layout.required, ","), ";",
           static_cast<int>(layout.decimal), ";", spec, ";",
           csv.lenient ? config.SerializeAsString() : QuestionKey(config)),
       .sets = {EmptyRowSet()},
       .min_rows = rules.min_persons};
-  if (rules.complete) {
+  if (rules.apply) {
     FindOrigins(
         layout, config.data(),
         FindRelatedColumns(std::get<CsvOptions>(*ReadOwnDataForm(spec))),
@@ -317,19 +310,20 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   }
   const int64_t persons = taken.PersonsIn(taken.used);
   taken.trains = taken.used;
-  if (splits && persons >= rules.min_persons) {
+  if (splits && persons >= rules.min_persons)
     PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, taken));
-    if (!rules.complete) taken.sets.resize(1);
-  }
   taken.left_out =
       unit ? DifferenceRule{.by_person = true}.Apart(all, taken.sets[0])
            : rows.counts().offered - persons;
-  if (unit) CountRowsOfPersons(rules.min_persons, taken);
-  if (!unit && rules.complete) SeparateEqualRows(taken.hashes);
+  if (unit) {
+    CountRowsOfPersons(rules.min_persons, taken);
+  } else {
+    SeparateEqualRows(taken.hashes);
+  }
   if (const auto column = rare.Find())
     taken.rare_column = layout.names[*column];
   taken.has_rare_label = rare.HasRareLabel();
-  const uint64_t first_row = rules.complete ? HashOfFirstRow(spec, hash_of) : 0;
+  const uint64_t first_row = HashOfFirstRow(spec, hash_of);
   for (v1::RowSet& set : taken.sets) {
     set.set_first_row(first_row);
     set.set_run(Printable(config.name()));

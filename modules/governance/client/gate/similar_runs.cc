@@ -163,7 +163,6 @@ Holds RunComparison::Add(const v1::RowHistory& run, int64_t left_out) {
 }
 
 void RunComparison::Accept(bool by_administrator) {
-  if (!rules_.complete) return;
   for (const int i : own_sets_) {
     history_.mutable_sets(i)->set_accepted(true);
     if (by_administrator && differs_in_rows_)
@@ -181,14 +180,13 @@ void RunComparison::CompareRows(const v1::RowSet& rows, int64_t left_out) {
   for (int i = own - 1; i >= 0; --i) {
     const v1::RowSet& set = history_.sets(i);
     const int64_t apart = rule_.Apart(set, rows);
-    if (rules_.complete && apart == 0 && set.accepted()) return;
+    if (apart == 0 && set.accepted()) return;
     if (rule_.IsSmall(apart) && !rule_.Accepts(set, rows))
       near.emplace_back(apart, i);
   }
   // The oldest of the nearest rarely changes while a request waits.
-  if (rules_.complete && !near.empty()) near = {std::ranges::min(near)};
-  for (const auto& [apart, i] : near) {
-    if (holds_.size() >= kMaxNamedRuns) break;
+  if (!near.empty() && holds_.size() < kMaxNamedRuns) {
+    const auto [apart, i] = std::ranges::min(near);
     const v1::RowSet& set = history_.sets(i);
     Note(apart,
          absl::StrCat("those of run ", set.run(),
@@ -392,8 +390,7 @@ void RunComparison::CompareSums(const v1::ColumnSketch& sketch) {
 }
 
 void RunComparison::Note(int64_t count, absl::string_view other) {
-  const bool explains = rules_.complete &&
-                        rules_.similar_rows == v1::Site::HOLD && holds_.empty();
+  const bool explains = rules_.similar_rows == v1::Site::HOLD && holds_.empty();
   Hold(absl::StrCat("Its rows differ from ", other, " by ", count,
                     rule_.by_person ? " person" : " row",
                     count == 1 ? "." : "s.",

@@ -36,7 +36,7 @@ class RunComparison {
   // count, so the result is the same if a run is resumed. `left_out` is the
   // distance of its first set from the whole data set.
   Holds Add(const v1::RowHistory& run, int64_t left_out);
-  // Lets other runs repeat what Add has added, if the rules are complete.
+  // Lets other runs repeat what Add has added.
   void Accept(bool by_administrator);
 
  private:
