@@ -251,7 +251,12 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
                                              Declarations* site) {
   const v1::Data& data = config.data();
   if (config.privacy().has_dp()) return NamesIn(csv);
-  if (data.has_prepare() && data.held_out() == 0) {
+  // A site's gate holds out no rows if they would be too few.
+  const bool trains_on_all =
+      data.held_out() == 0 ||
+      (site != nullptr && site->compares() &&
+       site->options().training.size() == site->options().hashes.size());
+  if (data.has_prepare() && trains_on_all) {
     return SummarizeRows(csv, config, {}, site);
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadCsvTargets(csv));
@@ -259,7 +264,8 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
                           SplitOwn(data, targets, config.seed()));
   if (data.has_prepare()) return SummarizeRows(csv, config, split.first, site);
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
-  summary.set_rows(std::ssize(split.first));
+  summary.set_rows(trains_on_all ? std::ssize(targets.values)
+                                 : std::ssize(split.first));
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
   PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
   return summary;
