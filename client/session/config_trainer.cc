@@ -115,9 +115,30 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFromMemory(
 }
 
 template <typename T>
+absl::StatusOr<PartData<T>> LoadEdited(const std::string& own_data,
+                                       v1::RunConfig config,
+                                       const RowEdits& edits) {
+  if (edits.trains_on_all) config.mutable_data()->clear_held_out();
+  PARLEY_ASSIGN_OR_RETURN(PartData<T> data, LoadOwn<T>(own_data, config));
+  if (edits.constants.empty()) return data;
+  const Batch<T> rows = data.train.All();
+  Examples<T> edited;
+  edited.rows = rows.rows;
+  edited.features = rows.features;
+  edited.dense.assign(rows.dense, rows.dense + rows.rows * rows.features);
+  edited.target.assign(rows.target, rows.target + rows.rows);
+  edited.imputed.assign(data.train.imputed().begin(),
+                        data.train.imputed().end());
+  edits.SetConstants(edited);
+  data.train = Dataset<T>(std::move(edited));
+  return data;
+}
+
+template <typename T>
 absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
                                               std::optional<int32_t> part,
-                                              const std::string& own_data) {
+                                              const std::string& own_data,
+                                              const RowEdits& edits) {
   if (own_data.empty()) {
     PARLEY_ASSIGN_OR_RETURN(PartData<T> data, LoadPart<T>(config, *part));
     return MakeFor<T>(config, std::move(data), /*own=*/false);
@@ -132,7 +153,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
           ? absl::StrCat("--data ", hides ? QuoteValue(own_data) : own_data,
                          ": ")
           : absl::StrCat("data set \"", dataset, "\": ");
-  absl::StatusOr<PartData<T>> data = LoadOwn<T>(own_data, config);
+  absl::StatusOr<PartData<T>> data = LoadEdited<T>(own_data, config, edits);
   if (!data.ok()) {
     return WithText(data.status(),
                     absl::StrCat(label, data.status().message()));
@@ -247,7 +268,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
 
 absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
     v1::RunConfig config, std::optional<int32_t> part,
-    const std::string& own_data, bool evaluate_only, absl::string_view client) {
+    const std::string& own_data, bool evaluate_only, absl::string_view client,
+    const RowEdits& edits) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   if (!own_data.empty()) SplitRowsByClient(client, &config);
   if (evaluate_only) EvaluateOnAllRows(&config);
@@ -262,8 +284,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
         "local data; start it with --data");
   }
   return DTypeOf(config) == DType::kFloat32
-             ? Make<float>(config, part, own_data)
-             : Make<double>(config, part, own_data);
+             ? Make<float>(config, part, own_data, edits)
+             : Make<double>(config, part, own_data, edits);
 }
 
 }  // namespace parley

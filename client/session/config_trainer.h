@@ -12,6 +12,7 @@
 #include "client/sdk/builtin_trainer.h"
 #include "client/sdk/rows_in_memory.h"
 #include "client/sdk/trainer.h"
+#include "client/session/row_edits.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -20,13 +21,14 @@ namespace parley {
 // its data, or those of `own_data` (own_data.h) where that is not empty, and
 // makes the trainer for them. With `evaluate_only` it evaluates on all rows.
 // With privacy.dp, the name `client` takes part in choosing the held-out rows.
+// `edits` apply to the rows of `own_data`, which must then be a CSV file.
 // InvalidArgument: a configuration or data that does not do;
 // FailedPrecondition: a custom model, or no part and no data; otherwise as the
 // loaders.
 absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
     v1::RunConfig config, std::optional<int32_t> part,
     const std::string& own_data, bool evaluate_only = false,
-    absl::string_view client = "");
+    absl::string_view client = "", const RowEdits& edits = {});
 
 // The same for rows in memory, as LoadOwn has those of a file.
 absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "client/session/config_trainer.h"
 #include "client/session/hooks.h"
 #include "common/base/status_macros.h"
 #include "common/wire/warnings.h"
@@ -139,13 +140,23 @@ class SiteOversight final : public Oversight {
           Admit(options, run.config(), RowReader::kTrainer, run.submitted_by());
       PARLEY_RETURN_IF_ERROR(holds_.status());
       is_last_ = true;
-      return [this, &factory](const v1::RunConfig& config,
-                              std::optional<int32_t> part)
+      // A script or a program of the site's own reads the rows by itself.
+      const bool can_edit = options.table != nullptr &&
+                            !options.trainer_features && !options.evaluate_only;
+      return [this, &factory, &options, can_edit](const v1::RunConfig& config,
+                                                  std::optional<int32_t> part)
                  -> absl::StatusOr<std::unique_ptr<Trainer>> {
         Gate& gate = site_.gate_;
         const TableSnapshot::Scope scope(gate.snapshot());
-        auto trainer =
-            gate.Guard(factory(config, part), site_.options_.evaluate_only);
+        const auto make = [&](const RowEdits& edits) {
+          return edits.empty()
+                     ? factory(config, part)
+                     : MakeConfigTrainer(config, part, options.own_data,
+                                         /*evaluate_only=*/false, options.name,
+                                         edits);
+        };
+        auto trainer = can_edit ? gate.MakeGuarded(make)
+                                : gate.Guard(make({}), options.evaluate_only);
         if (trainer.ok()) holds_ = gate.Commit();
         PARLEY_RETURN_IF_ERROR(holds_.status());
         return trainer;
@@ -184,9 +195,26 @@ class SiteOversight final : public Oversight {
 
     Warnings TableWarnings(const SessionDriverOptions& options,
                            const v1::RunConfig& config) override {
-      if (site_.has_sent_warnings_) return {};
       const TableSnapshot::Scope scope(site_.gate_.snapshot());
-      return WarningsForAnalyst(config, options);
+      Warnings warnings = site_.has_sent_warnings_
+                              ? Warnings()
+                              : WarningsForAnalyst(config, options);
+      const RowEdits& edits = site_.gate_.edits();
+      if (edits.trains_on_all) {
+        warnings.push_back(PublicWarning(
+            "not_evaluated", "",
+            "has too few rows to hold any out, so it trains on all of them",
+            config.privacy().has_secure_sum()
+                ? "; an evaluation needs three other sites for its secure sum"
+                : ""));
+      }
+      if (!edits.constants.empty()) {
+        warnings.push_back(PublicWarning(
+            "categories_merged", "",
+            "trains without a few categories or other features, with which "
+            "the model could have revealed a person"));
+      }
+      return warnings;
     }
 
     Closure Finish() override {

@@ -70,15 +70,26 @@ class ColumnChecksTest : public ::testing::Test {
     PARLEY_RETURN_IF_ERROR(
         gate_.Admit(data, run_, RowReader::kSurvey, "").status());
     if (!run_.has_model() || run_.has_privacy()) return absl::OkStatus();
-    PARLEY_ASSIGN_OR_RETURN(const auto summary,
-                            SummarizeOwn(spec_, run_, &gate_.table()));
+    const auto summarize = [this] {
+      const TableSnapshot::Scope scope(gate_.snapshot());
+      return SummarizeOwn(spec_, run_, &gate_.table());
+    };
+    PARLEY_ASSIGN_OR_RETURN(const auto summary, summarize());
     PARLEY_RETURN_IF_ERROR(gate_.Commit().status());
     PARLEY_RETURN_IF_ERROR(ApplySurvey({{"north", summary}}, &run_).status());
     PARLEY_RETURN_IF_ERROR(
         gate_.Admit(data, run_, RowReader::kTrainer, "").status());
+    const TableSnapshot::Scope scope(gate_.snapshot());
     PARLEY_RETURN_IF_ERROR(
-        gate_.Guard(MakeConfigTrainer(run_, {}, spec_)).status());
+        (can_edit_ ? MakeEdited()
+                   : gate_.Guard(MakeConfigTrainer(run_, {}, spec_)))
+            .status());
     return gate_.Commit().status();
+  }
+  absl::StatusOr<std::unique_ptr<Trainer>> MakeEdited() {
+    return gate_.MakeGuarded([this](const RowEdits& edits) {
+      return MakeConfigTrainer(run_, {}, spec_, false, "", edits);
+    });
   }
   std::string Refusal(const std::string& run,
                       const std::string& limits = "disclosure {}") {
@@ -107,6 +118,7 @@ class ColumnChecksTest : public ::testing::Test {
   const std::string spec_ = "csv:" + file_;
   Gate gate_{nullptr};
   v1::RunConfig run_;
+  bool can_edit_ = false;
 };
 
 TEST_F(ColumnChecksTest, RefusesIsolatingFitsAndNamesTheTerm) {
@@ -154,6 +166,73 @@ TEST_F(ColumnChecksTest, BatchesAndHeldOutRowsNeedEnoughPersons) {
   EXPECT_THAT(Refusal(Sgd(20), "disclosure {} unit_column: 'id'"),
               HasSubstr("10 persons"));
   EXPECT_EQ(Refusal(Sgd(21), "disclosure {} unit_column: 'id'"), "");
+}
+
+// The ward icu has a feature, as if it were frequent at another site.
+TEST_F(ColumnChecksTest, NoGradientOfAPredictiveModelShowsARareCategory) {
+  can_edit_ = true;
+  constexpr char kRun[] = R"pb(
+    model { linear_regression {} }
+    precision: FLOAT64
+    stop { rounds: 1 }
+    local {
+      gd { steps: 1 }
+      step_size { initial: 1 }
+    }
+    data {
+      outcome: 'sbp'
+      columns: [ 'age', 'sex', 'ward' ]
+      prepare {
+        auto {}
+        min_rows: 1
+      }
+    })pb";
+  ASSERT_EQ(Refusal(kRun), "");
+  EXPECT_FALSE(gate_.has_left_out_rare_persons());
+  ASSERT_OK_AND_ASSIGN(const auto trainer, MakeEdited());
+  ParameterVector model(DType::kFloat64, run_.model().features() + 1);
+  ASSERT_OK_AND_ASSIGN(
+      const TrainResult result,
+      trainer->Train({.round = 1, .client = "a", .values = {}}, model));
+  EXPECT_EQ(result.examples, 201);
+  // At zeros, a category's gradient is the sum of its pressures. So no sum or
+  // difference of them may be the patient's.
+  std::vector<double> sums = {0};
+  for (const double x : model.As<double>()) {
+    for (const double sum : std::vector(sums))
+      sums.insert(sums.end(), {sum + 201 * x, sum - 201 * x});
+  }
+  EXPECT_THAT(sums, ::testing::Each(Not(::testing::DoubleNear(150.3, 1e-6))));
+  can_edit_ = false;
+  EXPECT_THAT(Refusal(kRun), HasSubstr("term ward"));
+}
+
+TEST_F(ColumnChecksTest, RefusesAModelThatWouldLackMuchOfItsFeatures) {
+  can_edit_ = true;
+  Rng rng(1, "wide", 0, "test");
+  std::string text = "sbp";
+  for (int j = 0; j < 100; ++j) absl::StrAppend(&text, ",x", j);
+  for (int i = 0; i < 30; ++i) {
+    absl::StrAppend(&text, "\n", rng.Below(100));
+    for (int j = 0; j < 100; ++j) absl::StrAppend(&text, ",", rng.Below(100));
+  }
+  WriteAll(file_, text + "\n");
+  EXPECT_THAT(
+      Refusal("model { linear_regression {} } local { newton { ridge: 1 "
+              "} } data { outcome: 'sbp' prepare { auto {} } }"),
+      HasSubstr("max_leverage"));
+}
+
+TEST_F(ColumnChecksTest, ARepeatedOfferLeavesOutTheSamePersons) {
+  const std::string run =
+      "model { linear_regression {} } local { newton {} } data { outcome: "
+      "'sbp' columns: 'cost' prepare { auto {} } }";
+  ASSERT_EQ(Refusal(run), "");
+  RunData data = {spec_, {}};
+  data.site.mutable_disclosure();
+  EXPECT_THAT(gate_.Preview(data, run_, RowReader::kTrainer),
+              ::testing::IsEmpty());
+  EXPECT_TRUE(gate_.has_left_out_rare_persons());
 }
 
 TEST_F(ColumnChecksTest, HoldingOutADominantOutcomeDoesNotHideIt) {

@@ -55,6 +55,10 @@ class DefaultSitesTest(SiteCase):
     def ask(self, *words, code=0):
         return self.parley(*words, self.address, *self.credentials, code=code)
 
+    def warnings(self, run):
+        status = json.loads((self.folder / f"runs/{run}/status.json").read_text())
+        return [warning["code"] for warning in status["warnings"]]
+
     def assert_held(self, site, *words):
         asker = self.start(self.bin / "parley", *words, self.address, *self.credentials)
         (request,) = wait_until(lambda: self.objects("approve", site), logs=self.folder)
@@ -113,6 +117,31 @@ class DefaultSitesTest(SiteCase):
         self.connect()
         run = self.submit("r", NEWTON + 'data { columns: ["age", "ward"] prepare { auto {} } }')
         self.assertIn("too few sites can take part: west", self.ask("watch", "--run", run, code=1))
+
+    def test_a_predictive_model_keeps_the_rows_of_a_rare_category(self):
+        self.table("north", burns=30)
+        self.table("west", rows=20, burns=1)
+        self.connect()
+        data = 'data { columns: ["age", "ward"] prepare { auto {} } }'
+        run = self.submit("r", NEWTON.replace("newton {}", "newton { ridge: 1e-5 }") + data)
+        self.finish(run)
+        self.assertEqual(json.loads(self.parley("summary", f"runs/{run}", "--json"))["rows"], 420)
+        self.assertIn("categories_merged", self.warnings(run))
+
+    def test_a_site_that_is_too_small_to_hold_out_rows_only_trains(self):
+        self.table("west", rows=30)
+        self.connect()
+        held_out = []
+        for cohort in ('min: 2 clients: ["north", "south"]', "min: 3"):
+            run = self.submit("r", """
+                model { linear_regression {} } local { gd {} step_size { initial: 0.5 } }
+                data { columns: "age" prepare { auto {} } held_out: 0.2 }
+                stop { rounds: 3 } cohort { %s }""" % cohort)
+            self.finish(run)
+            flow = json.loads((self.folder / f"runs/{run}/provenance.json").read_text())["flow"]
+            held_out.append(flow["held_out"])
+        self.assertEqual((flow["used"], flow["held_out"]), (430 - held_out[0], held_out[0]))
+        self.assertIn("not_evaluated", self.warnings(run))
 
     def test_a_site_gets_the_pooled_results_and_its_own(self):
         self.table("west", rows=173)

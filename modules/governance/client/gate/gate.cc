@@ -33,6 +33,7 @@
 #include "modules/governance/client/gate/plan_differences.h"
 #include "modules/governance/client/gate/rare_persons.h"
 #include "modules/governance/client/gate/site_gap.h"
+#include "modules/governance/client/gate/withheld_features.h"
 #include "modules/tables/csv/csv_columns.h"
 
 namespace parley {
@@ -41,6 +42,8 @@ namespace {
 // A site leaves out at most one of so many persons, and otherwise refuses. The
 // coordinator has a stricter limit for all sites together.
 constexpr int64_t kPersonsPerRarePerson = 3;
+// If it has another remedy, it keeps within the coordinator's limit.
+constexpr int64_t kPersonsPerOutlier = 20;
 
 absl::Status RefusedRows(absl::string_view why) {
   return Marked(absl::FailedPreconditionError(why), kOverLimitMark);
@@ -171,13 +174,9 @@ absl::Status Gate::CheckSize() const {
 absl::Status Gate::CheckGroups() const {
   const int64_t persons = census_.PersonsIn(census_.used);
   if (const double share = config_.data().held_out();
-      rules_.apply && share > 0 && HasModel(config_)) {
-    const std::vector<bool> held_out = census_.HeldOut();
-    const int64_t fewest = ProtectsRows(config_)
-                               ? std::llround(std::min(share, 1 - share) *
-                                              static_cast<double>(persons))
-                               : std::min(census_.PersonsIn(census_.trains),
-                                          census_.PersonsIn(held_out));
+      share > 0 && HasModel(config_) && ProtectsRows(config_)) {
+    const int64_t fewest =
+        std::llround(std::min(share, 1 - share) * static_cast<double>(persons));
     if (fewest < rules_.min_persons) return RefusedSplit(rules_);
   }
   if (!census_.rare_column.empty()) {
@@ -270,30 +269,42 @@ absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
     });
   };
   if (!persons.empty()) leave_out(persons);
-  std::set<uint64_t> all = persons;
-  std::optional<int64_t> most;
-  // Without some persons, others may be held out than before. CheckRows reports
-  // any error of these readings.
-  while (searches &&
-         UpdateCensus(data_.spec, config_, reader, rules_, census_).ok()) {
-    if (!most) most = census_.PersonsIn(census_.used) / kPersonsPerRarePerson;
-    absl::StatusOr<std::set<uint64_t>> rare =
-        FindRarePersons(data_.spec, config_, rules_, census_, *most);
-    if (!rare.ok() || rare->empty()) break;
-    all.merge(*rare);
-    if (!has_left_out_rare_) {
-      leave_out(all);
-      PARLEY_ASSIGN_OR_RETURN(std::set<uint64_t> companions,
-                              FindCompanions(data_.spec, config_, rules_));
-      all.merge(companions);
+  if (!searches) return absl::OkStatus();
+  // Returns whether it was enough to leave out one of `per_rare` persons.
+  const auto attempt = [&](RareSearch search,
+                           int64_t per_rare) -> absl::StatusOr<bool> {
+    std::set<uint64_t> all = persons;
+    std::optional<int64_t> most;
+    // Without some persons, others may be held out than before. CheckRows
+    // reports any error of these readings.
+    while (UpdateCensus(data_.spec, config_, reader, rules_, census_).ok()) {
+      if (!most) most = census_.PersonsIn(census_.used) / per_rare;
+      absl::StatusOr<std::set<uint64_t>> rare =
+          FindRarePersons(data_.spec, config_, rules_, census_, search, *most);
+      if (!rare.ok() || rare->empty()) break;
+      all.merge(*rare);
+      if (!has_left_out_rare_) {
+        leave_out(all);
+        PARLEY_ASSIGN_OR_RETURN(std::set<uint64_t> companions,
+                                FindCompanions(data_.spec, config_, rules_));
+        all.merge(companions);
+      }
+      has_left_out_rare_ =
+          std::cmp_less_equal(all.size() - persons.size(), *most);
+      leave_out(has_left_out_rare_ ? all : persons);
+      census_.key.clear();
+      if (!has_left_out_rare_) return false;
     }
-    has_left_out_rare_ =
-        std::cmp_less_equal(all.size() - persons.size(), *most);
-    leave_out(has_left_out_rare_ ? all : persons);
-    census_.key.clear();
-    if (!has_left_out_rare_) break;
-  }
-  return absl::OkStatus();
+    return true;
+  };
+  if (!OnlyPredicts(config_))
+    return attempt(RareSearch::kAllColumns, kPersonsPerRarePerson).status();
+  // Whoever else is isolated stays, and the site withholds features instead.
+  PARLEY_ASSIGN_OR_RETURN(
+      const bool suffices,
+      attempt(RareSearch::kMeasurements, kPersonsPerOutlier));
+  if (suffices) return absl::OkStatus();
+  return attempt(RareSearch::kEachMeasurement, kPersonsPerRarePerson).status();
 }
 
 void Gate::MakeTable() {
@@ -440,6 +451,31 @@ absl::StatusOr<Holds> Gate::Admit(const RunData& data,
 
 absl::StatusOr<std::unique_ptr<Trainer>> Gate::Guard(
     absl::StatusOr<std::unique_ptr<Trainer>> trainer, bool evaluates_only) {
+  edits_ = {};
+  if (checks_rows_ && census_.trains_on_all && !evaluates_only &&
+      !config_.evaluation().only())
+    return RefusedSplit(rules_);
+  return GuardEdited(std::move(trainer), evaluates_only);
+}
+
+absl::StatusOr<std::unique_ptr<Trainer>> Gate::MakeGuarded(
+    absl::FunctionRef<absl::StatusOr<std::unique_ptr<Trainer>>(const RowEdits&)>
+        make) {
+  const TableSnapshot::Scope scope(snapshot_);
+  edits_ = {.trains_on_all = checks_rows_ && census_.trains_on_all};
+  auto trainer = GuardEdited(make(edits_), /*evaluates_only=*/false);
+  if (!IsOverLimit(trainer.status()) || !checks_rows_ ||
+      !LeavesOutRarePersons(rules_, config_) || !OnlyPredicts(config_))
+    return trainer;
+  PARLEY_ASSIGN_OR_RETURN(
+      edits_.constants,
+      FindWithheldFeatures(data_.spec, config_, table_->options()));
+  if (edits_.constants.empty()) return trainer;
+  return GuardEdited(make(edits_), /*evaluates_only=*/false);
+}
+
+absl::StatusOr<std::unique_ptr<Trainer>> Gate::GuardEdited(
+    absl::StatusOr<std::unique_ptr<Trainer>> trainer, bool evaluates_only) {
   if (gap_.left_out() || !trainer.ok())
     return WithGap(gap_, std::move(trainer));
   const TableSnapshot::Scope scope(snapshot_);
@@ -457,7 +493,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> Gate::Guard(
   if (trains && sums != nullptr) {
     PARLEY_RETURN_IF_ERROR(sums->Declare(*table_));
   } else if (trains && checks) {
-    PARLEY_RETURN_IF_ERROR(DeclareGradients(data_.spec, config_, *table_));
+    PARLEY_RETURN_IF_ERROR(
+        DeclareGradients(data_.spec, config_, *table_, edits_));
   }
   // These are over all training rows, or all held-out rows.
   for (const char* entry : {"loss", "accuracy", kMeasuresBlob})

@@ -9,9 +9,11 @@
 #include <set>
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
+#include "client/session/row_edits.h"
 #include "modules/governance/client/gate/row_census.h"
 #include "modules/governance/client/gate/similar_runs.h"
 #include "modules/governance/client/row_history.h"
@@ -72,6 +74,14 @@ class Gate {
   absl::StatusOr<std::unique_ptr<Trainer>> Guard(
       absl::StatusOr<std::unique_ptr<Trainer>> trainer,
       bool evaluates_only = false);
+  // Like Guard, for a trainer that `make` can make with edits. These let the
+  // site take part where Guard would refuse the run.
+  absl::StatusOr<std::unique_ptr<Trainer>> MakeGuarded(
+      absl::FunctionRef<
+          absl::StatusOr<std::unique_ptr<Trainer>>(const RowEdits&)>
+          make);
+  // The edits of the latest trainer.
+  const RowEdits& edits() const { return edits_; }
 
   // Compares the rows and all that has been declared with earlier runs, and
   // records them. Returns holds only for Site.HOLD. If one of them is not
@@ -90,6 +100,9 @@ class Gate {
   // Leaves out these persons, and the few for whom it would refuse the run.
   absl::Status LeaveOut(std::set<uint64_t> persons, RowReader reader);
   void MakeTable();
+  // The trainer must have `edits_`.
+  absl::StatusOr<std::unique_ptr<Trainer>> GuardEdited(
+      absl::StatusOr<std::unique_ptr<Trainer>> trainer, bool evaluates_only);
   absl::Status CheckOtherFolds(RowReader reader);
   absl::Status CheckAsFold(RowReader reader, bool trains);
   // Returns all that Commit has to compare.
@@ -123,6 +136,7 @@ class Gate {
   SiteThreshold threshold_;
   RowCensus census_;
   v1::SiteGap gap_;
+  RowEdits edits_;
   std::unique_ptr<DeclaredTable> table_ = std::make_unique<DeclaredTable>();
   v1::RowHistory other_folds_;
   std::optional<Holds> committed_;

@@ -75,11 +75,13 @@ class GatedTrainer final : public ForwardingTrainer, private SumTrainer {
 }  // namespace
 
 absl::Status DeclareGradients(const std::string& spec,
-                              const v1::RunConfig& config, Declarations& site) {
+                              const v1::RunConfig& config, Declarations& site,
+                              const RowEdits& edits) {
   PARLEY_ASSIGN_OR_RETURN(
       Examples<double> rows,
       LoadCsv<double>(ReaderOptions(spec, config, RowReader::kTrainer),
                       RowFilter(site.options().training)));
+  edits.SetConstants(rows);
   return DeclareDesign(config, Dataset<double>(std::move(rows)).All(), site)
       .status();
 }

@@ -18,9 +18,6 @@
 namespace parley {
 namespace {
 
-// The search is too slow for more terms. The gate still checks such a run.
-constexpr size_t kMostSearchedTerms = 500;
-
 using Terms = std::vector<std::vector<double>>;
 
 // Adds the terms that the survey may make of a column. Any rare category may be
@@ -45,6 +42,20 @@ void AddTerms(const SiteColumn& column, bool is_categorical, int64_t min_rows,
     std::vector<double>& term = terms.emplace_back();
     for (const int32_t own : levels.of_row) term.push_back(own == level);
   }
+}
+
+// A survey takes the sums of small whole numbers for counts.
+bool IsMeasurement(const SiteColumn& column) {
+  return !column.has_texts() &&
+         std::ranges::any_of(column.numbers(), [](double x) {
+           return std::abs(x) > 10 || x > std::floor(x);
+         });
+}
+
+// Such a column has little information, so it is not worth a person's row.
+bool IsMostlyZero(const SiteColumn& column) {
+  return 2 * std::ranges::count(column.numbers(), 0.0) >
+         std::ssize(column.numbers());
 }
 
 // Missing values count as the mean, as they roughly will in the model.
@@ -84,6 +95,14 @@ std::set<int64_t> PersonsOfRareClasses(const SiteColumn& outcome,
 
 }  // namespace
 
+std::set<int64_t> IsolatedPersons(const ColumnSpace& space,
+                                  absl::Span<const int64_t> persons,
+                                  double max_leverage, int64_t min_persons) {
+  std::set<int64_t> isolated = space.Isolated(persons, max_leverage);
+  if (isolated.empty() && min_persons > 2) return space.IsolatedPairs(persons);
+  return isolated;
+}
+
 bool LeavesOutRarePersons(const DisclosureRules& rules,
                           const v1::RunConfig& config) {
   const v1::Data& data = config.data();
@@ -98,6 +117,7 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
                                                    const v1::RunConfig& config,
                                                    const DisclosureRules& rules,
                                                    const RowCensus& census,
+                                                   RareSearch search,
                                                    int64_t most) {
   PARLEY_ASSIGN_OR_RETURN(
       CsvRows reader,
@@ -122,10 +142,15 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
   if (hashes.size() != census.persons.size()) return RowsChangedError();
 
   const bool has_classes = TargetKindOf(config.model()) != TargetKind::kReal;
-  Terms terms;
-  for (const SiteColumn& column : columns)
+  Terms terms, alone;
+  for (const SiteColumn& column : columns) {
+    if (search != RareSearch::kAllColumns && !IsMeasurement(column)) continue;
+    const bool is_alone =
+        search == RareSearch::kEachMeasurement ||
+        (search == RareSearch::kMeasurements && IsMostlyZero(column));
     AddTerms(column, column.has_texts(), config.data().prepare().min_rows(),
-             terms);
+             is_alone ? alone : terms);
+  }
   AddTerms(outcome, has_classes, 1, terms);
   if (terms.size() > kMostSearchedTerms) return found;
 
@@ -139,10 +164,12 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
         rows, [&](int64_t row) { return rare.contains(census.persons[row]); });
     std::vector<int64_t> persons;
     for (const int64_t row : rows) persons.push_back(census.persons[row]);
-    const ColumnSpace space = SpaceOfTerms(terms, rows);
-    std::set<int64_t> isolated = space.Isolated(persons, rules.max_leverage);
-    if (isolated.empty() && rules.min_persons > 2)
-      isolated = space.IsolatedPairs(persons);
+    std::set<int64_t> isolated =
+        IsolatedPersons(SpaceOfTerms(terms, rows), persons, rules.max_leverage,
+                        rules.min_persons);
+    for (const std::vector<double>& term : alone)
+      isolated.merge(
+          SpaceOfTerms({term}, rows).Isolated(persons, rules.max_leverage));
     if (isolated.empty()) break;
     rare.merge(isolated);
   }

@@ -7,11 +7,27 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "client/session/disclosure_rules.h"
 #include "modules/governance/client/gate/row_census.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
+
+// A search is too slow for more terms. The gate still checks such a run.
+inline constexpr size_t kMostSearchedTerms = 500;
+
+// The columns in which to look for isolated persons, besides the outcome.
+enum class RareSearch {
+  kAllColumns,
+  kMeasurements,     // Together, except for those that are mostly 0.
+  kEachMeasurement,  // Alone, as a survey checks them.
+};
+
+// Returns the persons whom `space` isolates or, if there are none, its pairs.
+std::set<int64_t> IsolatedPersons(const ColumnSpace& space,
+                                  absl::Span<const int64_t> persons,
+                                  double max_leverage, int64_t min_persons);
 
 // Returns whether the site leaves rare persons out of the run. That must happen
 // before the survey, whose sums would otherwise differ from the model's by
@@ -27,6 +43,7 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
                                                    const v1::RunConfig& config,
                                                    const DisclosureRules& rules,
                                                    const RowCensus& census,
+                                                   RareSearch search,
                                                    int64_t most);
 
 // Returns the hashes of min_persons - 1 persons, which no run can choose. If

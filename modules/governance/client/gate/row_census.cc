@@ -69,9 +69,10 @@ std::string QuestionKey(const v1::RunConfig& config) {
   return asked.SerializeAsString();
 }
 
-// Takes the held-out rows out of census.trains, and adds both sets of rows.
+// Takes the held-out rows out of census.trains, and adds both sets of rows,
+// unless one would be too small.
 absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
-                         RowCensus& census) {
+                         int64_t min_persons, RowCensus& census) {
   PARLEY_ASSIGN_OR_RETURN(const DataSource source,
                           SurveyedSource(spec, config));
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
@@ -79,6 +80,12 @@ absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
                           SplitOwn(config.data(), targets, config.seed()));
   for (const int64_t row : split.second) census.trains[row] = false;
+  if (std::min(census.PersonsIn(census.trains),
+               census.PersonsIn(census.HeldOut())) < min_persons) {
+    census.trains = census.used;
+    census.trains_on_all = true;
+    return absl::OkStatus();
+  }
   for (const auto* const rows : {&split.first, &split.second}) {
     v1::RowSet& set = census.sets.emplace_back(EmptyRowSet());
     for (const int64_t row : *rows) {
@@ -310,8 +317,8 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   }
   const int64_t persons = taken.PersonsIn(taken.used);
   taken.trains = taken.used;
-  if (splits && persons >= rules.min_persons)
-    PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, taken));
+  if (splits && rules.apply && persons >= rules.min_persons)
+    PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, rules.min_persons, taken));
   taken.left_out =
       unit ? DifferenceRule{.by_person = true}.Apart(all, taken.sets[0])
            : rows.counts().offered - persons;

@@ -47,6 +47,8 @@ struct RowCensus {
   // A derived column that sets too few persons apart, or "".
   std::string rare_column = {};
   bool has_rare_label = false;
+  // The run holds out rows, but either side would have too few persons.
+  bool trains_on_all = false;
 };
 
 // Returns the hash of the person in the current row. Thread-compatible.
