@@ -89,15 +89,16 @@ std::string FaultOfLine(absl::string_view line) {
                       " characters; generate one with `openssl rand -hex 16`");
 }
 
+std::string DigestOfToken(const std::string& text) {
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> bytes;
+  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(),
+         bytes.data());
+  return {bytes.begin(), bytes.end()};
+}
+
 // Takes as long wherever they differ, and however long they are.
 bool IsSame(const std::string& a, const std::string& b) {
-  const auto digest = [](const std::string& text) {
-    std::array<unsigned char, SHA256_DIGEST_LENGTH> bytes;
-    SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(),
-           bytes.data());
-    return bytes;
-  };
-  return CRYPTO_memcmp(digest(a).data(), digest(b).data(),
+  return CRYPTO_memcmp(DigestOfToken(a).data(), DigestOfToken(b).data(),
                        SHA256_DIGEST_LENGTH) == 0;
 }
 
@@ -200,7 +201,12 @@ absl::Status Login::Check(const Visitor& visitor,
     if (user != nullptr) *user = line.user;
     return absl::OkStatus();
   }
-  limit_.AddWrong(visitor.address, now);
+  // A browser repeats a revoked password, which must not lock out the others at
+  // its address. Only a new token is a guess.
+  constexpr size_t kMostRemembered = 1000;
+  if (wrong_tokens_.size() == kMostRemembered) wrong_tokens_.clear();
+  if (wrong_tokens_.insert(DigestOfToken(*given)).second)
+    limit_.AddWrong(visitor.address, now);
   return absl::UnauthenticatedError("invalid token");
 }
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -63,6 +64,7 @@ class Login {
   const MayView may_view_;
   Mutex mu_;
   GuessLimit limit_ GUARDED_BY(mu_);
+  std::set<std::string> wrong_tokens_ GUARDED_BY(mu_);  // Their digests.
 };
 
 }  // namespace parley

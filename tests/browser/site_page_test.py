@@ -14,6 +14,7 @@ import http.client
 import http.server
 import json
 import pathlib
+import secrets
 import sys
 import threading
 import unittest
@@ -202,7 +203,7 @@ class SitePageTest(SiteCase):
         self.await_request("north", self.submit("unwanted", TABLE))
         (request,) = (one for one in self.objects("approve", "north") if one["run"] == "unwanted-1")
         self.assertEqual(status(f"POST /api/reject?id={request['id']}"), 200)  # It needs no name.
-        wait_until(lambda: status("GET /api/site", "0" * 32) == 429)
+        wait_until(lambda: status("GET /api/site", secrets.token_hex(16)) == 429)
         self.assertNotIn(link.fragment, (self.folder / "north.log").read_text())
         for name in ("page-link", "page-token"):
             self.assertEqual((self.folder / "north" / name).stat().st_mode & 0o777, 0o600)

@@ -90,10 +90,12 @@ TEST_F(HttpsTest, IsForThoseWhoLogIn) {
   TestCertificates others;
   EXPECT_EQ(Get(*Client(others.Make("alice", false)), "/healthz"), 0);
 
-  // A wrong token, until it may not try any more.
-  stranger->set_basic_auth("anybody", "0123456789abcdeF");
+  // Wrong tokens, until it may not try any more.
   int status = 401;
-  for (int i = 0; i < 20 && status == 401; ++i) status = Get(*stranger, "/");
+  for (int i = 0; i < 20 && status == 401; ++i) {
+    stranger->set_basic_auth("anybody", "wrong-" + std::to_string(i));
+    status = Get(*stranger, "/");
+  }
   EXPECT_EQ(status, 429);
 }
 

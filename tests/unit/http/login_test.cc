@@ -93,6 +93,17 @@ TEST_F(LoginTest, WhoGuessesHasToWait) {
   EXPECT_OK(login->Check({.authorization = right, .address = "10.0.0.2"}));
 }
 
+TEST_F(LoginTest, RepeatingARevokedPasswordLocksNobodyOut) {
+  ASSERT_OK_AND_ASSIGN(const auto login,
+                       Login::Make(Write(kGoodToken), nullptr));
+  for (int i = 0; i < 2 * GuessLimit::kMostGuesses; ++i) {
+    EXPECT_THAT(login->Check({.authorization = "Bearer revoked"}),
+                StatusIs(StatusCode::kUnauthenticated, ""));
+  }
+  EXPECT_OK(
+      login->Check({.authorization = absl::StrCat("Bearer ", kGoodToken)}));
+}
+
 TEST_F(LoginTest, CertificatesLetInWhomThePolicyNames) {
   ASSERT_OK_AND_ASSIGN(
       const auto login,
