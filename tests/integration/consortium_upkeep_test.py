@@ -398,9 +398,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
                          f" -- --data {passed}")
         self.assertIn(f"offers all columns of {passed}; to stop that, remove --data from", said)
         self.call(f"parley join north --data {passed} --no-start")
-        self.assertIn("would override --data none",
-                      self.call(f"parley join north --data none -- --data {passed}", code=2))
         for data in ("none", "csv:north.csv"):
+            self.assertIn(f"would override --data {data}",
+                          self.call(f"parley join north --data {data} -- --data {passed}", code=2))
             said = self.call(f"parley join north --data {data} --no-start", code=2)
             self.assertIn("saved --data after -- would override", said)
         self.assertNotIn("all columns", self.call("parley join north --data none --no-start --"))
@@ -420,7 +420,9 @@ class ConsortiumUpkeepTest(ConsortiumCase):
             file.write(" " + (self.folder / "north/site.textproto").read_text().splitlines()[-1])
         said = self.call(change)
         self.assertIn("saved ones, and omit --evaluate-only\n", said)
-        self.assertIn("site.textproto: min_rows, disclosure", said)
+        self.assertIn("site.textproto: max_parameters, max_task_minutes, min_rows, disclosure",
+                      said)
+        self.assertIn("needs data", self.call("parley join north --data none --no-start", code=2))
         self.assertIn("only after a restart", said)
         self.stop(site)
         self.assertNotRegex(self.call(change), "omit|after a restart")

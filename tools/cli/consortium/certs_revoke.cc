@@ -64,6 +64,12 @@ absl::StatusOr<std::string> DescribeRevocation(const AuthorityFolder& folder,
         "; warning: a coordinator that uses this certificate loses its sites "
         "until it has a new one, which a restart of `parley serve` issues");
   }
+  if (known && known->subject.role == "client") {
+    return absl::StrCat(
+        "revoked ", name,
+        "\nif other sites have pinned it, they need two partners without it, "
+        "and must run `parley pin` again");
+  }
   if (known || invitation.ok()) return "revoked " + name;
   return absl::StrCat(
       "warning: this folder has no record of ", name,

@@ -1,3 +1,5 @@
+#include <google/protobuf/util/message_differencer.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -140,8 +142,8 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
   return root.string();
 }
 
-// Warns about settings in the site file `earlier` that `site` omits, and fails
-// if they include pins.
+// Warns about settings in the site file `earlier` that `site` omits or changes,
+// and fails if it omits pins.
 absl::Status CheckOmittedSettings(const std::string& earlier,
                                   const v1::Site& site) {
   absl::StatusOr<v1::Site> before = LoadSite(earlier);
@@ -155,17 +157,17 @@ absl::Status CheckOmittedSettings(const std::string& earlier,
   }
   before->clear_resolved();
   before->clear_ledger();  // LoadSite fills it in.
-  std::vector<const google::protobuf::FieldDescriptor*> had, has;
+  std::vector<const google::protobuf::FieldDescriptor*> had;
   v1::Site::GetReflection()->ListFields(*before, &had);
-  v1::Site::GetReflection()->ListFields(site, &has);
   std::vector<std::string> omitted;
   for (const auto* field : had) {
-    if (std::ranges::count(has, field) == 0)
+    if (!google::protobuf::util::MessageDifferencer().CompareWithFields(
+            *before, site, {field}, {field}))
       omitted.emplace_back(field->name());
   }
   if (!omitted.empty()) {
-    LogWarning("the new site file omits these settings of ", earlier, ": ",
-               absl::StrJoin(omitted, ", "));
+    LogWarning("the new site file omits or changes these settings of ", earlier,
+               ": ", absl::StrJoin(omitted, ", "));
   }
   return absl::OkStatus();
 }
@@ -215,7 +217,7 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   PARLEY_ASSIGN_OR_RETURN(const std::string root,
                           FolderOfSiteData(settings.data(), limits));
   ProgramFlags flags(settings.client_flags());
-  const auto overrides = [](const char* passed, const char* own) {
+  const auto overrides = [](const char* passed, const std::string& own) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the ", passed, " after -- would override ", own,
         "; end the command with -- and the flags that you want to keep"));
@@ -225,15 +227,16 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   const std::vector<std::string> passed_data = flags.ValuesOf("--data");
   if (!request.data.empty() && !passed_data.empty() &&
       passed_data.back() != settings.data()) {
-    if (!request.client_flags) return overrides("saved --data", "this --data");
-    if (request.data == "none") return overrides("--data", "--data none");
+    return overrides(request.client_flags ? "--data" : "saved --data",
+                     "--data " + request.data);
   }
   if (flags.Has("--site-file")) {
     return absl::InvalidArgumentError(
         "give --site-file before --, not after it");
   }
   if (root.empty() && limits.dataset().empty() && limits.app().empty() &&
-      !flags.Has("--data") && !flags.Has("--app") && !request.no_start) {
+      !flags.Has("--data") && !flags.Has("--app") &&
+      (!request.no_start || request.data == "none")) {
     return absl::InvalidArgumentError(
         "a site needs data: add --data csv:FILE, or a --site-file that has a "
         "dataset or an app");
