@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "absl/cleanup/cleanup.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 
@@ -61,6 +62,11 @@ absl::Status RewriteFile(const std::string& path, absl::string_view text) {
   } else if (fchown(fd, geteuid(), old.st_gid) != 0) {
     // The file changes its group, so that group gets only the others' rights.
     mode = (mode & ~S_IRWXG) | (mode & S_IRWXO) << 3;
+    if (mode != (old.st_mode & 0777)) {
+      LogWarning(path, " loses the access of the group ", old.st_gid,
+                 " and of any named readers, because you are not in that "
+                 "group; root can restore it with chgrp and chmod");
+    }
   }
   if (!CopyAcl(target.c_str(), fd) || fchmod(fd, mode) != 0)
     return FileError("keep the permissions of", path);
