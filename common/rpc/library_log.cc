@@ -86,6 +86,9 @@ void LogGrpc(const std::string& text, bool is_error) {
        absl::StrContains(text, "Handshake timed out"))) {
     return;
   }
+  // A server has one certificate, and presents it for any name. The client
+  // reports a name that does not fit.
+  if (absl::StrContains(text, "No match found for server name")) return;
   static auto* const log = new LibraryLog("gRPC");
   log->Say(text);
 }

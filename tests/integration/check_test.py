@@ -105,7 +105,7 @@ class CheckTest(SiteTest):
 
     def test_onnx_runtime_is_required_only_if_it_is_asked_for(self) -> None:
         flags = site(self.queue())
-        self.assertRegex(self.check(flags)["ONNX Runtime"], "^warning")
+        self.assertRegex(self.check(flags)["ONNX Runtime"], "^ok: not installed")
         self.write("site", 'models: ["mlp"]')
         self.assertRegex(self.check(f"{flags} --site-file site")["ONNX Runtime"], "^ok: not needed")
         self.write("site", 'models: ["exported"]')

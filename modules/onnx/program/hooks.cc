@@ -26,10 +26,7 @@ void CheckOnnxRuntime(const ClientSettings& settings, CheckReport& report) {
   } else if (!models.empty()) {
     report.Pass(kCheck, "not needed; --site-file allows no exported models");
   } else {
-    report.Warn(kCheck,
-                absl::StrCat("exported PyTorch models cannot run here: ",
-                             loaded.status().message()),
-                kHowToGetOnnxRuntime);
+    report.Pass(kCheck, "not installed; only exported PyTorch models need it");
   }
 }
 

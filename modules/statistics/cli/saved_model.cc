@@ -35,6 +35,7 @@
 #include "modules/tables/rules/formula_rules.h"
 #include "server/store/run_store.h"
 #include "tools/shared/run_files.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 namespace {
@@ -172,7 +173,11 @@ absl::Status SavedModel::ReadResults() {
       !std::filesystem::exists(absl::StrCat(place_.target.name, "/", kRunFile),
                                ignored))
     return absl::OkStatus();
-  // A run gets its report when it ends.
+  // A folder states its run's end, and a coordinator serves it in the report.
+  const absl::StatusOr<RunSummary> local = ReadRunSummary(
+      place_.run.empty() ? place_.target.name
+                         : absl::StrCat(place_.target.name, "/", place_.run));
+  if (local.ok() && local->state == "finished") return absl::OkStatus();
   const Json run =
       RunInReport(FetchReportPage(place_.target, place_.run).value_or(""))
           .value_or(Json());

@@ -69,8 +69,8 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
     warnings.push_back(PublicWarning(
         "repeated_persons", "",
         "the table has several rows for one person, and the result takes those "
-        "that it uses as independent; check the query's joins, or fit with "
-        "--cluster"));
+        "that it uses as independent; check the query's joins",
+        config.local().has_newton() ? ", or fit with --cluster" : ""));
   }
   for (const auto& list :
        {rows->UnusedEdits(), read.value_or(rows->layout()).doubts}) {
