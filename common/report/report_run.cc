@@ -11,6 +11,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workload.h"
+#include "common/features/dp_plan.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/measures/class_measures.h"
 #include "common/report/chosen_round.h"
@@ -84,6 +85,13 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
     run.gossip = facts.ok() ? *std::move(facts) : GossipFacts();
   }
   run.privacy = PrivacySentences(config);
+  if (config.privacy().has_dp()) {
+    if (const absl::StatusOr<DpPlan> plan = PlanDp(config); plan.ok()) {
+      run.privacy.push_back(
+          absl::StrCat("The noise multiplier is ", plan->noise_multiplier,
+                       ", at a sampling rate of ", plan->sampling_rate, "."));
+    }
+  }
   run.classes = ClassTitles(config.model());
   if (HasModel(config)) CountLabelsInto(config, &run);
   return run;
