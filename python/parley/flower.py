@@ -34,6 +34,8 @@ from ._workers import Worker
 Config = Union[Mapping[str, Any], Callable[[int], Mapping[str, Any]], None]
 
 _STATE = "flower.state"  # the key of context.state in task.state
+# These mods clip an update, and expect the server to add noise.
+_CLIPPING = ("fixedclipping_mod", "adaptiveclipping_mod")
 
 # The name of the client that is using a Flower client object, by process and object id.
 _users: dict[tuple[int, int], str] = {}
@@ -90,13 +92,16 @@ def client(app: Any, *, parameters: Any = None, config: Config = None,
                             f"{type(value).__name__}")
     keys = {name: options.pop(name) for name in KEY_ARGUMENTS if name in options}
     app = _client_app(app)
+    adds_noise = any(kind.__name__ == "LocalDpMod"
+                     for mod in mods_of(app) for kind in type(mod).__mro__)
     site = _Site(App.of(app, keys), instance,
                  None if parameters is None else _named(parameters),
                  {"train": config, "evaluate": evaluate_config},
-                 flatten_dict(dict(run_config or {})), dict(node_config or {}))
+                 flatten_dict(dict(run_config or {})), dict(node_config or {}),
+                 None if adds_noise else next((mod.__name__ for mod in mods_of(app)
+                                               if getattr(mod, "__name__", "") in _CLIPPING), None))
     # An app creates its objects during a task, so only the import shows that it uses Opacus.
-    return _FlowerClient(site, options, "opacus" in sys.modules or any(
-        kind.__name__ == "LocalDpMod" for mod in mods_of(app) for kind in type(mod).__mro__))
+    return _FlowerClient(site, options, adds_noise or "opacus" in sys.modules)
 
 
 def to_list(parameters: Mapping[str, Any]) -> list[Array]:
@@ -138,7 +143,8 @@ class _Site:
 
     def __init__(self, app: App, instance: Any, given: Parameters | None,
                  configs: Mapping[str, Config], run_config: Mapping[str, Any],
-                 node_config: Mapping[str, Any]) -> None:
+                 node_config: Mapping[str, Any], clipping_mod: str | None) -> None:
+        self._clipping_mod = clipping_mod  # the name of a mod that expects central noise
         self.given = given  # the user's initial model
         self._app, self._instance = app, instance
         self._configs, self._run_config, self._node_config = configs, run_config, node_config
@@ -169,6 +175,10 @@ class _Site:
         return self.given
 
     def check(self, config: Any) -> None:
+        if self._clipping_mod and not config.privacy.HasField("dp"):
+            raise ValueError(f"the ClientApp uses {self._clipping_mod}, which leaves the noise to "
+                             "Flower's strategy, so this run would add none; set privacy.dp with "
+                             "unit: CLIENT, or run the whole app with `parley run APP`")
         refuse_unsupported(config, "parley.flower.client",
                            ["local", "aggregation.scaffold", "aggregation.fed_nova",
                             "data.held_out", "data.images"],

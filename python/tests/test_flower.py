@@ -347,7 +347,10 @@ def test_the_message_api_with_mods_a_lifespan_and_other_keys():
         moved = {key: Array(array.numpy() + 3) for key, array in message.content["model"].items()}
         return {"trained": ArrayRecord(moved), "m": MetricRecord({"rows": 2, "per-class": [1, 2]})}
 
-    app = message_app(train, [mod, fixedclipping_mod])
+    def clip(message, context, call_next):  # The app's own mod promises no noise.
+        return fixedclipping_mod(message, context, call_next)
+
+    app = message_app(train, [mod, clip])
 
     @app.lifespan()
     def lifespan(context):
@@ -366,6 +369,13 @@ def test_the_message_api_with_mods_a_lifespan_and_other_keys():
         {"num-server-rounds": 5, "local-epochs": 7, "learning-rate": 0.1}), "exit"]
     assert run.parameters["z.weight"] == pytest.approx([1, 1, 1])  # clipped from 6 to 2
     assert run.metrics[0]["metrics.per-class.1"] == 2
+
+
+def test_a_clipping_mod_is_refused_in_a_run_without_noise():
+    client = parley.flower.client(ClientApp(drifting, [fixedclipping_mod]),
+                                  parameters=[np.zeros(3)], config={"clipping_norm": 2.0})
+    with pytest.raises(Exception, match="fixedclipping_mod.*privacy.dp"):
+        run_here(client)
 
 
 def failing_app():
