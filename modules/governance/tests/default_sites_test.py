@@ -226,6 +226,16 @@ class DefaultSitesTest(SiteCase):
         self.assert_held("west", "describe", "--column", "ward")
         self.assertIn("800", self.parley("describe", "runs/describe-1"))
 
+    def test_a_pooled_description_needs_every_partner(self):
+        self.parley("certs", "add", "east")
+        self.table("east")
+        self.write("east.csv", (self.folder / "east.csv").read_text().replace("age", "years"))
+        self.connect_pinned([*SITES, "east"])
+        self.ask("fit", "cd4 ~ 1")
+        # East refuses the filter. The others' table would differ from the fit by that site.
+        self.assertIn("this site requires 3",
+                      self.ask("describe", "--column", "ward", "--where", "age > 0", code=1))
+
     def test_a_withdrawal_stops_the_next_answer(self):
         self.write("own", "approval {}")
         self.connect("--site-file", "own", sites=["north"])
