@@ -2,16 +2,15 @@
 #   docker build -f docker/Dockerfile -t parley .                          all programs
 #   docker build -f docker/Dockerfile -t parley-client --target client .   the client
 #   docker build -f docker/Dockerfile -t parley-tables --target tables .   with DuckDB and all readers
-# The programs are those of the portable archive. Its conda-forge environment exists only
-# for x86-64 hosts, so other hosts use Debian's packages, with the older gRPC.
-FROM mambaorg/micromamba:2-debian12-slim AS build
+# The programs are those of the portable archive, whose compilers run only on x86-64. So an
+# image for arm64 is cross-compiled, which needs BuildKit: add --platform linux/arm64.
+FROM --platform=linux/amd64 mambaorg/micromamba:2-debian12-slim AS build
 USER root
+ARG TARGETARCH
 COPY packaging/conda /src/packaging/conda
-RUN if [ "$(uname -m)" = x86_64 ]; then sh /src/packaging/conda/environment.sh build; \
-    else apt-get update && apt-get install -y --no-install-recommends python3; fi
+RUN sh /src/packaging/conda/environment.sh build
 COPY . /src
-RUN if [ "$(uname -m)" != x86_64 ]; then export PARLEY_DEPENDENCIES=apt; fi \
- && /src/packaging/build archive \
+RUN /src/packaging/build archive $(if [ "$TARGETARCH" = arm64 ]; then echo arm64; fi) \
  && mkdir /opt/parley && tar -xf /src/build/packages/*.tar.gz -C /opt/parley --strip-components 1
 
 # /runs, /data and the examples are links into /parley, so that one --data-root covers them.
@@ -24,7 +23,8 @@ RUN apt-get update \
  && ln -s /parley/runs /parley/data / \
  && mkdir /usr/share/parley && ln -s /parley/examples /usr/share/parley
 COPY --from=build /opt/parley /opt/parley
-RUN ln -s /opt/parley/bin/* /usr/local/bin
+# This fails if the programs were compiled for another architecture.
+RUN ln -s /opt/parley/bin/* /usr/local/bin && parley --version
 COPY docker/entrypoint.sh docker/prepare.sh docker/site.sh /usr/share/parley/
 COPY docker/config /usr/share/parley/config
 COPY examples /parley/examples
