@@ -101,9 +101,9 @@ class DefaultSitesTest(SiteCase):
         self.assertIn("unit_column", self.ask("fit", "cd4 ~ age", code=1))
         self.assertIn("column patient_id recur", (self.folder / "north.log").read_text())
 
-    def test_a_rare_row_is_left_out_with_nine_others(self):
+    def test_rare_rows_are_left_out_in_a_group_of_ten(self):
         self.table("north", burns=30)
-        self.table("west", burns=1)
+        self.table("west", burns=2)
         self.connect()
         run = self.submit("r", NEWTON + 'data { columns: ["age", "ward"] prepare { auto {} } }')
         self.finish(run)

@@ -282,11 +282,13 @@ absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
       absl::StatusOr<std::set<uint64_t>> rare =
           FindRarePersons(data_.spec, config_, rules_, census_, search, *most);
       if (!rare.ok() || rare->empty()) break;
+      const int64_t lacking = rules_.min_persons - std::ssize(*rare);
       all.merge(*rare);
-      if (!has_left_out_rare_) {
+      if (!has_left_out_rare_ && lacking > 0) {
         leave_out(all);
-        PARLEY_ASSIGN_OR_RETURN(std::set<uint64_t> companions,
-                                FindCompanions(data_.spec, config_, rules_));
+        PARLEY_ASSIGN_OR_RETURN(
+            std::set<uint64_t> companions,
+            FindCompanions(data_.spec, config_, rules_, lacking));
         all.merge(companions);
       }
       has_left_out_rare_ =

@@ -179,9 +179,10 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
   return found;
 }
 
-absl::StatusOr<std::set<uint64_t>> FindCompanions(
-    const std::string& spec, const v1::RunConfig& config,
-    const DisclosureRules& rules) {
+absl::StatusOr<std::set<uint64_t>> FindCompanions(const std::string& spec,
+                                                  const v1::RunConfig& config,
+                                                  const DisclosureRules& rules,
+                                                  int64_t count) {
   PARLEY_ASSIGN_OR_RETURN(
       CsvRows reader,
       CsvRows::Open(ReaderOptions(spec, config, RowReader::kSurvey)));
@@ -192,7 +193,7 @@ absl::StatusOr<std::set<uint64_t>> FindCompanions(
     PARLEY_ASSIGN_OR_RETURN(const bool more, reader.Next());
     if (!more) return least;
     least.insert(hash_of(reader));
-    if (std::ssize(least) >= rules.min_persons) least.erase(*least.rbegin());
+    if (std::ssize(least) > count) least.erase(*least.rbegin());
   }
 }
 

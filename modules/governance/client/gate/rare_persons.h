@@ -46,12 +46,13 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
                                                    RareSearch search,
                                                    int64_t most);
 
-// Returns the hashes of min_persons - 1 persons, which no run can choose. If
-// the rare persons were left out alone, the difference from another run would
-// show their values.
+// Returns the hashes of `count` persons, which no run can choose. If a few rare
+// persons were left out alone, the difference from another run would show their
+// values.
 absl::StatusOr<std::set<uint64_t>> FindCompanions(const std::string& spec,
                                                   const v1::RunConfig& config,
-                                                  const DisclosureRules& rules);
+                                                  const DisclosureRules& rules,
+                                                  int64_t count);
 
 }  // namespace parley
 
