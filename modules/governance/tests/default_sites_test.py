@@ -55,6 +55,10 @@ class DefaultSitesTest(SiteCase):
     def ask(self, *words, code=0):
         return self.parley(*words, self.address, *self.credentials, code=code)
 
+    def warnings(self, run):
+        status = json.loads((self.folder / f"runs/{run}/status.json").read_text())
+        return [warning["code"] for warning in status["warnings"]]
+
     def assert_held(self, site, *words):
         asker = self.start(self.bin / "parley", *words, self.address, *self.credentials)
         (request,) = wait_until(lambda: self.objects("approve", site), logs=self.folder)
@@ -97,9 +101,9 @@ class DefaultSitesTest(SiteCase):
         self.assertIn("unit_column", self.ask("fit", "cd4 ~ age", code=1))
         self.assertIn("column patient_id recur", (self.folder / "north.log").read_text())
 
-    def test_a_rare_row_is_left_out_with_nine_others(self):
+    def test_rare_rows_are_left_out_in_a_group_of_ten(self):
         self.table("north", burns=30)
-        self.table("west", burns=1)
+        self.table("west", burns=2)
         self.connect()
         run = self.submit("r", NEWTON + 'data { columns: ["age", "ward"] prepare { auto {} } }')
         self.finish(run)
@@ -113,6 +117,31 @@ class DefaultSitesTest(SiteCase):
         self.connect()
         run = self.submit("r", NEWTON + 'data { columns: ["age", "ward"] prepare { auto {} } }')
         self.assertIn("too few sites can take part: west", self.ask("watch", "--run", run, code=1))
+
+    def test_a_predictive_model_keeps_the_rows_of_a_rare_category(self):
+        self.table("north", burns=30)
+        self.table("west", rows=20, burns=1)
+        self.connect()
+        data = 'data { columns: ["age", "ward"] prepare { auto {} } }'
+        run = self.submit("r", NEWTON.replace("newton {}", "newton { ridge: 1e-5 }") + data)
+        self.finish(run)
+        self.assertEqual(json.loads(self.parley("summary", f"runs/{run}", "--json"))["rows"], 420)
+        self.assertIn("categories_merged", self.warnings(run))
+
+    def test_a_site_that_is_too_small_to_hold_out_rows_only_trains(self):
+        self.table("west", rows=30)
+        self.connect()
+        held_out = []
+        for cohort in ('min: 2 clients: ["north", "south"]', "min: 3"):
+            run = self.submit("r", """
+                model { linear_regression {} } local { gd {} step_size { initial: 0.5 } }
+                data { columns: "age" prepare { auto {} } held_out: 0.2 }
+                stop { rounds: 3 } cohort { %s }""" % cohort)
+            self.finish(run)
+            flow = json.loads((self.folder / f"runs/{run}/provenance.json").read_text())["flow"]
+            held_out.append(flow["held_out"])
+        self.assertEqual((flow["used"], flow["held_out"]), (430 - held_out[0], held_out[0]))
+        self.assertIn("not_evaluated", self.warnings(run))
 
     def test_a_site_gets_the_pooled_results_and_its_own(self):
         self.table("west", rows=173)
@@ -197,6 +226,16 @@ class DefaultSitesTest(SiteCase):
         self.assert_held("west", "describe", "--column", "ward")
         self.assertIn("800", self.parley("describe", "runs/describe-1"))
 
+    def test_a_pooled_description_needs_every_partner(self):
+        self.parley("certs", "add", "east")
+        self.table("east")
+        self.write("east.csv", (self.folder / "east.csv").read_text().replace("age", "years"))
+        self.connect_pinned([*SITES, "east"])
+        self.ask("fit", "cd4 ~ 1")
+        # East refuses the filter. The others' table would differ from the fit by that site.
+        self.assertIn("this site requires 3",
+                      self.ask("describe", "--column", "ward", "--where", "age > 0", code=1))
+
     def test_a_withdrawal_stops_the_next_answer(self):
         self.write("own", "approval {}")
         self.connect("--site-file", "own", sites=["north"])
@@ -217,6 +256,16 @@ class DefaultSitesTest(SiteCase):
             before = answers()
             wait_until(lambda: "waiting for approval" in self.ask("sites"), logs=self.folder)
             self.assertLessEqual(answers(), before + 1)
+
+    def test_folders_with_results_are_closed_to_other_users(self):
+        for existing in ("north", "local"):
+            (self.folder / existing).mkdir()
+            (self.folder / existing).chmod(0o755)
+        self.connect()
+        self.ask("fit", "cd4 ~ age")
+        self.parley("fit", "cd4 ~ age", "csv:north.csv", "--dir", "local")
+        for folder in ("north", "south", "runs", "runs/fit-1", "local"):
+            self.assertEqual((self.folder / folder).stat().st_mode & 0o007, 0, folder)
 
     def test_a_revocation_needs_no_flag(self):
         self.parley("certs", "revoke", "ann")
