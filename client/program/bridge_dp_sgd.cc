@@ -22,11 +22,12 @@ namespace {
 // The answer to one call must fit into a frame.
 constexpr int64_t kUnitsPerEvaluation = 1 << 16;
 
-absl::StatusOr<v1::BridgeResult> AskForUnits(Bridge& bridge,
+absl::StatusOr<v1::BridgeResult> AskForUnits(Bridge& bridge, int32_t part,
                                              const v1::RunConfig& config) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   v1::BridgeRequest request;
   *request.mutable_count_units()->mutable_config() = config;
+  request.mutable_count_units()->set_part(part);
   PARLEY_ASSIGN_OR_RETURN(v1::BridgeResult counts, bridge.Call(request));
   if (counts.training_units() < 0 || counts.held_out_units() < 0) {
     return absl::InternalError("the script has counted fewer than 0 units");
@@ -119,6 +120,8 @@ class BridgeDpSgd final : public DpSgd<T> {
     absl::StatusOr<v1::BridgeResult> result =
         bridge_->Call(request, {.memory = memory, .cancelled = task.cancelled});
     if (task.cancelled != nullptr && *task.cancelled) {
+      // A script that ignores the cancellation may still write to the old one.
+      sum_ = ParameterVector(DTypeOf<T>(), sum_.elements());
       return absl::CancelledError("the task was cancelled");
     }
     return result;
@@ -136,15 +139,16 @@ class BridgeDpSgd final : public DpSgd<T> {
 class PrivateBridgeTrainer final : public Trainer {
  public:
   PrivateBridgeTrainer(std::unique_ptr<Trainer> script, Bridge* bridge,
-                       uint64_t run, v1::RunConfig config)
+                       uint64_t run, int32_t part, v1::RunConfig config)
       : script_(std::move(script)),
         bridge_(bridge),
         run_(run),
+        part_(part),
         config_(std::move(config)) {}
 
   absl::Status Begin(const TrainerStart& start) override {
     PARLEY_ASSIGN_OR_RETURN(const v1::BridgeResult counts,
-                            AskForUnits(*bridge_, config_));
+                            AskForUnits(*bridge_, part_, config_));
     PARLEY_RETURN_IF_ERROR(script_->Begin(start));
     PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(config_));
     steps_ = plan.steps;
@@ -179,6 +183,7 @@ class PrivateBridgeTrainer final : public Trainer {
   const std::unique_ptr<Trainer> script_;
   Bridge* const bridge_;
   const uint64_t run_;
+  const int32_t part_;
   const v1::RunConfig config_;
   int64_t steps_ = 0;
   std::unique_ptr<PrivateTrainer> trainer_;  // Null until Begin.
@@ -187,18 +192,18 @@ class PrivateBridgeTrainer final : public Trainer {
 }  // namespace
 
 std::unique_ptr<Trainer> MakePrivateBridgeTrainer(
-    std::unique_ptr<Trainer> script, Bridge* bridge, uint64_t run,
+    std::unique_ptr<Trainer> script, Bridge* bridge, uint64_t run, int32_t part,
     v1::RunConfig config) {
   return std::make_unique<PrivateBridgeTrainer>(std::move(script), bridge, run,
-                                                std::move(config));
+                                                part, std::move(config));
 }
 
 absl::StatusOr<ExactCounts> CountScriptsUnits(
-    Bridge* bridge, const v1::RunConfig& config,
+    Bridge* bridge, int32_t part, const v1::RunConfig& config,
     const v1::SurveyQuestion& question) {
   if (!ProtectsRows(config)) return InvalidSurveyQuestion();
   PARLEY_ASSIGN_OR_RETURN(const v1::BridgeResult counts,
-                          AskForUnits(*bridge, config));
+                          AskForUnits(*bridge, part, config));
   return HooksOf<SessionHooks>().tables.count_units(counts.training_units(),
                                                     config, question);
 }

@@ -18,13 +18,13 @@ namespace parley {
 // Returns a trainer that works only through AsPrivate. `script` begins and ends
 // the run that has the number `run` on `bridge`, which is borrowed.
 std::unique_ptr<Trainer> MakePrivateBridgeTrainer(
-    std::unique_ptr<Trainer> script, Bridge* bridge, uint64_t run,
+    std::unique_ptr<Trainer> script, Bridge* bridge, uint64_t run, int32_t part,
     v1::RunConfig config);
 
 // Answers a survey's question for the number of the script's training units.
 // Returns FailedPrecondition if the script cannot protect them in this run.
 absl::StatusOr<ExactCounts> CountScriptsUnits(
-    Bridge* bridge, const v1::RunConfig& config,
+    Bridge* bridge, int32_t part, const v1::RunConfig& config,
     const v1::SurveyQuestion& question);
 
 }  // namespace parley

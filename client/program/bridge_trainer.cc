@@ -169,7 +169,7 @@ std::unique_ptr<Trainer> MakeBridgeTrainer(Bridge* bridge, v1::RunConfig config,
   auto script = std::make_unique<BridgeTrainer>(bridge, run, config, part);
   if (!ProtectsRows(config)) return script;
   return MakePrivateBridgeTrainer(std::move(script), bridge, run,
-                                  std::move(config));
+                                  part.value_or(0), std::move(config));
 }
 
 }  // namespace parley

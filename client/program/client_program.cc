@@ -125,7 +125,7 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
     program.survey(settings.own_data, settings.session);
   } else if (settings.bridge != nullptr) {
     settings.session.count =
-        std::bind_front(CountScriptsUnits, settings.bridge.get());
+        std::bind_front(CountScriptsUnits, settings.bridge.get(), /*part=*/0);
   }
   // A device refreshes its kit once a day, as that needs another connection.
   std::atomic<int64_t> device_until = settings.session.once ? INT64_MAX : 0;

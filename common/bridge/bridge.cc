@@ -47,6 +47,14 @@ absl::Status ProtocolError(absl::string_view what) {
 
 }  // namespace
 
+v1::BridgeExit BridgeExitOf(const absl::Status& status) {
+  v1::BridgeExit exit;
+  exit.set_code(static_cast<int32_t>(status.code()));
+  exit.set_message(std::string(status.message()));
+  exit.set_dismissed(CauseOf(status).code() == v1::Cause::DISMISSED);
+  return exit;
+}
+
 absl::StatusOr<std::unique_ptr<Bridge>> Bridge::Create(int64_t descriptor) {
   const int socket =
       std::in_range<int>(descriptor) ? static_cast<int>(descriptor) : -1;
@@ -138,10 +146,7 @@ void Bridge::Notify(const v1::BridgeRequest& request,
 
 void Bridge::NotifyExit(const absl::Status& status) {
   v1::BridgeRequest request;
-  request.mutable_exit()->set_code(static_cast<int32_t>(status.code()));
-  request.mutable_exit()->set_message(std::string(status.message()));
-  request.mutable_exit()->set_dismissed(CauseOf(status).code() ==
-                                        v1::Cause::DISMISSED);
+  *request.mutable_exit() = BridgeExitOf(status);
   Notify(request);
 }
 

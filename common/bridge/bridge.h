@@ -30,6 +30,9 @@ struct BridgeCallOptions {
   std::atomic<double>* fraction = nullptr;
 };
 
+// Returns how a script is told of `status`.
+v1::BridgeExit BridgeExitOf(const absl::Status& status);
+
 // Thread-safe. If a script that started this program asks for it, ends, or
 // breaks the protocol, the bridge stops the program through StopSignals::Raise.
 class Bridge {
@@ -37,8 +40,9 @@ class Bridge {
   // Takes ownership of `descriptor`. Returns InvalidArgument if it is not a
   // connected Unix stream socket.
   static absl::StatusOr<std::unique_ptr<Bridge>> Create(int64_t descriptor);
-  // The same for a script that is this program's `child`. A call that is
-  // cancelled then returns Cancelled at once, and its answer is discarded.
+  // The same for a script whose end does not stop this program, such as its
+  // `child`. A call that is cancelled then returns Cancelled at once, and its
+  // answer is discarded.
   static std::unique_ptr<Bridge> ToChild(int socket, pid_t child);
   ~Bridge();
 

@@ -27,7 +27,8 @@ _MAX_DESCRIPTORS = 253  # Linux's limit for one message
 _MAX_TEXT = 4000
 _LOG_LINE = re.compile(r"\d{4}-\d\d-\d\d [\d:.]+ ([IWE]) (.*)")
 _LEVELS = {"I": logging.INFO, "W": logging.WARNING, "E": logging.ERROR}
-_NOTICES = ("end", "delivery", "presence")  # requests that have no answer
+# The requests that have no answer.
+_NOTICES = ("end", "delivery", "presence", "client_log", "client_end")
 
 _log = logging.getLogger("parley")
 _sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()

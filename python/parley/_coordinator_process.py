@@ -1,4 +1,4 @@
-"""The parley-server process of parley.run() and parley.serve()."""
+"""The coordinator's process in parley.run() and parley.serve()."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import pathlib
 import queue
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Any
 
 from ._bridge import Bridge, Call
 from ._programs import find
@@ -24,23 +25,29 @@ class CoordinatorProcess:
     Attributes:
         address: Where the coordinator listens.
         jobs: Work that step() does on its caller's thread.
+        notices: The functions that step() calls with the notices of local clients, by kind.
     """
 
     def __init__(self, flags: Sequence[str], functions: CoordinatorFunctions,
-                 folder: pathlib.Path, receive: Callable[[Call], None] | None = None) -> None:
+                 folder: pathlib.Path, receive: Callable[[Call], None] | None = None, *,
+                 local_clients: str | None = None, descriptors: Sequence[int] = ()) -> None:
         """Starts the coordinator. Raises ValueError if it refuses the flags or the run file,
         and RuntimeError if it cannot start for another reason. If `receive` is given, it gets
-        all requests at once, on another thread."""
+        all requests at once, on another thread. The process also runs the clients that the file
+        `local_clients` describes, and inherits the `descriptors` of their workers."""
         self.jobs: TimedQueue[Callable[[], None]] = TimedQueue()
         self._functions, self._folder, self._receive_now = functions, folder, receive
+        self.notices: dict[str, Callable[[Any], None]] = {}
         self._running = True
+        program = ([find("parley-server")] if local_clients is None
+                   else [find("parley"), "--local-clients", local_clients])
         log = folder / "server.log"
         ready, write = os.pipe()
         with open(ready) as pipe:
             with open(write, "w"), open(log, "ab") as out:
                 begin = out.tell()
-                self._bridge = Bridge([find("parley-server"), *flags, "--ready-fd", str(write)],
-                                      self._receive, stdout=out, stderr=out, pass_fds=[write])
+                self._bridge = Bridge([*program, *flags, "--ready-fd", str(write)], self._receive,
+                                      stdout=out, stderr=out, pass_fds=[write, *descriptors])
             with contextlib.ExitStack() as stack:
                 stack.enter_context(self)
                 self.address = pipe.readline().strip()
@@ -56,6 +63,8 @@ class CoordinatorProcess:
     def _receive(self, call: Call | None) -> None:
         if call is None:
             self.jobs.put(partial(setattr, self, "_running", False))
+        elif call.kind in ("client_log", "client_end"):
+            self.jobs.put(lambda: self.notices[call.kind](getattr(call.request, call.kind)))
         elif self._receive_now is not None:
             self._receive_now(call)
         else:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -25,3 +26,20 @@ def prevents_fork() -> str:
         except AttributeError:  # This release of the framework cannot tell.
             return name
     return ""
+
+
+def fork_loses_cuda() -> bool:
+    """Returns whether a forked process could not use CUDA, as after torch.cuda.is_available().
+
+    PyTorch tells that only in the forked process itself.
+    """
+    torch = sys.modules.get("torch")
+    if torch is None or not torch.backends.cuda.is_built():
+        return False
+    child = os.fork()
+    if child == 0:
+        try:
+            os._exit(int(torch.cuda._is_in_bad_fork()))
+        finally:
+            os._exit(1)
+    return os.waitpid(child, 0)[1] != 0

@@ -86,10 +86,13 @@ class Launch:
         return sets | private
 
     def coordinator(self, folder: pathlib.Path, flags: Sequence[str], sets: Mapping[str, object],
-                    receive: Callable[[Call], None] | None = None) -> CoordinatorProcess:
+                    receive: Callable[[Call], None] | None = None,
+                    **options: Any) -> CoordinatorProcess:
+        """`options` are for CoordinatorProcess."""
         return CoordinatorProcess(
             ["--run-file", str(self.asked.save(folder)), "--dir", str(folder), *flags,
-             *self.set_flags(sets), *["--resume"] * self._resume], self._functions, folder, receive)
+             *self.set_flags(sets), *["--resume"] * self._resume], self._functions, folder, receive,
+            **options)
 
     @contextlib.contextmanager
     def running(self, folder: Path | None,

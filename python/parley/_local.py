@@ -14,19 +14,19 @@ from . import _proto
 from ._adapter import Adapter, default_start
 from ._command import warn
 from ._dial import Path
-from ._fork_safety import prevents_fork
+from ._fork_safety import fork_loses_cuda, prevents_fork
 from ._job import Evaluate
 from ._launch import BestBy, Launch
-from ._members import Learner, Member, members_of, run_members
+from ._members import Learner, Member, members_of
+from ._pool import Pool
 from ._programs import Program, find
 from ._progress import Progress
 from ._run_file import RunFile
-from ._runs import Run, load_run
+from ._runs import Run
 from ._strategy import Aggregate, CoordinatorFunctions, EvaluateCentral
 from ._types import check_exact
 
 TICK = 0.05  # seconds between looks at the program
-_LISTEN = ("--listen", "127.0.0.1:0", "--own-user")
 
 
 def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | None = None, *,
@@ -39,6 +39,9 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         best_by: BestBy | None = None, resume: bool = False,
         reproducible: bool | None = None) -> Run:
     """Train a model with a coordinator and several clients on this machine.
+
+    One worker process for each core calls the clients' functions, and serves several clients in
+    turn. A function must therefore keep what belongs to one client in task.state.
 
     Before each function call, the generators of random, NumPy and PyTorch are seeded from
     the run's seed, the client's name and the round; but see `reproducible`. Exceptions from
@@ -121,7 +124,8 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         if members:
             _run_own(launch, path, members, start, simulate, retries, shown)
         elif aggregate or evaluate_central or resume:
-            _run_built_in(launch, path, clients, shown)
+            parts = {} if clients is None else {"data.partition.parts": clients}
+            Pool([]).run(launch, path, parts, shown.update)
         else:
             _run_command(launch, path, clients, simulate, shown)
     ended = launch.result(path, members[0].given if members else None)
@@ -150,32 +154,6 @@ def _run_command(launch: Launch, folder: pathlib.Path, clients: int | None, simu
             raise RuntimeError(said.read().strip())
 
 
-def _run_built_in(launch: Launch, folder: pathlib.Path, clients: int | None,
-                  shown: Progress) -> None:
-    """Runs built-in clients for a coordinator that this process controls."""
-    sets = {} if clients is None else {"data.partition.parts": clients}
-    with contextlib.ExitStack() as stack, launch.coordinator(folder, _LISTEN, sets) as coordinator:
-        config = load_run(folder).config
-        if not config.data.HasField("train"):
-            raise ValueError("built-in clients need data.train in the run file")
-        programs, parts = {}, config.data.partition.parts
-        for part in range(parts):
-            name = f"client-{part + 1:0{max(4, len(str(parts)))}}"  # as `parley run` has them
-            log = folder / f"{name}.log"
-            programs[log] = stack.enter_context(Program(
-                [find("parley-client"), "--server", coordinator.address, "--name", name,
-                 "--data", f"part:{part}", "--state", str(folder / "clients" / name),
-                 "--log", str(log), "--no-results",
-                 *(["--save-model", str(folder / "model.safetensors")] * launch.gossips)]))
-        with launch.deferring_interrupt(coordinator.interrupt):
-            while coordinator.step():
-                shown.update()
-                for log, program in programs.items():
-                    # Clients also fail if the run does. Then status.json has the reason.
-                    if program.process.poll() and not (folder / "status.json").exists():
-                        raise RuntimeError(f"a client failed: {log.read_text().splitlines()[-1]}")
-
-
 def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
              start: Mapping[str, Any] | None, simulate: bool, retries: int,
              shown: Progress) -> None:
@@ -198,14 +176,21 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
                                  "a custom model; remove data.test, and evaluate on the clients "
                                  "or with evaluate_central")
 
-    find("parley-client")  # for its errors
-    if not simulate and (framework := prevents_fork()):
+    find("parley")  # for its errors
+    if not simulate and (framework := _unforkable(members)):
         simulate = True
         logging.getLogger("parley").warning(
             "%s has been used in this process and does not survive a fork, so the clients take "
             "turns in this process, as with simulate=True", framework)
     sets = launch.own_model(folder, start, len(members), evaluates, *adapters[:1])
-    with launch.coordinator(folder, _LISTEN, sets) as coordinator, \
-            launch.deferring_interrupt(coordinator.interrupt):
-        run_members(members, coordinator, folder, simulate=simulate, retries=retries,
-                    gossips=launch.gossips, check=check, tick=shown.update)
+    Pool(members, in_process=simulate, retries=retries, check=check).run(
+        launch, folder, sets, shown.update)
+
+
+def _unforkable(members: Sequence[Member]) -> str:
+    """Returns the name of a framework that these clients could not use after a fork, or ""."""
+    if framework := prevents_fork():
+        return framework
+    # Parley's PyTorch client has a `preload` unless it is to move its model to a GPU.
+    stay_on_cpu = all(getattr(member.given, "preload", None) for member in members)
+    return "CUDA" if not stay_on_cpu and fork_loses_cuda() else ""

@@ -1,4 +1,4 @@
-"""The client processes of parley.run().
+"""The worker processes of parley.run().
 
 They are forked, so they have everything that a client's functions refer to, whether or not it
 can be pickled: a notebook's functions, lambdas, closures and data.
@@ -13,6 +13,7 @@ import multiprocessing
 import os
 import pickle
 import signal
+import stat
 import sys
 import threading
 import time
@@ -51,6 +52,7 @@ class Worker:
             if collects:
                 gc.enable()
         theirs.close()
+        self.pid = self._process.pid or 0
 
     def poll(self) -> bool:
         """Passes on the process's log, and returns whether `work` has ended. Raises its
@@ -67,8 +69,8 @@ class Worker:
         if not (alive or self._done):
             self._done = True
             raise RuntimeError(
-                f"the process of client {self._name} exited with code {self._process.exitcode}; to "
-                "debug its functions without subprocesses, use parley.run(..., simulate=True)")
+                f"the process of {self._name} exited with code {self._process.exitcode}; to "
+                "debug your functions without subprocesses, use parley.run(..., simulate=True)")
         return self._done
 
     def stop(self) -> None:
@@ -119,6 +121,7 @@ def _main(pipe: connection.Connection, work: Callable[[], None], stop: Callable[
     gc.enable()
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # The parent handles it.
     _use_one_thread()
+    _detach_file_positions()
     forward = _Forward(pipe)
     _log.handlers, _log.propagate = [forward], False
 
@@ -153,6 +156,32 @@ def _portable(error: Exception) -> Exception:
         return error
     except Exception:
         return RuntimeError(f"{type(error).__name__}: {error}")
+
+
+def _detach_file_positions() -> None:
+    """Opens each file that this process can read once more, under the same descriptor.
+
+    A fork shares a file's position, so one worker's seek would move another worker's read. Files
+    for output keep their common position, or the workers would overwrite each other's lines.
+    """
+    import fcntl  # Windows, where the package is a client too, lacks it.
+    outputs = []
+    for descriptor in (1, 2):
+        with contextlib.suppress(OSError):
+            outputs.append(os.fstat(descriptor))
+    for descriptor in map(int, os.listdir("/proc/self/fd")):
+        try:
+            file, flags = os.fstat(descriptor), fcntl.fcntl(descriptor, fcntl.F_GETFL)
+        except OSError:  # It was the descriptor of the listing.
+            continue
+        if not stat.S_ISREG(file.st_mode) or flags & (os.O_WRONLY | os.O_PATH):
+            continue
+        if any(os.path.samestat(file, output) for output in outputs):
+            continue
+        own = os.open(f"/proc/self/fd/{descriptor}", flags & (os.O_ACCMODE | os.O_APPEND))
+        os.lseek(own, os.lseek(descriptor, 0, os.SEEK_CUR), os.SEEK_SET)
+        os.dup2(own, descriptor, os.get_inheritable(descriptor))
+        os.close(own)
 
 
 def _use_one_thread() -> None:

@@ -329,7 +329,7 @@ def _forked(get_parameters: Callable[[], Parameters | None]) -> Parameters | Non
     """Returns or raises what the function does in a temporary process."""
     receiver, sender = multiprocessing.Pipe(duplex=False)
     with receiver, sender:
-        worker = Worker("get_parameters", lambda: sender.send(get_parameters()), lambda: None)
+        worker = Worker("get_parameters()", lambda: sender.send(get_parameters()), lambda: None)
         try:
             while not receiver.poll(0.05):
                 worker.poll()

@@ -103,7 +103,7 @@ def test_nothing_is_left_of_a_script_that_is_interrupted(tmp_path, how):
                               stderr=subprocess.PIPE, text=True, start_new_session=True)
     assert script.stdout.readline() == "third\n"
     processes = children_of(script.pid)
-    assert len(processes) >= 4  # the coordinator, and two clients with their programs
+    assert len(processes) >= 2  # the coordinator with its clients, and at least one worker
     os.killpg(script.pid, how)  # as a terminal and a notebook do it
     said = script.communicate(timeout=90)[1]
     wait_until(lambda: not any(pathlib.Path(f"/proc/{p}").exists() for p in processes),
@@ -197,7 +197,7 @@ def test_wrong_use_is_told_at_once_and_leaves_nothing():
 
 def test_missing_programs_are_told_with_how_to_get_them(monkeypatch, tmp_path):
     monkeypatch.setenv("PARLEY_BIN", str(tmp_path))
-    with pytest.raises(FileNotFoundError, match="parley-client in PARLEY_BIN.*quickstart"):
+    with pytest.raises(FileNotFoundError, match="parley in PARLEY_BIN.*quickstart"):
         parley.run(lambda p, t: None, start=START, rounds=1)
 
 

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -59,6 +60,7 @@
 #include "server/http/http_server.h"
 #include "server/program/authority_follower.h"
 #include "server/program/leadership.h"
+#include "server/program/local_clients.h"
 #include "server/program/remembered_flags.h"
 #include "server/program/server_settings.h"
 #include "server/program/service_status.h"
@@ -382,7 +384,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
       settings.rpc.security.tls,
       [&](const std::atomic<bool>*) { return RenewOwnCertificate(settings); });
   if (const int min = config ? config->cohort().min() : 0;
-      server->room() < min) {
+      server->room() < min && settings.local_clients == nullptr) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the open-file limit allows only about ", server->room(),
         " connections, but the run needs ", min,
@@ -414,6 +416,15 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
       StartLiveView(settings, host.get(), &sites, access.access()));
   PARLEY_RETURN_IF_ERROR(
       WriteWhenThereIsRoom([&] { return host->Start(address); }, wait));
+  LocalClients* const local_clients = settings.local_clients;
+  const absl::Cleanup stop_clients = [local_clients] {
+    if (local_clients != nullptr) local_clients->Stop();
+  };
+  if (local_clients != nullptr) {
+    PARLEY_RETURN_IF_ERROR(
+        local_clients->Start({&*config, settings.folder, host.get(),
+                              clock.get(), &control, bridge}));
+  }
   PARLEY_RETURN_IF_ERROR(
       TellReady(static_cast<int>(settings.ready_fd), address));
   ServiceBeat beat(&manager, &control,
@@ -576,14 +587,9 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
   return {EXIT_FAILURE, ended.status()};
 }
 
-}  // namespace
-
-int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
+int MainWith(int argc, char** argv, ServerSettings settings) {
   TuneProcess();
   BoundReceiveBuffers();
-  ServerSettings settings;
-  settings.strategies = std::move(strategies);
-
   const absl::string_view path = argc > 0 ? argv[0] : "parley-server";
   const std::string program(path.substr(path.rfind('/') + 1));
   Flags flags({.program = program,
@@ -592,6 +598,12 @@ int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
                .notes = absl::StrReplaceAll(kNotes, {{"PROGRAM", program}})});
   settings.AddTo(&flags);
   if (std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (settings.local_clients != nullptr &&
+      (settings.queue || !settings.bridge_fd)) {
+    return flags.UsageError(
+        absl::InvalidArgumentError("--local-clients requires --bridge-fd, and "
+                                   "cannot be combined with --queue"));
+  }
   if (!settings.bridge_fd) return SetUpAndRun(flags, settings, nullptr).code;
   const auto bridge = Bridge::Create(*settings.bridge_fd);
   if (!bridge.ok()) return flags.UsageError(bridge.status());
@@ -600,6 +612,20 @@ int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
   std::signal(SIGTERM, SIG_IGN);
   (*bridge)->NotifyExit(ended.status);
   return ended.code;
+}
+
+}  // namespace
+
+int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
+  ServerSettings settings;
+  settings.strategies = std::move(strategies);
+  return MainWith(argc, argv, std::move(settings));
+}
+
+int LocalServerMain(int argc, char** argv, LocalClients* clients) {
+  ServerSettings settings;
+  settings.local_clients = clients;
+  return MainWith(argc, argv, std::move(settings));
 }
 
 }  // namespace parley

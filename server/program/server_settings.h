@@ -17,7 +17,10 @@
 
 namespace parley {
 
+class LocalClients;
+
 struct ServerSettings {
+  LocalClients* local_clients = nullptr;  // It is borrowed, and may be null.
   ServerSettings();
 
   void AddTo(Flags* flags);

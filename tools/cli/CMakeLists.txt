@@ -24,6 +24,16 @@ if(PARLEY_CORE)  # The other commands combine the framework with its modules.
   return()
 endif()
 
+# The coordinator of Python's parley.run, with all clients in its process.
+add_library(parley_cli_local_clients STATIC
+  local/local_clients_command.cc
+  local/local_network.cc
+  local/worker_pool.cc
+)
+target_link_libraries(parley_cli_local_clients PUBLIC
+  parley_bridge parley_client_program parley_server_host parley_server_program parley_sim)
+target_precompile_headers(parley_cli_local_clients REUSE_FROM parley_precompiled_messages)
+
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
   consortium/certs_command.cc
@@ -79,7 +89,7 @@ target_sources(parley_cli PRIVATE
 set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
   COMPILE_OPTIONS $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overflow>)  # GCC 12 errs in std::string.
 target_link_libraries(parley_cli PUBLIC
-  parley_cli_run parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_report parley_files parley_topology
+  parley_cli_run parley_cli_local_clients parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)
 
 target_link_libraries(parley_cli PUBLIC parley_modules_client)

@@ -12,6 +12,7 @@
 #include "modules/governance/cli/commands.h"
 #include "modules/statistics/cli/commands.h"
 #include "modules/tables/cli/commands.h"
+#include "tools/cli/local/local_clients_command.h"
 
 namespace parley {
 namespace {
@@ -175,6 +176,8 @@ absl::Span<const Command> Commands() {
 }
 
 int Main(int argc, const char* const* argv) {
+  if (argc > 2 && absl::string_view(argv[1]) == kLocalClientsFlag)
+    return LocalClientsCommand(argc - 2, argv + 2);
   return DispatchGroups("parley", kCommandGroups, kAbout, kNotes, argc, argv);
 }
 

@@ -95,7 +95,7 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
   // Runs `f` when what `end` sends now arrives.
   template <typename F>
   void After(int end, F f) {
-    World* const world = network_->options_.world;
+    Clock* const world = network_->options_.world;
     world->RunAt(
         std::max(world->Now(), ends_[end].sends_until) + latency_,
         [self = shared_from_this(), f = std::move(f)]() mutable { f(*self); });

@@ -46,7 +46,7 @@ using LinkLatency = std::function<absl::Duration(int a, int b)>;
 class PeerNetwork {
  public:
   struct Options {
-    World* world = nullptr;
+    Clock* world = nullptr;  // Its timers must run on the control executor.
     int peers = 0;
     LinkLatency latency = nullptr;  // null: 100 µs
     PeerFaults* faults = nullptr;   // may be null

@@ -81,7 +81,7 @@ class Stream : public std::enable_shared_from_this<Stream> {
 
   template <typename F>
   void After(F f) {
-    World* world = options_.world;
+    Clock* world = options_.world;
     world->RunAt(
         world->Now() + options_.latency,
         [self = shared_from_this(), f = std::move(f)]() mutable { f(*self); });
@@ -159,7 +159,7 @@ std::unique_ptr<Transfer> Start(const Options& options,
                                 CoordinatorTransport::Done done, Open open,
                                 MoveFn move) {
   auto pump = std::make_shared<Pump>(Pump{std::move(done)});
-  World* world = options.world;
+  Clock* world = options.world;
   const absl::Duration latency = options.latency;
   const auto finish = [world, latency, pump](absl::Status status) {
     world->RunAt(world->Now() + latency, [pump, status] { pump->End(status); });

@@ -28,10 +28,10 @@ class LinkFaults {
 
 // One client's link. All calls come on the world's control executor. Messages
 // take `latency`, numbers take no further time.
-class InProcessTransport final : public CoordinatorTransport {
+class InProcessTransport : public CoordinatorTransport {
  public:
   struct Options {
-    World* world = nullptr;
+    Clock* world = nullptr;  // Its timers must run on the control executor.
     Coordinator* coordinator = nullptr;  // null while the coordinator is down
     std::string client;                  // the peer address that it shows
     absl::Duration latency = absl::Microseconds(100);
