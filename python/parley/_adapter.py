@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import numbers
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ._client import Client
 from ._job import Evaluate, Task, Train
 from ._private import PrivateWork
+from ._run_scope import advance_generation, run_scope
 from ._wire import Parameters
 
 
@@ -23,8 +25,8 @@ class Adapter(Client):
                  sgd: Mapping[str, int] | None = None, layout: Mapping[str, Any] | None = None,
                  select: Callable[[Collection[str]], Mapping[str, Any]] | None = None,
                  start: Callable[[bool], Mapping[str, Any]] | None = None,
-                 complete: Callable[[Parameters], Parameters] | None = None,
-                 model_params: Mapping[str, str] | None = None, adds_noise: bool = False,
+                 complete: Callable[[Parameters, Collection[str]], Parameters] | None = None,
+                 model_params: Callable[[], Mapping[str, str]] = dict, adds_noise: bool = False,
                  private: PrivateWork | None = None, preload: Callable[[], object] | None = None,
                  **own: Any) -> None:
         """
@@ -35,8 +37,8 @@ class Adapter(Client):
         select: returns the initial parameters for a run that has tensors of these names.
         start: returns the parameters that a run starts from by default. Its argument is true if
             the clients' `model_params` differ, so that nothing can stay at the sites.
-        complete: adds the tensors that did not travel to a result of parley.run.
-        model_params: what parley.run and parley.serve add to model.custom.params.
+        complete: adds the tensors that did not travel to the result of a run with these tensors.
+        model_params: returns what parley.run and parley.serve add to model.custom.params.
         adds_noise: the client is known to add noise for privacy, so parley.run seeds it secretly.
         private: does the client's part of a run that protects rows.
         preload: imports what the client will need, so that forked clients share it.
@@ -49,9 +51,27 @@ class Adapter(Client):
         self.sgd = sgd or {}
         self.layout = layout or {}
         self.start, self.complete = start, complete
-        self.model_params, self.adds_noise = model_params or {}, adds_noise
+        self._model_params, self.adds_noise = model_params, adds_noise
         self.private, self.preload = private, preload
         self._bench = dataclasses.replace(self._bench, select=select, private=private)
+
+    @property
+    def parameters(self) -> Mapping[str, Any] | None:
+        """The initial parameters. Those of a PyTorch model are a copy of its present ones."""
+        if self.start is None:
+            return self._bench.initial
+        advance_generation()
+        return self.start(False)
+
+    @property
+    def model_params(self) -> Mapping[str, str]:
+        return self._model_params()
+
+    @contextlib.contextmanager
+    def _running(self) -> Iterator[None]:
+        advance_generation()
+        with run_scope(local=False):
+            yield
 
 
 def default_start(clients: Sequence[Client]) -> Mapping[str, Any] | None:
@@ -59,8 +79,8 @@ def default_start(clients: Sequence[Client]) -> Mapping[str, Any] | None:
     first = clients[0]
     if not isinstance(first, Adapter) or first.start is None:
         return first.parameters
-    return first.start(any(getattr(other, "model_params", {}) != first.model_params
-                           for other in clients))
+    own = first.model_params
+    return first.start(any(getattr(other, "model_params", {}) != own for other in clients))
 
 
 def seed_of(task: Task, public: bool) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import functools
 import logging
@@ -253,7 +254,8 @@ class Client:
                 if self._session is not None:
                     raise RuntimeError("this client is already running")
                 self._session = session
-            session.run()
+            with self._running():
+                session.run()
         finally:
             with self._lock:
                 if self._session is session:
@@ -268,6 +270,10 @@ class Client:
         with self._lock:
             if self._session is not None:
                 self._session.stop("the client was stopped")
+
+    def _running(self) -> contextlib.AbstractContextManager[None]:
+        """Encloses the calls of the functions in run()."""
+        return contextlib.nullcontext()
 
     def _native_session(self, words: Sequence[str], retries: int | None) -> NativeSession:
         return NativeSession(self._bench, words, retries)

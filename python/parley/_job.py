@@ -241,14 +241,14 @@ class Workbench:
         if initial is not None and (wrong := spec.difference(initial)):
             raise Refused(f"this client's model does not match the run's model: {wrong}")
         check_exact(initial or {}, spec.dtype)
-        if self.check is not None:
-            self.check(config)
         local = {}
         for tensor in spec.tensors:
             if tensor.merge == "local":
                 begin = None if initial is None else initial[tensor.name]
                 local[tensor.name] = (np.zeros(tensor.shape, spec.dtype) if begin is None
                                       else np.array(begin, spec.dtype))
+        if self.check is not None:
+            self.check(config)
         rows = None if self.data is None else functools.cache(
             functools.partial(self.data.rows, config))
         return dataclasses.replace(self, spec=spec, config=config, local=local,

@@ -22,6 +22,7 @@ from ._dial import Path
 from ._job import protects_rows
 from ._progress import Progress
 from ._run_file import Asked, RunFile
+from ._run_scope import advance_generation, run_scope
 from ._run_state import RunState
 from ._runs import Run, load_run
 from ._strategy import CoordinatorFunctions
@@ -43,6 +44,7 @@ class Launch:
     def __init__(self, run: RunFile | None, sets: Mapping[str, object] | None,
                  functions: CoordinatorFunctions, *, rounds: int | None, gossip: str | None,
                  patience: int | None, best_by: BestBy | None, resume: bool) -> None:
+        advance_generation()
         self.asked = Asked(run)
         config = self.asked.config
         self._functions, self._resume, self._sets = functions, resume, sets or {}
@@ -104,7 +106,8 @@ class Launch:
             raise FileExistsError(f"the run folder {path} is not empty; use a new or empty folder, "
                                   "or pass resume=True to continue its run")
         try:
-            with Progress(self.asked.name, path / "metrics.jsonl", self._rounds, progress) as shown:
+            with Progress(self.asked.name, path / "metrics.jsonl", self._rounds,
+                          progress) as shown, run_scope(local=True):
                 yield path, shown
         except BaseException:
             if was_empty and not (path / "run.textproto").exists():
@@ -147,10 +150,9 @@ class Launch:
         if ended.state is RunState.FAILED:
             raise RuntimeError(f"the run failed: {ended.reason}; its files are in {folder}")
         if isinstance(client, Adapter) and client.complete is not None:
-            complete, own = client.complete, client.parameters or {}
-            if protects_rows(ended.config):  # The buffers have not travelled.
-                return dataclasses.replace(ended, _complete=lambda sent: complete({**own, **sent}))
-            return dataclasses.replace(ended, _complete=client.complete)
+            complete, tensors = client.complete, ended.config.model.custom.spec.tensors
+            names = [tensor.name for tensor in tensors] or list(client._bench.initial or ())
+            return dataclasses.replace(ended, _complete=lambda sent: complete(sent, names))
         return ended
 
 

@@ -63,8 +63,8 @@ class Stream(NamedTuple):
 @contextlib.contextmanager
 def seeded(seed: int, streams: Iterable[Stream] = (), *, cpu_only: bool = False) -> Iterator[None]:
     """Seeds `streams` and the global generators of random, NumPy and PyTorch, and restores
-    their states afterwards. `cpu_only` leaves out PyTorch's other devices, which are slow to
-    seed even if the machine has none."""
+    their states afterwards. `cpu_only` leaves out PyTorch's other devices unless CUDA is in use,
+    because they are slow to seed even if the machine has none."""
     with _lock, contextlib.ExitStack() as stack:
         for i, stream in [*((-1, one) for one in _global_streams(cpu_only)), *enumerate(streams)]:
             stack.callback(stream.set_state, stream.get_state())
@@ -75,14 +75,23 @@ def seeded(seed: int, streams: Iterable[Stream] = (), *, cpu_only: bool = False)
 
 def _global_streams(cpu_only: bool = False) -> Iterator[Stream]:
     yield Stream(random.getstate, random.setstate, random.seed, 0)
-    yield Stream(np.random.get_state, np.random.set_state,
+    yield Stream(_numpy_state, np.random.set_state,
                  lambda seed: np.random.seed(numpy_seed(seed)), 1)
     if (torch := sys.modules.get("torch")) is not None:
         if torch.cuda.is_initialized():  # manual_seed below seeds all devices
             yield Stream(torch.cuda.get_rng_state_all, torch.cuda.set_rng_state_all, int, 2)
+            cpu_only = False
         owner = torch.default_generator if cpu_only else torch
         yield Stream(torch.get_rng_state, torch.set_rng_state,
                      functools.partial(_seed_torch, owner), 2)
+
+
+def _numpy_state() -> Any:
+    """NumPy restores its words from a list several times as fast as from an array."""
+    state: Any = np.random.get_state(legacy=False)
+    if state["bit_generator"] == "MT19937":
+        state["state"]["key"] = state["state"]["key"].tolist()
+    return state
 
 
 def numpy_seed(seed: int) -> Any:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import copy
+import functools
+import itertools
 import logging
 import operator
 import os
@@ -12,6 +14,7 @@ from typing import Any
 import numpy as np
 import torch
 from torch.utils import data
+from torch.utils.data._utils import collate
 
 from ._job import Task
 from ._seeds import Secret, Stream, derive, seeded
@@ -19,11 +22,15 @@ from ._torch_objective import rebuilt, rows_of
 
 Draw = Callable[[Iterable[Any]], Iterable[Any]]  # runs a sampler for one epoch
 
-NO_BATCH = ("the loader has no batch for this client; check that drop_last or the sampler does not "
-            "drop all rows, and that the loader can be iterated more than once")
-
 _LONG_EPOCH = 10_000  # batches, after which a loader without a length is suspected to be endless
 _USE_A_LIST = "pass parley.run a list of clients, each with its own loader"
+_BATCHES_AHEAD = 64  # The indices of so many batches become one tensor.
+_UNKNOWN_ROWS = 1 << 16  # A data set without a length is dealt out in blocks of this size.
+
+
+def no_batch(task: Task) -> ValueError:
+    return ValueError(f"the loader has no batch for the client {task.client}; check that it has "
+                      "rows for every client, and that it can be iterated more than once")
 
 
 class Batches:
@@ -51,7 +58,7 @@ class Batches:
     def epoch(self, index: int, epochs: int) -> Iterator[Any]:
         """Yields the batches of one of the round's `epochs`."""
         self._set_epoch(index, epochs)
-        for number, batch in enumerate(self._loader):
+        for number, batch in enumerate(read(self._loader)):
             self._task.check()
             if number == _LONG_EPOCH and length_of(self._whole) is None:
                 logging.getLogger("parley").warning(
@@ -63,10 +70,16 @@ class Batches:
     def size(self) -> tuple[int, int] | None:
         """Returns the batches and the rows of an epoch, if the sampler states them."""
         batcher: Any = getattr(self._loader, "batch_sampler", None)
-        if (type(batcher) is not data.BatchSampler or length_of(self._whole) is None
+        if (type(batcher) not in EVEN_BATCHERS or length_of(self._whole) is None
                 or not isinstance(batcher.sampler, Sized)):
             return None
-        return len(batcher), min(len(batcher.sampler), len(batcher) * batcher.batch_size)
+        batches, rows = len(batcher), len(batcher.sampler)
+        return batches, min(rows, batches * batcher.batch_size) if batcher.drop_last else rows
+
+    def has_lone_row(self) -> bool:
+        """Returns whether an epoch is one row, in a batch that the user's loader does not have."""
+        return (type(getattr(self._loader, "batch_sampler", None)) is _Batcher
+                and self._loader.batch_sampler.batch_size > 1 and self.size() == (1, 1))
 
     def count(self) -> int:
         """Returns the batches of an epoch, if necessary by reading them."""
@@ -88,7 +101,8 @@ class Batches:
         set_epoch(self._whole, (self._task.round - 1) * epochs + index)
 
     def _draw(self, sampler: Iterable[Any]) -> list[Any]:
-        with seeded(derive(self._seed, self._task.round, self._epoch), self._streams):
+        with seeded(derive(self._seed, self._task.round, self._epoch), self._streams,
+                    cpu_only=True):
             return list(sampler)
 
 
@@ -151,10 +165,62 @@ def batch_size_of(loader: Any) -> int | None:
     return size
 
 
+def is_plain_table(loader: Any) -> bool:
+    """Returns whether collating the loader's rows only copies rows of tensors."""
+    dataset, _ = source_of(loader.dataset, [])
+    return (type(dataset) is data.TensorDataset and loader.collate_fn is data.default_collate
+            and collate.default_collate_fn_map.get(torch.Tensor) is collate.collate_tensor_fn
+            and all(type(one) is torch.Tensor and one.layout == torch.strided and not one.is_nested
+                    for one in dataset.tensors))
+
+
+def source_of(dataset: Any, rows: Sequence[Any]) -> tuple[Any, Sequence[Any]]:
+    """Returns the data set behind any subsets, and the rows' keys in it."""
+    while type(dataset) is data.Subset and getattr(dataset.indices, "ndim", 1) == 1:
+        dataset, keys = dataset.dataset, [dataset.indices[row] for row in rows]
+        # A tensor of shape [1] would pass for an index, but selects a row of another shape.
+        rows = [key.tolist() if isinstance(key, torch.Tensor) else key for key in keys]
+    return dataset, rows
+
+
+def read(loader: Any) -> Iterator[Any]:
+    """Yields the loader's batches. Those of a plain table are cut out at once, which is several
+    times as fast as the loader's loop over their rows."""
+    if (type(loader) is not data.DataLoader or loader.batch_sampler is None or loader.num_workers
+            or not is_plain_table(loader)):
+        yield from loader
+        return
+    batches = iter(loader.batch_sampler)
+    # The loader draws a seed for its workers, so all later random numbers are as with it.
+    torch.empty((), dtype=torch.int64).random_(generator=loader.generator)
+    ahead = _BATCHES_AHEAD if _draws_at_once(loader.batch_sampler) else 1
+    while some := [*map(list, itertools.islice(batches, ahead))]:
+        table, rows = source_of(loader.dataset, [*itertools.chain.from_iterable(some)])
+        index = np.array(rows)
+        if index.dtype != np.int64 or index.ndim != 1 or index.min() < 0:
+            yield from (data.default_collate([loader.dataset[row] for row in one]) for one in some)
+            continue
+        for chosen in torch.from_numpy(index).split_with_sizes([*map(len, some)]):
+            yield [one.index_select(0, chosen) if one.is_cpu else one[chosen]
+                   for one in table.tensors]
+
+
+def _draws_at_once(batcher: Any) -> bool:
+    """Returns whether reading ahead in the batch sampler changes no random number."""
+    if type(batcher) not in EVEN_BATCHERS:
+        return type(batcher) is list
+    kind = type(batcher.sampler)
+    return kind in (list, data.SequentialSampler, _Shuffled) or (
+        kind is data.RandomSampler and batcher.sampler.generator is None)
+
+
 def divide(loader: Any, task: Task, draw: Draw = list) -> Any:
     """Returns a loader with the same settings that yields only this client's rows. A row
     always belongs to the same client. Raises ValueError if the loader cannot be divided."""
+    batcher: Any = getattr(loader, "batch_sampler", None)
     if task.parts == 1:
+        if not is_stream(loader) and type(batcher) is data.BatchSampler and length_of(loader) == 0:
+            return changed_copy(loader, batch_sampler=_Batcher(batcher.sampler, batcher))
         # A forked client cannot use the persistent workers of its parent.
         workers = getattr(getattr(loader, "_iterator", None), "_workers", ())
         if any(worker._parent_pid != os.getpid() for worker in workers):
@@ -164,44 +230,111 @@ def divide(loader: Any, task: Task, draw: Draw = list) -> Any:
         raise ValueError(f"only a DataLoader can be divided among clients; {_USE_A_LIST}")
     if isinstance(loader.dataset, data.IterableDataset):
         raise ValueError(f"an IterableDataset cannot be divided among clients; {_USE_A_LIST}")
-    batcher: Any = loader.batch_sampler
-    changes: dict[str, Any] = {}
     if batcher is None:
-        changes["sampler"] = _Part(loader.sampler, task, draw)
-    elif type(batcher) is data.BatchSampler:
-        changes["sampler"] = part = _Part(batcher.sampler, task, draw)
-        changes["batch_sampler"] = data.BatchSampler(part, batcher.batch_size, batcher.drop_last)
-    elif isinstance(batcher, (list, tuple)):
-        changes["batch_sampler"] = batcher[task.part::task.parts]
-    else:
-        raise ValueError(f"the loader's batch_sampler, a {type(batcher).__name__}, cannot be "
-                         f"divided among clients without changing its batches; {_USE_A_LIST}")
-    return changed_copy(loader, **changes)
+        return changed_copy(loader, sampler=_part_of(loader.sampler, loader.dataset, task, draw))
+    if type(batcher) is data.BatchSampler:
+        part = _part_of(batcher.sampler, loader.dataset, task, draw)
+        return changed_copy(loader, sampler=part, batch_sampler=_Batcher(part, batcher))
+    if isinstance(batcher, (list, tuple)):
+        return changed_copy(loader, batch_sampler=[batcher[i] for i in deal(len(batcher), task)])
+    raise ValueError(f"the loader's batch_sampler, a {type(batcher).__name__}, cannot be "
+                     f"divided among clients without changing its batches; {_USE_A_LIST}")
 
 
-class _Part:
+def deal(count: int, task: Task) -> Sequence[int]:
+    """Returns this client's share of range(count), in rising order. The shares are random, because
+    every n-th row of a sorted or periodic data set may have the same class."""
+    if task.parts == 1:
+        return range(count)
+    own: list[int] = np.sort(_shuffled(count, task.config.seed)[task.part::task.parts]).tolist()
+    return own
+
+
+@functools.lru_cache(maxsize=2)  # for the training rows and the test rows
+def _shuffled(count: int, seed: int) -> Any:
+    # Unlike the newer generators, this one gives the same numbers in all releases of NumPy.
+    return np.random.RandomState(derive(seed, "rows")).permutation(count)
+
+
+def _part_of(sampler: Any, dataset: Any, task: Task, draw: Draw) -> Any:
+    """Returns a sampler of this client's rows. The common ones never draw the others' rows."""
+    if type(sampler) is data.SequentialSampler:
+        return deal(len(sampler), task)
+    if (type(sampler) is data.RandomSampler and not sampler.replacement
+            and len(sampler) == len(sampler.data_source)):
+        return _Shuffled(deal(len(sampler), task), sampler.generator)
+    return _Filtered(sampler, length_of(dataset) or _UNKNOWN_ROWS, task, draw)
+
+
+class _Shuffled:
+    """A sampler like SubsetRandomSampler, which is slow in older releases of PyTorch."""
+
+    def __init__(self, rows: Sequence[int], generator: torch.Generator | None) -> None:
+        self._rows, self._generator = rows, generator
+
+    def __iter__(self) -> Iterator[int]:
+        order = torch.randperm(len(self._rows), generator=self._generator, device="cpu")
+        return map(self._rows.__getitem__, order.tolist())
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+
+class _Filtered:
     """A sampler that keeps one client's rows of what another sampler yields."""
 
-    def __init__(self, sampler: Any, task: Task, draw: Draw) -> None:
-        self._sampler, self._draw, self._part, self._parts = sampler, draw, task.part, task.parts
+    def __init__(self, sampler: Any, rows: int, task: Task, draw: Draw) -> None:
+        self._sampler, self._draw = sampler, draw
         # If the sampler uses only some rows, those are divided, so that each client has a share.
         used = sampler
         if isinstance(sampler, data.SubsetRandomSampler):
             used = sampler.indices
         elif isinstance(sampler, data.WeightedRandomSampler):
             used = sampler.weights.nonzero().flatten().tolist()
-        self._own: set[int] | None = None
+        self._is_own: Callable[[int], bool]
         if isinstance(used, (Sequence, np.ndarray, torch.Tensor)):
-            self._own = set(sorted(set(map(_index, used)))[task.part::task.parts])
+            keys = sorted(set(map(_index, used)))
+            self._is_own = {keys[i] for i in deal(len(keys), task)}.__contains__
+        else:
+            own = set(deal(rows, task))
+            self._is_own = lambda row: row % rows in own
 
     def __iter__(self) -> Iterator[int]:
-        rows = map(_index, self._draw(self._sampler))
-        if self._own is not None:
-            return (row for row in rows if row in self._own)
-        return (row for row in rows if row % self._parts == self._part)
+        return filter(self._is_own, map(_index, self._draw(self._sampler)))
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
+
+
+class _Batcher(data.BatchSampler):  # type: ignore[misc]
+    """Batches a client's rows as `like` would, with two exceptions. drop_last spares a client's
+    only batch. A last batch of one row, on which BatchNorm fails, is evened out with the one
+    before it."""
+
+    def __init__(self, sampler: Any, like: Any) -> None:
+        super().__init__(sampler, like.batch_size, like.drop_last)
+
+    def __iter__(self) -> Iterator[list[int]]:
+        size, held = self.batch_size, list[int]()
+        for batch in data.BatchSampler(self.sampler, size, drop_last=False):
+            if held and len(batch) < size and self.drop_last:
+                break
+            if held and len(batch) == 1 < size:
+                both = held + batch
+                half = len(both) // 2 if size > 2 else 0  # Three rows stay together.
+                held, batch = both[:half], both[half:]
+            if held:
+                yield held
+            held = batch
+        if held:
+            yield held
+
+    def __len__(self) -> int:
+        full, left = divmod(len(self.sampler), self.batch_size)
+        return int(full + (left > 0 and not (full and (self.drop_last or self.batch_size == 2))))
+
+
+EVEN_BATCHERS = (data.BatchSampler, _Batcher)  # Their lengths follow from those of their samplers.
 
 
 def _index(key: Any) -> int:

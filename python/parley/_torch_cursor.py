@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import itertools
 import logging
 import math
 import zlib
@@ -15,8 +14,8 @@ from torch.utils import data
 
 from ._job import Task
 from ._seeds import Secret, Stream, _global_streams, derive, seeded
-from ._torch_batches import (NO_BATCH, batch_size_of, changed_copy, divide, is_stream, length_of,
-                             set_epoch)
+from ._torch_batches import (EVEN_BATCHERS, batch_size_of, changed_copy, divide, is_stream,
+                             length_of, no_batch, read, set_epoch)
 from ._torch_objective import rows_of
 
 _KEY = "torch.position"  # in task.state
@@ -40,8 +39,8 @@ class _Position:
 class Cursor:
     """Reads a loader epoch after epoch, a few batches in each round.
 
-    It lives as long as the run and keeps its iterator open. An epoch draws its random numbers
-    apart from the training, so that it can be replayed up to a saved position.
+    An epoch draws its random numbers apart from the training, so that it can be replayed up to
+    the position in task.state. The cursor stays open between tasks only to save that replay.
     """
 
     @classmethod
@@ -90,8 +89,7 @@ class Cursor:
                             else _Position(saved.secret))
                 self._open(self._at.epoch, self._at.epoch_start)
             while self._at.taken < wanted:
-                task.check()
-                self._next(wanted)
+                self._next(task, wanted)
         if saved.taken == self._at.taken and saved.order != self._at.order:
             _log.warning("the sampler has not repeated the order of its interrupted epoch, so "
                          "that epoch repeats some rows and skips others; draw the order from "
@@ -101,11 +99,17 @@ class Cursor:
 
     def take(self, task: Task, steps: int) -> Iterator[Any]:
         """Yields the next batches, and then saves the position in task.state."""
-        items: Any = map(self._read, itertools.repeat(task, steps))
         if self._by_index:
-            items = changed_copy(self._loader, batch_sampler=items, persistent_workers=False)
-        yield from items
-        task.state[_KEY] = dataclasses.asdict(self._at)
+            with self._own_random_numbers():
+                indices = [list(self._next(task)) for _ in range(steps)]
+            yield from read(changed_copy(self._loader, batch_sampler=indices,
+                                         persistent_workers=False))
+        else:
+            for _ in range(steps):
+                with self._own_random_numbers():
+                    batch = self._next(task)
+                yield batch
+        task.state[_KEY] = dict(vars(self._at))
 
     def rows(self) -> float:
         """Returns the rows of an epoch. Until one has ended, these are the rows read so far, or
@@ -119,13 +123,9 @@ class Cursor:
             return len(dataset)
         return self._rows_read * max(1, (length_of(self._loader) or 0) / self._at.taken)
 
-    def _read(self, task: Task) -> Any:
-        task.check()
-        with self._own_random_numbers():
-            return self._next()
-
-    def _next(self, wanted: int = 0) -> Any:
+    def _next(self, task: Task, wanted: int = 0) -> Any:
         """Returns a batch or its indices. Skips the whole epochs that end before `wanted`."""
+        task.check()
         at = self._at
         while True:
             items, self._items = self._items, None  # An iterator is useless once it has raised.
@@ -138,7 +138,7 @@ class Cursor:
                 self._rows_read += len(item) if self._by_index else rows_of(item)
                 return item
             if not (length := at.taken - at.epoch_start):
-                raise ValueError(NO_BATCH)
+                raise no_batch(task)
             skipped = max(0, wanted - at.taken - 1) // length
             at.epoch_rows = self._rows_read
             self._open(at.epoch + 1 + skipped, at.taken + skipped * length)
@@ -148,12 +148,12 @@ class Cursor:
         at.epoch, at.epoch_start, at.taken, at.order = epoch, start, start, 0
         self._items, self._rows_read = None, 0
         seed = self._public_seed if at.secret is None else Secret(at.secret)
-        with seeded(derive(seed, epoch), self._streams):
+        with seeded(derive(seed, epoch), self._streams, cpu_only=True):
             states = self._get()
         self._set(states)
         set_epoch(self._whole, epoch)
         source: Any = self._loader.batch_sampler if self._by_index else self._loader
-        if self._by_index and type(source) is not data.BatchSampler and length_of(source):
+        if self._by_index and type(source) not in EVEN_BATCHERS and length_of(source):
             source = list(source)
             at.epoch_rows = sum(map(len, source))
         self._items = iter(source)

@@ -10,9 +10,13 @@ from inspect import signature
 from typing import Any
 
 import torch
+from torch.nn.modules.batchnorm import _NormBase
 
 _EXACT_IN_FLOAT32 = 1 << 24
 _LOAD = "_load_from_state_dict"
+_METHODS = ("state_dict", "load_state_dict", "_save_to_state_dict", _LOAD, "get_extra_state")
+_HOOKS = ("_state_dict_hooks", "_state_dict_pre_hooks", "_load_state_dict_pre_hooks",
+          "_load_state_dict_post_hooks")
 
 
 def extra_keys(model: torch.nn.Module, state: Mapping[str, Any]) -> set[str]:
@@ -38,6 +42,20 @@ def constant_keys(model: torch.nn.Module, state: Mapping[str, Any]) -> set[str]:
                 name in packed and not any(trains) or key in extra and not all(trains)):
             found.add(key)
     return found
+
+
+def loads_plainly(model: torch.nn.Module) -> bool:
+    """Returns whether the state dict only lists the model's tensors, and loading it only copies."""
+    return all(_has_plain_methods(layer.__class__) and vars(layer).keys().isdisjoint(_METHODS)
+               and not any(getattr(layer, hooks, None) for hooks in _HOOKS)
+               for layer in model.modules())
+
+
+@functools.lru_cache(maxsize=256)
+def _has_plain_methods(kind: type) -> bool:
+    # Normalization layers override loading only to convert the state dicts of early releases.
+    return all(getattr(kind, name) in (getattr(torch.nn.Module, name), getattr(_NormBase, name))
+               for name in _METHODS)
 
 
 def load_state(model: torch.nn.Module, own: Mapping[str, Any], state: dict[str, Any]) -> set[str]:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import inspect
 from typing import Any
 
 import torch
 from torch.nn import functional
 from torch.overrides import TorchFunctionMode
 
-from ._torch_objective import Objective, rows_of
+from ._torch_objective import Objective, field_of, graph_in, rows_of, scores_in
 
 _OF_CLASSES = (functional.cross_entropy, functional.nll_loss)
 _OF_ELEMENTS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_loss,
@@ -25,25 +24,43 @@ class Meter:
     the model or the loss function called that. The arguments of the call give the class axis,
     the alignment of the targets, the ignore index and the reduction. Any other loss is averaged
     by rows and has no accuracy.
+
+    Attributes:
+        batches, rows: The numbers so far.
+        labelled: The rows that have a target. Of graphs, these are the labelled nodes.
+        examples: The labelled rows, or for a loss over classes the targets that count.
+        has_graphs: Whether a batch was a graph.
     """
 
     def __init__(self, objective: Objective, accuracy: bool) -> None:
-        self._objective = objective
-        self.batches = 0
-        self.rows = 0
-        self.examples = 0  # the rows, or for a loss over classes the targets that count
+        self._objective, self._device = objective, objective.device()
+        plain = not accuracy and self._device.type == "cpu" and _is_plain_criterion(objective.loss)
+        self._criterion: Any = objective.loss if plain else None
+        self.batches = self.rows = self.labelled = self.examples = 0
+        self.has_graphs = False
         self._total = self._weight = 0.0
         self._right: int | None = 0 if accuracy else None  # None once a batch had none
 
     def __call__(self, batch: Any) -> torch.Tensor:
+        if self._criterion is not None and _is_labelled_table(batch):
+            return self._call_plainly(*batch)
         recorder = _Recorder()
-        value = self._objective(batch, recorder)
+        value = self._objective(batch, recorder, self._device)
         if not isinstance(value, torch.Tensor) or value.numel() != 1:
             got = (f"a tensor of shape {list(value.shape)}" if isinstance(value, torch.Tensor)
                    else f"a {type(value).__name__}")
             raise ValueError(f"the loss must return a tensor with one number, but returned {got}")
-        with torch.no_grad():
-            self._add(value.item(), rows_of(batch), *recorder.call_of(value))
+        function, given = recorder.call_of(value)
+        rows, targets = rows_of(batch), _targets_in(function, given)
+        if (graph := graph_in(batch)) is not None:
+            self.has_graphs = True
+            labelled = _labelled_in(graph, recorder, rows)
+        else:
+            labelled = rows if targets is None else min(rows, targets)
+        self.batches += 1
+        self.rows += rows
+        self.labelled += labelled
+        self._add(value.item(), labelled, targets or 0, function, given)
         return value
 
     def metrics(self) -> dict[str, float]:
@@ -52,33 +69,88 @@ class Meter:
             metrics["accuracy"] = self._right / self.examples
         return metrics
 
-    def _add(self, value: float, rows: int, function: Any, given: dict[str, Any]) -> None:
+    def _call_plainly(self, inputs: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
+        """The most common training step. Its call is known, and watching it would add a tenth to
+        the time of a small model."""
+        value = self._criterion(scores_in(self._objective.model(inputs)), labels)
+        rows = labels.shape[0]
+        targets = rows - labels.tolist().count(self._criterion.ignore_index)
+        self.batches += 1
+        self.rows += rows
+        self.labelled += targets
+        self.examples += targets
+        if targets:
+            self._total += value.item() * targets
+            self._weight += targets
+        return value
+
+    def _add(self, value: float, rows: int, targets: int, function: Any,
+             given: dict[str, Any]) -> None:
         examples, right = rows, None
         weight: float = rows  # what the loss has divided by, if it is a mean
         if function in _OF_ELEMENTS and given.get("weight") is None:
-            weight = torch.broadcast_tensors(given["input"], given["target"])[0].numel()
+            weight = targets
         elif function in _OF_CLASSES:
+            weight = examples = targets
             scores, labels = given["input"], given["target"]
-            axis = 1 if scores.dim() > 1 else 0
-            if labels.is_floating_point():  # probabilities
-                weight = examples = scores.numel() // scores.shape[axis]
-            else:
-                counts = labels != given["ignore_index"]
-                weight = examples = int(counts.sum())
+            if not labels.is_floating_point():  # not probabilities
                 if self._right is not None:
-                    right = int(((scores.argmax(axis) == labels) & counts).sum())
+                    hits = scores.argmax(_class_axis(scores)) == labels
+                    right = int((hits & (labels != given["ignore_index"])).sum())
                 if given["weight"] is not None:
-                    weight = float(given["weight"][labels[counts].long()].sum())
+                    counted = labels[labels != given["ignore_index"]]
+                    weight = float(given["weight"][counted.long()].sum())
         if given.get("reduction") == "sum":
             self._total += value
             self._weight += examples
         elif weight:  # the mean of no targets is NaN
             self._total += value * weight
             self._weight += weight
-        self.batches += 1
-        self.rows += rows
         self.examples += examples
         self._right = None if right is None or self._right is None else self._right + right
+
+
+def _is_plain_criterion(loss: Any) -> bool:
+    """Returns whether the loss is the unweighted mean of a function of _OF_CLASSES."""
+    return (type(loss) in (torch.nn.CrossEntropyLoss, torch.nn.NLLLoss) and loss.weight is None
+            and loss.reduction == "mean" and not (loss._forward_hooks or loss._forward_pre_hooks))
+
+
+def _is_labelled_table(batch: Any) -> bool:
+    """Returns whether the batch is a tensor and a class for each of its rows, on the CPU."""
+    if type(batch) is not list or len(batch) != 2:
+        return False
+    inputs, labels = batch
+    return bool(type(inputs) is type(labels) is torch.Tensor and inputs.is_cpu and labels.is_cpu
+                and labels.dtype is torch.int64 and labels.ndim == 1)
+
+
+def _class_axis(scores: torch.Tensor) -> int:
+    return 1 if scores.dim() > 1 else 0
+
+
+def _targets_in(function: Any, given: dict[str, Any]) -> int | None:
+    """Returns the number of targets that count in a call of a known loss, and otherwise None."""
+    if function in _OF_CLASSES:
+        scores, labels = given["input"], given["target"]
+        if labels.is_floating_point():
+            return int(scores.numel() // scores.shape[_class_axis(scores)])
+        return int((labels != given["ignore_index"]).sum())
+    if function in _OF_ELEMENTS:
+        return int(torch.broadcast_tensors(given["input"], given["target"])[0].numel())
+    return None
+
+
+def _labelled_in(graph: Any, recorder: _Recorder, rows: int) -> int:
+    """Returns the number of nodes, edges or whole graphs whose labels the loss has used."""
+    function, given = recorder.last_call()  # The loss may have added a penalty to its result.
+    if function in _OF_ELEMENTS and given["target"].dim():
+        return len(given["target"])
+    if (targets := _targets_in(function, given)) is not None:
+        return targets
+    if torch.is_grad_enabled() and torch.is_tensor(mask := field_of(graph, "train_mask")):
+        return int(mask.count_nonzero())
+    return rows_of(labels) if (labels := field_of(graph, "y")) is not None else rows
 
 
 def cancels_class_weights(objective: Objective, batch: Any) -> bool:
@@ -95,26 +167,27 @@ class _Recorder(TorchFunctionMode):  # type: ignore[misc]
 
     def __init__(self) -> None:
         super().__init__()
-        self._last: tuple[Any, ...] = ()
+        self._result: Any = None
+        self._call: tuple[Any, dict[str, Any]] = (None, {})
 
     def __torch_function__(self, function: Any, types: Any, args: Any = (),
                            kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
         result = function(*args, **kwargs)
         if "reduction" in kwargs and getattr(function, "__module__", "") == functional.__name__:
-            self._last = (result, function, args, kwargs)
-        elif self._last and result is self._last[0] and function.__name__.endswith("_"):
-            self._last = ()  # changed in place, as by +=
+            # These functions pass on all their other arguments by name, also the defaults.
+            given = {**dict(zip(("input", "target"), args)), **kwargs}
+            if given.get("size_average") is False:  # the deprecated spelling
+                given["reduction"] = "sum"
+            self._result, self._call = result, (function, given)
+        elif result is self._result and getattr(function, "__name__", "").endswith("_"):
+            self._result = None  # changed in place, as by +=
         return result
 
+    def last_call(self) -> tuple[Any, dict[str, Any]]:
+        """Returns the function and its arguments, or (None, {})."""
+        return self._call
+
     def call_of(self, value: torch.Tensor) -> tuple[Any, dict[str, Any]]:
-        """Returns the function that computed `value` and its arguments, or (None, {})."""
-        if not self._last or self._last[0] is not value:
-            return None, {}
-        _, function, args, kwargs = self._last
-        call = inspect.signature(function).bind(*args, **kwargs)
-        call.apply_defaults()
-        given = dict(call.arguments)
-        if given.get("size_average") is False:  # the deprecated spelling
-            given["reduction"] = "sum"
-        return function, given
+        """The same, but only if that call has computed `value`."""
+        return self._call if self._result is value else (None, {})

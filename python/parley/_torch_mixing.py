@@ -24,8 +24,7 @@ def check_layers(model: torch.nn.Module) -> None:
             raise ValueError(
                 f"{_PROTECTS}{_described(name, module)} mixes the rows of a batch. Replace it with "
                 "GroupNorm or LayerNorm, as opacus.validators.ModuleValidator.fix(model) does; or "
-                "keep its pretrained statistics by overriding the model's train() so that the "
-                "layer stays in evaluation mode")
+                "keep its pretrained statistics by calling eval() on the layer")
         if isinstance(module, (torch.nn.Embedding, torch.nn.EmbeddingBag)) and module.max_norm:
             raise ValueError(f"{_PROTECTS}{_described(name, module)} changes its weights as it "
                              "reads rows; remove max_norm")

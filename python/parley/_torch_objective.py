@@ -8,6 +8,7 @@ import copy
 import functools
 import inspect
 import logging
+import types
 from collections.abc import Callable, Mapping, Sequence, Sized
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ import torch
 Loss = Callable[..., torch.Tensor]
 
 TARGET_NAMES = ("labels", "label", "targets", "target", "y")
+_GRAPH_FIELDS = ("edge_index", "adj_t", "edge_types", "ndata")
 
 
 class Call(NamedTuple):
@@ -30,36 +32,57 @@ class Objective:
     """Computes the loss of a batch, by the rules in python/TORCH.md."""
 
     def __init__(self, model: torch.nn.Module, loss: Loss | None) -> None:
-        self._model, self._loss = model, loss
-        self._forward = _Signature(model)
+        self.model, self.loss = model, loss
         self._spreads: bool | None = None  # decided once, since a list's length may be its rows
-        self._ignored: set[str] = set()
+        self._ignored: frozenset[str] = frozenset()
 
-    def __call__(self, batch: Any, watch: contextlib.AbstractContextManager[Any]) -> torch.Tensor:
-        """Returns the loss, which is computed inside `watch`. Raises ValueError if the batch,
-        the model and the loss do not fit together."""
-        device = next(self._model.parameters()).device
+    @functools.cached_property
+    def _forward(self) -> _Signature:
+        return _signature_of(self.model)
+
+    @functools.cached_property
+    def _arguments(self) -> _Signature:
+        return _signature_of(self.loss)
+
+    @functools.cached_property
+    def _takes_tensors(self) -> bool:
+        return _is_pytorchs(self.loss)
+
+    def may_have_parameters(self) -> bool:
+        """Returns false if the loss is known to have no trainable tensors of its own."""
+        return self.loss is not None and not (
+            self._takes_tensors and isinstance(self.loss, torch.nn.Module)
+            and not self.loss._parameters and not self.loss._modules)
+
+    def device(self) -> torch.device:
+        return next(self.model.parameters()).device
+
+    def __call__(self, batch: Any, watch: contextlib.AbstractContextManager[Any],
+                 device: torch.device | None = None) -> torch.Tensor:
+        """Returns the loss, which is computed inside `watch`. `device` is the model's, if known.
+        Raises ValueError if the batch, the model and the loss do not fit together."""
+        device = device or self.device()
         batch = map_tensors(batch, lambda tensor: tensor.to(device))
         if _is_list(batch) and len(batch) == 1:
             batch = batch[0]
-        if self._loss is None:
+        if self.loss is None:
             call = self._with_targets(batch)
             with watch:
-                return _loss_in(self._model(*call.args, **call.keywords))
+                return _loss_in(self.model(*call.args, **call.keywords))
         call = self._split(batch)
         # A model that gets its inputs by name may be given labels, and compute the loss itself.
         with watch if call.keywords else contextlib.nullcontext():
-            output = self._model(*call.args, **call.keywords)
-        if _is_pytorchs(self._loss):
-            output = _scores_in(output)
+            output = self.model(*call.args, **call.keywords)
+        if self._takes_tensors:
+            output = scores_in(output)
         with watch:
-            return self._loss(output, *call.targets)
+            return self.loss(output, *call.targets)
 
     def _split(self, batch: Any) -> Call:
         """Separates the inputs from the targets."""
         if isinstance(batch, Mapping):
             key = next((name for name in TARGET_NAMES if name in batch), None)
-            if key is None and _is_pytorchs(self._loss):
+            if key is None and self._takes_tensors:
                 raise ValueError(f"the batch has the keys {list(batch)}, but the loss needs "
                                  f"targets under one of {list(TARGET_NAMES)}. Rename them, or pass "
                                  "a loss function, which then gets the output and the whole batch")
@@ -71,7 +94,7 @@ class Objective:
             return call._replace(targets=[batch if key is None else batch[key]])
         if not _is_list(batch):
             return Call([batch], {}, [batch])
-        loss = _Signature(self._loss)
+        loss = self._arguments
         # The loss gets as many entries as it requires, and more only through *args.
         count = len(batch) - max(1, loss.fewest - 1)
         while count > 1 and loss.has_args and not self._forward.takes(count):
@@ -136,11 +159,11 @@ class Objective:
 
 
 class _Signature:
-    """The arguments that a function or a module takes."""
+    """The arguments that a function takes."""
 
     def __init__(self, function: Any) -> None:
         try:
-            found = list(inspect.signature(_forward_of(function)).parameters.values())
+            found = list(inspect.signature(function).parameters.values())
         except (TypeError, ValueError):  # compiled code, as in TorchScript
             found = list(inspect.signature(lambda *args, **keywords: None).parameters.values())
         self.has_args = any(one.kind is one.VAR_POSITIONAL for one in found)
@@ -153,6 +176,19 @@ class _Signature:
 
     def takes(self, count: int) -> bool:
         return self.fewest <= count and (self.has_args or count <= len(self.positional))
+
+
+def _signature_of(function: Any) -> _Signature:
+    """The many clients of one model, or of one class of loss, share the result."""
+    forward = _forward_of(function)
+    if isinstance(forward, types.MethodType) and isinstance(forward.__func__, types.FunctionType):
+        return _method_signature(forward.__func__)
+    return _Signature(forward)
+
+
+@functools.lru_cache(maxsize=16)
+def _method_signature(function: types.FunctionType) -> _Signature:
+    return _Signature(types.MethodType(function, object))
 
 
 def _forward_of(function: Any) -> Any:
@@ -172,18 +208,18 @@ def _is_pytorchs(loss: Any) -> bool:
     return str(getattr(function, "__module__", "")).startswith("torch.nn.")
 
 
-def _scores_in(output: Any) -> Any:
+def scores_in(output: Any) -> Any:
     if isinstance(output, torch.Tensor):
         return output
     for name in ("logits", "out"):  # as in Hugging Face's and torchvision's models
-        if (scores := _field(output, name)) is not None:
+        if (scores := field_of(output, name)) is not None:
             return scores
     raise ValueError(f"the model returns {_described(output)}, but the loss takes a tensor; pass a "
                      "function that picks it: loss=lambda output, target: ...")
 
 
 def _loss_in(output: Any) -> torch.Tensor:
-    found = _field(output, "loss")
+    found = field_of(output, "loss")
     if found is None and isinstance(output, Mapping):
         if output and all("loss" in str(name) for name in output):  # torchvision's detectors
             found = sum(output.values())
@@ -198,7 +234,7 @@ def _loss_in(output: Any) -> torch.Tensor:
     return found.mean() if found.numel() > 1 else found  # DataParallel has one for each device
 
 
-def _field(output: Any, name: str) -> Any:
+def field_of(output: Any, name: str) -> Any:
     return output.get(name) if isinstance(output, Mapping) else getattr(output, name, None)
 
 
@@ -227,6 +263,10 @@ def rebuilt(like: Any, entries: Any) -> Any:
 def map_tensors(batch: Any, function: Callable[[Any], Any]) -> Any:
     """Returns a copy of the batch with `function` applied to each tensor, and to each other
     object that has a method `to`."""
+    if type(batch) is torch.Tensor:
+        return function(batch)
+    if type(batch) is list:
+        return [map_tensors(one, function) for one in batch]
     if isinstance(batch, Mapping):
         return rebuilt(batch, {name: map_tensors(one, function) for name, one in batch.items()})
     if _is_list(batch):
@@ -240,7 +280,18 @@ def rows_of(batch: Any) -> int:
     return next((rows for rows in map(_rows_in, parts) if rows is not None), 1)
 
 
+def graph_in(batch: Any) -> Any:
+    """Returns the batch's graph, as PyTorch Geometric or DGL has it, or None."""
+    for part in batch if _is_list(batch) else [batch]:
+        if not isinstance(part, torch.Tensor) and any(
+                field_of(part, name) is not None for name in _GRAPH_FIELDS):
+            return part
+    return None
+
+
 def _rows_in(value: Any) -> int | None:
+    if type(value) is torch.Tensor and not value.is_nested:
+        return int(value.shape[0]) if value.dim() else None
     if isinstance(value, Mapping):
         names = sorted(value, key=lambda name: name not in TARGET_NAMES)
         return next((rows for name in names if (rows := _rows_in(value[name])) is not None), None)

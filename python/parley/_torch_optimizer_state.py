@@ -46,7 +46,6 @@ class _Versions:
             folder = pathlib.Path(self._temporary.name)
         self._folder = folder
         self._live: dict[int, dict[str, Any]] = {}  # by round; at most one
-        self._previous_start = 0
 
     def load(self, optimizer: torch.optim.Optimizer, task: Task) -> None:
         """Leaves the optimizer as it is if there is no state yet, or if it is lost."""
@@ -81,8 +80,9 @@ class _Versions:
     def _delete_old(self, task: Task) -> None:
         rounds = {task.round, task._rounds.start, *task._rounds.keep}
         if task.config.wire.overlap:  # The previous task's update may not have counted yet.
-            rounds.add(self._previous_start)
-        self._previous_start = task._rounds.start
+            saved = (int(path.stem.partition("-")[2])
+                     for path in self._folder.glob("optimizer-*.pt"))
+            rounds.add(max((one for one in saved if one < task._rounds.start), default=0))
         for path in set(self._folder.glob("optimizer-*")) - set(map(self._path, rounds)):
             path.unlink()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import torch
 
@@ -16,10 +16,11 @@ _HALF = (torch.bfloat16, torch.float16)
 class FullPrecision:
     """The float32 values of a model's trainable 16-bit parameters during one round."""
 
-    def __init__(self, model: torch.nn.Module, parameters: Parameters) -> None:
+    def __init__(self, model: torch.nn.Module, learned: Iterable[torch.Tensor],
+                 parameters: Parameters) -> None:
         """Starts from the run's values, which the model holds only in rounded form."""
         self._copies: dict[torch.Tensor, torch.Tensor] = {}
-        if not any(own.dtype in _HALF for own in model.parameters()):
+        if not any(own.dtype in _HALF for own in learned):
             return
         tensors = Tensors(model)
         for key in tensors.trainable():
@@ -28,9 +29,13 @@ class FullPrecision:
                 self._copies[own] = torch.tensor(parameters[run_name(key)], dtype=torch.float32,
                                                  device=own.device)
 
-    @contextlib.contextmanager
-    def swapped_in(self, optimizer: torch.optim.Optimizer) -> Iterator[None]:
+    def swapped_in(self,
+                   optimizer: torch.optim.Optimizer) -> contextlib.AbstractContextManager[None]:
         """Gives the parameters their float32 values until the block ends, and then rounds them."""
+        return self._swap(optimizer) if self._copies else contextlib.nullcontext()
+
+    @contextlib.contextmanager
+    def _swap(self, optimizer: torch.optim.Optimizer) -> Iterator[None]:
         rounded = {own: own.data for own in self._copies}
         for own, copy in self._copies.items():
             gradient, own.grad = own.grad, None

@@ -28,7 +28,7 @@ from ._torch_measures import Meter, cancels_class_weights
 from ._torch_mixing import check_behaviour, check_layers
 from ._torch_objective import Loss, Objective
 from ._torch_reach import check_loss_parameters
-from ._torch_state import Tensors, listed, run_name, tensor_like, to_array
+from ._torch_state import SharedState, Tensors, listed, run_name, tensor_like, to_array
 from ._torch_steps import MakeOptimizer, local_settings_of
 from ._torch_trial import can_use_layers, can_vectorize, check_hooks, check_reach, fill_zeros
 from ._torch_units import Units
@@ -60,12 +60,12 @@ class PrivateRows:
     """Implements PrivateWork. Once it has accepted a run, no unit's data makes it fail."""
 
     def __init__(self, model: torch.nn.Module, loss: Loss | None, optimizer: MakeOptimizer,
-                 train: Units, test: Units, *, initial: Parameters, epochs: int | None,
+                 train: Units, test: Units, *, shared: SharedState, epochs: int | None,
                  streams: Sequence[Stream], move: Callable[[], None]) -> None:
         """`streams` are the user's generators, and `move` puts the model on its device."""
         self._model, self._loss, self._optimizer = model, loss, optimizer
         self._train, self._test = train, test
-        self._initial, self._epochs, self._streams, self._move = initial, epochs, streams, move
+        self._shared, self._epochs, self._streams, self._move = shared, epochs, streams, move
         self._objective = Objective(model, loss)
         self._tried: list[str] = []  # the trainable parameters at the last successful trial
         self._vectorized = self._by_layers = False
@@ -75,9 +75,9 @@ class PrivateRows:
     def __call__(self, parameters: Parameters, task: Task) -> Mapping[str, Any]:
         assert isinstance(task, UnitTask)
         self._move()
-        self._model.train(task.kind != "evaluate_units")
         # A coordinator that knew the dropout masks could tell where a row is in its batch.
-        with seeded(Secret(secrets.randbits(256)), self._streams, cpu_only=self._cpu_only):
+        with seeded(Secret(secrets.randbits(256)), self._streams, cpu_only=self._cpu_only), \
+                self._shared.in_mode(training=task.kind != "evaluate_units"):
             if task.kind == "count_units":
                 return self._count(task)
             trainable = self._load(parameters)
@@ -110,6 +110,7 @@ class PrivateRows:
         """Sets the trainable parameters, and returns them."""
         trainable = self._trainable()
         _check_tensors(list(parameters), trainable)
+        self._shared.borrow(trainable)
         with torch.no_grad():
             for name, own in trainable.items():
                 own.copy_(tensor_like(own, parameters[name]))
@@ -156,9 +157,7 @@ class PrivateRows:
 
     def _load_initial(self) -> dict[str, torch.Tensor]:
         """Whether a trial succeeds is no secret, so it must not use a coordinator's weights."""
-        trainable = self._trainable()
-        return self._load({name: values for name, values in self._initial.items()
-                           if name in trainable})
+        return self._load(self._shared.own_weights(self._trainable()))
 
     def _try_training(self, task: Task, units: int) -> None:
         """Raises ValueError for a mistake that would otherwise leave only noise to send."""

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import inspect
 import logging
+import operator
 import re
-from collections.abc import Collection, Iterable, Mapping
+import weakref
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -14,7 +18,9 @@ import xxhash
 
 from . import _proto
 from ._memory import cold_copy
-from ._torch_entries import constant_keys, extra_keys, load_state
+from ._run_scope import at_end_of_run, generation
+from ._torch_entries import constant_keys, extra_keys, load_state, loads_plainly
+from ._torch_modes import in_mode, resting_layers
 from ._wire import Array, Parameters
 
 FINGERPRINT = "frozen_weights"  # the key in model.custom.params
@@ -38,6 +44,16 @@ class Tensors:
             place = (tensor.device, tensor.data_ptr() or id(tensor), tensor.dtype, tensor.shape,
                      tensor.stride())
             self.first[key] = places.setdefault(place, key)
+        self._plain = loads_plainly(model)
+        self._tables = [table for layer in (model.modules() if self._plain else ())
+                        for table in (layer._modules, layer._parameters, layer._buffers)]
+        self._entries = [value for table in self._tables for value in table.values()]
+
+    def is_current(self) -> bool:
+        """Returns true if the model is known to consist of the same tensors still."""
+        entries = [value for table in self._tables for value in table.values()]
+        return self._plain and len(entries) == len(self._entries) and all(
+            map(operator.is_, entries, self._entries))
 
     def trainable(self) -> set[str]:
         """Returns the first key of each parameter that has elements to train."""
@@ -67,6 +83,8 @@ class Tensors:
 
     def load(self, parameters: Mapping[str, Any]) -> None:
         """Sets the given tensors only. Raises RuntimeError for an unknown name or a wrong shape."""
+        if self._plain and self._copy(parameters):
+            return
         # The other entries are loaded onto themselves, which copies nothing and lets the
         # modules' loading hooks find all that they expect.
         state = _live_state(self._model)
@@ -82,50 +100,95 @@ class Tensors:
                 raise RuntimeError(f"{key} differs from the model's, which cannot load it; create "
                                    "the model from the same frozen weights")
 
+    def _copy(self, parameters: Mapping[str, Any]) -> bool:
+        """Does what load_state_dict would, but faster. Returns false if a tensor does not fit."""
+        with torch.no_grad():
+            for name, values in parameters.items():
+                own = self.dense.get(self.keys.get(name, name))
+                if own is None or _is_expanded(own):
+                    return False
+                if (given := tensor_like(own, values)).shape != own.shape:
+                    return False
+                own.copy_(given)
+        return True
 
-class SharedState:
-    """What a client exchanges of its model, and what it expects other sites to have too.
 
-    A run may have more tensors than `initial`: any dense tensor of the state dict can travel.
+class _Survey:
+    """What a model consists of when a run begins."""
+
+    def __init__(self, tensors: Tensors) -> None:
+        self.generation = generation()
+        self.travelling = {run_name(key): key for key in tensors.travelling()}
+        covered = tensors.covered_by(self.travelling)
+        self.staying = [key for key in tensors.state if key not in covered]
+        frozen = tensors.frozen()
+        self.frozen = [key for key in self.staying if tensors.first.get(key, key) == key
+                       and key in frozen and tensors.state[key].numel()]
+        self.known = set(tensors.state)
+        self.digests: dict[str, str] | None = None  # of the tensors that stay, once they are needed
+        self.watching = True  # No task has been checked for changes to those tensors.
+
+
+class SharedState(Mapping[str, Array]):
+    """What the clients of one model exchange of it, and what they expect other sites to have too.
+
+    As a mapping, it has the initial values of the tensors that travel. These are the model's own
+    until a task overwrites them, so only a process that trains keeps a copy. A run may have more
+    tensors: any dense tensor of the state dict can travel.
     """
 
-    def __init__(self, model: torch.nn.Module) -> None:
+    _of_model: weakref.WeakValueDictionary[int, SharedState] = weakref.WeakValueDictionary()
+
+    @classmethod
+    def of(cls, model: torch.nn.Module) -> SharedState:
         """Raises ValueError if the model cannot be trained in a run."""
         _check_parameters(model)
+        if (shared := cls._of_model.get(id(model))) is None:
+            shared = cls._of_model[id(model)] = cls(model)
+        shared._note_modes()
+        return shared
+
+    def __init__(self, model: torch.nn.Module) -> None:
         self._model = model
-        tensors = Tensors(model)
+        self._cached = tensors = Tensors(model)
         if len(tensors.keys) < len(tensors.dense):
             clash = next(key for key in tensors.dense if tensors.keys[run_name(key)] != key)
             raise ValueError(f"the tensors {clash!r} and {tensors.keys[run_name(clash)]!r} would "
                              f"both be named {run_name(clash)} in a run; rename one of them")
-        self.initial = cold_copy({run_name(key): to_array(_real(tensors.dense[key]))
-                                  for key in tensors.travelling()})
-        travelling = tensors.covered_by(self.initial)
-        self._staying = [key for key in tensors.state if key not in travelling]
-        frozen = tensors.frozen()
-        self._frozen = [key for key in self._staying if tensors.first.get(key, key) == key
-                        and key in frozen and tensors.state[key].numel()]
-        self._known = set(tensors.state)
-        self._digests = self._digest(tensors)
-        self._overwritten = False  # a run has replaced tensors since the digests were taken
-        self._watching = True
-        self._rounded = False  # whether the run sends its model in bfloat16
+        self._surveyed: _Survey | None = None
+        self._resting: list[torch.nn.Module] = []
+        self._saved: Parameters = {}  # the values that this run's tasks have overwritten
+        self._own: Parameters = {}  # the same before the first run that has not put them back
+
+    def __getitem__(self, name: str) -> Array:
+        return self._initial(self._tensors(), self._survey().travelling[name])
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._survey().travelling)
+
+    def __len__(self) -> int:
+        return len(self._survey().travelling)
+
+    def in_mode(self, training: bool, also_resting: Iterable[torch.nn.Module] = ()
+                ) -> contextlib.AbstractContextManager[None]:
+        """Sets the model's mode for a task. Layers that were in evaluation mode stay so."""
+        self._survey()
+        return in_mode(self._model, training, [*self._resting, *also_resting])
 
     def model_params(self) -> dict[str, str]:
         """Returns the fingerprint of the frozen parameters, if there are any."""
-        if self._overwritten:
-            self._digests, self._overwritten = self._digest(Tensors(self._model)), False
-        return fingerprint({key: self._digests[key] for key in self._frozen})
+        frozen = self._survey().frozen
+        digests = self._digests() if frozen else {}
+        return fingerprint({key: digests[key] for key in frozen})
 
     def check(self, config: Any) -> None:
         """Raises ValueError if the run was made for other frozen parameters."""
-        self._rounded = config.wire.down == _proto.ENCODING_BFLOAT16
-        custom = config.model.custom
+        frozen, custom = self._survey().frozen, config.model.custom
         if not custom.spec.tensors:
             return
         own, expected = self.model_params().get(FINGERPRINT), custom.params.get(FINGERPRINT)
-        covered = Tensors(self._model).covered_by(tensor.name for tensor in custom.spec.tensors)
-        staying = [key for key in self._frozen if key not in covered]
+        covered = self._tensors().covered_by(tensor.name for tensor in custom.spec.tensors)
+        staying = [key for key in frozen if key not in covered]
         if staying and expected is None:
             _log.warning(
                 "frozen parameters such as %s do not travel, and the run cannot verify that all "
@@ -142,79 +205,136 @@ class SharedState:
     def select(self, names: Iterable[str]) -> Parameters:
         """Returns the initial values of a run's tensors. Raises ValueError unless they are
         tensors of the model, and include all that training can change."""
-        names = list(names)
-        tensors = Tensors(self._model)
+        names, travelling, tensors = list(names), self._survey().travelling, self._tensors()
         covered = tensors.covered_by(names)
         if unknown := [name for name in names if name not in tensors.keys]:
             raise ValueError(f"the run has tensors that this model lacks: {listed(unknown)}")
-        if missing := [name for name in self.initial if tensors.keys.get(name) not in covered]:
+        if missing := [name for name, key in travelling.items() if key not in covered]:
             raise ValueError(f"the run lacks tensors that training can change: {listed(missing)}. "
                              "Start it from client.parameters; a tensor that must stay at its "
                              "site needs the merge rule LOCAL")
-        keys = {name: tensors.first[tensors.keys[name]] for name in names}
-        return {name: self.initial[run_name(key)] if run_name(key) in self.initial
-                else to_array(_real(tensors.dense[key])) for name, key in keys.items()}
+        return {name: self._initial(tensors, tensors.keys[name]) for name in names}
 
     def start(self, with_frozen: bool) -> Parameters:
-        """Returns the initial values of what travels now, which includes layers that were
-        unfrozen after this object was created."""
-        keys = [*Tensors(self._model).travelling(), *(self._frozen if with_frozen else ())]
-        return self.select(dict.fromkeys([*self.initial, *map(run_name, keys)]))
+        """Returns a copy of the initial values of what travels."""
+        frozen = self._survey().frozen if with_frozen else ()
+        return cold_copy(self.select([*self, *map(run_name, frozen)]))
 
-    def load(self, parameters: Parameters) -> None:
+    def borrow(self, names: Iterable[str]) -> None:
+        """Saves these tensors before a task overwrites them, unless an earlier task has."""
+        tensors = self._tensors()
+        keys = {tensors.first[tensors.keys[name]] for name in names if name in tensors.keys}
+        if new := {run_name(key): to_array(_real(tensors.dense[key])) for key in keys
+                   if run_name(key) not in self._saved}:
+            if not self._saved:
+                at_end_of_run(self._give_back)
+            self._saved.update(cold_copy(new))
+
+    def own_weights(self, names: Collection[str]) -> Parameters:
+        """Returns values of these tensors that have not come from a coordinator."""
+        self.borrow(names)
+        return {name: self._own.get(name, self._saved[name]) for name in names}
+
+    def load(self, parameters: Parameters, config: Any) -> None:
         """Loads a task's parameters. Raises ValueError if they lack a trainable tensor."""
-        tensors = Tensors(self._model)
+        survey, tensors = self._survey(), self._tensors()
         covered = tensors.covered_by(parameters)
         if missing := sorted(tensors.trainable() - covered):
             raise ValueError(f"the run lacks trainable tensors: {listed(missing)}. Unfreeze or add "
                              "layers before the run starts")
-        self._overwritten |= not covered.isdisjoint(self._frozen)
-        tensors.load({name: values for name, values in parameters.items()
-                      if not self._keeps_own(tensors, name, values)})
+        if not covered.isdisjoint(survey.frozen):
+            survey.digests = None
+        if not self._saved.keys() >= parameters.keys():
+            self.borrow(parameters)
+        kept = _own_tables(tensors, parameters, config)
+        tensors.load({name: values for name, values in parameters.items() if name not in kept})
+        if survey.watching:
+            self._digests()
 
-    def _keeps_own(self, tensors: Tensors, name: str, values: Array) -> bool:
-        own = tensors.dense.get(tensors.keys.get(name, name))
-        return self._rounded and own is not None and is_rounded_table(name, own, values)
-
-    def trained(self, parameters: Parameters) -> Parameters:
+    def trained(self, parameters: Parameters, config: Any) -> Parameters:
         """Returns the model's values of a task's parameters, whose arrays it may overwrite."""
-        tensors = Tensors(self._model)
-        if self._watching:
-            self._watching = False
+        survey, tensors = self._survey(), self._tensors()
+        if survey.watching:
+            survey.watching = False
             self._warn_of_changes(tensors, tensors.covered_by(parameters))
-        return {name: given if self._keeps_own(tensors, name, given)
+        kept = _own_tables(tensors, parameters, config)
+        return {name: given if name in kept
                 else _store(_real(tensors.dense[tensors.keys[name]]), given)
                 for name, given in parameters.items() if name in tensors.keys}
 
-    def complete(self, parameters: Mapping[str, Any]) -> dict[str, Any]:
-        """Returns a run's result as a state dict. What did not travel is the model's own, and
-        shares its memory where NumPy can. LOCAL tensors remain missing."""
+    def complete(self, parameters: Mapping[str, Any], names: Collection[str]) -> dict[str, Any]:
+        """Returns the result of a run with the tensors `names` as a state dict. What did not travel
+        is the model's own, and shares its memory where NumPy can. LOCAL tensors remain missing."""
         tensors = Tensors(self._model)
         given = {tensors.keys.get(name, name): values for name, values in parameters.items()}
         tied = {tensors.first.get(key): values for key, values in given.items()}
-        staying = set(self._staying)
+        in_run = tensors.covered_by(names)
         result: dict[str, Any] = {}
         for key, own in tensors.state.items():
             if key in tensors.dense and tensors.first[key] in tied:
                 values = given.get(key, tied[tensors.first[key]])
                 result[key] = to_array(tensor_like(own, values)) if own.is_complex() else values
-            elif key in staying or key not in self._known:
+            elif key not in in_run:
                 result[key] = to_array(own) if key in tensors.dense else own
         return {**result, **{key: values for key, values in given.items() if key not in result}}
 
-    def _digest(self, tensors: Tensors) -> dict[str, str]:
-        return {key: digest_of(tensors.state[key]) for key in self._staying
-                if isinstance(tensors.state.get(key), torch.Tensor)
-                and tensors.first.get(key, key) == key}
+    def _tensors(self) -> Tensors:
+        if not self._cached.is_current():
+            self._cached = Tensors(self._model)
+        return self._cached
+
+    def _survey(self) -> _Survey:
+        if self._surveyed is None or self._surveyed.generation != generation():
+            self._cached = Tensors(self._model)
+            self._surveyed = _Survey(self._cached)
+            self._note_modes()
+        return self._surveyed
+
+    def _note_modes(self) -> None:
+        if self._model.training:  # After model.eval(), the layers no longer tell the user's choice.
+            self._resting = resting_layers(self._model)
+
+    def _initial(self, tensors: Tensors, key: str) -> Array:
+        saved = self._saved.get(run_name(tensors.first[key]))
+        return to_array(_real(tensors.dense[key])) if saved is None else saved
+
+    def _give_back(self, local: bool) -> None:
+        """parley.run leaves the model as it was, whether or not its tasks ran in this process."""
+        saved, self._saved, self._surveyed = self._saved, {}, None
+        if local:
+            Tensors(self._model).load(saved)
+        else:
+            self._own = saved | self._own
+
+    def _digests(self) -> dict[str, str]:
+        survey = self._survey()
+        if survey.digests is None:
+            survey.digests = _digest(self._tensors(), survey.staying)
+        return survey.digests
 
     def _warn_of_changes(self, tensors: Tensors, covered: Collection[str]) -> None:
-        changed = [key for key, digest in self._digest(tensors).items()
-                   if digest != self._digests.get(key)]
-        changed += [key for key in tensors.state if key not in self._known]
+        survey, before = self._survey(), self._digests()
+        changed = [key for key, digest in _digest(tensors, survey.staying).items()
+                   if digest != before.get(key)]
+        changed += [key for key in tensors.state if key not in survey.known]
         if changed := [key for key in changed if key not in covered]:
-            _log.warning("these tensors have changed since the client was created, but do not "
-                         "travel, so each site keeps its own: %s. To average a frozen parameter, "
-                         "start the run from parley.torch.read(model)", listed(changed))
+            _log.warning("training has changed these tensors, but they do not travel, so each site "
+                         "keeps its own: %s. To average a frozen parameter, start the run from "
+                         "parley.torch.read(model)", listed(changed))
+
+
+def _digest(tensors: Tensors, keys: Iterable[str]) -> dict[str, str]:
+    return {key: digest_of(tensors.state[key]) for key in keys
+            if isinstance(tensors.state.get(key), torch.Tensor)
+            and tensors.first.get(key, key) == key}
+
+
+def _own_tables(tensors: Tensors, parameters: Parameters, config: Any) -> set[str]:
+    """Returns the names of the tables of integers that the run has sent in rounded form."""
+    if config.wire.down != _proto.ENCODING_BFLOAT16:
+        return set()
+    return {name for name, values in parameters.items() if name in tensors.keys
+            and is_rounded_table(name, tensors.dense[tensors.keys[name]], values)}
 
 
 def is_rounded_table(name: str, own: torch.Tensor, values: Array) -> bool:
@@ -238,6 +358,7 @@ def fingerprint(digests: Mapping[str, str]) -> dict[str, str]:
     return {FINGERPRINT: xxhash.xxh3_64_hexdigest(text.encode())} if digests else {}
 
 
+@functools.lru_cache(maxsize=1 << 14)
 def run_name(key: str) -> str:
     """Returns the key with each byte that a tensor's name may not have written as :XX."""
     return re.sub(r"[^A-Za-z0-9._/:-]",

@@ -8,16 +8,20 @@ import functools
 import inspect
 import itertools
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from fractions import Fraction
 from typing import Any, Union
 
 import torch
 
 from ._job import Task
-from ._torch_batches import NO_BATCH, Batches, is_stream, length_of
+from ._torch_batches import Batches, is_stream, length_of, no_batch
 from ._torch_cursor import Cursor
+from ._torch_measures import Meter
 from ._torch_objective import map_tensors
 from ._torch_precision import FullPrecision
+from ._torch_schedule import check_unscheduled
+from ._torch_sgd import Sgd
 from ._torch_state import Tensors, tensor_like
 from ._wire import Parameters
 
@@ -54,7 +58,7 @@ def check_scaffold(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> 
     """Raises ValueError unless the optimizer takes the plain steps that SCAFFOLD assumes."""
     optimizer = _optimizer(model, make, config)
     groups = optimizer.param_groups
-    if type(optimizer) is not torch.optim.SGD:
+    if _kind_of(optimizer) is not torch.optim.SGD:
         fault = f"is {type(optimizer).__name__}"
     elif setting := next((key for key in ("momentum", "maximize")
                           if any(group.get(key) for group in groups)), None):
@@ -70,9 +74,9 @@ def check_scaffold(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> 
 def check_fed_nova(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> None:
     """Raises ValueError unless the optimizer takes the steps that the coordinator assumes."""
     optimizer = _optimizer(model, make, config)
-    if type(optimizer) is not torch.optim.SGD or any(
-            group["momentum"] != config.local.momentum or group["nesterov"] or group["dampening"]
-            for group in optimizer.param_groups):
+    if _kind_of(optimizer) is not torch.optim.SGD or any(
+            group["momentum"] != config.local.momentum or group.get("nesterov")
+            or group.get("dampening") for group in optimizer.param_groups):
         raise ValueError("aggregation.fed_nova needs SGD with the momentum that local.momentum "
                          "states, without Nesterov's step or dampening; remove the argument "
                          "optimizer")
@@ -82,7 +86,7 @@ def local_settings_of(model: torch.nn.Module, make: MakeOptimizer, config: Any) 
     """Returns, by path, the fields of `local` with which parley-client takes the optimizer's
     steps. Raises ValueError if there are none, or if they contradict the run file."""
     optimizer = _optimizer(model, make, config)
-    kind, (group, *others) = type(optimizer), optimizer.param_groups
+    kind, (group, *others) = _kind_of(optimizer), optimizer.param_groups
     keys = {torch.optim.SGD: ("momentum",), torch.optim.AdamW: ("betas", "eps"),
             torch.optim.Adam: ("betas", "eps")}.get(kind)
     unsupported = ["nesterov", "dampening", "maximize", "amsgrad",
@@ -111,7 +115,7 @@ def local_settings_of(model: torch.nn.Module, make: MakeOptimizer, config: Any) 
 
 def check_opacus(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> None:
     """Raises ValueError if Opacus would add no noise, or would not honour a setting."""
-    if any(hasattr(p, "grad_sample") for p in model.parameters()) and type(
+    if any(hasattr(p, "grad_sample") for p in model.parameters()) and _kind_of(
             _optimizer(model, make, config)).__module__.startswith("torch.optim."):
         raise ValueError("the model is prepared for Opacus, but the optimizer is a plain one that "
                          "neither clips nor adds noise; pass the optimizer that make_private "
@@ -144,13 +148,14 @@ class Plan:
         Without `epochs`, the client follows the run's equal_steps.
         """
         self._batches, self._task, self._epochs = batches, task, epochs or 1
+        self._loader = loader
         self._cursor: Cursor | None = None
         self._joined: Any = None
         self._ahead: list[Any] | None = None
         self.steps: int | None = None
         self.start: int | None = None
         local, size = task.config.local, batches.size()
-        self._rows = size[1] if size else None
+        self._size, self._rows = size, size[1] if size else None
         self._unbounded = length_of(loader) is None or is_stream(loader) and not size
         # Whether another pass over the loader is finite, and takes no batches from the training.
         self.rereads = not self._unbounded and not is_stream(loader)
@@ -193,9 +198,37 @@ class Plan:
         self._ahead = list(self)
         return (map_tensors(batch, copy.deepcopy) for batch in self._ahead)
 
-    def rows(self, trained: int) -> float:
-        """Returns the weight of the update, after the round has trained on so many rows."""
-        return self._rows or (self._cursor.rows() if self._cursor else trained / self._epochs)
+    def weight(self, meter: Meter) -> float:
+        """Returns the labelled rows of an epoch, after `meter` has seen the round's batches."""
+        labelled = max(1, meter.labelled)
+        if self._size and self._joined is None:
+            return labelled * self._size[0] / meter.batches if meter.has_graphs else self._size[1]
+        rows = self._rows or (self._cursor.rows() if self._cursor else meter.rows / self._epochs)
+        return rows * (labelled / max(1, meter.rows))
+
+    def scheduler_steps(self, interval: str) -> Iterator[int]:
+        """Yields, for each batch, the steps that a scheduler has taken since the run began.
+
+        They depend on the round, so a client that was not selected does not fall behind. An epoch
+        moves the schedule as far as one over the user's whole loader would, although this client
+        may have a part of its rows, or take the run's equal steps.
+        """
+        local, whole = self._task.config.local, length_of(self._loader)
+        if local.HasField("gd") or local.sgd.steps and interval == "batch":
+            steps = self.steps or 1
+            span = Fraction(steps)
+        elif whole is None:
+            raise ValueError("the scheduler needs the length of an epoch, but the loader has none; "
+                             "give it a method __len__, or set local.sgd.steps and "
+                             'scheduler_interval="batch"')
+        else:
+            own = max(1, self._batches.count())
+            steps = self.steps or self._epochs * own
+            span = Fraction(steps, own) if local.sgd.steps or local.sgd.epochs % 1 else Fraction(
+                self._epochs)
+            span *= max(1, whole) if interval == "batch" else 1
+        before = (self._task.round - 1) * steps
+        return (span * taken // steps for taken in itertools.count(before))
 
     def _by_epoch(self) -> Iterator[Any]:
         for index in range(self._epochs) if self.steps is None else itertools.count():
@@ -204,7 +237,7 @@ class Plan:
                 empty = False
                 yield batch
             if empty:
-                raise ValueError(NO_BATCH)
+                raise no_batch(self._task)
 
 
 @contextlib.contextmanager
@@ -227,28 +260,40 @@ class Stepper:
     def __init__(self, model: torch.nn.Module, make: MakeOptimizer, task: Task,
                  steps: int | None, parameters: Parameters) -> None:
         """Raises ValueError if the run file contradicts the optimizer."""
-        self._local = task.config.local
+        local = task.config.local
+        self._proximal = local.proximal
+        self._clip_norm = local.clip_norm if local.HasField("clip_norm") else None
+        self._model, self._parameters = model, list(model.parameters())
         self.optimizer = _optimizer(model, make, task.config)
         if hasattr(self.optimizer, "_step_skip_queue"):
             # Opacus's BatchMemoryManager notes where batches end whenever its loader is read. Notes
             # from a cancelled task or a measurement would let a row count twice in one step.
             vars(self.optimizer).update(_step_skip_queue=[], _is_last_step_skipped=False)
         groups = self.optimizer.param_groups
-        if (rate := _step_size(task, steps)) is not None:
-            # Groups with a step size of their own keep its ratio to the run's.
-            _, initial = _settings(task.config).get("lr", ("", 0))
-            for group in groups:
-                group["lr"] = rate * (group["lr"] / initial) if initial else rate
-        self._model = model
-        self._learned = [p for p in model.parameters() if p.requires_grad]
-        self._start = [p.detach().clone() for p in self._learned if self._local.proximal]
+        self._rate = _step_size(task, steps)
+        _, self._initial_rate = _settings(task.config).get("lr", ("", 0))
+        self.follow(groups)
+        self._learned = [p for p in self._parameters if p.requires_grad]
+        self._start = [p.detach().clone() for p in self._learned if self._proximal]
         self._correction = _correction(model, task)
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
-        closure = inspect.signature(self.optimizer.step).parameters.get("closure")
-        self._needs_closure = closure is not None and closure.default is closure.empty
+        self._needs_closure = type(self.optimizer) is not Sgd and _needs_closure(self.optimizer)
         # These optimizers compute gradients within their step, in the model's own types.
         plain = not self._needs_closure and not hasattr(self.optimizer, "_step_skip_queue")
-        self._precise = FullPrecision(model, parameters if plain else {})
+        self._precise = FullPrecision(model, self._learned, parameters if plain else {})
+
+    def follow(self, settings: Sequence[Mapping[str, Any]]) -> None:
+        """Gives each parameter group its settings, such as a scheduler's. The run's own schedule
+        scales their step sizes."""
+        for group, own in zip(self.optimizer.param_groups, settings):
+            group.update(own)
+            if self._rate is not None:
+                initial = self._initial_rate
+                group["lr"] = self._rate * (own["lr"] / initial) if initial else self._rate
+
+    def clear_gradients(self) -> None:
+        for parameter in self._parameters:
+            parameter.grad = None
 
     def full_precision(self) -> contextlib.AbstractContextManager[None]:
         """Within this block, 16-bit parameters have the float32 values that the steps gave them."""
@@ -265,16 +310,28 @@ class Stepper:
                 self.optimizer.step()
 
     def _differentiate(self, loss: torch.Tensor) -> torch.Tensor:
-        self._model.zero_grad()
-        self.optimizer.zero_grad()
+        if type(self.optimizer) is Sgd:
+            self.clear_gradients()
+        else:  # Opacus overrides both methods.
+            self._model.zero_grad()
+            self.optimizer.zero_grad()
         for now, start in zip(self._learned, self._start):
-            loss = loss + self._local.proximal / 2 * (now - start).abs().square().sum()
+            loss = loss + self._proximal / 2 * (now - start).abs().square().sum()
         loss.backward()
         for now, correction in self._correction.items():
             now.grad = correction.clone() if now.grad is None else correction + now.grad
-        if self._local.HasField("clip_norm"):
-            torch.nn.utils.clip_grad_norm_(self._learned, self._local.clip_norm)
+        if self._clip_norm is not None:
+            torch.nn.utils.clip_grad_norm_(self._learned, self._clip_norm)
         return loss
+
+
+def _needs_closure(optimizer: torch.optim.Optimizer) -> bool:
+    closure = inspect.signature(optimizer.step).parameters.get("closure")
+    return closure is not None and closure.default is closure.empty
+
+
+def _kind_of(optimizer: Any) -> Any:
+    return torch.optim.SGD if type(optimizer) is Sgd else type(optimizer)
 
 
 def _correction(model: torch.nn.Module, task: Task) -> dict[torch.Tensor, torch.Tensor]:
@@ -325,12 +382,20 @@ def _settings(config: Any) -> dict[str, tuple[str, Any]]:
     return settings
 
 
+def _stated(group: Mapping[str, Any], key: str) -> list[Any]:
+    """Returns a setting as the user has stated it, before a scheduler changed it."""
+    scheduled = [group[name] for name in ("initial_lr", "max_lr") if key == "lr" and name in group]
+    return scheduled or [group.get(key)]
+
+
 def _optimizer(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> torch.optim.Optimizer:
     settings = _settings(config)
     keywords = {key: value for key, (_, value) in settings.items()}
     kind = torch.optim.AdamW if config.local.HasField("adam_w") else torch.optim.SGD
     if make is None:
-        return kind(model.parameters(), **{"lr": DEFAULT_STEP_SIZE, **keywords})
+        # The files of a kept state are those of PyTorch's optimizers.
+        default = kind if kind is not torch.optim.SGD or config.local.keep_optimizer_state else Sgd
+        return default(model.parameters(), **{"lr": DEFAULT_STEP_SIZE, **keywords})
     if isinstance(make, torch.optim.Optimizer):
         optimizer = make
     else:
@@ -339,6 +404,7 @@ def _optimizer(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> torc
         accepted = inspect.signature(bound.func).parameters if inspect.isclass(bound.func) else ()
         optimizer = bound(model.parameters(), **{key: value for key, value in keywords.items()
                                                  if key in accepted and key not in bound.keywords})
+        check_unscheduled(optimizer)
     for key, (path, value) in settings.items():
         # Without weight decay, Adam and AdamW are the same.
         same = (kind is torch.optim.AdamW and type(optimizer) is torch.optim.Adam
@@ -347,7 +413,7 @@ def _optimizer(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> torc
             raise ValueError(f"the run file sets {path}, which needs the optimizer "
                              f"{kind.__name__}, but the argument optimizer "
                              f"gives {type(optimizer).__name__}")
-        values = [group.get(key) for group in optimizer.param_groups]
+        values = [one for group in optimizer.param_groups for one in _stated(group, key)]
         if value not in values:
             raise ValueError(f"{path} is {value}, but the optimizer's {key} is "
                              f"{' or '.join(map(str, values))}; make them equal, or set it in "

@@ -11,6 +11,7 @@ import torch
 from ._seeds import seeded
 from ._torch_gradients import UnitBatch, UnitGradients, stack
 from ._torch_layers import LayerGradients
+from ._torch_modes import in_mode
 from ._torch_reach import hook_tables
 from ._torch_state import listed
 
@@ -75,28 +76,22 @@ def can_vectorize(model: torch.nn.Module, gradients: UnitGradients, batch: Any) 
         with seeded(0):
             return list(zip(plain, gradients.of_alike([UnitBatch(batch)])))
 
-    try:
-        if _agree(pairs := both()):
-            return True
-        if any(plain.any() and not other.any() for plain, other in pairs):
-            return False
-        model.eval()  # Their dropout may differ despite the same seed.
+    if _agree(pairs := both()):
+        return True
+    if any(plain.any() and not other.any() for plain, other in pairs):
+        return False
+    with in_mode(model, training=False):  # Their dropout may differ despite the same seed.
         return _agree(both())
-    finally:
-        model.train()
 
 
 def can_use_layers(model: torch.nn.Module, gradients: UnitGradients,
                    trace: Callable[[], LayerGradients], unit: UnitBatch) -> bool:
     """Returns whether the layers give the gradients that autograd does, or raises their error."""
     trace()  # In training, the model may do more.
-    try:
-        model.eval()  # without dropout
+    with in_mode(model, training=False):  # without dropout
         layers = trace()
         return layers.takes(unit) and _agree(
             zip(layers.of_stacked(stack([unit])), gradients.of_one(unit.batch)))
-    finally:
-        model.train()
 
 
 def _agree(pairs: Iterable[tuple[torch.Tensor, torch.Tensor]]) -> bool:

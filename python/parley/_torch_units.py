@@ -9,10 +9,9 @@ from typing import Any
 import numpy as np
 import torch
 from torch.utils import data
-from torch.utils.data._utils import collate
 
 from ._job import Task
-from ._torch_batches import batch_size_of
+from ._torch_batches import batch_size_of, deal, is_plain_table, source_of
 
 
 class Units:
@@ -30,6 +29,7 @@ class Units:
         self._name, self._persons_name = name, persons_name
         self._persons: Any = None if persons is None else np.asarray(persons)
         self._units: Sequence[Any] = ()
+        self._dealt: dict[tuple[int, int, int], Sequence[int]] = {}  # only the latest share
         if persons is not None:
             self._rows()
             if any(not _is_id(person) for person in self._persons.tolist()):
@@ -54,11 +54,14 @@ class Units:
             for row in self._units:
                 groups.setdefault(persons[row], []).append(row)
             self._units = list(groups.values())
+        self._dealt = {}
         return len(range(task.part, len(self._units), task.parts))
 
     def rows_of(self, unit: int, task: Task) -> list[int]:
         """Returns the rows of one of this client's units, after count()."""
-        rows = self._units[task.part + unit * task.parts]
+        if (key := (task.config.seed, task.part, task.parts)) not in self._dealt:
+            self._dealt = {key: deal(len(self._units), task)}
+        rows = self._units[self._dealt[key][unit]]
         return list(rows) if self.has_persons else [rows]
 
     def batch(self, rows: Sequence[int]) -> Any:
@@ -68,28 +71,16 @@ class Units:
     def is_table(self) -> bool:
         """Returns whether all units are alike, and reading one only copies rows of tensors.
         Matrices of integers may be masks, by which UnitBatch tells units apart."""
-        dataset, _ = self._source([])
-        return (not self.has_persons and type(dataset) is data.TensorDataset
-                and self.loader.collate_fn is data.default_collate
-                and collate.default_collate_fn_map.get(torch.Tensor) is collate.collate_tensor_fn
-                and all(type(one) is torch.Tensor and one.layout == torch.strided
-                        and not one.is_nested and (one.dim() == 1 or one.is_floating_point())
-                        for one in dataset.tensors))
+        return not self.has_persons and is_plain_table(self.loader) and all(
+            one.dim() == 1 or one.is_floating_point()
+            for one in source_of(self.loader.dataset, [])[0].tensors)
 
     def stacked(self, units: Sequence[int], task: Task) -> list[torch.Tensor]:
         """Returns the stacked tensors of the units' batches, if is_table()."""
-        dataset, rows = self._source([self.rows_of(unit, task)[0] for unit in units])
-        index = torch.from_numpy(np.array(rows, np.int64)[:, None])
+        dataset, rows = source_of(self.loader.dataset,
+                                  [self.rows_of(unit, task)[0] for unit in units])
+        index = torch.from_numpy(np.array([*map(operator.index, rows)], np.int64)[:, None])
         return [one[index].contiguous() for one in dataset.tensors]
-
-    def _source(self, rows: Sequence[int]) -> tuple[Any, Sequence[int]]:
-        """Returns the data set behind any subsets, and the rows' indices in it."""
-        dataset = self.loader.dataset
-        while type(dataset) is data.Subset and getattr(dataset.indices, "ndim", 1) == 1:
-            dataset, keys = dataset.dataset, [dataset.indices[row] for row in rows]
-            # A tensor of shape [1] would pass for an index, but selects a row of another shape.
-            rows = [operator.index(key.tolist() if torch.is_tensor(key) else key) for key in keys]
-        return dataset, rows
 
     def batch_size(self) -> int:
         """Returns the number of rows that the user knows to fit into memory."""

@@ -6,7 +6,7 @@ import contextlib
 import functools
 import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, Literal
 
 import torch
 from torch.utils.data import DataLoader
@@ -16,13 +16,15 @@ from ._client import Client
 from ._job import Evaluation, Task, Update, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
-from ._torch_batches import Batches, batch_size_of, divide
+from ._torch_batches import Batches, batch_size_of, divide, read as read_batches
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
+from ._torch_modes import batch_norms
 from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
 from ._torch_reach import check_loss_parameters
+from ._torch_schedule import Schedule, check_schedulable, check_scheduler
 from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
                            check_opacus, check_optimizer, check_scaffold, restoring)
@@ -31,11 +33,15 @@ from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
                 "local.class_weights")
+_FEATURES = ("local.clip_norm", "local.adam_w", "aggregation.scaffold", "aggregation.q_fed_avg",
+             "local.keep_optimizer_state")
 
 
 def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[Any] | None = None, *,
            test: Iterable[Any] | None = None, epochs: int | None = None,
-           optimizer: MakeOptimizer = None, device: torch.device | str | int | None = None,
+           optimizer: MakeOptimizer = None, scheduler: Any = None,
+           scheduler_interval: Literal["batch", "epoch"] | None = None,
+           device: torch.device | str | int | None = None,
            reproducible: bool = False, persons: Collection[Any] | None = None,
            test_persons: Collection[Any] | None = None, **options: Any) -> Client:
     """Create a client that trains a PyTorch model.
@@ -52,13 +58,14 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
     steps; see docs/differential-privacy.md.
 
     Args:
-        model: The model to train. Its current state is the client's initial parameters.
+        model: The model to train. A run starts from the weights that it has at that time. Layers
+            in evaluation mode stay so, unless the whole model is in that mode.
         loss: Function of the model's output and the targets that returns the loss. Default:
             the model gets the targets too and returns its loss, as Hugging Face models do.
             Its trainable parameters, if any, must also be the model's.
         loader: DataLoader of this client's batches: (inputs, targets), longer tuples, or dicts.
-            parley.run(client, clients=4) divides the rows that its sampler selects among the
-            clients. A round of local.sgd.steps continues where the last one stopped.
+            parley.run(client, clients=4) deals the rows that its sampler selects out to the
+            clients at random. A round of local.sgd.steps continues where the last one stopped.
         test: DataLoader of the rows to evaluate on. Default: this client does not evaluate.
         epochs: Number of passes over the rows per round. Default: from the run file's `local`
             section, or else 1.
@@ -66,6 +73,10 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             model.parameters(). Its state carries over from round to round only if the run file
             sets local.keep_optimizer_state.
             Default: from `local`, or else SGD with a step size of 0.1.
+        scheduler: A learning-rate scheduler, whose optimizer is then the default. The schedule
+            continues from round to round.
+        scheduler_interval: "batch" or "epoch": how often a plain training loop would call
+            scheduler.step(). A scheduler requires it.
         device: Where to train, such as "cuda". The model is moved there for its first task.
             Default: where the model is. Batches are moved to the model's device.
         reproducible: Use the run's seed in Client.run too. The coordinator can then compute
@@ -89,116 +100,149 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                         "call parley.torch.client(model, loader=loader)")
     if epochs is not None:
         check_epochs(epochs)
+    if optimizer is None:
+        optimizer = getattr(scheduler, "optimizer", None)
     check_optimizer(model, optimizer)
-    place = None if device is None else torch.device(device)
-    shared, objective = SharedState(model), Objective(model, loss)
-    streams = list(streams_in(loader, test, model, loss).values())
-    noise_streams = list(streams_in(optimizer).values())
-    private = adds_noise(loader, model, loss, optimizer)
-    if private and reproducible:
+    check_scheduler(scheduler, scheduler_interval, optimizer)
+    site = _Trainer(model, loss, loader, test, epochs, optimizer, scheduler, scheduler_interval,
+                    None if device is None else torch.device(device), reproducible)
+    if site.adds_noise and reproducible:
         raise ValueError("reproducible=True would let the coordinator compute Opacus's noise; "
                          "remove it. To repeat an experiment on this machine, pass it to "
                          "parley.run instead")
+    shared, sgd = site.shared, {"batch_size": batch_size_of(loader), "epochs": epochs}
+    rows = PrivateRows(model, loss, optimizer, Units(loader, persons, "loader", "persons"),
+                       Units(test, test_persons, "test", "test_persons"), shared=shared,
+                       epochs=epochs, streams=site.streams, move=site.move)
+    preloads = optimizer is not None and (device is None or torch.device(device).type == "cpu")
+    return Adapter(site.train, None if test is None else site.evaluate, options, parameters=shared,
+                   features=_FEATURES, check=site.check, select=shared.select, start=shared.start,
+                   complete=shared.complete, model_params=shared.model_params,
+                   adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
+                   sgd={name: value for name, value in sgd.items() if value is not None})
 
-    def check(config: Any) -> None:
+
+class _Trainer:
+    """A client's functions. They keep nothing between tasks, so many clients can share them."""
+
+    def __init__(self, model: torch.nn.Module, loss: Loss | None, loader: Iterable[Any],
+                 test: Iterable[Any] | None, epochs: int | None, optimizer: MakeOptimizer,
+                 scheduler: Any, interval: str | None, device: torch.device | None,
+                 reproducible: bool) -> None:
+        self._model, self._loss, self._loader, self._test = model, loss, loader, test
+        self._epochs, self._optimizer = epochs, optimizer
+        self._scheduler, self._interval = scheduler, interval
+        self._device, self._reproducible = device, reproducible
+        self._objective = Objective(model, loss)
+        self.shared = SharedState.of(model)
+        self.streams = list(streams_in(loader, test, model, loss).values())
+        self._noise_streams = list(streams_in(optimizer).values())
+        self.adds_noise = adds_noise(loader, model, loss, optimizer)
+
+    def check(self, config: Any) -> None:
         refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
+        check_scheduler(self._scheduler, self._interval, self._optimizer)
+        if self._scheduler is not None:
+            check_schedulable(self._scheduler, config)
         if protects_rows(config):  # The loader's batch size only bounds the memory.
-            check_batches(config.local, config.local.sgd.batch_size, epochs)
+            check_batches(config.local, config.local.sgd.batch_size, self._epochs)
         elif config.HasField("local"):
-            check_batches(config.local, batch_size_of(loader), epochs)
+            check_batches(config.local, batch_size_of(self._loader), self._epochs)
         if config.data.held_out:
-            _check_held_out(config, test is not None)
-        if test is not None:
+            _check_held_out(config, self._test is not None)
+        if self._test is not None:
             require_measures(config, ["loss", "accuracy"])
         if config.aggregation.HasField("scaffold"):
-            check_scaffold(model, optimizer, config)
+            check_scaffold(self._model, self._optimizer, config)
         if config.aggregation.HasField("fed_nova"):
-            check_fed_nova(model, optimizer, config)
-        if private and not protects_rows(config):
-            check_opacus(model, optimizer, config)
-        shared.check(config)
+            check_fed_nova(self._model, self._optimizer, config)
+        if self.adds_noise and not protects_rows(config):
+            check_opacus(self._model, self._optimizer, config)
+        self.shared.check(config)
 
-    @contextlib.contextmanager
-    def batches_of(rows: Iterable[Any] | None, task: Task, kind: str) -> Iterator[Batches]:
-        """Also seeds the generators until the block ends."""
-        seed = seed_of(task, public=reproducible)
-        with seeded(derive(seed, kind), streams + noise_streams * isinstance(seed, Secret)), \
-                Batches(rows, task, seed, streams) as batches:
-            yield batches
-
-    def move() -> None:
+    def move(self) -> None:
         # Moving the model only now lets a forked client be the first to use the GPU.
-        if place is not None:
-            model.to(place)
-            if isinstance(loss, torch.nn.Module):
-                loss.to(place)
+        if self._device is not None:
+            self._model.to(self._device)
+            if isinstance(self._loss, torch.nn.Module):
+                self._loss.to(self._device)
 
-    def prepare(parameters: Parameters, training: bool) -> Meter:
-        move()
-        shared.load(parameters)
-        model.train(training)
-        return Meter(objective, accuracy=not training)
-
-    def measure(rows: Iterable[Any] | None, parameters: Parameters, task: Task,
-                only: Iterable[Any] | None = None) -> Meter:
-        meter = prepare(parameters, training=False)
-        with torch.no_grad(), batches_of(rows, task, "evaluate") as batches:
-            for batch in only or batches.epoch(0, 1):
-                meter(batch)
-        return meter
-
-    def train(parameters: Parameters, task: Task) -> Update:
-        meter, start = prepare(parameters, training=True), dict[str, float]()
-
-        def error_of(batch: Any) -> torch.Tensor:
-            error = meter(batch)
-            if meter.batches == 1:
-                check_loss_parameters(model, loss, error)
-            return error
-
-        with restoring(optimizer), batches_of(loader, task, "train") as batches, \
-                contextlib.ExitStack() as stack:
-            seed = seed_of(task, public=reproducible)
+    def train(self, parameters: Parameters, task: Task) -> Update:
+        self.move()
+        seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(restoring(self._optimizer))
+            batches = stack.enter_context(self._batches(self._loader, task, "train"))
             # Opacus has planned its noise for whole epochs.
-            plan = Plan(loader, batches, functools.partial(Cursor.of, loader, task, seed, streams),
-                        task, (epochs or 1) if private else epochs)
+            plan = Plan(self._loader, batches,
+                        functools.partial(Cursor.of, self._loader, task, seed, self.streams),
+                        task, (self._epochs or 1) if self.adds_noise else self._epochs)
             if plan.start is not None and isinstance(seed, Secret):
                 # A secure sum may repeat a secret, but other batches must get other noise.
-                stack.enter_context(seeded(derive(seed, plan.start), streams + noise_streams))
+                stack.enter_context(self._seeded(derive(seed, plan.start)))
             if task.config.aggregation.HasField("q_fed_avg") or (
-                    _lacks_shared_loss(task) and not private and plan.rereads):
-                start = measure(loader, parameters, task, plan.read_ahead()).metrics()
-                prepare(parameters, training=True)
-            stepper = Stepper(model, optimizer, task, plan.steps, parameters)
-            stack.enter_context(continuing(stepper.optimizer, task))
-            for batch in plan:
-                task.check()
-                stepper.step(functools.partial(error_of, batch),
-                             functools.partial(objective, batch, contextlib.nullcontext()))
+                    _lacks_shared_loss(task) and not self.adds_noise and plan.rereads):
+                start = self._measure(self._loader, parameters, task, plan.read_ahead()).metrics()
+            # One row has no variance, so it is normalized by the running statistics.
+            stack.enter_context(self.shared.in_mode(
+                True, batch_norms(self._model) if batches.has_lone_row() else ()))
+            self.shared.load(parameters, task.config)
+            stepper = Stepper(self._model, self._optimizer, task, plan.steps, parameters)
+            stack.callback(stepper.clear_gradients)
+            with continuing(stepper.optimizer, task):
+                meter = self._take_steps(plan, stepper, task)
+            with stepper.full_precision():
+                trained = self.shared.trained(parameters, task.config)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
-        with stepper.full_precision():
-            trained = shared.trained(parameters)
-        return Update(trained, examples=plan.rows(meter.rows),
-                      metrics=metrics, local_steps=meter.batches,
-                      step_size=stepper.step_size)
+        return Update(trained, examples=plan.weight(meter), metrics=metrics,
+                      local_steps=meter.batches, step_size=stepper.step_size)
 
-    def evaluate(parameters: Parameters, task: Task) -> Evaluation:
-        meter = measure(test, parameters, task)
+    def evaluate(self, parameters: Parameters, task: Task) -> Evaluation:
+        self.move()
+        meter = self._measure(self._test, parameters, task)
         if meter.examples:
             require_measures(task.config, meter.metrics())
         return Evaluation(meter.examples, meter.metrics())
 
-    sgd = {"batch_size": batch_size_of(loader), "epochs": epochs}
-    rows = PrivateRows(model, loss, optimizer, Units(loader, persons, "loader", "persons"),
-                       Units(test, test_persons, "test", "test_persons"), initial=shared.initial,
-                       epochs=epochs, streams=streams, move=move)
-    return Adapter(train, None if test is None else evaluate, options, parameters=shared.initial,
-                   features=["local.clip_norm", "local.adam_w", "aggregation.scaffold",
-                             "aggregation.q_fed_avg", "local.keep_optimizer_state"],
-                   check=check, select=shared.select, start=shared.start, complete=shared.complete,
-                   model_params=shared.model_params(), adds_noise=private, private=rows,
-                   preload=_preload if place is None or place.type == "cpu" else None,
-                   sgd={name: value for name, value in sgd.items() if value is not None})
+    def _take_steps(self, plan: Plan, stepper: Stepper, task: Task) -> Meter:
+        meter = Meter(self._objective, accuracy=False)
+        settings = None if self._interval is None else map(
+            Schedule.of(self._scheduler, task).settings, plan.scheduler_steps(self._interval))
+
+        def error_of(batch: Any) -> torch.Tensor:
+            error = meter(batch)
+            if meter.batches == 1 and self._objective.may_have_parameters():
+                check_loss_parameters(self._model, self._loss, error)
+            return error
+
+        for batch in plan:
+            task.check()
+            if settings is not None:
+                stepper.follow(next(settings))
+            stepper.step(functools.partial(error_of, batch),
+                         functools.partial(self._objective, batch, contextlib.nullcontext()))
+        return meter
+
+    def _measure(self, rows: Iterable[Any] | None, parameters: Parameters, task: Task,
+                 only: Iterable[Any] | None = None) -> Meter:
+        self.shared.load(parameters, task.config)
+        meter = Meter(self._objective, accuracy=True)
+        with self.shared.in_mode(training=False), torch.no_grad(), \
+                self._batches(rows, task, "evaluate") as batches:
+            for batch in only or batches.epoch(0, 1):
+                meter(batch)
+        return meter
+
+    @contextlib.contextmanager
+    def _batches(self, rows: Iterable[Any] | None, task: Task, kind: str) -> Iterator[Batches]:
+        """Also seeds the generators until the block ends."""
+        seed = seed_of(task, public=self._reproducible)
+        with self._seeded(derive(seed, kind)), Batches(rows, task, seed, self.streams) as batches:
+            yield batches
+
+    def _seeded(self, seed: int) -> contextlib.AbstractContextManager[None]:
+        return seeded(seed, self.streams + self._noise_streams * isinstance(seed, Secret),
+                      cpu_only=self._objective.device().type == "cpu")
 
 
 def _lacks_shared_loss(task: Task) -> bool:
@@ -213,7 +257,7 @@ def _lacks_shared_loss(task: Task) -> bool:
 
 
 def _preload() -> None:
-    """The first optimizer imports PyTorch's compiler, which takes seconds."""
+    """PyTorch's first optimizer imports its compiler, which takes seconds."""
     torch.optim.SGD([torch.zeros(1, device="cpu", requires_grad=True)], lr=1)
 
 
@@ -266,5 +310,5 @@ def to(model: torch.nn.Module, batch: Any) -> Any:
 
 
 def part_of(loader: DataLoader[Any], task: Task) -> Iterator[Any]:
-    """Yield the batches of this client's partition of the loader's rows."""
-    yield from divide(loader, task)
+    """Yield the batches of this client's random share of the loader's rows."""
+    yield from read_batches(divide(loader, task))

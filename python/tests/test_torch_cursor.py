@@ -166,8 +166,8 @@ def test_warns_of_a_sampler_that_cannot_repeat_its_order(tmp_path, caplog):
 
 def test_clients_that_divide_a_loader_each_continue():
     for kind in ("shuffled", "endless sampler"):
-        rows = Site(LOADERS[kind](), part=(1, 2)).train(1, 2)
-        assert sorted(rows[:7]) == list(range(1, 14, 2))
+        first, second = (Site(LOADERS[kind](), part=(part, 2)).train(1, 2) for part in (0, 1))
+        assert sorted(first[:7] + second[:7]) == list(range(14))
 
 
 def test_a_stream_is_read_once_and_weighted_by_its_known_rows():
@@ -227,7 +227,7 @@ class Counts(nn.Module):
     ("ordered", 2, {"gossip": "complete"})])
 def test_a_run_trains_on_every_row_equally(kind, clients, options, tmp_path):
     before = set(multiprocessing.active_children())
-    last = 7 if clients == 1 else 4  # three epochs of 7 or 4 batches
+    last = 7 if clients == 1 else 3  # three epochs of 7 or 3 batches
     for rounds in [2, last] if "resume" in options else [last]:
         client = parley.torch.client(Counts(), lambda count, rows: -10 * count[rows].sum(),
                                      LOADERS[kind]())

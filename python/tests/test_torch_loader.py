@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 import parley
-from tasks import call
+from tasks import call, task_of
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
 nn, data = torch.nn, torch.utils.data
@@ -37,27 +37,49 @@ def rows(loader, **how):
     data.SubsetRandomSampler(range(0, 16, 2)), data.SubsetRandomSampler(torch.arange(0, 16, 2)),
     list(range(0, 16, 2)), data.WeightedRandomSampler([1, 0] * 8 + [0] * 8, 8, replacement=False)])
 def test_the_rows_of_a_sampler_are_divided(sampler):
-    for round in (1, 2):
-        own = rows(data.DataLoader(ROWS, 3, sampler=sampler), round=round)
-        assert list(map(sorted, own)) == [[0, 4, 8, 12], [2, 6, 10, 14]]
+    first, later = (list(map(sorted, rows(data.DataLoader(ROWS, 3, sampler=sampler), round=round)))
+                    for round in (1, 2))
+    assert first == later and len(first[0]) == 4 and sorted(sum(first, [])) == [*range(0, 16, 2)]
+
+
+@pytest.mark.parametrize("options", [
+    {"batch_size": 4}, {"batch_size": 4, "shuffle": True}, {"batch_size": 4, "sampler": range(24)},
+    {"batch_size": 4, "sampler": data.DistributedSampler(ROWS, 1, 0)},
+    {"batch_sampler": [[row] for row in range(24)]}])
+def test_rows_are_dealt_out_at_random(options):
+    loader = data.DataLoader(ROWS, **options)
+    own = list(map(sorted, rows(loader)))
+    assert sorted(sum(own, [])) == list(range(24)) and len(own[0]) == 12
+    assert {row % 2 for row in own[0]} == {row // 12 for row in own[0]} == {0, 1}
+    assert sorted(rows(loader, text="seed: 2")[0]) != own[0]
+    part = parley.torch.part_of(loader, task_of(part=1, parts=2))
+    assert sorted(row for _, targets in part for row in targets.tolist()) == own[1]
+
+
+@pytest.mark.parametrize("size, parts, drop_last, expected", [
+    (11, 2, False, [6, 6]), (7, 3, False, [4, 4]), (2, 8, False, [3]), (5, 2, False, [5, 5, 2]),
+    (1, 8, False, [1, 1, 1]), (11, 2, True, [11]), (20, 2, True, [12]), (30, 1, True, [24])])
+def test_dividing_leaves_neither_a_lone_row_nor_no_batch(size, parts, drop_last, expected):
+    for own in batches(data.DataLoader(ROWS, size, drop_last=drop_last), parts):
+        assert list(map(len, own)) == expected
 
 
 def test_a_weighted_sampler_keeps_its_weights_and_its_number_of_draws():
     sampler = data.WeightedRandomSampler([9, 9] + [1] * 22, 2000)
     first, second = rows(data.DataLoader(ROWS, 500, sampler=sampler))
     assert len(first + second) == 2000 and not set(first) & set(second)
-    assert Counter(first)[0] / 2000 == pytest.approx(9 / 40, abs=0.04)
+    assert Counter(first + second)[0] / 2000 == pytest.approx(9 / 40, abs=0.04)
 
 
 def test_batch_settings_hold():
-    dropping = [[list(range(0, 16, 2))], [list(range(1, 16, 2))]]
+    dropping = [[own[:8]] for own in rows(data.DataLoader(ROWS, 8))]
     assert batches(data.DataLoader(ROWS, 8, drop_last=True)) == dropping
     batcher = data.BatchSampler(data.SequentialSampler(ROWS), 8, drop_last=True)
     assert batches(data.DataLoader(ROWS, batch_sampler=batcher)) == dropping
-    assert batches(data.DataLoader(ROWS, batch_sampler=[[0, 5], [7], [9]])) == [
-        [[0, 5], [9]], [[7]]]
-    ready = [ROWS[0:2], ROWS[2:5], ROWS[5:6]]
-    assert batches(data.DataLoader(ready, batch_size=None)) == [[[0, 1], [5]], [[2, 3, 4]]]
+    listed = [[0, 5], [7], [9]]
+    assert sorted(sum(batches(data.DataLoader(ROWS, batch_sampler=listed)), [])) == listed
+    ready = data.DataLoader([ROWS[0:2], ROWS[2:5], ROWS[5:6]], batch_size=None)
+    assert sorted(sum(batches(ready), [])) == [[0, 1], [2, 3, 4], [5]]
 
 
 def test_collate_fn_workers_and_subclasses_hold():
@@ -71,7 +93,7 @@ def test_collate_fn_workers_and_subclasses_hold():
 
     loader = Negating(ROWS, 2, sampler=range(4), collate_fn=collate, num_workers=1,
                       persistent_workers=True)
-    assert rows(loader) == [[-100, -102], [-101, -103]]
+    assert sorted(sum(rows(loader), [])) == [-103, -102, -101, -100]
 
 
 @pytest.mark.parametrize("parts", [1, 2])
@@ -105,8 +127,7 @@ class Pairs:
 @pytest.mark.parametrize("loader, whole, why", [
     (data.DataLoader(Stream(), 3), [[0, 1, 2], [3, 4]], "IterableDataset"),
     (data.DataLoader(ROWS, batch_sampler=Pairs()), [[0, 1], [2, 3]], "batch_sampler, a Pairs"),
-    (data.DataLoader(ROWS, None, sampler=Pairs()), [[0, 1], [2, 3]], "sampler does not yield"),
-    (data.DataLoader(ROWS, 20, drop_last=True), [list(range(20))], "drop_last")])
+    (data.DataLoader(ROWS, None, sampler=Pairs()), [[0, 1], [2, 3]], "sampler does not yield")])
 def test_a_loader_that_cannot_be_divided_works_whole(loader, whole, why):
     assert batches(loader, parts=1) == [whole]
     with pytest.raises(ValueError, match=why):

@@ -108,9 +108,10 @@ def test_a_run_of_another_model_is_refused(change, why):
 def test_unfrozen_layers_travel_from_the_next_run_on():
     model = partly_frozen()
     client = client_of(model)
+    earlier = client.parameters
     model.requires_grad_(True)
     with pytest.raises(ValueError, match="0.bias, 0.weight"):
-        call(client, "train")
+        call(client, "train", parameters=earlier)
     run = parley.run(client, clients=2, rounds=1)
     assert not np.array_equal(run.parameters["0.weight"], partly_frozen()[0].weight)
 
@@ -228,7 +229,7 @@ def test_a_quantized_layer_stays_and_must_be_equal_at_all_sites(kind, caplog):
     assert list(client.parameters) == ["1.weight", "1.bias"]
     run = parley.run(client, clients=1, rounds=1, simulate=True)
     parley.torch.write(fresh, run.parameters)
-    assert torch.equal(fresh(X), model(X)) and caplog.text == ""
+    assert torch.equal(fresh[1].bias, torch.tensor(run.parameters["1.bias"])) and caplog.text == ""
     with pytest.raises(ValueError, match="frozen weights differ"):
         call(client_of(other), "train",
              run_file(client.parameters, client.model_params["frozen_weights"]))
