@@ -28,7 +28,7 @@ class Adapter(Client):
                  complete: Callable[[Parameters, Collection[str]], Parameters] | None = None,
                  model_params: Callable[[], Mapping[str, str]] = dict, adds_noise: bool = False,
                  private: PrivateWork | None = None, preload: Callable[[], object] | None = None,
-                 **own: Any) -> None:
+                 device: str | None = None, portable_model: object = None, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -41,7 +41,9 @@ class Adapter(Client):
         model_params: returns what parley.run and parley.serve add to model.custom.params.
         adds_noise: the client is known to add noise for privacy, so parley.run seeds it secretly.
         private: does the client's part of a run that protects rows.
-        preload: imports what the client will need, so that forked clients share it.
+        preload: imports what the client will need, so that forked workers share it.
+        device: where the client computes, such as "cpu" or "cuda", if that is known.
+        portable_model: the client's model, if it costs little to do each task in another process.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -53,6 +55,7 @@ class Adapter(Client):
         self.start, self.complete = start, complete
         self._model_params, self.adds_noise = model_params, adds_noise
         self.private, self.preload = private, preload
+        self.device, self.portable_model = device, portable_model
         self._bench = dataclasses.replace(self._bench, select=select, private=private)
 
     @property

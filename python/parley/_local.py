@@ -191,6 +191,5 @@ def _unforkable(members: Sequence[Member]) -> str:
     """Returns the name of a framework that these clients could not use after a fork, or ""."""
     if framework := prevents_fork():
         return framework
-    # Parley's PyTorch client has a `preload` unless it is to move its model to a GPU.
-    stay_on_cpu = all(getattr(member.given, "preload", None) for member in members)
+    stay_on_cpu = all(getattr(member.given, "device", None) == "cpu" for member in members)
     return "CUDA" if not stay_on_cpu and fork_loses_cuda() else ""

@@ -9,6 +9,7 @@ import os
 import pathlib
 import queue
 import socket
+import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -39,8 +40,9 @@ class Pool:
     def __init__(self, members: Sequence[Member], *, in_process: bool = False, retries: int = 0,
                  check: Callable[[Any], None] = lambda config: None) -> None:
         self._members, self._in_process = members, in_process
-        cores = 1 if in_process else len(os.sched_getaffinity(0))
-        self._size = min(cores, len(members))
+        self._gpus = 0 if in_process else _count_gpus(members)
+        processors = 1 if in_process else self._gpus or len(os.sched_getaffinity(0))
+        self._size = min(processors, len(members))
         self._portable = [self._size > 1 and portable for portable in _portable(members)]
         self._session = partial(WorkerSession, members, self._portable, check, retries)
         self._workers: list[Worker] = []
@@ -93,7 +95,8 @@ class Pool:
             self._own_end = own
             return os.getpid()
         with own:
-            worker = Worker("a worker", partial(_answer_calls, own, self._session),
+            gpu = len(self._workers) if self._gpus else None
+            worker = Worker("a worker", partial(_answer_calls, own, self._session, gpu),
                             partial(_hang_up, own))
         self._workers.append(worker)
         return worker.pid
@@ -146,10 +149,17 @@ class Pool:
             raise errors[0]
 
 
+def _count_gpus(members: Sequence[Member]) -> int:
+    """Returns the number of GPUs if all clients train on whichever is the current one, else 0."""
+    if {getattr(member.given, "device", None) for member in members} != {"cuda"}:
+        return 0
+    return int(sys.modules["torch"].cuda.device_count())
+
+
 def _portable(members: Sequence[Member]) -> list[bool]:
     """Returns for each client whether any worker may take its tasks. That needs a model that
     other clients use too, since a model of its own could hide some state of the client."""
-    models = [getattr(member.given, "shared_model", None) for member in members]
+    models = [getattr(member.given, "portable_model", None) for member in members]
     users = collections.Counter(map(id, models))
     return [model is not None and users[id(model)] > 1 for model in models]
 
@@ -180,8 +190,11 @@ def _listen(own: socket.socket, on_call: Callable[[Call | None], None],
     threading.Thread(target=channel.read_requests, daemon=True).start()
 
 
-def _answer_calls(own: socket.socket, make_session: Callable[[], WorkerSession]) -> None:
+def _answer_calls(own: socket.socket, make_session: Callable[[], WorkerSession],
+                  gpu: int | None) -> None:
     """The work of a forked worker."""
+    if gpu is not None:
+        sys.modules["torch"].cuda.set_device(gpu)
     calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
     session = make_session()
     _listen(own, calls.put, session)

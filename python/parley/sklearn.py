@@ -121,7 +121,7 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     start = {name: np.zeros_like(values) if name in ("coef_", "intercept_") else values
              for name, values in read(template).items()}
     return Adapter(train, None if held_out == 0 else evaluate, options, parameters=start,
-                   check=check, layout=layout)
+                   check=check, layout=layout, device="cpu")
 
 
 def _draws_by_content(x: Any, y: Any, seed: int) -> Any:

@@ -119,7 +119,15 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    features=_FEATURES, check=site.check, select=shared.select, start=shared.start,
                    complete=shared.complete, model_params=shared.model_params,
                    adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
-                   sgd={name: value for name, value in sgd.items() if value is not None})
+                   sgd={name: value for name, value in sgd.items() if value is not None},
+                   device="cpu" if device is None else str(torch.device(device)),
+                   portable_model=model if _seeks_quickly(loader) else None)
+
+
+def _seeks_quickly(loader: Iterable[Any]) -> bool:
+    """Returns whether a round can continue where the last one stopped without an open iterator."""
+    return (type(loader) is DataLoader and not loader.num_workers
+            and not isinstance(loader.dataset, torch.utils.data.IterableDataset))
 
 
 class _Trainer:
