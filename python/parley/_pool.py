@@ -115,18 +115,14 @@ class Pool:
                 raise RuntimeError(f"{end.client} failed: {end.outcome.message}")
 
         coordinator.notices.update(client_end=on_client_end, client_log=_log)
-        if self._own_end is not None:
-            session = self._session()
-
-            def on_call(call: Call | None) -> None:
-                if call is not None:
-                    coordinator.jobs.put(partial(session.answer, call))
-
-            _listen(self._own_end, on_call, session)
-        while coordinator.step():
-            tick()
-            for worker in self._workers:
-                worker.poll()
+        with contextlib.ExitStack() as stack:
+            if self._own_end is not None:
+                session = stack.enter_context(contextlib.closing(self._session()))
+                _listen(self._own_end, partial(_queue_call, coordinator, session), session)
+            while coordinator.step():
+                tick()
+                for worker in self._workers:
+                    worker.poll()
 
     def _end_workers(self) -> None:
         """Raises a function's exception that is not known yet. The coordinator can be faster to
@@ -190,16 +186,22 @@ def _listen(own: socket.socket, on_call: Callable[[Call | None], None],
     threading.Thread(target=channel.read_requests, daemon=True).start()
 
 
+def _queue_call(coordinator: CoordinatorProcess, session: WorkerSession, call: Call | None) -> None:
+    """Has the thread that called parley.run() answer the call."""
+    if call is not None:
+        coordinator.jobs.put(partial(session.answer, call))
+
+
 def _answer_calls(own: socket.socket, make_session: Callable[[], WorkerSession],
                   gpu: int | None) -> None:
     """The work of a forked worker."""
     if gpu is not None:
         sys.modules["torch"].cuda.set_device(gpu)
     calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
-    session = make_session()
-    _listen(own, calls.put, session)
-    while (call := calls.get()) is not None:
-        session.answer(call)
+    with contextlib.closing(make_session()) as session:
+        _listen(own, calls.put, session)
+        while (call := calls.get()) is not None:
+            session.answer(call)
 
 
 def _hang_up(own: socket.socket) -> None:

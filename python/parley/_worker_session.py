@@ -49,6 +49,11 @@ class WorkerSession(NativeSession):
         """May be called from any thread."""
         self._patience.cancelled()
 
+    def close(self) -> None:
+        """Releases what the clients hold, such as the processes of a loader."""
+        self._runs.clear()
+        self._previous = None
+
     def _answer_task(self, call: Call, run: int) -> None:
         index, bench = self._index_of[run], self._runs[run]
         if self._portable[index]:  # Another worker may have changed the client's files.
