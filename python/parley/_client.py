@@ -278,9 +278,9 @@ class Client:
     def _native_session(self, words: Sequence[str], retries: int | None) -> NativeSession:
         return NativeSession(self._bench, words, retries)
 
-    def _all_features(self, private: bool = True) -> list[str]:
+    def _all_features(self) -> list[str]:
         return [*self._features, *(_DATA_FEATURES if self._bench.data else ()),
-                *([_ROWS_FEATURE] if private and self._bench.private else ())]
+                *([_ROWS_FEATURE] if self._bench.private else ())]
 
     def _flags(self, values: Mapping[str, Any]) -> list[str]:
         """Returns parley-client's flags for this client and for the `values` that are not None."""

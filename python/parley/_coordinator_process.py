@@ -64,11 +64,14 @@ class CoordinatorProcess:
         if call is None:
             self.jobs.put(partial(setattr, self, "_running", False))
         elif call.kind in ("client_log", "client_end"):
-            self.jobs.put(lambda: self.notices[call.kind](getattr(call.request, call.kind)))
+            self.jobs.put(partial(self._notify, call))
         elif self._receive_now is not None:
             self._receive_now(call)
         else:
             self.jobs.put(partial(self._functions.answer, call))
+
+    def _notify(self, call: Call) -> None:
+        self.notices[call.kind](getattr(call.request, call.kind))
 
     def step(self) -> bool:
         """Does the next job, or waits briefly for one. Returns whether the coordinator is still

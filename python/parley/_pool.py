@@ -19,6 +19,7 @@ from typing import Any
 from . import _proto
 from ._adapter import Adapter
 from ._bridge import Call, Channel
+from ._client import _ROWS_FEATURE
 from ._coordinator_process import CoordinatorProcess
 from ._dial import Refused
 from ._launch import Launch
@@ -165,7 +166,8 @@ def _describe(member: Member, portable: bool) -> dict[str, Any]:
     given, data = member.given, member.given._bench.data
     return dict(
         name=member.name, labels=given._labels, data=data.word if data else "",
-        features=given._all_features(private="private" in member.functions),
+        features=[feature for feature in given._all_features()
+                  if feature != _ROWS_FEATURE or "private" in member.functions],
         trains="train" in member.functions, evaluates="evaluate" in member.functions,
         portable=portable)
 

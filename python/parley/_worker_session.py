@@ -59,7 +59,7 @@ class WorkerSession(NativeSession):
         if self._portable[index]:  # Another worker may have changed the client's files.
             self._runs[run] = dataclasses.replace(bench, state=TaskState(str(bench.state.folder)))
         if index in self._failing or self._patience.failure is not None:
-            self._patience = self._failing.pop(index, None) or Patience(self._retries)
+            self._patience = self._failing.pop(index, Patience(self._retries))
         self._answer(call)
         if self._patience.failure is not None:
             self._failing[index] = self._patience
