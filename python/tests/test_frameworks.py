@@ -1,5 +1,8 @@
 """Clients made of models of scikit-learn and PyTorch."""
 
+import subprocess
+import sys
+
 import numpy as np
 import pytest
 
@@ -30,6 +33,23 @@ def test_scikit_learn(kind):
         assert run.loss < 0.3
     else:
         assert run.accuracy > 0.8
+
+
+CUDA_SCRIPT = """
+import numpy as np, parley, torch
+torch.cuda.is_available()
+
+def train(parameters, task):
+    return parley.Update({"w": parameters["w"] + 1}, 1, {"lost": torch.cuda._is_in_bad_fork()})
+
+run = parley.run(train, start={"w": np.zeros(1)}, clients=1, rounds=1)
+assert run.metrics[0]["metrics.lost"] == 0
+"""
+
+
+def test_asking_for_cuda_does_not_keep_the_clients_from_using_it():
+    pytest.importorskip("torch", reason="PyTorch is not installed")
+    subprocess.run([sys.executable, "-c", CUDA_SCRIPT], check=True)
 
 
 @pytest.mark.parametrize("simulate", [False, True])

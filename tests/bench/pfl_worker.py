@@ -1,4 +1,4 @@
-"""One of the two workers with which Apple's pfl 0.6 does the work of simulator.py.
+"""One of the workers with which Apple's pfl 0.6 does the work of simulator.py.
 
     pfl_worker.py DATA softmax|mlp|cnn CLIENTS BATCH ROUNDS
 

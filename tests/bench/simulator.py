@@ -43,15 +43,17 @@ def simulate(bin_dir: str, run: str) -> tuple[float, float, float]:
     return time.perf_counter() - start, training(ends), usage.ru_maxrss * 1024 / 1e6
 
 
-def pfl_training(python: str, work: str) -> float:
-    addresses = ",".join([f"localhost:{reserve_port()}"] * 2)
-    workers = [subprocess.Popen(
+def pfl_training(python: str, work: str, workers: int = 2) -> float:
+    addresses = ",".join([f"localhost:{reserve_port()}"] * workers)
+    environment = os.environ | {"PFL_PYTORCH_DEVICE": "cpu", "PYTHONWARNINGS": "ignore"}
+    if workers > 1:
+        environment["PFL_WORKER_ADDRESSES"] = addresses
+    processes = [subprocess.Popen(
         [python, ROOT / "tests/bench/pfl_worker.py", DATA, work, *map(str, WORK[work][1:])],
-        env=os.environ | {"PFL_PYTORCH_DEVICE": "cpu", "PFL_WORKER_ADDRESSES": addresses,
-                          "PFL_WORKER_RANK": str(rank), "PYTHONWARNINGS": "ignore"},
-        stdout=subprocess.PIPE) for rank in range(2)]
-    outputs = [worker.communicate()[0] for worker in workers]
-    if any(worker.returncode for worker in workers):
+        env=environment | {"PFL_WORKER_RANK": str(rank)},
+        stdout=subprocess.PIPE) for rank in range(workers)]
+    outputs = [process.communicate()[0] for process in processes]
+    if any(process.returncode for process in processes):
         sys.exit("pfl failed")
     return training(json.loads(outputs[0].splitlines()[-1]))
 
