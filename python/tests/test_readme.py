@@ -110,10 +110,10 @@ def output_of_pytorch_script(code):
 
 def test_the_pytorch_example_of_the_top_level_readme():
     (code,) = BLOCK.findall((TOP / "README.md").read_text())
-    *_, accuracy, preloaded = output_of_pytorch_script(
+    *_, accuracy, compiler = output_of_pytorch_script(
         code + PRINT_ACCURACY + "import sys; print('torch._dynamo' in sys.modules)")
     assert float(accuracy) > 0.9
-    assert preloaded == "True"  # Otherwise each client spends seconds on importing it.
+    assert compiler == "False"  # Importing it takes seconds.
 
 
 def test_the_pytorch_tutorial(tmp_path):

@@ -234,15 +234,22 @@ def test_the_run_file_comes_before_the_clients_settings():
     assert ours.private.complete_run(run, None)[0] == adam
 
 
+def share_of(units):
+    """Returns the units that the second of two clients has, also without privacy.dp."""
+    loader = data.DataLoader(range(len(units)), None)
+    return [units[i] for i in parley.torch.part_of(loader, task_of(part=1, parts=2))]
+
+
 def test_a_person_has_one_clipped_gradient_and_stays_at_one_client():
     model, ids = mlp(), list("abacbadeefgg")
+    persons = [[0, 2, 5], [1, 4], [3], [6], [7, 8], [9], [10, 11]]
     ours = client(model, persons=ids)
     assert ask(ours, "count_units", PERSONS)["training_units"] == 7
     assert_close(clipped_sum(ours, [0, 1, 2, 4, 6], run=PERSONS),
                  of_rows(model, [[0, 2, 5], [1, 4], [3], [7, 8], [10, 11]]))
     assert ask(ours, "count_units", PERSONS, 1, 2)["training_units"] == 3
     assert_close(clipped_sum(ours, [0, 2], run=PERSONS, part=1, parts=2),
-                 of_rows(model, [[1, 4], [9]]))
+                 of_rows(model, share_of(persons)[::2]))
 
 
 @pytest.mark.parametrize("peft", [False, True], ids=["whole", "lora"])
@@ -490,7 +497,7 @@ class Doubled(data.TensorDataset):
 def test_the_rows_are_those_of_the_data_set(rows):
     model = mlp()
     assert_close(clipped_sum(client(model, rows), [2, 0], part=1, parts=2),
-                 of_each(model, cross_entropy, rows, [5, 1]))
+                 of_each(model, cross_entropy, rows, share_of(range(len(rows)))[2::-2]))
 
 
 @pytest.mark.parametrize("bad", [3, 4, 12], ids=["not finite", "label", "index"])
@@ -533,8 +540,8 @@ def test_batch_norm_may_keep_its_statistics():
         def train(self, mode=True):
             return super().train(False)
 
-    model = mlp(Frozen(4))
-    assert_close(clipped_sum(client(model)), of_rows(model, BATCH))
+    for model in (mlp(Frozen(4)), mlp(nn.BatchNorm1d(4).eval())):
+        assert_close(clipped_sum(client(model)), of_rows(model.eval(), BATCH))
 
 
 class Stream(data.IterableDataset):

@@ -32,7 +32,7 @@ def evaluation_of(model, loss=None, **targets):
         {name: column[rows] for name, column in columns.items()}))
     client = parley.torch.client(model, loss, loader, test=loader)
     assert call(client, "train").examples == 10
-    return call(client, "evaluate"), model(**columns)
+    return call(client, "evaluate"), model.eval()(**columns)
 
 
 def test_a_language_model_is_measured_by_its_next_tokens_without_padding():
