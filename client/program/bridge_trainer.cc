@@ -1,7 +1,11 @@
 #include "client/program/bridge_trainer.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <cstring>
+#include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -10,7 +14,9 @@
 #include "client/sdk/message_responder.h"
 #include "common/base/status_macros.h"
 #include "common/bridge/shared_bytes.h"
+#include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/measures/model_measures.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -25,13 +31,58 @@ absl::StatusOr<const ParameterVector*> SharedOrCopy(
   return &copy;
 }
 
+// Returns the serialized measures of the predictions that a script has written.
+absl::StatusOr<std::string> MeasuresOfPredictions(
+    const v1::BridgeResult& result, const ParameterVector& block) {
+  const absl::Status invalid =
+      absl::InvalidArgumentError("the script's predictions are malformed");
+  const int64_t width = result.prediction_width();
+  if (width < 1 || width > ClassMeasures::kCountedClasses) return invalid;
+  const auto is_probability = [](double p) { return p >= 0 && p <= 1; };
+  const size_t row_bytes = (width + 1) * sizeof(double);
+  const int64_t rows_at_once = (1 << 16) / (width + 1);
+  std::vector<double> numbers(width + 1);
+  const auto values = absl::MakeConstSpan(numbers).first(width);
+  const double& target = numbers.back();
+  ModelMeasures measures;
+  for (int64_t row = 0; row < result.prediction_rows(); row += rows_at_once) {
+    const int64_t rows = std::min(rows_at_once, result.prediction_rows() - row);
+    PARLEY_ASSIGN_OR_RETURN(
+        const std::string bytes,
+        ReadSharedBytes(block, row * row_bytes, rows * row_bytes));
+    for (size_t at = 0; at < bytes.size(); at += row_bytes) {
+      std::memcpy(numbers.data(), bytes.data() + at, row_bytes);
+      if (width > 1 && !(std::ranges::all_of(values, is_probability) &&
+                         target >= 0 && target < static_cast<double>(width))) {
+        return invalid;
+      }
+      const auto said = static_cast<double>(std::ranges::max_element(values) -
+                                            values.begin());
+      measures.Add(Predictions<double>{.rows = 1,
+                                       .width = width,
+                                       .values = values.data(),
+                                       .said = &said,
+                                       .target = &target});
+    }
+  }
+  return measures.ToBytes();
+}
+
 class BridgeTrainer final : public Trainer,
                             private MessageResponder,
                             private LoopTrainer {
  public:
   BridgeTrainer(Bridge* bridge, uint64_t run, v1::RunConfig config,
                 std::optional<int32_t> part)
-      : bridge_(bridge), run_(run), part_(part), config_(std::move(config)) {}
+      : bridge_(bridge),
+        run_(run),
+        part_(part),
+        measures_(Measures(config)),
+        config_(std::move(config)) {
+    if (!config_.model().has_custom()) {
+      width_ = std::max<int64_t>(1, StatedFacts(config_.model()).classes);
+    }
+  }
 
   ~BridgeTrainer() override {
     v1::BridgeRequest request;
@@ -72,7 +123,12 @@ class BridgeTrainer final : public Trainer,
     PARLEY_ASSIGN_OR_RETURN(const ParameterVector* const shared,
                             SharedOrCopy(parameters, copy));
     v1::BridgeRequest request;
-    return Call(task, {shared}, *request.mutable_evaluate(), request);
+    if (!measures_) {
+      return Call(task, {shared}, *request.mutable_evaluate(), request);
+    }
+    PARLEY_ASSIGN_OR_RETURN(const ParameterVector predictions, ShareBytes(""));
+    return Call(task, {shared, &predictions}, *request.mutable_evaluate(),
+                request);
   }
 
   bool KeepsOptimizerState() const override { return true; }
@@ -146,18 +202,27 @@ class BridgeTrainer final : public Trainer,
       return absl::CancelledError("the task was cancelled");
     }
     PARLEY_RETURN_IF_ERROR(result.status());
-    return TrainResult{
+    TrainResult found = {
         .examples = result->examples(),
         .local_steps = result->local_steps(),
         .metrics = {result->metrics().begin(), result->metrics().end()},
         .step_size = result->step_size(),
         .state_lost = result->state_lost()};
+    // A script's loss may treat a built-in classifier as a regression.
+    if (request.has_evaluate() && measures_ && result->prediction_rows() > 0 &&
+        (!width_ || *width_ == result->prediction_width())) {
+      PARLEY_ASSIGN_OR_RETURN(found.blobs[kMeasuresBlob],
+                              MeasuresOfPredictions(*result, *memory[1]));
+    }
+    return found;
   }
 
   Bridge* const bridge_;
   const uint64_t run_;
   const std::optional<int32_t> part_;
-  v1::RunConfig config_;  // Until Begin.
+  const bool measures_;
+  std::optional<int64_t> width_;  // Of a built-in model's predictions.
+  v1::RunConfig config_;          // Until Begin.
 };
 
 }  // namespace

@@ -5,14 +5,23 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import numbers
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
+
+import numpy as np
+import xxhash
 
 from ._client import Client
 from ._job import Evaluate, Task, Train
 from ._private import PrivateWork
 from ._run_scope import advance_generation, run_scope
 from ._wire import Parameters
+
+FURTHER = "measures other than loss and accuracy"
+# What parley-client computes from a client's predictions.
+CLASS_MEASURES = ("balanced_accuracy", "f1", "auc", "average_precision", "ece",
+                  "calibration_error", "brier", FURTHER)
+REAL_MEASURES = ("rmse", "mae", "r2", FURTHER)
 
 
 class Adapter(Client):
@@ -28,12 +37,13 @@ class Adapter(Client):
                  complete: Callable[[Parameters, Collection[str]], Parameters] | None = None,
                  model_params: Callable[[], Mapping[str, str]] = dict, adds_noise: bool = False,
                  private: PrivateWork | None = None, preload: Callable[[], object] | None = None,
+                 frozen: Callable[[bool], tuple[set[int], str]] | None = None,
                  **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
-        layout: what the parameters mean, such as the classes. parley.run refuses clients
-            that differ in an entry.
+        layout: what the parameters mean, such as the classes. Clients that differ in an entry
+            stop the run.
         select: returns the initial parameters for a run that has tensors of these names.
         start: returns the parameters that a run starts from by default. Its argument is true if
             the clients' `model_params` differ, so that nothing can stay at the sites.
@@ -42,6 +52,8 @@ class Adapter(Client):
         adds_noise: the client is known to add noise for privacy, so parley.run seeds it secretly.
         private: does the client's part of a run that protects rows.
         preload: imports what the client will need, so that forked clients share it.
+        frozen: returns the numbers of elements that a run of this model may have, and the
+            fingerprint of what then stays at the sites. It is told whether that will be compared.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -52,7 +64,7 @@ class Adapter(Client):
         self.layout = layout or {}
         self.start, self.complete = start, complete
         self._model_params, self.adds_noise = model_params, adds_noise
-        self.private, self.preload = private, preload
+        self.private, self.preload, self._frozen = private, preload, frozen
         self._bench = dataclasses.replace(self._bench, select=select, private=private)
 
     @property
@@ -67,11 +79,24 @@ class Adapter(Client):
     def model_params(self) -> Mapping[str, str]:
         return self._model_params()
 
-    @contextlib.contextmanager
-    def _running(self) -> Iterator[None]:
+    def _announce(self, compared: bool) -> list[str]:
         advance_generation()
-        with run_scope(local=False):
-            yield
+        same = {what: _digest(values) for what, values in self.layout.items()}
+        sizes = {sum(map(np.size, (self._bench.initial or {}).values()))} if same else set()
+        if self._frozen is not None:
+            sizes, frozen = self._frozen(compared)
+            same |= {"frozen weights": frozen} if frozen else {}
+        return [f"same:{size}:{what}={digest}" for size in sorted(sizes)
+                for what, digest in same.items() if compared]
+
+    def _running(self) -> contextlib.AbstractContextManager[None]:
+        return run_scope(local=False)
+
+
+def _digest(names: Sequence[Any]) -> str:
+    """Labels that are equal in Python, such as 1, 1.0 and True, give the same digest."""
+    plain = [float(name) if isinstance(name, numbers.Real) else str(name) for name in names]
+    return str(xxhash.xxh3_64_hexdigest(repr(plain).encode()))
 
 
 def default_start(clients: Sequence[Client]) -> Mapping[str, Any] | None:
@@ -123,11 +148,12 @@ def require_measures(config: Any, measured: Collection[str]) -> None:
     if name := config.checkpoints.best_by_metric.name:
         needed["checkpoints.best_by_metric"] = name
     if config.evaluation.measures:
-        needed["evaluation.measures"] = "measures other than loss and accuracy"
+        needed["evaluation.measures"] = FURTHER
     for path, name in needed.items():
         if name not in measured:
+            reported = [one for one in measured if one != FURTHER]
             raise ValueError(f"the run file's {path} needs {name}, but this client reports only "
-                             f"{' and '.join(measured) or 'its number of rows'}")
+                             f"{', '.join(reported) or 'its number of rows'}")
 
 
 def _is_set(message: Any, path: str) -> bool:

@@ -230,6 +230,7 @@ class Client:
                 servers = servers or keys.servers
                 if not servers:
                     raise ValueError(f"{kit} has no coordinator address; pass the argument server")
+            self._announce(compared=False)
             session = Session(self._bench, hello, servers, keys, float(max_offline), limit, retries)
         else:
             values: dict[str, Any] = {**files, "insecure": "true" if insecure else None}
@@ -246,8 +247,12 @@ class Client:
                 revoked = os.fspath(kit).removesuffix(".kit") + ".crl"
                 values["tls_crl"] = revoked if os.path.exists(revoked) else None
             values["name"] = self._given_name if kit or state or flags else self.name
+            # Peers that have a list of each other have no coordinator.
+            same = self._announce(compared=not any(os.fspath(flag).startswith("--gossip")
+                                                   for flag in flags))
             words = [program, *(f"--server={_host_and_port(address)}" for address in servers),
-                     *self._flags(values), *(os.fspath(flag) for flag in flags)]
+                     *self._flags(values), *(f"--bridge-feature={one}" for one in same),
+                     *(os.fspath(flag) for flag in flags)]
             session = self._native_session(words, retries)
         try:
             with self._lock:
@@ -270,6 +275,11 @@ class Client:
         with self._lock:
             if self._session is not None:
                 self._session.stop("the client was stopped")
+
+    def _announce(self, compared: bool) -> list[str]:
+        """Prepares for run(). If a coordinator will have `compared` them, returns the fingerprints
+        of what all clients must have in common, as server/registry/registry.h describes."""
+        return []
 
     def _running(self) -> contextlib.AbstractContextManager[None]:
         """Encloses the calls of the functions in run()."""

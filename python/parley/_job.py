@@ -85,6 +85,8 @@ class Task:
     _secretly: Optional[bool] = field(default=False, repr=False, compare=False)
     _store: TaskState = field(default_factory=TaskState, repr=False, compare=False)
     _rounds: StateRounds = field(default_factory=StateRounds, repr=False, compare=False)
+    # Takes rows of predictions, as in bridge.proto, if an evaluation's are measured.
+    _predict: Optional[Callable[[Array], None]] = field(default=None, repr=False, compare=False)
 
     @property
     def state(self) -> dict[str, Any]:
@@ -207,6 +209,7 @@ class Request(NamedTuple):
     progress: Callable[[float], None]
     state_round: int = 0
     keep_state_rounds: Collection[int] = ()
+    predict: Optional[Callable[[Array], None]] = None
 
 
 @dataclass(frozen=True)
@@ -298,7 +301,8 @@ class Workbench:
                   if self.config.privacy.HasField("secure_sum") else _new_secret())
         task = Task(request.round, request.client, request.values, self.config, request.cancelled,
                     request.progress, *self.part, self.rows, correction, state, secret, None,
-                    self.state, StateRounds(request.state_round, request.keep_state_rounds))
+                    self.state, StateRounds(request.state_round, request.keep_state_rounds),
+                    request.predict)
         task.check()
         return task
 

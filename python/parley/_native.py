@@ -7,6 +7,8 @@ import queue
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+import numpy as np
+
 from ._bridge import Bridge, Call, describe
 from ._dial import Dismissed, Refused, Unreachable
 from ._job import DivergenceError, NoRows, Request, Workbench
@@ -136,8 +138,18 @@ class NativeSession:
 def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:
     if bench.evaluate is None:  # Gossip peers are asked even so.
         raise NoRows
+    predicted: dict[str, int] = {}
+
+    def predict(rows: Array) -> None:
+        with open(memory[1], "wb", closefd=False) as file:
+            file.seek(0)
+            file.write(np.ascontiguousarray(rows, np.float64).data)
+        predicted.update(prediction_rows=len(rows), prediction_width=rows.shape[1] - 1)
+
+    if len(memory) > 1:
+        request = request._replace(predict=predict)
     with Loan(memory[0], bench.spec, write_through=False) as loan:
-        return bench.run_evaluate(_given(bench, loan), request)
+        return bench.run_evaluate(_given(bench, loan), request) | predicted
 
 
 def _train(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:

@@ -165,6 +165,15 @@ def batch_size_of(loader: Any) -> int | None:
     return size
 
 
+def classes_of(loader: Any) -> list[str] | None:
+    """Returns the names of the classes if the data set has numbered them, as ImageFolder does."""
+    dataset, _ = source_of(getattr(loader, "dataset", None), [])
+    numbers = getattr(dataset, "class_to_idx", None)
+    if not isinstance(numbers, dict) or getattr(dataset, "target_transform", None) is not None:
+        return None
+    return sorted(numbers, key=numbers.__getitem__)
+
+
 def is_plain_table(loader: Any) -> bool:
     """Returns whether collating the loader's rows only copies rows of tensors."""
     dataset, _ = source_of(loader.dataset, [])

@@ -9,12 +9,17 @@ from torch.nn import functional
 from torch.overrides import TorchFunctionMode
 
 from ._torch_objective import Objective, field_of, graph_in, rows_of, scores_in
+from ._wire import Array
 
 _OF_CLASSES = (functional.cross_entropy, functional.nll_loss)
 _OF_ELEMENTS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_loss,
                 functional.huber_loss, functional.binary_cross_entropy,
                 functional.binary_cross_entropy_with_logits, functional.poisson_nll_loss,
                 functional.soft_margin_loss)
+_OF_TWO_CLASSES = (functional.binary_cross_entropy, functional.binary_cross_entropy_with_logits)
+_OF_REALS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_loss,
+             functional.huber_loss)
+_MOST_CLASSES = 4096  # that parley-client measures
 
 
 class Meter:
@@ -32,7 +37,7 @@ class Meter:
         has_graphs: Whether a batch was a graph.
     """
 
-    def __init__(self, objective: Objective, accuracy: bool) -> None:
+    def __init__(self, objective: Objective, accuracy: bool, predicts: bool = False) -> None:
         self._objective, self._device = objective, objective.device()
         plain = not accuracy and self._device.type == "cpu" and _is_plain_criterion(objective.loss)
         self._criterion: Any = objective.loss if plain else None
@@ -40,6 +45,7 @@ class Meter:
         self.has_graphs = False
         self._total = self._weight = 0.0
         self._right: int | None = 0 if accuracy else None  # None once a batch had none
+        self._predictions: list[torch.Tensor] | None = [] if predicts else None  # the same
 
     def __call__(self, batch: Any) -> torch.Tensor:
         if self._criterion is not None and _is_labelled_table(batch):
@@ -61,6 +67,13 @@ class Meter:
         self.rows += rows
         self.labelled += labelled
         self._add(value.item(), labelled, targets or 0, function, given)
+        if self._predictions is not None:
+            # Tokens and pixels would need too much memory, and are not independent.
+            found = _predictions_in(function, given) if targets == labelled else None
+            if found is None:
+                self._predictions = None
+            else:
+                self._predictions.append(found)
         return value
 
     def metrics(self) -> dict[str, float]:
@@ -68,6 +81,13 @@ class Meter:
         if self._right is not None and self.examples:
             metrics["accuracy"] = self._right / self.examples
         return metrics
+
+    def predictions(self) -> Array | None:
+        """Returns the rows that bridge.proto describes, or None if the loss does not tell them."""
+        if not self._predictions or len({part.shape[1] for part in self._predictions}) > 1:
+            return None
+        rows: Array = torch.cat(self._predictions).numpy()
+        return rows
 
     def _call_plainly(self, inputs: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
         """The most common training step. Its call is known, and watching it would add a tenth to
@@ -88,6 +108,8 @@ class Meter:
              given: dict[str, Any]) -> None:
         examples, right = rows, None
         weight: float = rows  # what the loss has divided by, if it is a mean
+        if self._right is not None and targets == rows and _is_binary(function, given):
+            right = int(((_risks(function, given) > 0.5) == given["target"].flatten()).sum())
         if function in _OF_ELEMENTS and given.get("weight") is None:
             weight = targets
         elif function in _OF_CLASSES:
@@ -139,6 +161,39 @@ def _targets_in(function: Any, given: dict[str, Any]) -> int | None:
     if function in _OF_ELEMENTS:
         return int(torch.broadcast_tensors(given["input"], given["target"])[0].numel())
     return None
+
+
+def _is_binary(function: Any, given: dict[str, Any]) -> bool:
+    """Returns whether the call is of a binary cross-entropy whose targets are classes."""
+    return function in _OF_TWO_CLASSES and bool(
+        ((given["target"] == 0) | (given["target"] == 1)).all())
+
+
+def _risks(function: Any, given: dict[str, Any]) -> torch.Tensor:
+    """Returns the probabilities of class 1 in a call of a binary cross-entropy."""
+    scores = given["input"].flatten()
+    return scores if function is functional.binary_cross_entropy else scores.sigmoid()
+
+
+def _predictions_in(function: Any, given: dict[str, Any]) -> torch.Tensor | None:
+    """Returns a row for each target of a call, with the prediction and then that target."""
+    if function not in (*_OF_CLASSES, *_OF_REALS) and not _is_binary(function, given):
+        return None
+    scores, labels = given["input"], given["target"].flatten().cpu()
+    if function in _OF_CLASSES:
+        if (scores.dim() != 2 or labels.is_floating_point()
+                or not 2 <= scores.shape[1] <= _MOST_CLASSES):
+            return None
+        counts = labels != given["ignore_index"]
+        values, labels = scores.cpu()[counts].double().softmax(1), labels[counts]
+    elif scores.numel() != len(labels):
+        return None
+    elif function in _OF_REALS:
+        values = scores.cpu().double().reshape(-1, 1)
+    else:
+        risks = _risks(function, {"input": scores.cpu().double()})
+        values = torch.stack([1 - risks, risks], 1)
+    return torch.cat([values, labels.double()[:, None]], 1)
 
 
 def _labelled_in(graph: Any, recorder: _Recorder, rows: int) -> int:

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import inspect
 import logging
+import math
 import operator
 import re
 import weakref
@@ -156,6 +157,7 @@ class SharedState(Mapping[str, Array]):
             raise ValueError(f"the tensors {clash!r} and {tensors.keys[run_name(clash)]!r} would "
                              f"both be named {run_name(clash)} in a run; rename one of them")
         self._surveyed: _Survey | None = None
+        self._announced: tuple[set[int], dict[str, str]] = (set(), {})  # sizes and model_params
         self._resting: list[torch.nn.Module] = []
         self._saved: Parameters = {}  # the values that this run's tasks have overwritten
         self._own: Parameters = {}  # the same before the first run that has not put them back
@@ -181,6 +183,16 @@ class SharedState(Mapping[str, Array]):
         digests = self._digests() if frozen else {}
         return fingerprint({key: digests[key] for key in frozen})
 
+    def announce(self, compared: bool) -> tuple[set[int], str]:
+        """Returns the numbers of elements that travel with and without buffers, which privacy.dp
+        leaves out, and the fingerprint of the frozen tensors that the model uses."""
+        tensors, survey = self._tensors(), self._survey()
+        sizes = {sum(_real(tensors.dense[key]).numel() for key in keys)
+                 for keys in (survey.travelling.values(), tensors.trainable())}
+        self._announced = (sizes if compared else set(), self.model_params())
+        used = in_use({key: self._digests()[key] for key in survey.frozen})
+        return sizes, fingerprint(used).get(FINGERPRINT, "")
+
     def check(self, config: Any) -> None:
         """Raises ValueError if the run was made for other frozen parameters."""
         frozen, custom = self._survey().frozen, config.model.custom
@@ -189,7 +201,10 @@ class SharedState(Mapping[str, Array]):
         own, expected = self.model_params().get(FINGERPRINT), custom.params.get(FINGERPRINT)
         covered = self._tensors().covered_by(tensor.name for tensor in custom.spec.tensors)
         staying = [key for key in frozen if key not in covered]
-        if staying and expected is None:
+        sizes, announced = self._announced  # An earlier run may have replaced the frozen tensors.
+        compared = own == announced.get(FINGERPRINT) and sum(
+            math.prod(tensor.shape) for tensor in custom.spec.tensors) in sizes
+        if staying and expected is None and not compared:
             _log.warning(
                 "frozen parameters such as %s do not travel, and the run cannot verify that all "
                 "sites have the same; add this to model.custom in the run file: "
@@ -350,6 +365,11 @@ def is_rounded_table(name: str, own: torch.Tensor, values: Array) -> bool:
         return True
     raise ValueError(f"wire.down is bfloat16, which rounds the integers in {name}, and this "
                      "model's own differ from the run's; remove wire.down")
+
+
+def in_use(digests: Mapping[str, str]) -> dict[str, str]:
+    """PEFT trains a copy of a new head, and keeps the random original without using it."""
+    return {name: digest for name, digest in digests.items() if ".original_module." not in name}
 
 
 def fingerprint(digests: Mapping[str, str]) -> dict[str, str]:

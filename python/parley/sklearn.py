@@ -9,6 +9,7 @@ import hashlib
 import inspect
 import logging
 import warnings
+from collections.abc import Mapping
 from typing import Any
 
 import numpy as np
@@ -19,12 +20,20 @@ from ._client import Client
 from ._job import Evaluation, Task, Update
 from ._seeds import derive, numpy_seed
 from ._sklearn_measures import measure
+from ._sklearn_refusals import unsupported
 from ._wire import Parameters
 
 # What estimators with partial_fit learn: linear ones, and the layers of an MLP.
 LEARNT = ("coef_", "intercept_", "coefs_", "intercepts_")
 
 _DEFAULT_HELD_OUT = 0.2
+
+
+class _Result(dict[str, Any]):
+    """A run's parameters, with what an estimator needs besides them in order to predict."""
+
+    classes: Any = None
+    columns: Any = None
 
 
 def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: float | None = None,
@@ -56,9 +65,13 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
         parley.sklearn.client(SGDClassifier(), x, y).run("localhost:7070")
     """
     check_epochs(epochs)
+    if not hasattr(estimator, "partial_fit"):
+        raise unsupported(estimator)
     if held_out is not None and not 0 <= held_out < 1:
         raise ValueError(f"held_out is {held_out}; it must be at least 0 and less than 1")
     layout = {"columns": list(map(str, x.columns))} if hasattr(x, "columns") else {}
+    # As in scikit-learn, only strings are names of features.
+    names = layout["columns"] if layout and list(x.columns) == layout["columns"] else None
     x, y = utils.check_X_y(x, y, accept_sparse="csr", dtype=None)
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Got `batch_size`")  # the template is fitted to one row
@@ -118,10 +131,15 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
         require_measures(task.config, metrics)
         return Evaluation(len(own), metrics)
 
+    def complete(parameters: Parameters, _: object) -> Parameters:
+        result = _Result(parameters)
+        result.classes, result.columns = getattr(template, "classes_", None), names
+        return result
+
     start = {name: np.zeros_like(values) if name in ("coef_", "intercept_") else values
              for name, values in read(template).items()}
     return Adapter(train, None if held_out == 0 else evaluate, options, parameters=start,
-                   check=check, layout=layout)
+                   check=check, layout=layout, complete=complete)
 
 
 def _draws_by_content(x: Any, y: Any, seed: int) -> Any:
@@ -176,9 +194,37 @@ def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:
     elif base.is_regressor(model):
         model.partial_fit(x[:1], y[:1])
     if not read(model):
-        raise ValueError(f"{name} is not supported: it is not a linear model or an MLP for "
-                         "classification or regression")
+        raise unsupported(model)
     return model, salt
+
+
+def _prepare(model: Any, parameters: Mapping[str, Any], classes: Any) -> None:
+    """Gives a new estimator the attributes, besides its weights, that fitting would."""
+    layers = sum(name.startswith("coefs_.") for name in parameters)
+    if not layers and "coef_" not in parameters:
+        raise ValueError(f"the parameters {list(parameters)} are not those of an estimator")
+    first = np.asarray(parameters["coefs_.0" if layers else "coef_"])
+    outputs = np.size(parameters[f"intercepts_.{layers - 1}" if layers else "intercept_"])
+    if base.is_classifier(model):
+        if classes is None:
+            raise ValueError("the parameters do not name their classes; pass the class labels of "
+                             "all clients as the argument classes")
+        if len(classes) != max(2, outputs):
+            raise ValueError(f"the parameters are for {max(2, outputs)} classes, but the argument "
+                             f"classes has {len(classes)}")
+    if not layers:
+        model.n_features_in_ = first.shape[-1]
+        if base.is_classifier(model):
+            model.classes_ = classes
+        return
+    row = np.zeros((1, len(first)), first.dtype)
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "Got `batch_size`")
+        if base.is_classifier(model):
+            model.partial_fit(row, classes[:1], classes=classes)
+        else:
+            model.partial_fit(row, np.zeros(1))
+    del model._optimizer  # It has taken a step on that row.
 
 
 def _advance(model: Any, rows: int) -> None:
@@ -201,8 +247,28 @@ def read(model: Any) -> Parameters:
     return parameters
 
 
-def write(model: Any, parameters: Parameters) -> None:
-    """Load parameters, such as run.parameters, into a fitted estimator."""
+def write(model: Any, parameters: Mapping[str, Any], *, classes: Any = None) -> None:
+    """Load parameters into an estimator, which can then predict.
+
+    Args:
+        model: An estimator with the settings of the run's. It need not have been fitted.
+        parameters: Such as run.parameters, or the result of parley.load_parameters.
+        classes: The class labels of all clients. Default: those of the run, if `parameters` come
+            from the result of parley.run or parley.serve, or else those of a fitted classifier.
+
+    Raises:
+        ValueError: If a classifier's classes are unknown, or do not fit the parameters.
+    """
+    if classes is None:
+        classes = getattr(parameters, "classes", None)
+    classes = None if classes is None else np.unique(classes)
+    if not read(model):
+        _prepare(model, parameters, classes)
+    elif classes is not None and not np.array_equal(classes, getattr(model, "classes_", classes)):
+        raise ValueError(f"the estimator was fitted to the classes {model.classes_.tolist()}, but "
+                         f"the parameters are for {classes.tolist()}; pass a new estimator")
+    if (columns := getattr(parameters, "columns", None)) is not None:
+        model.feature_names_in_ = np.array(columns, object)
     for name, values in parameters.items():
         name, _, layer = name.partition(".")
         if layer:

@@ -8,15 +8,17 @@ import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Literal
 
+import numpy as np
 import torch
 from torch.utils.data import DataLoader
 
-from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
+from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, refuse_unsupported,
+                       require_measures, seed_of)
 from ._client import Client
 from ._job import Evaluation, Task, Update, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
-from ._torch_batches import Batches, batch_size_of, divide, read as read_batches
+from ._torch_batches import Batches, batch_size_of, classes_of, divide, read as read_batches
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
@@ -114,10 +116,12 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
     rows = PrivateRows(model, loss, optimizer, Units(loader, persons, "loader", "persons"),
                        Units(test, test_persons, "test", "test_persons"), shared=shared,
                        epochs=epochs, streams=site.streams, move=site.move)
+    classes = classes_of(loader)
     preloads = optimizer is not None and (device is None or torch.device(device).type == "cpu")
     return Adapter(site.train, None if test is None else site.evaluate, options, parameters=shared,
                    features=_FEATURES, check=site.check, select=shared.select, start=shared.start,
                    complete=shared.complete, model_params=shared.model_params,
+                   frozen=shared.announce, layout={"classes": classes} if classes else None,
                    adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
                    sgd={name: value for name, value in sgd.items() if value is not None})
 
@@ -151,7 +155,8 @@ class _Trainer:
         if config.data.held_out:
             _check_held_out(config, self._test is not None)
         if self._test is not None:
-            require_measures(config, ["loss", "accuracy"])
+            further = [*CLASS_MEASURES, *REAL_MEASURES] if _pools_measures(config) else []
+            require_measures(config, ["loss", "accuracy", *further])
         if config.aggregation.HasField("scaffold"):
             check_scaffold(self._model, self._optimizer, config)
         if config.aggregation.HasField("fed_nova"):
@@ -199,9 +204,15 @@ class _Trainer:
 
     def evaluate(self, parameters: Parameters, task: Task) -> Evaluation:
         self.move()
-        meter = self._measure(self._test, parameters, task)
+        predict = task._predict if _pools_measures(task.config) else None
+        meter = self._measure(self._test, parameters, task, predicts=predict is not None)
+        measured = list(meter.metrics())
+        if predict is not None and (rows := meter.predictions()) is not None:
+            measured += CLASS_MEASURES if rows.shape[1] > 2 else REAL_MEASURES
+            if np.isfinite(rows).all():  # Otherwise the loss reports the divergence.
+                predict(rows)
         if meter.examples:
-            require_measures(task.config, meter.metrics())
+            require_measures(task.config, measured)
         return Evaluation(meter.examples, meter.metrics())
 
     def _take_steps(self, plan: Plan, stepper: Stepper, task: Task) -> Meter:
@@ -224,9 +235,9 @@ class _Trainer:
         return meter
 
     def _measure(self, rows: Iterable[Any] | None, parameters: Parameters, task: Task,
-                 only: Iterable[Any] | None = None) -> Meter:
+                 only: Iterable[Any] | None = None, predicts: bool = False) -> Meter:
         self.shared.load(parameters, task.config)
-        meter = Meter(self._objective, accuracy=True)
+        meter = Meter(self._objective, accuracy=True, predicts=predicts)
         with self.shared.in_mode(training=False), torch.no_grad(), \
                 self._batches(rows, task, "evaluate") as batches:
             for batch in only or batches.epoch(0, 1):
@@ -243,6 +254,11 @@ class _Trainer:
     def _seeded(self, seed: int) -> contextlib.AbstractContextManager[None]:
         return seeded(seed, self.streams + self._noise_streams * isinstance(seed, Secret),
                       cpu_only=self._objective.device().type == "cpu")
+
+
+def _pools_measures(config: Any) -> bool:
+    """Returns whether the run adds up the measures of its clients' predictions."""
+    return not protects_rows(config) and not config.model.HasField("custom")
 
 
 def _lacks_shared_loss(task: Task) -> bool:

@@ -9,6 +9,9 @@ from tasks import call
 
 linear = pytest.importorskip("sklearn.linear_model", reason="scikit-learn is not installed")
 bayes = pytest.importorskip("sklearn.naive_bayes")
+base = pytest.importorskip("sklearn.base")
+ensemble = pytest.importorskip("sklearn.ensemble")
+networks = pytest.importorskip("sklearn.neural_network")
 
 X = np.random.default_rng(0).normal(size=(40, 2))
 Y = (X[:, 0] > 0).astype(int)
@@ -60,7 +63,10 @@ def test_held_out_comes_from_the_argument_or_the_run_file():
 
 @pytest.mark.parametrize("estimator, options, why", [
     (linear.SGDClassifier(average=True), {}, "average"),
-    (bayes.GaussianNB(), {}, "GaussianNB is not supported"),
+    (bayes.GaussianNB(), {}, "GaussianNB is not supported.*SGDClassifier"),
+    (linear.LogisticRegression(), {}, 'LogisticRegression is not supported.*loss="log_loss"'),
+    (ensemble.RandomForestRegressor(), {}, "RandomForestRegressor is not supported.*trees"),
+    (networks.MLPClassifier(solver="lbfgs"), {}, 'solver="adam"'),
     (linear.SGDRegressor(), {"classes": [0, 1]}, "not a classifier"),
     (linear.SGDClassifier(), {"classes": [1, 2]}, r"labels \[0\]"),
     (linear.SGDClassifier(), {"epochs": 0}, "epochs is 0"),
@@ -81,6 +87,47 @@ def test_sites_whose_classes_or_columns_differ_are_refused():
         parley.run([site(["a", "b"], Y), site(["b", "a"], Y)], rounds=1)
     with pytest.raises(ValueError, match="data.columns is"):
         call(site(["b", "a"], Y), "train", 'data { columns: ["a", "b"] }')
+
+
+@pytest.mark.parametrize("what", ["columns", "classes", None])
+def test_remote_sites_are_compared_too(what, serve, clients, tmp_path):
+    frame = pandas.DataFrame(X, columns=["a", "b"])
+    other = frame[["b", "a"]] if what == "columns" else frame
+    sites = [parley.sklearn.client(linear.SGDClassifier(), x, y)
+             for x, y in ((frame, Y), (other, Y + (1.0 if what == "classes" else 0.0)))]
+    np.savez(tmp_path / "start.npz", **sites[0].parameters)
+    server = serve('model { custom { name: "a" } } start { file: "start.npz" } '
+                   "cohort { min: 2 } stop { rounds: 1 }")
+    for site in sites:
+        clients.start(site, server.address)
+    assert (server.wait() == 0) == (what is None)
+    assert what is None or f"the {what} of" in parley.load_run(server.folder).reason
+    clients.join()
+
+
+NAMES = np.array(["no", "perhaps", "yes"])[(X[:, 0] > -0.5).astype(int) + (X[:, 0] > 0.5)]
+
+
+@pytest.mark.filterwarnings("ignore::sklearn.exceptions.ConvergenceWarning")
+@pytest.mark.parametrize("estimator, y", [
+    (linear.SGDClassifier(), NAMES), (linear.SGDClassifier(), Y + 3), (linear.SGDRegressor(), Y),
+    (networks.MLPClassifier((3, 4)), NAMES), (networks.MLPClassifier(3), Y + 3),
+    (networks.MLPRegressor(hidden_layer_sizes=3), Y)])
+def test_a_new_estimator_predicts_as_a_fitted_one_with_those_weights(estimator, y, tmp_path):
+    frame = pandas.DataFrame(X, columns=["a", "b"])
+    run = parley.run(parley.sklearn.client(estimator, frame, y), clients=1, rounds=2,
+                     folder=tmp_path / "run")
+    fitted, new, loaded = (base.clone(estimator) for _ in range(3))
+    for model in (fitted.fit(frame, y), new):
+        parley.sklearn.write(model, run.parameters)
+    np.testing.assert_array_equal(new.predict(frame), fitted.predict(frame))
+    assert list(new.feature_names_in_) == ["a", "b"]
+    stored, classes = parley.load_run(run.folder).parameters, getattr(fitted, "classes_", None)
+    for wrong in (None, range(9)) if classes is not None else ():
+        with pytest.raises(ValueError, match="argument classes"):
+            parley.sklearn.write(loaded, stored, classes=wrong)
+    parley.sklearn.write(loaded, stored, classes=classes)
+    np.testing.assert_array_equal(loaded.predict(frame.to_numpy()), fitted.predict(frame))
 
 
 def test_a_new_row_moves_no_other_row_to_the_held_out_rows():

@@ -56,19 +56,28 @@ void Misfits::Release(const std::string& client) {
 void Misfits::Clear() {
   reasons_.clear();
   asked_ = false;
+  has_compatible_client_ = true;
   Restart();
 }
 
+void Misfits::FailWith(std::string conflict, absl::Time now) {
+  conflict_ = std::move(conflict);
+  conflict_at_ = now;
+}
+
 void Misfits::Look(size_t registered, absl::Time now) {
-  nobody_fits_ = registered == 0 && holders_.empty() && !reasons_.empty();
+  nobody_fits_ = !conflict_.empty() ||
+                 (registered == 0 && holders_.empty() && !reasons_.empty());
   if (nobody_fits_ && asked_ && since_ == absl::InfiniteFuture()) since_ = now;
 }
 
 absl::Time Misfits::gives_up_at() const {
+  if (!conflict_.empty()) return conflict_at_;
   return nobody_fits_ ? since_ + patience_ : absl::InfiniteFuture();
 }
 
 std::string Misfits::Text() const {
+  if (!conflict_.empty()) return conflict_;
   return absl::StrCat("no client so far can take part in this run",
                       wanted_.empty() ? "" : ", which requires clients",
                       wanted_, ": ", List(reasons_));

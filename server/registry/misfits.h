@@ -37,6 +37,9 @@ class Misfits {
   void Restart() { since_ = absl::InfiniteFuture(); }
   // Forgets the reasons, after a client has proved compatible.
   void Clear();
+  bool has_compatible_client() const { return has_compatible_client_; }
+  // Makes the run fail now, because its clients do not fit each other.
+  void FailWith(std::string conflict, absl::Time now);
   void OnAdmitted(const std::string& client) {
     refusals_.erase(client);
     exhausted_.erase(client);
@@ -53,7 +56,8 @@ class Misfits {
   void Look(size_t registered, absl::Time now);
 
   absl::Duration patience() const { return patience_; }
-  // Returns true if no client is registered and some could not take part.
+  // Returns true if no client is registered and some could not take part, or
+  // after FailWith.
   bool nobody_fits() const { return nobody_fits_; }
   // Returns when the run fails, or InfiniteFuture if no timeout is running.
   absl::Time gives_up_at() const;
@@ -101,6 +105,9 @@ class Misfits {
   bool asked_ = false;  // whether the run asked for any of them
   absl::Time since_ = absl::InfiniteFuture();
   bool nobody_fits_ = false;
+  bool has_compatible_client_ = false;
+  std::string conflict_;
+  absl::Time conflict_at_;
 };
 
 }  // namespace parley

@@ -7,11 +7,15 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/hooks.h"
 #include "common/features/rules/offered_datasets.h"
@@ -24,6 +28,7 @@ namespace {
 
 // Of all labels of a client together; there may be many clients.
 constexpr size_t kMaxLabelsBytes = 64000;
+constexpr size_t kMaxComparedFacts = 64;
 
 bool Has(const v1::Register& request, const char* feature) {
   const auto& features = request.features();
@@ -148,6 +153,39 @@ absl::Status Registry::Check(const v1::Register& request,
   return CheckAbilities(request, options_);
 }
 
+absl::Status Registry::CompareFingerprints(const v1::Register& request,
+                                           absl::Time now) {
+  // The only client so far may come back with other data.
+  if (!misfits_.has_compatible_client() &&
+      clients_.size() == (clients_.contains(request.name()) ? 1 : 0)) {
+    fingerprints_.clear();
+  }
+  const std::string prefix =
+      absl::StrCat("same:", options_.model_elements, ":");
+  std::map<std::string, Fingerprint> stated;
+  for (absl::string_view feature : request.features()) {
+    if (!absl::ConsumePrefix(&feature, prefix)) continue;
+    const std::pair<std::string, std::string> entry =
+        absl::StrSplit(feature, absl::MaxSplits('=', 1));
+    const auto& [what, hash] = entry;
+    const auto first = fingerprints_.find(what);
+    if (first == fingerprints_.end()) {
+      if (fingerprints_.size() + stated.size() < kMaxComparedFacts) {
+        stated[what] = {.hash = hash, .client = request.name()};
+      }
+    } else if (first->second.hash != hash) {
+      const std::string conflict = absl::StrCat(
+          "the ", Printable(what), " of the client ", request.name(),
+          " differ from those that ", first->second.client,
+          " has joined with; all clients must have exactly the same");
+      if (!misfits_.has_compatible_client()) misfits_.FailWith(conflict, now);
+      return absl::FailedPreconditionError(conflict);
+    }
+  }
+  fingerprints_.merge(stated);
+  return absl::OkStatus();
+}
+
 absl::StatusOr<Admission> Registry::Admit(uint64_t session,
                                           const v1::Register& request,
                                           absl::string_view certificate_name,
@@ -164,6 +202,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
         absl::StrCat("the run already has its maximum of ",
                      options_.max_clients, " clients (limits.clients)"));
   }
+  PARLEY_RETURN_IF_ERROR(CompareFingerprints(request, now));
   Admission admission;
   const auto before = part_of_.find(request.name());
   const int32_t had = before == part_of_.end() ? -1 : before->second;

@@ -97,6 +97,8 @@ struct RegistryOptions {
   std::function<absl::Status(const v1::Register&)> admits;
   v1::Cohort cohort;    // whom the run asks for
   std::string dataset;  // The run's data.dataset.
+  // Of a custom model; 0 for any other. See Registry::CompareFingerprints.
+  uint64_t model_elements = 0;
   // Parts that belong to a name from the start.
   std::map<std::string, int32_t> reserved_parts;
   absl::Duration unfit_patience = absl::InfiniteDuration();  // of Misfits
@@ -185,6 +187,11 @@ class Registry {
   Misfits& misfits() { return misfits_; }
 
  private:
+  // Compares what all clients of a model must have in common, such as frozen
+  // weights. A client states each as a feature "same:ELEMENTS:WHAT=HASH", which
+  // applies only to a model with so many elements. Until a client has sent a
+  // result, nobody can tell who is right, so a difference also fails the run.
+  absl::Status CompareFingerprints(const v1::Register& request, absl::Time now);
   absl::StatusOr<std::optional<int32_t>> LeasePart(const v1::Register& request,
                                                    absl::Time now);
   void GivePart(int32_t part, const std::string& name);
@@ -197,6 +204,12 @@ class Registry {
   Misfits misfits_;
   absl::flat_hash_map<std::string, std::unique_ptr<Client>> clients_;
   std::set<std::string> lost_;
+
+  struct Fingerprint {
+    std::string hash;
+    std::string client;  // The first that has stated it.
+  };
+  std::map<std::string, Fingerprint> fingerprints_;  // By what they are of.
 
   // One entry a client, renewed only when it comes up: a message costs nothing
   // here.

@@ -34,6 +34,10 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
   registry.required_features = RequiredFeatures(config);
   registry.cohort = CohortWithinStudy(config);
   registry.dataset = WantedOffer(config);
+  if (config.model().has_custom()) {
+    const auto spec = SpecFromProto(config.model().custom().spec());
+    registry.model_elements = spec.ok() ? spec->elements() : 0;
+  }
   return registry;
 }
 

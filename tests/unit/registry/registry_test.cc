@@ -41,6 +41,33 @@ v1::Register WithPart(const std::string& name, int part = -1) {
 
 constexpr absl::Time kStart = absl::UnixEpoch();
 
+v1::Register WithFeature(const std::string& name, const std::string& feature) {
+  v1::Register hello = Hello(name);
+  hello.add_features(feature);
+  return hello;
+}
+
+TEST(Registry, DifferentFingerprintsFailARunThatHasNoResultYet) {
+  for (const bool has_result : {false, true}) {
+    RegistryOptions options = Options();
+    options.model_elements = 7;
+    Registry registry(options);
+    const auto admit = [&](const char* name, const char* feature) {
+      return registry.Admit(1, WithFeature(name, feature), "", kStart).status();
+    };
+    EXPECT_OK(admit("a", "same:7:classes=0"));
+    EXPECT_OK(admit("a", "same:7:classes=1"));
+    EXPECT_OK(admit("b", "same:7:classes=1"));
+    EXPECT_OK(admit("of-another-model", "same:8:classes=2"));
+    if (has_result) registry.misfits().Clear();
+    EXPECT_THAT(admit("c", "same:7:classes=2").ToString(),
+                testing::HasSubstr("classes of the client c"));
+    registry.misfits().Look(registry.size(), kStart);
+    EXPECT_EQ(registry.misfits().gives_up_at(),
+              has_result ? absl::InfiniteFuture() : kStart);
+  }
+}
+
 TEST(Registry, TellsNewResumedAndRestartedApart) {
   Registry registry(Options());
   ASSERT_OK_AND_ASSIGN(Admission a, registry.Admit(1, Hello("a"), "", kStart));

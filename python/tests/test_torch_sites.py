@@ -1,0 +1,90 @@
+"""The coordinator compares PyTorch sites with each other, and pools their measures."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+
+import numpy as np
+import pytest
+
+import parley
+
+torch = pytest.importorskip("torch", reason="PyTorch is not installed")
+metrics = pytest.importorskip("sklearn.metrics", reason="scikit-learn is not installed")
+nn, data = torch.nn, torch.utils.data
+
+torch.manual_seed(0)
+X = torch.randn(120, 4)
+SCORE = X[:, 0] + X[:, 1] + torch.randn(120)
+TWO, THREE = (SCORE > 0).long(), (SCORE > -1).long() + (SCORE > 1).long()
+SHARES = SCORE.argsort().tensor_split([25, 80])  # No site has the pooled measures.
+CUSTOM = 'model { custom { name: "a" } } start { file: "start.npz" } stop { rounds: 2 } '
+
+
+@pytest.fixture(autouse=True)
+def in_a_new_folder(tmp_path: Any, monkeypatch: Any) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def site(name: str, seed: int = 0, classes: tuple[str, str] = ("cat", "dog")) -> Any:
+    torch.manual_seed(seed)
+    model = nn.Sequential(nn.Linear(4, 4).requires_grad_(False), nn.Linear(4, 2))
+    rows = data.TensorDataset(X, TWO)
+    rows.class_to_idx = {label: number for number, label in enumerate(classes)}
+    return parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(rows, 8, True),
+                               name=name)
+
+
+@pytest.mark.parametrize("text", ["cohort { min: 2 }",
+                                  "gossip {} data { partition { parts: 2 } }"])
+@pytest.mark.parametrize("other, what", [({"seed": 1}, "frozen weights"),
+                                         ({"classes": ("dog", "cat")}, "classes")])
+def test_sites_that_differ_stop_the_run(serve: Any, clients: Any, text: str,
+                                        other: dict[str, Any], what: str) -> None:
+    sites = [site("north"), site("south", **other)]
+    np.savez("start.npz", **sites[0].parameters)
+    server = serve(CUSTOM + text)
+    for one in sites:
+        clients.start(one, server.address)
+    assert server.wait() != 0
+    reason = parley.load_run(server.folder).reason
+    assert what in reason and "north" in reason and "south" in reason
+    assert all(clients.join().values())
+
+
+@pytest.mark.parametrize("travel", [False, True])
+def test_frozen_weights_that_are_equal_or_travel_cause_no_warning(
+        serve: Any, clients: Any, caplog: Any, travel: bool) -> None:
+    sites = [site("north"), site("south", seed=int(travel))]
+    np.savez("start.npz", **sites[0].start(travel))
+    server = serve(CUSTOM + "cohort { min: 2 }")
+    with caplog.at_level(logging.WARNING, "parley"):
+        for one in sites:
+            clients.start(one, server.address)
+        assert not any(clients.join().values()) and server.wait() == 0
+    assert "frozen" not in caplog.text
+
+
+def measured(loss: Any, y: Any, outputs: int, text: str, **options: Any) -> tuple[Any, Any]:
+    """Returns the last evaluation of a run of three sites, and the scores of its model."""
+    torch.manual_seed(0)
+    model = nn.Linear(4, outputs)
+    loaders = [data.DataLoader(data.TensorDataset(X[own], y[own]), 16) for own in SHARES]
+    run = parley.run([parley.torch.client(model, loss, one, test=one) for one in loaders],
+                     rounds=3, run=text + "\n", **options)
+    parley.torch.write(model, run.latest)
+    found = {name.removeprefix("held_out."): value for name, value in run.metrics[-1].items()}
+    return found, model(X).detach()
+
+
+def test_a_built_in_model_gets_the_measures_of_pytorch_clients() -> None:
+    found, scores = measured(nn.CrossEntropyLoss(), THREE, 3, """
+        model { softmax {} features: 4 classes: 3 } data { held_out: 0.5 } stop { f1: 0.99 }
+        local { sgd {} step_size { initial: 0.1 } }""")
+    assert found["f1"] == pytest.approx(metrics.f1_score(THREE, scores.argmax(1), average="macro"))
+
+
+def test_a_binary_cross_entropy_has_an_accuracy() -> None:
+    found, scores = measured(nn.BCEWithLogitsLoss(), TWO[:, None].float(), 1, "")
+    assert found["accuracy"] == pytest.approx(metrics.accuracy_score(TWO, scores > 0))
