@@ -162,7 +162,9 @@ void PeerMetrics::AddHeldOut(TrainResult found, RoundReport& report) const {
   if (const auto bytes = found.blobs.find(kMeasuresBlob);
       bytes != found.blobs.end()) {
     // A custom model may have measures of its own, which cannot be read.
-    if (const auto measures = ModelMeasures::FromBytes(bytes->second, classes_);
+    const int64_t classes =
+        classes_ > 0 ? classes_ : ClassesOfMeasures(bytes->second);
+    if (const auto measures = ModelMeasures::FromBytes(bytes->second, classes);
         measures.ok()) {
       found.metrics.merge(measures->Numbers());
       confusion = measures->confusion();

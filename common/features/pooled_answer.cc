@@ -21,6 +21,7 @@ constexpr char kWeightEntry[] = "weight";
 constexpr char kStateLostEntry[] = "state_lost";
 constexpr char kStepsEntry[] = "steps";
 constexpr char kStepWeightEntry[] = "step_weight";
+constexpr char kClassesEntry[] = "classes";  // Of a custom model's measures.
 constexpr char kScalarPrefix[] = "scalar:";
 constexpr char kTallyPrefix[] = "tally:";
 constexpr size_t kMaxPooledScalars = 1000;
@@ -128,12 +129,15 @@ absl::StatusOr<Tally> TallyOfAnswer(const v1::RunConfig& config,
   for (auto& [name, entry] : own.entries()) {
     tally.entries()[kTallyPrefix + name] = std::move(entry);
   }
-  // The classes of a custom model are unknown.
-  if (answer.blobs().contains(kMeasuresBlob) && !config.model().has_custom()) {
-    PARLEY_RETURN_IF_ERROR(TallyMeasures(answer.blobs().at(kMeasuresBlob),
-                                         StatedFacts(config.model()).classes,
-                                         tally));
+  const auto measures = answer.blobs().find(kMeasuresBlob);
+  if (measures == answer.blobs().end()) return tally;
+  int64_t classes = StatedFacts(config.model()).classes;
+  if (config.model().has_custom()) {
+    classes = ClassesOfMeasures(measures->second);
+    if (!ModelMeasures::FromBytes(measures->second, classes).ok()) return tally;
+    tally.SetCounts(kClassesEntry, {classes});
   }
+  PARLEY_RETURN_IF_ERROR(TallyMeasures(measures->second, classes, tally));
   return tally;
 }
 
@@ -172,10 +176,14 @@ absl::StatusOr<v1::UpdateReady> AnswerOfTally(const v1::RunConfig& config,
     return absl::InvalidArgumentError(
         "the clients' total weight or one of their metrics is invalid");
   }
-  if (config.model().has_custom()) return answer;
-  PARLEY_ASSIGN_OR_RETURN(
-      std::string measures,
-      MeasuresOfTally(sum, StatedFacts(config.model()).classes));
+  int64_t classes = StatedFacts(config.model()).classes;
+  if (config.model().has_custom()) {
+    const std::vector<int64_t> total = sum.Counts(kClassesEntry);
+    if (total.size() != 1 || clients < 1) return answer;
+    classes = total[0] / clients;
+    if (classes < 0 || classes == 1) return answer;
+  }
+  PARLEY_ASSIGN_OR_RETURN(std::string measures, MeasuresOfTally(sum, classes));
   if (!measures.empty()) {
     (*answer.mutable_blobs())[kMeasuresBlob] = std::move(measures);
   }

@@ -58,6 +58,14 @@ void ModelMeasures::Merge(const ModelMeasures& other) {
   }
 }
 
+bool ModelMeasures::Fits(const ModelMeasures& other) const {
+  if (empty() || other.empty()) return true;
+  if (measures_.index() != other.measures_.index()) return false;
+  const auto* const own = std::get_if<ClassMeasures>(&measures_);
+  return own == nullptr ||
+         own->classes() == std::get<ClassMeasures>(other.measures_).classes();
+}
+
 std::map<std::string, double> ModelMeasures::Numbers() const {
   if (const auto* const classes = std::get_if<ClassMeasures>(&measures_)) {
     return classes->Numbers();
@@ -116,6 +124,13 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
         "(classification or regression) than the run's");
   }
   return measures;
+}
+
+int64_t ClassesOfMeasures(absl::string_view bytes) {
+  v1::Measures message;
+  return message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))
+             ? message.of_classes().classes()
+             : 0;
 }
 
 std::map<std::string, double> LossAndAccuracy(const EvalSums& sums,

@@ -34,6 +34,9 @@ class ModelMeasures {
   // Requires that `other` is empty or is of the same kind of model.
   void Merge(const ModelMeasures& other);
 
+  // Returns whether Merge accepts `other`.
+  bool Fits(const ModelMeasures& other) const;
+
   bool empty() const {
     return std::holds_alternative<std::monostate>(measures_);
   }
@@ -53,6 +56,10 @@ class ModelMeasures {
   std::variant<std::monostate, ClassMeasures, RealMeasures, SurvivalMeasures>
       measures_;
 };
+
+// Returns the number of classes of a serialized v1::Measures, or 0 if it has
+// none. Only its clients know those of a custom model.
+int64_t ClassesOfMeasures(absl::string_view bytes);
 
 // Returns "loss" and, if it is known to be right, "accuracy".
 std::map<std::string, double> LossAndAccuracy(const EvalSums& sums,

@@ -163,7 +163,7 @@ class _Trainer:
         if config.data.held_out:
             _check_held_out(config, self._test is not None)
         if self._test is not None:
-            further = [*CLASS_MEASURES, *REAL_MEASURES] if _pools_measures(config) else []
+            further = [*CLASS_MEASURES, *REAL_MEASURES] if not protects_rows(config) else []
             require_measures(config, ["loss", "accuracy", *further])
         if config.aggregation.HasField("scaffold"):
             check_scaffold(self._model, self._optimizer, config)
@@ -212,7 +212,7 @@ class _Trainer:
 
     def evaluate(self, parameters: Parameters, task: Task) -> Evaluation:
         self.move()
-        predict = task._predict if _pools_measures(task.config) else None
+        predict = task._predict
         meter = self._measure(self._test, parameters, task, predicts=predict is not None)
         measured = list(meter.metrics())
         if predict is not None and (rows := meter.predictions()) is not None:
@@ -262,11 +262,6 @@ class _Trainer:
     def _seeded(self, seed: int) -> contextlib.AbstractContextManager[None]:
         return seeded(seed, self.streams + self._noise_streams * isinstance(seed, Secret),
                       cpu_only=self._objective.device().type == "cpu")
-
-
-def _pools_measures(config: Any) -> bool:
-    """Returns whether the run adds up the measures of its clients' predictions."""
-    return not protects_rows(config) and not config.model.HasField("custom")
 
 
 def _lacks_shared_loss(task: Task) -> bool:

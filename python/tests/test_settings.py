@@ -86,10 +86,10 @@ TABLE = {
                         lambda run, plain: "held_out.loss" not in run.metrics[-1]
                         and "held_out.loss" in plain.metrics[-1]),
     "stop.loss": alike("stop { loss: 100 }", lambda run, _: run.rounds == 1),
-    "stop.auc": ("stop { auc: 0.9 }", lambda run, _: run.rounds == 1, "stop.auc", "stop.auc"),
+    "stop.auc": ("stop { auc: 0.01 }", *[lambda run, _: run.rounds == 1] * 2, "stop.auc"),
     "checkpoints.best_by_metric": (
-        'checkpoints { best_by_metric { name: "auc" } }', lambda run, _: "auc" in run.log,
-        "best_by_metric", "best_by_metric"),
+        'checkpoints { best_by_metric { name: "auc" } }', *[lambda run, _: "auc" in run.log] * 2,
+        "best_by_metric"),
     "start": alike("start { zeros {} }", other_model),
     "seed": alike("seed: 2", other_model),
     "precision": alike("precision: FLOAT64", lambda run, plain: run.metrics[-1]["bytes_down"]

@@ -85,6 +85,27 @@ def test_a_built_in_model_gets_the_measures_of_pytorch_clients() -> None:
     assert found["f1"] == pytest.approx(metrics.f1_score(THREE, scores.argmax(1), average="macro"))
 
 
-def test_a_binary_cross_entropy_has_an_accuracy() -> None:
-    found, scores = measured(nn.BCEWithLogitsLoss(), TWO[:, None].float(), 1, "")
-    assert found["accuracy"] == pytest.approx(metrics.accuracy_score(TWO, scores > 0))
+@pytest.mark.parametrize("text", ["", "privacy { secure_sum {} }", "gossip {}"])
+@pytest.mark.parametrize("loss, y, outputs", [(nn.CrossEntropyLoss(), TWO, 2),
+                                              (nn.BCEWithLogitsLoss(), TWO[:, None].float(), 1)])
+def test_a_classifier_has_the_measures_of_all_rows(loss: Any, y: Any, outputs: int,
+                                                   text: str) -> None:
+    found, scores = measured(loss, y, outputs, text)
+    risks = scores.softmax(1)[:, 1] if outputs == 2 else scores[:, 0].sigmoid()
+    assert found["auc"] == pytest.approx(metrics.roc_auc_score(TWO, risks), abs=0.005)
+    assert found["f1"] == pytest.approx(metrics.f1_score(TWO, risks > 0.5))
+    assert found["accuracy"] == pytest.approx(metrics.accuracy_score(TWO, risks > 0.5))
+    assert found["brier"] == pytest.approx(metrics.brier_score_loss(TWO, risks), rel=1e-4)
+
+
+@pytest.mark.parametrize("text", ["", "privacy { secure_sum {} }"])
+def test_a_regression_has_the_measures_of_all_rows(text: str) -> None:
+    found, scores = measured(nn.MSELoss(), SCORE[:, None], 1, text, best_by="r2")
+    assert found["r2"] == pytest.approx(metrics.r2_score(SCORE, scores), rel=1e-4)
+    assert found["mae"] == pytest.approx(metrics.mean_absolute_error(SCORE, scores), rel=1e-4)
+
+
+def test_measures_can_be_turned_off_and_a_missing_one_is_refused() -> None:
+    assert "auc" not in measured(nn.CrossEntropyLoss(), TWO, 2, "evaluation { measures: false }")[0]
+    with pytest.raises(ValueError, match="stop.auc needs auc"):
+        measured(nn.MSELoss(), SCORE[:, None], 1, "stop { auc: 0.9 }")

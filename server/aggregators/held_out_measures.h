@@ -20,9 +20,9 @@ namespace parley {
 class HeldOutMeasures {
  public:
   // Merges one client's ModelMeasures::ToBytes, and adds its measures to
-  // `scalars` without overwriting any. Ignores the measures of a custom model,
-  // whose classes are unknown. Returns InvalidArgument and changes nothing if
-  // the bytes do not match the model.
+  // `scalars` without overwriting any. Returns InvalidArgument and changes
+  // nothing if the bytes do not match the model or the other clients' measures.
+  // A custom model may send other bytes, which are ignored.
   absl::Status Take(const v1::Model& model, absl::string_view bytes,
                     google::protobuf::Map<std::string, double>* scalars);
 

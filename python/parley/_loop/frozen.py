@@ -7,15 +7,10 @@ from collections.abc import Mapping
 
 import xxhash
 
-from .._torch_state import FINGERPRINT, fingerprint, listed
+from .._torch_state import FINGERPRINT, fingerprint, in_use, listed
 
 # Its value is the fingerprint of the tensors in use, a colon, and four characters for each.
 _TENSORS = "frozen_tensors"
-
-
-def _in_use(digests: Mapping[str, str]) -> dict[str, str]:
-    """PEFT trains a copy of a new head, and keeps the random original without using it."""
-    return {name: digest for name, digest in digests.items() if ".original_module." not in name}
 
 
 def _code(name: str, digest: str) -> str:
@@ -24,7 +19,7 @@ def _code(name: str, digest: str) -> str:
 
 def notes_on(digests: Mapping[str, str]) -> dict[str, str]:
     """Returns the notes for a start file, which become the run's model.custom.params."""
-    used = _in_use(digests)
+    used = in_use(digests)
     codes = "".join(_code(*entry) for entry in sorted(used.items()))
     return {**fingerprint(digests),
             _TENSORS: f"{fingerprint(used).get(FINGERPRINT)}:{codes}"} if digests else {}
@@ -37,7 +32,7 @@ def check_frozen(digests: Mapping[str, str], params: Mapping[str, str]) -> None:
     if _TENSORS in params:
         codes = params[_TENSORS].partition(":")[2]
         known = {codes[at:at + 4] for at in range(0, len(codes), 4)}
-        which = listed([name for name, digest in _in_use(digests).items()
+        which = listed([name for name, digest in in_use(digests).items()
                         if _code(name, digest) not in known]) or "this model lacks some"
     else:
         which = "write its start.file again to learn which"
