@@ -1,5 +1,7 @@
 #include "common/model/sketch.h"
 
+#include <bit>
+
 namespace parley {
 namespace {
 
@@ -15,11 +17,13 @@ template <typename T>
 void Add(absl::Span<const T> x, ElementRange range, uint64_t seed,
          std::vector<double>* out) {
   const auto numbers = static_cast<uint64_t>(out->size());
+  double* const sums = out->data();
   for (int64_t i = range.begin; i < range.end; ++i) {
     const uint64_t draw = Draw(seed, i);
     const uint64_t place = ((draw >> 32) * numbers) >> 32;
-    (*out)[place] += (draw & 1) != 0 ? static_cast<double>(x[i])
-                                     : -static_cast<double>(x[i]);
+    // A branch on the random sign would be mispredicted half of the time.
+    const auto bits = std::bit_cast<uint64_t>(static_cast<double>(x[i]));
+    sums[place] += std::bit_cast<double>(bits ^ (~draw << 63));
   }
 }
 
