@@ -38,7 +38,8 @@ class Adapter(Client):
                  model_params: Callable[[], Mapping[str, str]] = dict, adds_noise: bool = False,
                  private: PrivateWork | None = None, preload: Callable[[], object] | None = None,
                  frozen: Callable[[bool], tuple[set[int], str]] | None = None,
-                 device: str | None = None, portable_model: object = None, **own: Any) -> None:
+                 device: str | None = None, portable_model: object = None,
+                 exclusive: object = None, seeds_itself: bool = False, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -56,6 +57,8 @@ class Adapter(Client):
             fingerprint of what then stays at the sites. It is told whether that will be compared.
         device: where the client computes, such as "cpu" or "cuda", if that is known.
         portable_model: the client's model, if it costs little to do each task in another process.
+        exclusive: an object with the client's data and state, which no other client may have.
+        seeds_itself: `train` and `evaluate` seed the global generators for each task.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -68,6 +71,7 @@ class Adapter(Client):
         self._model_params, self.adds_noise = model_params, adds_noise
         self.private, self.preload, self._frozen = private, preload, frozen
         self.device, self.portable_model = device, portable_model
+        self.exclusive, self.seeds_itself = exclusive, seeds_itself
         self._bench = dataclasses.replace(self._bench, select=select, private=private)
 
     @property

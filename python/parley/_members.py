@@ -35,6 +35,7 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
     parts_each = 1 if isinstance(train, Sequence) else count
     clients = [one if isinstance(one, Client) else Client(one, evaluate) for one in learners]
     _check_layouts(clients)
+    _check_exclusive(clients)
     functions = [{name: f for name, f in (("train", client._bench.train),
                                           ("evaluate", evaluate or client._bench.evaluate),
                                           ("private", None if evaluate else client._bench.private))
@@ -50,9 +51,13 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
         secret = (not reproducible if reproducible is not None
                   else client.adds_noise if isinstance(client, Adapter)
                   else adds_noise(*functions[i].values(), entries=100))
-        seeded_functions = {kind: f if kind == "private"  # It seeds itself.
-                            else partial(_call_seeded, f, kind, common, secret)
-                            for kind, f in functions[i].items()}
+        seeded_functions = dict(functions[i])  # The function "private" seeds itself.
+        for kind in seeded_functions.keys() - {"private"}:
+            function = functions[i][kind]
+            seeds_itself = (isinstance(client, Adapter) and client.seeds_itself
+                            and function is not evaluate and not common)
+            seeded_functions[kind] = (partial(_call, function, secret) if seeds_itself
+                                      else partial(_call_seeded, function, kind, common, secret))
         part, parts = client._bench.part
         for k in range(parts_each):
             name = client._given_name
@@ -63,6 +68,14 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
     if len({member.name for member in members}) < len(members):
         raise ValueError(f"two clients have the same name: {[member.name for member in members]}")
     return members
+
+
+def _check_exclusive(clients: Sequence[Client]) -> None:
+    owned = [id(client.exclusive) for client in clients
+             if isinstance(client, Adapter) and client.exclusive is not None]
+    if len(set(owned)) < len(owned):
+        raise ValueError("several clients cannot share one Flower client object, since they would "
+                         "have the same data and state; give each client its own object")
 
 
 def _check_layouts(clients: Sequence[Client]) -> None:
@@ -77,4 +90,8 @@ def _check_layouts(clients: Sequence[Client]) -> None:
 def _call_seeded(function: Function, kind: str, streams: Sequence[Stream], secret: bool,
                  parameters: Parameters, task: Task) -> Any:
     with seeded(derive(task.secret_seed if secret else task.seed, kind), streams):
-        return function(parameters, dataclasses.replace(task, _secretly=secret))
+        return _call(function, secret, parameters, task)
+
+
+def _call(function: Function, secret: bool, parameters: Parameters, task: Task) -> Any:
+    return function(parameters, dataclasses.replace(task, _secretly=secret))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import logging
+import math
 import os
 import pathlib
 import queue
@@ -42,7 +43,7 @@ class Pool:
                  check: Callable[[Any], None] = lambda config: None) -> None:
         self._members, self._in_process = members, in_process
         self._gpus = 0 if in_process else _count_gpus(members)
-        processors = 1 if in_process else self._gpus or len(os.sched_getaffinity(0))
+        processors = 1 if in_process else self._gpus or _count_cores()
         self._size = min(processors, len(members))
         self._portable = [self._size > 1 and portable for portable in _portable(members)]
         self._session = partial(WorkerSession, members, self._portable, check, retries)
@@ -144,6 +145,14 @@ class Pool:
                 errors.append(error)
         if errors:
             raise errors[0]
+
+
+def _count_cores() -> int:
+    """A container sees all cores of its host, but may have a quota of fewer."""
+    cores = len(os.sched_getaffinity(0))
+    limit = pathlib.Path("/sys/fs/cgroup/cpu.max")
+    quota, period = limit.read_text().split() if limit.exists() else ("max", "")
+    return cores if quota == "max" else min(cores, math.ceil(int(quota) / int(period)))
 
 
 def _count_gpus(members: Sequence[Member]) -> int:

@@ -230,7 +230,7 @@ def divide(loader: Any, task: Task, draw: Draw = list) -> Any:
     if task.parts == 1:
         if not is_stream(loader) and type(batcher) is data.BatchSampler and length_of(loader) == 0:
             return changed_copy(loader, batch_sampler=_Batcher(batcher.sampler, batcher))
-        # A forked client cannot use the persistent workers of its parent.
+        # A forked process cannot use the persistent workers of its parent.
         workers = getattr(getattr(loader, "_iterator", None), "_workers", ())
         if any(worker._parent_pid != os.getpid() for worker in workers):
             return changed_copy(loader)

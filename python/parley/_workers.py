@@ -25,12 +25,12 @@ from typing import Any
 _log = logging.getLogger("parley")
 
 _GRACE = 2.0  # seconds
-_NO_FORK = ("; forked clients cannot use CUDA or PyTorch's autograd threads once this process has "
+_NO_FORK = ("; forked workers cannot use CUDA or PyTorch's autograd threads once this process has "
             "started them, so pass simulate=True to parley.run")
 
 
 class ClientTraceback(Exception):
-    """The traceback of an exception in a client's process."""
+    """The traceback of an exception in a worker."""
 
     def __str__(self) -> str:
         return f"\n\n{self.args[0]}"

@@ -125,7 +125,7 @@ class _FlowerClient(Adapter):
         super().__init__(train, site.evaluate if evaluates else None, options,
                          parameters=site.given, check=site.check,
                          select=None if site.given is None else site.select,
-                         adds_noise=adds_noise)
+                         adds_noise=adds_noise, exclusive=site.instance)
         self._initial_model = functools.cache(
             functools.partial(site.initial, *options.get("part", (0, 1))))
 
@@ -146,15 +146,15 @@ class _Site:
                  node_config: Mapping[str, Any], clipping_mod: str | None) -> None:
         self._clipping_mod = clipping_mod  # the name of a mod that expects central noise
         self.given = given  # the user's initial model
-        self._app, self._instance = app, instance
+        self._app, self.instance = app, instance
         self._configs, self._run_config, self._node_config = configs, run_config, node_config
         self._reported: tuple[str, ...] = ()
 
     def handles(self, kind: str) -> bool:
-        if self._instance is None:
+        if self.instance is None:
             return self._app.handles(kind)
         method = "fit" if kind == "train" else kind
-        return (getattr(type(self._instance.to_client()), method)
+        return (getattr(type(self.instance.to_client()), method)
                 is not getattr(flwr.client.Client, method))
 
     def initial(self, part: int, parts: int) -> Parameters | None:
@@ -164,7 +164,7 @@ class _Site:
                                 self._context(0, "", part, parts, {}, common.RecordDict()))
         # The number of clients is not known yet. A client_fn may cache data that it divided
         # by num-partitions, or initialize CUDA, and the clients must not inherit either.
-        forks = self._instance is None and sys.platform == "linux" and not prevents_fork()
+        forks = self.instance is None and sys.platform == "linux" and not prevents_fork()
         return _forked(ask) if forks else ask()
 
     def select(self, names: Collection[str]) -> Parameters:
@@ -183,7 +183,7 @@ class _Site:
                            ["local", "aggregation.scaffold", "aggregation.fed_nova",
                             "data.held_out", "data.images"],
                            [value.name for value in config.round_values])
-        _users.pop((os.getpid(), id(self._instance)), None)
+        _users.pop((os.getpid(), id(self.instance)), None)
         self._report_copies(config)
         if self.given is not None:
             return
@@ -265,9 +265,9 @@ class _Site:
             raise ValueError("node_config sets the partition, but this client is also part "
                              f"{task.part} of {task.parts}; remove partition-id and "
                              "num-partitions from node_config")
-        if self._instance is not None and (
+        if self.instance is not None and (
                 task.parts > 1
-                or _users.setdefault((os.getpid(), id(self._instance)), task.client)
+                or _users.setdefault((os.getpid(), id(self.instance)), task.client)
                 != task.client):
             raise ValueError("several clients cannot share one Flower client object, since they "
                              "would have the same data and state; pass a client_fn that reads "

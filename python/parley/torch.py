@@ -125,7 +125,9 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
                    sgd={name: value for name, value in sgd.items() if value is not None},
                    device="cpu" if device is None else str(torch.device(device)),
-                   portable_model=model if _seeks_quickly(loader) else None)
+                   seeds_itself=True,
+                   # Another worker would have to repeat all earlier steps of a scheduler.
+                   portable_model=model if _seeks_quickly(loader) and scheduler is None else None)
 
 
 def _seeks_quickly(loader: Iterable[Any]) -> bool:
@@ -174,7 +176,7 @@ class _Trainer:
         self.shared.check(config)
 
     def move(self) -> None:
-        # Moving the model only now lets a forked client be the first to use the GPU.
+        # Moving the model only now lets a forked worker be the first to use the GPU.
         if self._device is not None:
             self._model.to(self._device)
             if isinstance(self._loss, torch.nn.Module):
