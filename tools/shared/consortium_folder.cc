@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <google/protobuf/text_format.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 

@@ -16,6 +16,7 @@
 #include "modules/tables/client/run_query.h"
 #include "modules/tables/client/survey_job.h"
 #include "modules/tables/survey/fit_gaps.h"
+#include "modules/tables/survey/provenance.h"
 #include "tools/modules/table.h"
 
 namespace parley {
@@ -210,7 +211,7 @@ class SiteOversight final : public Oversight {
       }
       if (!edits.constants.empty()) {
         warnings.push_back(PublicWarning(
-            "categories_merged", "",
+            kCategoriesMerged, "",
             "trains without a few categories or other features, with which "
             "the model could have revealed a person"));
       }

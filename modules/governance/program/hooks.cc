@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "client/session/disclosure_rules.h"
 #include "client/session/session_board.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -54,9 +55,9 @@ absl::Status CheckPersonsAreNamed(const ClientSettings& settings) {
   const v1::Site& site = settings.session.site;
   const auto form = ReadOwnDataForm(settings.own_data);
   const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  if (!settings.check || !site.has_disclosure() ||
-      !site.unit_column().empty() || site.min_rows() == 1 || csv == nullptr ||
-      !IsStoredTable(csv->path)) {
+  const bool has_rules = site.has_disclosure() || StatesDisclosureRule(site);
+  if (!settings.check || !has_rules || !site.unit_column().empty() ||
+      site.min_rows() == 1 || csv == nullptr || !IsStoredTable(csv->path)) {
     return absl::OkStatus();
   }
   const std::string column = Printable(FindRecurringPersons(settings.own_data));

@@ -23,8 +23,6 @@ void CheckOnnxRuntime(const ClientSettings& settings, CheckReport& report) {
       std::find(models.begin(), models.end(), "exported") != models.end();
   if (is_wanted) {
     report.Fail(kCheck, loaded.status().message(), kHowToGetOnnxRuntime);
-  } else if (!models.empty()) {
-    report.Pass(kCheck, "not needed; --site-file allows no exported models");
   } else {
     report.Pass(kCheck, "not installed; only exported PyTorch models need it");
   }

@@ -149,7 +149,7 @@ class DefaultsTest : public testing::Test {
   void ExpectMeaning(const std::string& name) {
     EXPECT_EQ(unset_.erase(name), 1u)
         << name
-        << " has no default: state one in the comment behind it, or say "
+        << " has no default: state one in its option `setting`, or say "
            "here what it means that it is not there";
   }
 

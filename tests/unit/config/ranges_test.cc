@@ -100,7 +100,7 @@ TEST(RangesTest, EveryNumberHasARange) {
   EXPECT_GT(numbers.size(), 60u);
   for (const FieldPath& path : numbers) {
     EXPECT_NE(FindRange(*path.back()), std::nullopt)
-        << NameOf(path) << ": state its range in the comment behind it";
+        << NameOf(path) << ": state its range in its option `setting`";
   }
 }
 
