@@ -115,3 +115,13 @@ def test_each_client_has_its_own_retries():
 
     run = parley.run(train, start=START, clients=3, rounds=1, retries=1, simulate=True)
     assert run.parameters["w"][0] == 1
+
+
+def test_only_a_trial_round_may_leave_the_model_unchanged():
+    def echo(**report):
+        return lambda parameters, task: parley.Update(parameters, examples=1, **report)
+
+    assert parley.run(echo(), start=START, clients=1, rounds=1).rounds == 1
+    for train, rounds in ((echo(), 2), (echo(local_steps=3), 1), (echo(metrics={"loss": 1}), 1)):
+        with pytest.raises(RuntimeError, match="has not changed the model"):
+            parley.run(train, start=START, clients=1, rounds=rounds)

@@ -18,6 +18,7 @@
 #include "server/registry/registry.h"
 #include "server/round/message_relay.h"
 #include "server/round/round_summary.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {
@@ -468,6 +469,9 @@ void RoundDriver::Perform(effect::Record& e) {
   if (e.record.has_round_committed()) {
     next_values_ = {e.record.round_committed().next_values().begin(),
                     e.record.round_committed().next_values().end()};
+    has_trained_ = has_trained_ || aggregations_ > 1 ||
+                   (aggregations_ > 0 && !config().model().has_custom()) ||
+                   ReportsTraining(e.record.round_committed());
   }
   // Checkpoints would grow with each device. The journal has the parts too.
   if (!ChecksIn(config())) parts_.Take(e.record);
@@ -517,7 +521,7 @@ void RoundDriver::Perform(effect::WriteCheckpoint& e) {
 }
 
 void RoundDriver::Perform(effect::EndRun& e) {
-  if (e.state == v1::FINISHED && aggregations_ > 0 && !has_moved_ &&
+  if (e.state == v1::FINISHED && has_trained_ && !has_moved_ &&
       TrainsSharedModel(config())) {
     e.state = v1::FAILED;
     e.reason =

@@ -158,6 +158,9 @@ class RoundDriver final : public BasicDriver,
   const uint64_t start_hash_;  // Of the model with which this process began.
   bool has_moved_;             // An aggregation has given another model.
   int64_t aggregations_ = 0;
+  // One round in which a user's own functions report neither steps nor metrics
+  // only tries the connections, so its model need not change.
+  bool has_trained_ = false;
   PartHolders parts_;    // as the journal has them
   Warnings unreported_;  // Warnings for the next report.
   bool warned_of_model_ = false;

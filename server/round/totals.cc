@@ -17,6 +17,15 @@ const v1::TaskOutcome* TotalOf(const v1::RoundCommitted& round,
   return nullptr;
 }
 
+bool ReportsTraining(const v1::RoundCommitted& round) {
+  const auto reports = [](const v1::TaskOutcome& one) {
+    return one.kind() == v1::TRAIN &&
+           (one.local_steps() > 0 || !one.scalars().empty());
+  };
+  return std::ranges::any_of(round.outcomes(), reports) ||
+         std::ranges::any_of(round.totals(), reports);
+}
+
 std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
                                             v1::TaskKind kind) {
   if (const v1::TaskOutcome* total = TotalOf(round, kind)) {

@@ -19,6 +19,9 @@ const v1::TaskOutcome* TotalOf(const v1::RoundCommitted& round,
 std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
                                             v1::TaskKind kind);
 
+// Returns whether an update of the round has reported steps or metrics.
+bool ReportsTraining(const v1::RoundCommitted& round);
+
 // The logarithm of the training loss at a round's model. If a task has this
 // value, its update must report it as a scalar.
 inline constexpr char kLogLoss[] = "log_loss";
