@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import numbers
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
@@ -72,7 +73,9 @@ class Adapter(Client):
         self.private, self.preload, self._frozen = private, preload, frozen
         self.device, self.portable_model = device, portable_model
         self.exclusive, self.seeds_itself = exclusive, seeds_itself
-        self._bench = dataclasses.replace(self._bench, select=select, private=private)
+        self._bench = dataclasses.replace(
+            self._bench, select=select, private=private,
+            check=functools.partial(_check_layout, self.layout, self._bench.check))
 
     @property
     def parameters(self) -> Mapping[str, Any] | None:
@@ -98,6 +101,21 @@ class Adapter(Client):
 
     def _running(self) -> contextlib.AbstractContextManager[None]:
         return run_scope(local=False)
+
+
+def layout_params(layout: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the entries of model.custom.params with which a run requires this layout."""
+    return {f"{what}_fingerprint": _digest(values) for what, values in layout.items()}
+
+
+def _check_layout(layout: Mapping[str, Any], check: Callable[[Any], None] | None,
+                  config: Any) -> None:
+    for what, (key, own) in zip(layout, layout_params(layout).items()):
+        if config.model.custom.params.get(key, own) != own:
+            raise ValueError(f"this client's {what} differ from those of the client that the run "
+                             "was started from; use the same ones, in the same order")
+    if check is not None:
+        check(config)
 
 
 def _digest(names: Sequence[Any]) -> str:

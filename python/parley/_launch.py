@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Union
 
 from . import _proto
-from ._adapter import Adapter
+from ._adapter import Adapter, layout_params
 from ._bridge import Call
 from ._client import Client
 from ._coordinator_process import CoordinatorProcess
@@ -86,6 +86,16 @@ class Launch:
                 sets.update((f"model.custom.params.{key}", json.dumps(value, ensure_ascii=False))
                             for key, value in client.model_params.items())
         return sets | private
+
+    def layout_sets(self, folder: pathlib.Path, client: Adapter) -> dict[str, object]:
+        """Returns the settings that require the client's columns and classes of all sites, because
+        the result gets those names. A resumed run keeps the settings that it began with."""
+        if self.asked.config.model.WhichOneof("kind") not in (None, "custom"):
+            return {}
+        stored = (folder / "run.textproto").read_text() if (folder / "journal").exists() else None
+        return {f"model.custom.params.{key}": json.dumps(value)
+                for key, value in layout_params(client.layout).items()
+                if stored is None or key in stored}
 
     def coordinator(self, folder: pathlib.Path, flags: Sequence[str], sets: Mapping[str, object],
                     receive: Callable[[Call], None] | None = None,

@@ -60,7 +60,7 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             rows[task.part::task.parts]. Default: from the run file, or else 4.
         rounds: Number of rounds. Default: the run file's stop.rounds.
         run: The run file, for all other settings: a path, text, a parley.config.RunConfig or
-            a dict. Default: federated averaging.
+            a dict. Default: an average in which every row counts once.
         sets: Run-file fields to override, such as {"aggregation.adam.step_size": 0.1}.
         folder: Run folder, which must be new or empty unless `resume` is true.
             Default: runs/NAME-N.

@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from ._adapter import default_start
+from ._adapter import Adapter, default_start
 from ._client import Client
 from ._command import warn
 from ._dial import Path, Tls
@@ -70,6 +70,8 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
     with launch.running(folder, progress) as (path, shown):
         evaluates = client is not None and client._bench.evaluate is not None
         own = launch.own_model(path, parameters, clients, evaluates, client)
+        if isinstance(client, Adapter):
+            own |= launch.layout_sets(path, client)
         with launch.coordinator(path, words, own) as coordinator, \
                 launch.deferring_interrupt(coordinator.interrupt):
             logging.getLogger("parley").info("listening on %s", coordinator.address)

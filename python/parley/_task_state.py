@@ -40,11 +40,20 @@ class TaskState:
         self._before: _Pickle = b""
         self._latest: _Pickle = b""
         self._secret = b""
+        self._first_round: int | None = None
         self.durable = bool(folder)
         self.transient: dict[str, Any] = {}  # for objects that are neither saved nor rolled back
         if self._path is not None and self._path.exists():
             self._round, self._before, self._latest = _load(self._path)
         self._versions = Versions(self._path) if self._path is not None else None
+
+    def first_round(self, present: int) -> int:
+        """Returns the first round in which this object has served a training task."""
+        return min(self._first_round or present, present)
+
+    def is_empty(self) -> bool:
+        """Returns whether no task has kept any state so far."""
+        return not self._latest and self._round == 0
 
     @contextlib.contextmanager
     def use(self, training_round: int | None,
@@ -52,6 +61,7 @@ class TaskState:
         """Yields a function that returns the state for one task, and keeps that state unless the
         block raises. `training_round` is None for an evaluation. In a gossip run, `checkpoints`
         are the rounds that the run may go back to."""
+        self._first_round = self._first_round or training_round
         if checkpoints is not None and training_round is not None and training_round <= self._round:
             self._go_back(training_round - 1)
         start = self._before if training_round == self._round else self._latest

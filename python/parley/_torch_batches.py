@@ -167,7 +167,15 @@ def batch_size_of(loader: Any) -> int | None:
 
 def classes_of(loader: Any) -> list[str] | None:
     """Returns the names of the classes if the data set has numbered them, as ImageFolder does."""
-    dataset, _ = source_of(getattr(loader, "dataset", None), [])
+    return _classes_in(getattr(loader, "dataset", None))
+
+
+def _classes_in(dataset: Any) -> list[str] | None:
+    dataset, _ = source_of(dataset, [])
+    if type(dataset) is data.ConcatDataset:
+        first, *others = map(_classes_in, dataset.datasets)
+        # Parts with other classes must have been numbered by the user's own code.
+        return first if all(other == first for other in others) else None
     numbers = getattr(dataset, "class_to_idx", None)
     if not isinstance(numbers, dict) or getattr(dataset, "target_transform", None) is not None:
         return None

@@ -79,7 +79,7 @@ class Cursor:
             wanted = max(0, saved.taken - steps * max(0, saved.round + 1 - task.round))
         else:  # Without a state folder, this client may have forgotten its earlier rounds.
             saved = _Position(self._at.secret)
-            wanted = 0 if task._store.durable else steps * (task.round - 1)
+            wanted = 0 if task._store.durable else steps * (task._store.first_round(task.round) - 1)
         # Going back in a stream means reading it again, which only a repeated round justifies.
         goes_on = isinstance(self._loader, Iterator) or (
             not self._by_index and task.round > self._at.round)

@@ -8,7 +8,7 @@ import torch
 from torch.nn import functional
 from torch.overrides import TorchFunctionMode
 
-from ._torch_objective import Objective, field_of, graph_in, rows_of, scores_in
+from ._torch_objective import Objective, field_of, graph_in, map_tensors, rows_of, scores_in
 from ._wire import Array
 
 _OF_CLASSES = (functional.cross_entropy, functional.nll_loss)
@@ -69,6 +69,8 @@ class Meter:
         self._add(value.item(), labelled, targets or 0, function, given)
         if self._predictions is not None:
             # Tokens and pixels would need too much memory, and are not independent.
+            if function in _OF_REALS and _has_targets_first(given, batch):
+                given = given | {"input": given["target"], "target": given["input"]}
             found = _predictions_in(function, given) if targets == labelled else None
             if found is None:
                 self._predictions = None
@@ -173,6 +175,22 @@ def _risks(function: Any, given: dict[str, Any]) -> torch.Tensor:
     """Returns the probabilities of class 1 in a call of a binary cross-entropy."""
     scores = given["input"].flatten()
     return scores if function is functional.binary_cross_entropy else scores.sigmoid()
+
+
+def _has_targets_first(given: dict[str, Any], batch: Any) -> bool:
+    """A symmetric loss also works as mse_loss(y, output), but R² does not."""
+    tensors: list[Any] = []
+
+    def collect(one: Any) -> Any:
+        tensors.append(one)
+        return one
+
+    def is_in_batch(values: torch.Tensor) -> bool:
+        return any(torch.is_tensor(one) and one.numel() == values.numel()
+                   and torch.equal(one.to(values).flatten(), values.flatten()) for one in tensors)
+
+    map_tensors(batch, collect)
+    return not is_in_batch(given["target"]) and is_in_batch(given["input"])
 
 
 def _predictions_in(function: Any, given: dict[str, Any]) -> torch.Tensor | None:

@@ -20,6 +20,7 @@ import xxhash
 from . import _proto
 from ._memory import cold_copy
 from ._run_scope import at_end_of_run, generation
+from ._torch_attributes import Attributes
 from ._torch_entries import constant_keys, extra_keys, load_state, loads_plainly
 from ._torch_modes import in_mode, resting_layers
 from ._wire import Array, Parameters
@@ -128,6 +129,7 @@ class _Survey:
         self.known = set(tensors.state)
         self.digests: dict[str, str] | None = None  # of the tensors that stay, once they are needed
         self.watching = True  # No task has been checked for changes to those tensors.
+        self.attributes: Attributes | None = None  # once parley.run needs them
 
 
 class SharedState(Mapping[str, Array]):
@@ -292,6 +294,13 @@ class SharedState(Mapping[str, Array]):
             elif key not in in_run:
                 result[key] = to_array(own) if key in tensors.dense else own
         return {**result, **{key: values for key, values in given.items() if key not in result}}
+
+    def attributes(self) -> Attributes:
+        """Returns the model's other state, as it was before the run's first task."""
+        survey = self._survey()
+        if survey.attributes is None:
+            survey.attributes = Attributes(self._model)
+        return survey.attributes
 
     def _tensors(self) -> Tensors:
         if not self._cached.is_current():

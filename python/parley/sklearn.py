@@ -195,7 +195,20 @@ def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:
         model.partial_fit(x[:1], y[:1])
     if not read(model):
         raise unsupported(model)
+    if hasattr(model, "_optimizer"):
+        _forget_first_step(model)
     return model, salt
+
+
+def _forget_first_step(network: Any) -> None:
+    """Otherwise each round would begin with the moments of the template's one row."""
+    optimizer = network._optimizer
+    for name in ("ms", "vs", "velocities"):
+        for values in getattr(optimizer, name, ()):
+            values.fill(0)
+    if hasattr(optimizer, "t"):
+        optimizer.t = 0
+    network.best_loss_ = np.inf
 
 
 def _prepare(model: Any, parameters: Mapping[str, Any], classes: Any) -> None:
@@ -273,7 +286,7 @@ def write(model: Any, parameters: Mapping[str, Any], *, classes: Any = None) -> 
         name, _, layer = name.partition(".")
         if layer:
             layers = getattr(model, name)
-            layers[int(layer)] = np.asarray(values, layers[int(layer)].dtype)
+            layers[int(layer)] = np.array(values, layers[int(layer)].dtype)
         else:
             dtype = getattr(model, name).dtype if hasattr(model, name) else None
-            setattr(model, name, np.asarray(values, dtype))
+            setattr(model, name, np.array(values, dtype))

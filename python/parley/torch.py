@@ -186,6 +186,7 @@ class _Trainer:
         self.move()
         seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
         with contextlib.ExitStack() as stack:
+            stack.enter_context(self._own_attributes(task, trains=True))
             stack.enter_context(restoring(self._optimizer))
             batches = stack.enter_context(self._batches(self._loader, task, "train"))
             # Opacus has planned its noise for whole epochs.
@@ -215,7 +216,8 @@ class _Trainer:
     def evaluate(self, parameters: Parameters, task: Task) -> Evaluation:
         self.move()
         predict = task._predict
-        meter = self._measure(self._test, parameters, task, predicts=predict is not None)
+        with self._own_attributes(task, trains=False):
+            meter = self._measure(self._test, parameters, task, predicts=predict is not None)
         measured = list(meter.metrics())
         if predict is not None and (rows := meter.predictions()) is not None:
             measured += CLASS_MEASURES if rows.shape[1] > 2 else REAL_MEASURES
@@ -224,6 +226,12 @@ class _Trainer:
         if meter.examples:
             require_measures(task.config, measured)
         return Evaluation(meter.examples, meter.metrics())
+
+    def _own_attributes(self, task: Task, trains: bool) -> contextlib.AbstractContextManager[None]:
+        is_remote = task._secretly is None  # Such a client has the model to itself.
+        if is_remote:
+            return contextlib.nullcontext()
+        return self.shared.attributes().of_client(task, trains)
 
     def _take_steps(self, plan: Plan, stepper: Stepper, task: Task) -> Meter:
         meter = Meter(self._objective, accuracy=False)

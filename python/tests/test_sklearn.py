@@ -76,6 +76,31 @@ def test_what_cannot_apply_is_refused(estimator, options, why):
         parley.sklearn.client(estimator, X, Y, **options)
 
 
+@pytest.mark.parametrize("solver", ["adam", "sgd"])
+def test_a_network_starts_each_round_with_a_new_optimizer(solver):
+    from sklearn.neural_network import MLPClassifier
+    estimator = MLPClassifier((3,), solver=solver, shuffle=False, random_state=0)
+    client = parley.sklearn.client(estimator, X, Y, held_out=0)
+    parley.sklearn.write(estimator, client.parameters, classes=[0, 1])
+    estimator.partial_fit(X, Y)
+    trained = parley.run(client, clients=1, rounds=1, simulate=True).parameters
+    np.testing.assert_allclose(trained["coefs_.0"], estimator.coefs_[0], rtol=1e-9)
+
+
+def test_a_site_must_have_the_columns_of_the_client_that_starts_the_run(clients, tmp_path):
+    frame = pandas.DataFrame(X, columns=["a", "b"])
+    start, other = (parley.sklearn.client(linear.SGDClassifier(), x, Y)
+                    for x in (frame, frame[["b", "a"]]))
+
+    def connect(address):
+        clients.start(other, address)
+        assert "columns differ" in str(clients.join())
+        clients.start(start, address)
+
+    assert parley.serve(start=start, clients=1, rounds=1, listen="127.0.0.1:0",
+                        folder=tmp_path / "run", on_listening=connect).rounds == 1
+
+
 def test_sites_whose_classes_or_columns_differ_are_refused():
     def site(columns, y):
         frame = pandas.DataFrame(X, columns=columns)

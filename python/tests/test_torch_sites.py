@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import logging
 from typing import Any
 
@@ -99,8 +100,9 @@ def test_a_classifier_has_the_measures_of_all_rows(loss: Any, y: Any, outputs: i
 
 
 @pytest.mark.parametrize("text", ["", "privacy { secure_sum {} }"])
-def test_a_regression_has_the_measures_of_all_rows(text: str) -> None:
-    found, scores = measured(nn.MSELoss(), SCORE[:, None], 1, text, best_by="r2")
+@pytest.mark.parametrize("loss", [nn.MSELoss(), lambda scores, y: nn.MSELoss()(y, scores)])
+def test_a_regression_has_the_measures_of_all_rows(text: str, loss: Any) -> None:
+    found, scores = measured(loss, SCORE[:, None], 1, text, best_by="r2")
     assert found["r2"] == pytest.approx(metrics.r2_score(SCORE, scores), rel=1e-4)
     assert found["mae"] == pytest.approx(metrics.mean_absolute_error(SCORE, scores), rel=1e-4)
 
@@ -109,3 +111,50 @@ def test_measures_can_be_turned_off_and_a_missing_one_is_refused() -> None:
     assert "auc" not in measured(nn.CrossEntropyLoss(), TWO, 2, "evaluation { measures: false }")[0]
     with pytest.raises(ValueError, match="stop.auc needs auc"):
         measured(nn.MSELoss(), SCORE[:, None], 1, "stop { auc: 0.9 }")
+
+
+def test_the_classes_of_joined_data_sets_are_compared() -> None:
+    def client(*classes: str) -> Any:
+        rows = data.TensorDataset(X, TWO)
+        rows.class_to_idx = {label: number for number, label in enumerate(classes)}
+        return parley.torch.client(nn.Linear(4, 2), nn.CrossEntropyLoss(),
+                                   data.DataLoader(rows + rows, 8))
+
+    with pytest.raises(ValueError, match="classes differ"):
+        parley.run([client("cat", "dog"), client("dog", "fox")], rounds=1)
+
+
+class WarmsUp(nn.Linear):
+    def __init__(self) -> None:
+        super().__init__(4, 2)
+        self.steps = 0
+        self.register_buffer("mean", torch.zeros(4), persistent=False)
+
+    def forward(self, x: Any) -> Any:
+        self.steps += 1
+        self.mean.lerp_(x.mean(0), 0.1)
+        return super().forward(x - self.mean) * min(1, self.steps / 10)
+
+
+@pytest.mark.parametrize("simulate", [False, True])
+def test_clients_of_one_model_keep_their_own_attributes(serve: Any, clients: Any, caplog: Any,
+                                                        simulate: bool) -> None:
+    def sites(models: list[Any]) -> list[Any]:
+        return [parley.torch.client(model, nn.CrossEntropyLoss(), name=f"site-{i}",
+                                    loader=data.DataLoader(data.TensorDataset(X[own], TWO[own]), 8))
+                for i, (model, own) in enumerate(zip(models, SHARES))]
+
+    model = WarmsUp()
+    shared = parley.run(sites([model] * 3), rounds=2, simulate=simulate)
+    assert model.steps == 0 and not model.mean.any()
+    assert not simulate or "training has changed steps, mean" in caplog.text
+    # Each remote client has a model to itself, and its rounds end within an epoch.
+    remote = sites([copy.deepcopy(model) for _ in range(3)])
+    np.savez("start.npz", **remote[0].parameters)
+    server = serve(CUSTOM + "cohort { min: 3 }")
+    for one in remote:
+        clients.start(one, server.address)
+    assert server.wait() == 0
+    clients.join()
+    np.testing.assert_allclose(shared.parameters["weight"],
+                               parley.load_run(server.folder).parameters["weight"], atol=1e-6)
