@@ -337,8 +337,7 @@ void SessionMachine::OnGoodbye(const std::string& run,
       !run_.name().empty() &&
       WorkloadOf(run_.config()).answers == Workload::Answers::kUpdates;
   if ((is_peer && link_.Is(LinkState::kJoined)) ||
-      ((is_peer || has_trained || survey_.CanAnswer(run)) &&
-       goodbye.more_runs())) {
+      ((is_peer || has_trained || offer_.exists()) && goodbye.more_runs())) {
     status.SetPayload(kMayResume, {});
   }
   tasks_.Cancel();

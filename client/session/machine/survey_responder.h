@@ -29,11 +29,6 @@ class SurveyResponder {
 
   // The run that is asking, or "" if there is none.
   const std::string& run() const { return run_; }
-  // Whether `run` has asked, and the client has not found that it cannot
-  // answer.
-  bool CanAnswer(const std::string& run) const {
-    return run == run_ && (!answer_ || answer_->failure().empty());
-  }
 
  private:
   void MaybeSendAnswer();
