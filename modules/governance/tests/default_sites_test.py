@@ -128,6 +128,24 @@ class DefaultSitesTest(SiteCase):
         self.assertEqual(json.loads(self.parley("summary", f"runs/{run}", "--json"))["rows"], 420)
         self.assertIn("categories_merged", self.warnings(run))
 
+    def test_one_rare_patient_does_not_change_a_common_category(self):
+        # The wards A and B together isolate the patient, so one of them was withheld.
+        self.table("west", burns=1)
+        for site, shift in (("north", 0), ("south", 0), ("west", 600)):
+            rows = (self.folder / f"{site}.csv").read_text()
+            self.write(f"{site}.csv", re.sub(r"(?<=,[AB],)[\d.]+",
+                                             lambda cd4: str(float(cd4[0]) + shift), rows))
+        self.connect()
+        run = self.submit("r", NEWTON.replace("newton {}", "newton { ridge: 1e-5 }")
+                          + 'data { columns: "ward" prepare { auto {} } }')
+        self.finish(run)
+        self.write("wards.csv", "ward\nA\nB\n")
+        predicted = re.findall(r"(?m)^[AB],([\d.]+)",
+                               self.parley("predict", f"runs/{run}", "wards.csv"))
+        self.assertEqual(len(predicted), 2)
+        for cd4 in predicted:
+            self.assertAlmostEqual(float(cd4), 990, delta=40)
+
     def test_a_site_that_is_too_small_to_hold_out_rows_only_trains(self):
         self.table("west", rows=30)
         self.connect()

@@ -42,8 +42,6 @@ namespace {
 // A site leaves out at most one of so many persons, and otherwise refuses. The
 // coordinator has a stricter limit for all sites together.
 constexpr int64_t kPersonsPerRarePerson = 3;
-// If it has another remedy, it keeps within the coordinator's limit.
-constexpr int64_t kPersonsPerOutlier = 20;
 
 absl::Status RefusedRows(absl::string_view why) {
   return Marked(absl::FailedPreconditionError(why), kOverLimitMark);
@@ -270,43 +268,35 @@ absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
   };
   if (!persons.empty()) leave_out(persons);
   if (!searches) return absl::OkStatus();
-  // Returns whether it was enough to leave out one of `per_rare` persons.
-  const auto attempt = [&](RareSearch search,
-                           int64_t per_rare) -> absl::StatusOr<bool> {
-    std::set<uint64_t> all = persons;
-    std::optional<int64_t> most;
-    // Without some persons, others may be held out than before. CheckRows
-    // reports any error of these readings.
-    while (UpdateCensus(data_.spec, config_, reader, rules_, census_).ok()) {
-      if (!most) most = census_.PersonsIn(census_.used) / per_rare;
-      absl::StatusOr<std::set<uint64_t>> rare =
-          FindRarePersons(data_.spec, config_, rules_, census_, search, *most);
-      if (!rare.ok() || rare->empty()) break;
-      const int64_t lacking = rules_.min_persons - std::ssize(*rare);
-      all.merge(*rare);
-      if (!has_left_out_rare_ && lacking > 0) {
-        leave_out(all);
-        PARLEY_ASSIGN_OR_RETURN(
-            std::set<uint64_t> companions,
-            FindCompanions(data_.spec, config_, rules_, lacking));
-        all.merge(companions);
-      }
-      has_left_out_rare_ =
-          std::cmp_less_equal(all.size() - persons.size(), *most);
-      leave_out(has_left_out_rare_ ? all : persons);
-      census_.key.clear();
-      if (!has_left_out_rare_) return false;
+  // Whomever only rare terms isolate stays in a predictive model, and the site
+  // withholds those features instead.
+  const RareSearch search = OnlyPredicts(config_) ? RareSearch::kCommonTerms
+                                                  : RareSearch::kAllColumns;
+  std::set<uint64_t> all = persons;
+  std::optional<int64_t> most;
+  // Without some persons, others may be held out than before. CheckRows
+  // reports any error of these readings.
+  while (UpdateCensus(data_.spec, config_, reader, rules_, census_).ok()) {
+    if (!most) most = census_.PersonsIn(census_.used) / kPersonsPerRarePerson;
+    absl::StatusOr<std::set<uint64_t>> rare =
+        FindRarePersons(data_.spec, config_, rules_, census_, search, *most);
+    if (!rare.ok() || rare->empty()) break;
+    const int64_t lacking = rules_.min_persons - std::ssize(*rare);
+    all.merge(*rare);
+    if (!has_left_out_rare_ && lacking > 0) {
+      leave_out(all);
+      PARLEY_ASSIGN_OR_RETURN(
+          std::set<uint64_t> companions,
+          FindCompanions(data_.spec, config_, rules_, lacking));
+      all.merge(companions);
     }
-    return true;
-  };
-  if (!OnlyPredicts(config_))
-    return attempt(RareSearch::kAllColumns, kPersonsPerRarePerson).status();
-  // Whoever else is isolated stays, and the site withholds features instead.
-  PARLEY_ASSIGN_OR_RETURN(
-      const bool suffices,
-      attempt(RareSearch::kMeasurements, kPersonsPerOutlier));
-  if (suffices) return absl::OkStatus();
-  return attempt(RareSearch::kEachMeasurement, kPersonsPerRarePerson).status();
+    has_left_out_rare_ =
+        std::cmp_less_equal(all.size() - persons.size(), *most);
+    leave_out(has_left_out_rare_ ? all : persons);
+    census_.key.clear();
+    if (!has_left_out_rare_) break;
+  }
+  return absl::OkStatus();
 }
 
 void Gate::MakeTable() {

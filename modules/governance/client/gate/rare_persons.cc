@@ -95,6 +95,14 @@ std::set<int64_t> PersonsOfRareClasses(const SiteColumn& outcome,
 
 }  // namespace
 
+bool IsRareTerm(std::vector<double> term, int64_t min_persons) {
+  std::erase_if(term, [](double x) { return std::isnan(x); });
+  if (term.empty()) return true;
+  const auto middle = term.begin() + std::ssize(term) / 2;
+  std::nth_element(term.begin(), middle, term.end());
+  return std::ssize(term) - std::ranges::count(term, *middle) < min_persons;
+}
+
 std::set<int64_t> IsolatedPersons(const ColumnSpace& space,
                                   absl::Span<const int64_t> persons,
                                   double max_leverage, int64_t min_persons) {
@@ -144,15 +152,21 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
   const bool has_classes = TargetKindOf(config.model()) != TargetKind::kReal;
   Terms terms, alone;
   for (const SiteColumn& column : columns) {
-    if (search != RareSearch::kAllColumns && !IsMeasurement(column)) continue;
-    const bool is_alone =
-        search == RareSearch::kEachMeasurement ||
-        (search == RareSearch::kMeasurements && IsMostlyZero(column));
-    AddTerms(column, column.has_texts(), config.data().prepare().min_rows(),
-             is_alone ? alone : terms);
+    const int64_t min_rows = config.data().prepare().min_rows();
+    if (search == RareSearch::kCommonTerms && IsMeasurement(column) &&
+        IsMostlyZero(column)) {
+      AddTerms(column, /*is_categorical=*/false, min_rows, alone);
+    }
+    Terms own;
+    AddTerms(column, column.has_texts(), min_rows, own);
+    for (std::vector<double>& term : own) {
+      if (search == RareSearch::kAllColumns ||
+          !IsRareTerm(term, rules.min_persons))
+        terms.push_back(std::move(term));
+    }
+    if (terms.size() > kMostSearchedTerms) return found;
   }
   AddTerms(outcome, has_classes, 1, terms);
-  if (terms.size() > kMostSearchedTerms) return found;
 
   std::set<int64_t> rare;
   if (has_classes)

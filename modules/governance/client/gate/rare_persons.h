@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
@@ -20,9 +21,14 @@ inline constexpr size_t kMostSearchedTerms = 500;
 // The columns in which to look for isolated persons, besides the outcome.
 enum class RareSearch {
   kAllColumns,
-  kMeasurements,     // Together, except for those that are mostly 0.
-  kEachMeasurement,  // Alone, as a survey checks them.
+  // All terms but the rare ones together. Measurements that are mostly 0 are
+  // also checked alone.
+  kCommonTerms,
 };
+
+// Returns whether fewer than `min_persons` rows differ from the term's median.
+// A constant in the place of any other term would bias the model.
+bool IsRareTerm(std::vector<double> term, int64_t min_persons);
 
 // Returns the persons whom `space` isolates or, if there are none, its pairs.
 std::set<int64_t> IsolatedPersons(const ColumnSpace& space,

@@ -107,6 +107,10 @@ absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
   for (int64_t j = 0; j < features; ++j)
     candidates.push_back(Assess(j, column_of(j), kept));
   std::ranges::stable_sort(candidates, std::greater(), &Candidate::priority);
+  // Only rare features may be withheld, so the others must be taken first.
+  std::ranges::stable_partition(candidates, [&](const Candidate& one) {
+    return !IsRareTerm(column_of(one.feature), site.rule.min_persons);
+  });
   AddOutcome(config.model(), rows.target, kept);
   for (const Candidate& candidate : candidates) {
     const int64_t feature = candidate.feature;
@@ -116,8 +120,10 @@ absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
                         site.rule.min_persons)
             .empty()) {
       kept = std::move(wider);
-    } else {
+    } else if (IsRareTerm(column_of(feature), site.rule.min_persons)) {
       constants[feature] = MedianOf(column_of(feature));
+    } else {
+      return std::map<int64_t, double>();
     }
   }
 
