@@ -4,44 +4,35 @@
 #include <string>
 #include <vector>
 
+#include "common/base/log.h"
 #include "common/data/csv/codes.h"
 #include "common/data/csv/csv_number.h"
 #include "common/data/csv/dates.h"
 #include "common/data/input/file_kind.h"
 #include "common/data/spelling.h"
-#include "modules/tables/csv/csv_layout.h"
+#include "modules/tables/csv/csv_rows.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {
 namespace {
 
-// Reads each field as all that it may be.
-class FieldReader final : public CsvListener {
- public:
-  void Begin(const std::vector<std::string>&, FieldForm form) override {
-    form_ = form;
+// Reads a value as all that it may be. `first` is the row's first field.
+void ReadInEveryWay(const TableCell& cell, absl::string_view first) {
+  SpellingKey(cell.text());
+  IsClearlyCode(cell.Category());
+  cell.CategoryByValue();
+  cell.IsWord();
+  // The survey relies on this shortcut.
+  if (double x = 0; cell.ToQuantity(x) == nullptr && cell.IsPlainNumber())
+    PARLEY_CHECK(cell.Category() == UsualDigits(x));
+  for (const DateOrder order : {DateOrder::kDay, DateOrder::kMonth}) {
+    const TableCell date =
+        TableCell::Read(cell.field(), {Decimal::kPoint, order});
+    if (date.date_kind() == DateKind::kDate) TimestampText(date.timestamp());
   }
-  void Take(absl::Span<const absl::string_view> fields) override {
-    for (const absl::string_view field : fields) {
-      SpellingKey(field);
-      IsClearlyCode(CodeText(field, form_));
-      double x;
-      ReadNumber(field, form_.decimal, x);
-      for (const DateOrder order :
-           {DateOrder::kUnknown, DateOrder::kDay, DateOrder::kMonth}) {
-        Timestamp timestamp;
-        if (ReadTimestamp(field, order, timestamp) == DateKind::kDate) {
-          TimestampText(timestamp);
-        }
-      }
-      if (IsDateFormat(field)) ReadTimestampAs(fields[0], field);
-    }
-  }
-
- private:
-  FieldForm form_;
-};
+  if (IsDateFormat(cell.field())) ReadTimestampAs(first, cell.field());
+}
 
 }  // namespace
 
@@ -50,13 +41,15 @@ PARLEY_FUZZ(csv) {
   if (PackedWith(input.substr(0, kFileKindBytes)) != nullptr) return;
   const MemoryFile file(input);
   CsvOptions options = {.path = file.path(), .without_target = true};
-  const absl::StatusOr<CsvLayout> layout = FindCsvLayout(options);
-  if (layout.ok()) {
-    FieldReader reader;
-    ListenToCsv(options, RowFilter(), reader).IgnoreError();
+  if (absl::StatusOr<CsvRows> rows = CsvRows::Open(options); rows.ok()) {
+    const CsvLayout& layout = rows->layout();
+    VisitCsvRows(options, *rows, RowFilter(), [&layout](const TableRow& row) {
+      for (const size_t i : layout.features)
+        ReadInEveryWay(row[i], row.field(0));
+    }).IgnoreError();
     options = {.path = file.path(),
-               .target = layout->names.back(),
-               .group = layout->names.front(),
+               .target = layout.names.back(),
+               .group = layout.names.front(),
                .skip_missing = true,
                .by_name = true};
     LoadCsvWhole<float>(options).IgnoreError();

@@ -39,7 +39,7 @@ PARLEY_FUZZ(formula) {
   std::vector<double> row((*design)->features());
   for (const char* field : {"1", "-5", "1e9"}) {
     for (size_t i = 0; i < formula.variables.size(); ++i) {
-      PARLEY_CHECK(!(*design)->Make(i, field, FieldForm(), row.data()));
+      PARLEY_CHECK(!(*design)->Make(i, TableCell::Read(field), row.data()));
     }
   }
 }

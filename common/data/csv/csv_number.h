@@ -2,6 +2,7 @@
 #ifndef PARLEY_COMMON_DATA_CSV_CSV_NUMBER_H_
 #define PARLEY_COMMON_DATA_CSV_CSV_NUMBER_H_
 
+#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -13,7 +14,7 @@ namespace parley {
 
 // A file's decimal separator. The other mark, a space or an apostrophe may
 // separate thousands.
-enum class Decimal {
+enum class Decimal : uint8_t {
   kUnknown,
   kPoint,
   kComma,
@@ -21,7 +22,7 @@ enum class Decimal {
   kPerhapsPoint,
 };
 
-// How a file writes numbers and dates.
+// How a column writes its values.
 struct FieldForm {
   FieldForm(Decimal decimal = Decimal::kPoint,
             DateOrder dates = DateOrder::kUnknown)
@@ -29,6 +30,8 @@ struct FieldForm {
   Decimal decimal;
   DateOrder dates;
   bool keeps_none = false;  // None and nil are words, not missing values.
+  // A whole number with a leading zero is a code, and so a text.
+  bool may_have_codes = false;
 };
 
 // The decimal separator that one number implies. kEither is 1.234 or 1,234.

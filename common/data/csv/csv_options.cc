@@ -11,8 +11,7 @@ class NoFeatureMaker final : public FeatureMaker {
  public:
   const std::vector<std::string>& columns() const override { return columns_; }
   int64_t features() const override { return 0; }
-  const char* Make(size_t, absl::string_view, FieldForm,
-                   double*) const override {
+  const char* Make(size_t, const TableCell&, double*) const override {
     return nullptr;
   }
 

@@ -18,6 +18,8 @@
 
 namespace parley {
 
+class TableCell;
+
 // Converts columns to features. Immutable and thread-safe.
 class FeatureMaker {
  public:
@@ -25,14 +27,12 @@ class FeatureMaker {
   virtual const std::vector<std::string>& columns() const = 0;  // its inputs
   virtual int64_t features() const = 0;
   // Writes the features of columns()[column] to their positions in `row`.
-  // Returns null on success, or else what is wrong with the field.
-  virtual const char* Make(size_t column, absl::string_view field,
-                           FieldForm form, double* row) const = 0;
-  // Returns whether the field is missing, or is a category that Make takes for
+  // Returns null on success, or else what is wrong with the value.
+  virtual const char* Make(size_t column, const TableCell& cell,
+                           double* row) const = 0;
+  // Returns whether the value is missing, or is a category that Make takes for
   // another one.
-  virtual bool Imputes(size_t, absl::string_view, FieldForm) const {
-    return false;
-  }
+  virtual bool Imputes(size_t, const TableCell&) const { return false; }
 };
 
 // The model behind predict() in a derived column. Immutable and thread-safe.
@@ -40,15 +40,14 @@ class RowModel {
  public:
   struct Prediction {
     double value = 0;             // NaN if the model has none for the row.
-    const char* error = nullptr;  // What is wrong with the field `input`.
+    const char* error = nullptr;  // What is wrong with the value `input`.
     size_t input = 0;
   };
 
   virtual ~RowModel() = default;
 
-  // Takes a field for each argument of predict().
-  virtual Prediction Predict(absl::Span<const absl::string_view> fields,
-                             FieldForm form) const = 0;
+  // Takes a value for each argument of predict().
+  virtual Prediction Predict(const std::vector<TableCell>& inputs) const = 0;
 };
 
 // Returns a maker without features, for reading only targets and column names.
@@ -94,8 +93,8 @@ struct CsvOptions {
   std::optional<bool> decimal_comma = {};
   // Without a header the columns are called 1, 2, ...
   std::optional<bool> header = {};
-  // The order in dates that do not begin with the year. Only a FeatureMaker and
-  // listeners accept dates.
+  // The order in dates that do not begin with the year. Dates are features
+  // only with a FeatureMaker.
   DateOrder dates = DateOrder::kUnknown;
   // If true, rows that lack a value are skipped instead of refused.
   bool skip_missing = false;
@@ -202,6 +201,8 @@ struct CsvOptions {
   std::optional<bool> totals = {};
   // The columns whose values are right, although they look like bad data.
   std::vector<std::string> confirmed = {};
+  // The files that a command has left out because they are copies of this one.
+  std::vector<std::string> copies = {};
 };
 
 }  // namespace parley

@@ -196,13 +196,6 @@ DateKind ReadTimestamp(absl::string_view text, DateOrder order,
   return TimestampParser(Unmarked(text)).Parse(order, out);
 }
 
-DateKind ReadDate(absl::string_view text, DateOrder order, double& days) {
-  Timestamp timestamp;
-  const DateKind kind = ReadTimestamp(text, order, timestamp);
-  if (kind == DateKind::kDate) days = timestamp.DaysIn(0);
-  return kind == DateKind::kShortYear ? DateKind::kNone : kind;
-}
-
 bool IsDateFormat(absl::string_view format) {
   std::string conversions;
   while (!format.empty()) {

@@ -3,6 +3,7 @@
 #ifndef PARLEY_COMMON_DATA_CSV_DATES_H_
 #define PARLEY_COMMON_DATA_CSV_DATES_H_
 
+#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -13,9 +14,9 @@ namespace parley {
 inline constexpr double kMillisecondsPerDay = 86'400'000;
 
 // The first component of a date that does not start with the year.
-enum class DateOrder { kUnknown, kDay, kMonth };
+enum class DateOrder : uint8_t { kUnknown, kDay, kMonth };
 
-enum class DateKind {
+enum class DateKind : uint8_t {
   kNone,       // Not a date.
   kDate,       // A date, with or without a time.
   kUnclear,    // A date whose order of day and month is unknown.
@@ -33,9 +34,6 @@ struct Timestamp {
 
 // Sets `out` if the result is kDate.
 DateKind ReadTimestamp(absl::string_view text, DateOrder order, Timestamp& out);
-
-// Like ReadTimestamp, but yields the days in UTC, and never kShortYear.
-DateKind ReadDate(absl::string_view text, DateOrder order, double& days);
 
 // Returns whether `format` is a format of R's strptime that names a whole date,
 // and has only conversions that ReadTimestampAs supports.

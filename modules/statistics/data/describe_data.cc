@@ -130,17 +130,13 @@ absl::StatusOr<RowCounts> ReadSiteRows(
   for (int64_t row = 0;; ++row) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    const std::vector<absl::string_view>& fields = rows.fields();
+    const TableRow cells = rows.row();
     SiteTable& table = table_of(row);
     const std::vector<SiteColumn*>& columns = columns_of[&table];
     ++table.rows;
-    const auto add = [&](SiteColumn& to, size_t column) {
-      const absl::string_view field = fields[column];
-      to.Add(layout.IsMissingIn(column, field) ? "" : field, layout.form());
-    };
-    if (layout.target) add(table.target, *layout.target);
+    if (layout.target) table.target.Add(cells[*layout.target]);
     for (size_t i = 0; i < columns.size(); ++i) {
-      add(*columns[i], layout.features[i]);
+      columns[i]->Add(cells[layout.features[i]]);
     }
   }
   if (rows.counts().offered > 0) return rows.counts();

@@ -2,28 +2,27 @@
 
 #include <set>
 
-#include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
 #include "modules/tables/prepare/column_summarizer.h"
 
 namespace parley {
 
-void SiteColumn::Add(absl::string_view field, FieldForm form) {
-  numbers_.push_back(NAN);
+void SiteColumn::Add(const TableCell& cell) {
+  double x = NAN;
+  const bool is_quantity = cell.kind() != TableCell::Kind::kText &&
+                           !cell.missing() && !cell.truth() &&
+                           ReadPrepared(cell, /*log=*/false, x) == nullptr;
+  // A number that is too large to be summed is a text.
+  typer_.Add(cell.WithLiteral(!is_quantity &&
+                              cell.kind() != TableCell::Kind::kBoolean));
+  numbers_.push_back(is_quantity ? x + 0.0 : NAN);  // Not a negative zero.
   text_of_row_.push_back(-1);
-  if (IsMissing(field, form.keeps_none)) return;
-  std::string code = CodeText(field, form);
-  double x = 0;
-  if (!TruthOf(field) && !IsMarkedText(field) &&
-      ReadPrepared(field, form, false, x) == nullptr) {
-    numbers_.back() = x + 0.0;  // Not a negative zero.
-    has_dates_ = has_dates_ || !ValueOfCode(code);
-    if (!IsCode(code) && WithoutZeroFraction(code) == code && !IsLongCode(code))
-      return;
-  } else {
-    has_texts_ = true;
-    has_padded_codes_ |= HasLeadingZero(code);
-  }
+  if (cell.missing() || cell.IsPlainNumber()) return;
+  std::string code = cell.Category();
+  if (is_quantity && !IsCode(code) && WithoutZeroFraction(code) == code &&
+      !IsLongCode(code))
+    return;
+  has_padded_codes_ |= !is_quantity && HasLeadingZero(code);
   const auto [found, added] = index_of_text_.emplace(
       std::move(code), static_cast<int32_t>(texts_.size()));
   if (added) texts_.push_back(found->first);
@@ -42,14 +41,11 @@ bool SiteColumn::HasMoreValuesThan(size_t most) const {
 
 bool SiteColumn::IsMostlyNumbers(size_t most) const {
   std::set<double> seen;
-  int64_t numbers = 0, texts = 0;
-  for (int64_t row = 0; row < std::ssize(numbers_); ++row) {
-    texts += text(row) != nullptr;
-    if (std::isnan(numbers_[row])) continue;
-    ++numbers;
-    if (seen.size() <= most) seen.insert(numbers_[row]);
+  for (size_t row = 0; row < numbers_.size() && seen.size() <= most; ++row) {
+    if (!std::isnan(numbers_[row])) seen.insert(numbers_[row]);
   }
-  return !has_padded_codes_ && seen.size() > most && numbers > 4 * texts;
+  return !has_padded_codes_ && seen.size() > most &&
+         typer_.values() > 5 * texts();
 }
 
 SiteColumn::Levels SiteColumn::ToLevels() const {

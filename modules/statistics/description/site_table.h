@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "common/base/warning.h"
-#include "common/data/csv/csv_number.h"
+#include "modules/tables/csv/column_typer.h"
 #include "modules/tables/prepare/declared_order.h"
 
 namespace parley {
@@ -25,7 +25,10 @@ class SiteColumn {
     std::vector<int32_t> of_row;     // An index of `names`, or -1 if missing.
   };
 
-  void Add(absl::string_view field, FieldForm form);
+  void Add(const TableCell& cell);
+  void Add(absl::string_view field, FieldForm form) {
+    Add(TableCell::Read(field, form));
+  }
 
   // Returns NaN for a missing value or a text. A date is its days since 1970.
   double number(int64_t row) const { return numbers_[row]; }
@@ -39,8 +42,8 @@ class SiteColumn {
   bool missing(int64_t row) const {
     return std::isnan(numbers_[row]) && text_of_row_[row] < 0;
   }
-  bool has_texts() const { return has_texts_; }
-  bool has_dates() const { return has_dates_; }
+  bool has_texts() const { return texts() > 0; }
+  bool has_dates() const { return typer_.count(TableCell::Kind::kDate) > 0; }
   // Returns whether there are more than `most` different values.
   bool HasMoreValuesThan(size_t most) const;
   // Returns whether over four in five values are numbers, of which more than
@@ -54,14 +57,18 @@ class SiteColumn {
   }
 
  private:
+  int64_t texts() const {
+    return typer_.texts() + typer_.count(TableCell::Kind::kBoolean);
+  }
+
   LevelDictionary dictionary_;
+  ColumnTyper typer_;
   std::vector<double> numbers_;
   // An index of `texts_` for a text, or a number such as 0420 or 7.0; else -1.
   std::vector<int32_t> text_of_row_;
   std::vector<std::string> texts_;
   absl::flat_hash_map<std::string, int32_t> index_of_text_;
-  bool has_texts_ = false;
-  bool has_dates_ = false;
+
   bool has_padded_codes_ = false;
 };
 

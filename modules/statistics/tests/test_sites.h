@@ -23,9 +23,9 @@ struct TestSite {
     for (const auto& [name, field] : fields) table.names.push_back(name);
     for (int row = 0; row < rows; ++row, ++table.rows) {
       for (const auto& [name, field] : fields) {
-        table.columns[name].Add(field, {});
+        table.columns[name].Add(TableCell::Read(field));
       }
-      table.target.Add(died ? "1" : "0", {});
+      table.target.Add(TableCell::Read(died ? "1" : "0"));
     }
   }
 

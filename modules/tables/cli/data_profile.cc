@@ -21,6 +21,7 @@
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/survey/table_summarizer.h"
 #include "tools/shared/progress.h"
 
 namespace parley {
@@ -36,64 +37,23 @@ std::string BeginningOf(const std::string& text) {
   return std::string(Utf8Prefix(text, kLongestText));
 }
 
-class Profiler final : public CsvListener {
- public:
-  void Begin(const std::vector<std::string>& columns, FieldForm form) override {
-    form_ = form;
-    for (const std::string& column : columns) {
-      v1::PrepareColumn as;
-      as.set_name(column);
-      columns_.push_back(std::make_unique<ColumnSummarizer>(as, 1));
-      undecided_[columns_.size() - 1] = column;
-    }
+// Says why a column that could be numbers or dates is text. `example` is its
+// first text.
+void DoubtTexts(const v1::ColumnSummary& column, const std::string& example,
+                std::vector<std::string>& doubts) {
+  if (TableCell::Read(example).date_kind() == DateKind::kShortYear) {
+    doubts.push_back(
+        absl::StrCat("column ", column.name(), " has dates such as ", example,
+                     ", which count as text because they lack the century; "
+                     "export them as 2026-12-23"));
   }
-  void Take(absl::Span<const absl::string_view> fields) override {
-    for (size_t i = 0; i < fields.size(); ++i) {
-      columns_[i]->Add(fields[i], form_);
-    }
-    std::erase_if(undecided_, [&](const auto& column) {
-      const absl::string_view field = fields[column.first];
-      if (double days = 0;
-          ReadDate(field, form_.dates, days) == DateKind::kDate)
-        dates_.insert(column.second);
-      return !IsMissing(field);
-    });
-  }
-  // Returns the columns whose first value is a date.
-  const std::set<std::string>& dates() const { return dates_; }
-  // Adds to `notes` which columns of numbers have text in them.
-  absl::StatusOr<std::vector<v1::ColumnSummary>> Finish(
-      std::vector<std::string>* notes) && {
-    std::vector<v1::ColumnSummary> columns;
-    for (const auto& column : columns_) {
-      const std::string example = BeginningOf(column->first_text());
-      PARLEY_ASSIGN_OR_RETURN(columns.emplace_back(),
-                              std::move(*column).Finish());
-      const v1::ColumnSummary& made = columns.back();
-      Timestamp ignored;
-      if (ReadTimestamp(example, form_.dates, ignored) ==
-          DateKind::kShortYear) {
-        notes->push_back(
-            absl::StrCat("column ", made.name(), " has dates such as ", example,
-                         ", which count as text because they lack the century; "
-                         "export them as 2026-12-23"));
-      }
-      if (made.texts() == 0 || made.numbers() < made.texts()) continue;
-      notes->push_back(absl::StrCat(
-          "column ", made.name(), " has ", made.numbers(), " numbers and ",
-          made.texts(), " non-numeric values, such as ", example,
-          "; correct them, or if they are categories, declare the "
-          "column as text in the run file's data.prepare"));
-    }
-    return columns;
-  }
-
- private:
-  FieldForm form_;
-  std::map<size_t, std::string> undecided_;
-  std::set<std::string> dates_;
-  std::vector<std::unique_ptr<ColumnSummarizer>> columns_;
-};
+  if (column.texts() == 0 || column.numbers() < column.texts()) return;
+  doubts.push_back(absl::StrCat(
+      "column ", column.name(), " has ", column.numbers(), " numbers and ",
+      column.texts(), " non-numeric values, such as ", example,
+      "; correct them, or if they are categories, declare the "
+      "column as text in the run file's data.prepare"));
+}
 
 void CountLabels(const SourceTargets& targets, DataProfile* profile) {
   std::map<double, int64_t> rows;
@@ -127,17 +87,6 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
                    });
 }
 
-absl::StatusOr<int64_t> CountLackingTargets(const CsvOptions& source) {
-  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(source));
-  const CsvLayout& layout = rows.layout();
-  int64_t lacking = 0;
-  while (true) {
-    PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
-    if (!more) return lacking;
-    if (layout.IsMissingTarget(rows.fields()[*layout.target])) ++lacking;
-  }
-}
-
 // Shortens and escapes `text` so that it fits on one comment line.
 std::string Shown(const std::string& text) {
   return absl::Utf8SafeCEscape(
@@ -161,7 +110,7 @@ std::string TextsOf(const Counts& texts, int64_t all) {
 using ProfileRow = std::vector<std::string>;
 
 ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows,
-                        bool dates) {
+                        ColumnType type) {
   const std::string missing =
       column.missing() == 0
           ? "-"
@@ -169,12 +118,13 @@ ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows,
                             100.0 * static_cast<double>(column.missing()) /
                                 static_cast<double>(rows));
   const int64_t there = column.numbers() + column.texts();
-  if (there == 0) return {Shown(column.name()), "empty", missing, ""};
-  if (column.texts() > 0) {
-    return {Shown(column.name()), "text", missing,
+  if (type == ColumnType::kUnknown)
+    return {Shown(column.name()), "empty", missing, ""};
+  if (type == ColumnType::kText || type == ColumnType::kBoolean) {
+    return {Shown(column.name()), NameOfColumnType(type), missing,
             TextsOf(column.text(), there)};
   }
-  if (dates) {
+  if (type == ColumnType::kDate) {
     return {Shown(column.name()), "dates", missing,
             absl::StrCat(TimestampText({std::floor(column.low())}), " to ",
                          TimestampText({std::floor(column.high())}))};
@@ -197,31 +147,36 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source) {
   // Rows without a target are no reason to stop.
   if (has_target) source.required = {source.target};
   if (profile.source.skip_missing) source.maker = NoFeatures();  // as a run
-  Profiler profiler;
-  PARLEY_ASSIGN_OR_RETURN(SourceTargets targets,
-                          ListenToCsv(source, RowFilter(), profiler));
-  profile.dates = profiler.dates();
-  PARLEY_ASSIGN_OR_RETURN(profile.columns,
-                          std::move(profiler).Finish(&targets.doubts));
-  profile.rows = static_cast<int64_t>(targets.values.size());
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(source));
+  TableSummarizer table(rows.layout(), AutomaticPreparation(/*min_rows=*/1),
+                        {});
+  PARLEY_ASSIGN_OR_RETURN(
+      SourceTargets targets,
+      VisitCsvRows(source, rows, RowFilter(),
+                   [&table](const TableRow& row) { table.Add(row); }));
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, table.Finish());
+  for (int i = 0; i < summary.column_size(); ++i) {
+    const ColumnSummarizer& column = table.features()[i].summarizer;
+    DoubtTexts(summary.column(i), BeginningOf(column.first_text()),
+               targets.doubts);
+    profile.columns.push_back(std::move(*summary.mutable_column(i)));
+    profile.types.push_back(column.type());
+  }
+  profile.rows = summary.rows();
+  if (!source.skip_missing) profile.lacking_targets = targets.counts.incomplete;
   if (has_target) CountLabels(targets, &profile);
   if (has_target && profile.whole && !profile.real) {
     // They may be the codes of classes, such as 0420 and 420.
     source.numerals = CsvOptions::Numerals::kClassNames;
-    Profiler unused;
-    PARLEY_ASSIGN_OR_RETURN(
-        const SourceTargets classes,
-        ListenToCsv(source, RowFilter(absl::Span<const int64_t>()), unused));
+    source.maker = NoFeatures();
+    PARLEY_ASSIGN_OR_RETURN(const SourceTargets classes,
+                            LoadCsvTargets(source));
     profile.labels.clear();
     CountLabels(classes, &profile);
   }
   profile.notes = std::move(targets.notes);
   for (const std::string& doubt : targets.doubts) {
     profile.notes.push_back("warning: " + doubt);
-  }
-  if (has_target && !profile.source.skip_missing) {
-    PARLEY_ASSIGN_OR_RETURN(profile.lacking_targets,
-                            CountLackingTargets(profile.source));
   }
   return profile;
 }
@@ -234,10 +189,9 @@ std::string TableOf(const DataProfile& profile) {
   }
   absl::StrAppend(&text, "#\n");
   std::vector<ProfileRow> rows = {{"column", "kind", "missing", "values"}};
-  for (const v1::ColumnSummary& column : profile.columns) {
-    rows.push_back(ProfileRowOf(column, profile.rows,
-                                profile.dates.contains(column.name())));
-  }
+  for (size_t i = 0; i < profile.columns.size(); ++i)
+    rows.push_back(
+        ProfileRowOf(profile.columns[i], profile.rows, profile.types[i]));
   if (!profile.source.target.empty()) {
     rows.push_back(
         {Shown(profile.source.target), "target", "-",

@@ -3,12 +3,12 @@
 #define PARLEY_MODULES_TABLES_CLI_DATA_PROFILE_H_
 
 #include <cstdint>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "modules/tables/csv/csv.h"
+#include "modules/tables/csv/typed_csv.h"
 #include "parley/v1/summary.pb.h"
 
 namespace parley {
@@ -19,7 +19,7 @@ struct DataProfile {
   int64_t rows = 0;
   int64_t lacking_targets = 0;  // further rows, unless source.skip_missing
   std::vector<v1::ColumnSummary> columns;  // in order, without the target
-  std::set<std::string> dates;  // The columns whose numbers are days.
+  std::vector<ColumnType> types;           // One for each of `columns`.
   // `real` is true for a continuous target. Otherwise `labels` has the row
   // count of each class, most frequent first, or is empty if there is no
   // target.

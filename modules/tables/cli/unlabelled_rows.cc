@@ -125,22 +125,21 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
       return hand_over();
     }
     for (size_t i = 0; i < layout.features.size(); ++i) {
-      const absl::string_view field = rows.fields()[layout.features[i]];
-      if (prepared) foreign.Add(i, field, layout.form());
-      const auto& maker = IsMissing(field) ? strict : csv.maker;
+      const TableCell cell = rows.row()[layout.features[i]];
+      if (prepared) foreign.Add(i, cell);
+      const auto& maker = cell.WithNone(false).missing() ? strict : csv.maker;
       const char* const wrong =
-          maker ? maker->Make(i, field, layout.form(), row.data())
-                : ReadNumber(field, layout.decimal, row[i]);
+          maker ? maker->Make(i, cell, row.data()) : cell.ToNumber(row[i]);
       if (wrong == nullptr) continue;
       return rows.Error(absl::StrCat("column ",
                                      layout.names[layout.features[i]], ": '",
-                                     field.substr(0, 40), "' ", wrong));
+                                     cell.field().substr(0, 40), "' ", wrong));
     }
     if (layout.duration) {
-      const absl::string_view field = rows.fields()[*layout.duration];
-      if (ReadNumber(field, layout.decimal, row.back()) || row.back() <= 0) {
+      const TableCell cell = rows.row()[*layout.duration];
+      if (cell.ToNumber(row.back()) || row.back() <= 0) {
         return rows.Error(absl::StrCat("column ", csv.duration, ": '",
-                                       field.substr(0, 40),
+                                       cell.field().substr(0, 40),
                                        "' is not a positive exposure"));
       }
     }
@@ -254,7 +253,7 @@ absl::Status WritePredictionColumn(
     if (!more) break;
     line = data.alone ? "" : InputLine(rows);
     double value = 0;
-    if (ReadNumber(rows.fields()[layout.features[0]], layout.decimal, value)) {
+    if (rows.row()[layout.features[0]].ToNumber(value)) {
       AddCell(style, "NA", &line);
       ++unknown;
     } else {

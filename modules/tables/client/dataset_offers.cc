@@ -20,7 +20,6 @@
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/base/text_mark.h"
 #include "common/base/utf8.h"
 #include "common/config/run_queries.h"
 #include "common/data/spelling.h"
@@ -60,7 +59,7 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
       CsvRows rows,
       OpenColumns(*csv, {dataset.columns().begin(), dataset.columns().end()}));
   const std::vector<size_t>& places = rows.layout().features;
-  std::vector<ColumnTyper> typers = TypersOf(rows.layout());
+  std::vector<SqlColumn> typers = SqlColumnsOf(rows.layout());
   std::optional<size_t> unit;
   // The persons by column and level, up to rules.min_persons.
   std::map<size_t, std::map<std::string, std::set<std::string>>> persons;
@@ -74,15 +73,15 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
        !has_budget && (row < kRowsForTypes || !persons.empty()); ++row) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    const auto& fields = rows.fields();
+    const TableRow cells = rows.row();
     for (size_t i = 0; i < places.size() && row < kRowsForTypes; ++i)
-      typers[i].Add(fields[places[i]]);
+      typers[i].Add(cells[places[i]]);
     for (auto& [i, levels] : persons) {
-      if (rows.layout().IsMissingIn(places[i], fields[places[i]])) continue;
-      const auto level = levels.find(std::string(Unmarked(fields[places[i]])));
+      if (cells.missing(places[i])) continue;
+      const auto level = levels.find(std::string(cells[places[i]].text()));
       if (level != levels.end() &&
           std::ssize(level->second) < rules.min_persons)
-        level->second.insert(unit ? std::string(fields[*unit])
+        level->second.insert(unit ? std::string(cells.field(*unit))
                                   : absl::StrCat(row));
     }
   }

@@ -11,9 +11,7 @@
 #include "absl/strings/string_view.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
-#include "common/data/csv/csv_number.h"
 #include "common/data/hooks.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
@@ -88,8 +86,7 @@ class Targets {
   Targets(const CsvOptions& options, const CsvLayout& layout)
       : labels_(options.labels),
         outcome_(options.outcome),
-        numerals_(options.numerals),
-        decimal_(layout.decimal) {
+        numerals_(options.numerals) {
     // Declared categories may mix numerals and words, as 1, 2 and "3 or more".
     if (layout.target && *layout.target < layout.declared.size() &&
         !std::ranges::all_of(layout.declared[*layout.target].levels,
@@ -105,11 +102,14 @@ class Targets {
 
   // What is wrong with the next row's target as a T, or null.
   template <typename T>
-  const char* Add(absl::string_view field) {
-    if (!are_text_) are_text_ = !IsNumeral(field) && !IsNumberHere(field);
+  const char* Add(const TableCell& cell) {
+    // Yes and no are names of classes.
+    if (!are_text_)
+      are_text_ = !IsNumeral(cell.field()) &&
+                  cell.content() != TableCell::Kind::kNumber;
     if (!*are_text_) {
-      T narrow;
-      const char* const wrong = ReadNumber(field, decimal_, narrow);
+      T narrow = 0;
+      const char* const wrong = cell.ToNumber(narrow);
       if (outcome_ == CsvOptions::Outcome::kEvent &&
           (wrong || (narrow != 0 && narrow != 1))) {
         return "must be 1 or yes for an event, and 0 or no for a censored row; "
@@ -121,22 +121,21 @@ class Targets {
       }
       if (!wrong && !labels_ &&
           numerals_ != CsvOptions::Numerals::kQuantities) {
-        texts_.Add(TruthOf(field) ? absl::StrCat(narrow) : Code(field));
+        texts_.Add(cell.truth() ? absl::StrCat(narrow) : Code(cell));
       }
-      return wrong ? wrong
-                   : ReadNumber(field, decimal_, values_.emplace_back());
+      return wrong ? wrong : cell.ToNumber(values_.emplace_back());
     }
-    const std::string text = std::string(Unmarked(field));
+    const std::string text(cell.text());
     if (labels_) {
       auto found = std::lower_bound(labels_->begin(), labels_->end(), text);
       if (found == labels_->end() || *found != text) {
-        found = std::ranges::find(*labels_, Code(field), ComposedText);
+        found = std::ranges::find(*labels_, Code(cell), ComposedText);
       }
       if (found == labels_->end()) return "is not a label of the training set";
       values_.push_back(static_cast<double>(found - labels_->begin()));
       return nullptr;
     }
-    if (IsNumeral(field)) {
+    if (IsNumeral(cell.field())) {
       return "is a number, but the first row's target is text; labels must be "
              "all numbers or all text";
     }
@@ -171,20 +170,14 @@ class Targets {
   }
 
  private:
-  std::string Code(absl::string_view field) const {
-    return std::string(WithoutZeroFraction(CodeText(field, decimal_)));
-  }
-
-  // A number by the file's own marks; yes and no are names of classes.
-  bool IsNumberHere(absl::string_view text) const {
-    double ignored;
-    return !TruthOf(text) && ReadNumber(text, decimal_, ignored) == nullptr;
+  static std::string Code(const TableCell& cell) {
+    return std::string(WithoutZeroFraction(cell.Category()));
   }
 
   std::optional<std::vector<std::string>> labels_;
   const CsvOptions::Outcome outcome_;
   const CsvOptions::Numerals numerals_;
-  const Decimal decimal_;
+
   std::optional<bool> are_text_;  // none: no row yet
   std::vector<double> values_;
   Texts texts_;
@@ -219,27 +212,25 @@ struct Parsed {
 
 constexpr int64_t kRowsBeforeEstimate = 1000;
 
+using RowVisitor = std::optional<absl::FunctionRef<void(const TableRow&)>>;
+
 template <typename T>
 class Parser {
  public:
-  // With a listener no features are read.
-  Parser(const CsvOptions& options, RowFilter filter, CsvListener* listener,
-         CsvRows rows)
+  // With a visitor, no features are read.
+  Parser(const CsvOptions& options, CsvRows& rows, RowFilter filter,
+         RowVisitor visit)
       : options_(options),
         filter_(filter),
-        listener_(listener),
-        rows_(std::move(rows)),
+        visit_(visit),
+        rows_(rows),
         layout_(rows_.layout()),
         targets_(options, layout_),
         troubles_(options.path) {
-    if (listener != nullptr) {
-      listener->Begin(rows_.FeatureColumns(), form_);
-    } else if (options.maker != nullptr) {
+    if (!visit && options.maker != nullptr)
       made_.resize(options.maker->features());
-      row_.resize(made_.size());
-    } else {
-      row_.resize(layout_.features.size());
-    }
+    if (!visit)
+      row_.resize(options.maker ? made_.size() : layout_.features.size());
     if (options.keys_rows) keys_.emplace(options, layout_);
     parsed_.targets.features = static_cast<int64_t>(row_.size());
     if (layout_.duration) row_.emplace_back();
@@ -255,26 +246,40 @@ class Parser {
         return more.status();
       }
       if (!*more) break;
-      PARLEY_RETURN_IF_ERROR(TakeRow(rows_.fields()));
+      PARLEY_RETURN_IF_ERROR(TakeRow(rows_.row()));
     }
     PARLEY_RETURN_IF_ERROR(troubles_.ToStatus());
     return Finish();
   }
 
  private:
-  // What is wrong with the field of a feature's column, or null.
-  const char* ReadFeature(size_t i, absl::string_view field) {
-    if (listener_ != nullptr) return nullptr;
-    if (options_.maker == nullptr) {
-      return ReadNumber(field, layout_.decimal, row_[i]);
+  // Notes the values that are no features in `troubles_`.
+  absl::Status ReadFeatures(const TableRow& row) {
+    if (parsed_.targets.features == 0) return absl::OkStatus();
+    const FeatureMaker* const maker = options_.maker.get();
+    for (size_t i = 0; i < layout_.features.size(); ++i) {
+      const size_t column = layout_.features[i];
+      const TableCell cell = row[column];
+      const char* const wrong =
+          maker ? maker->Make(i, cell, made_.data()) : cell.ToNumber(row_[i]);
+      if (wrong != nullptr) {
+        troubles_.Add(rows_.line(), layout_.names[column], cell.field(),
+                      cell.WithNone(false).missing() ? nullptr : wrong);
+      } else if (options_.refuses_unknown && maker != nullptr &&
+                 !cell.WithNone(false).missing() && maker->Imputes(i, cell)) {
+        return Bad(column,
+                   "is a category that the training rows do not have, so the "
+                   "model cannot score it; remove such rows from data.test, or "
+                   "give them a known category");
+      }
     }
-    return options_.maker->Make(i, field, form_, made_.data());
+    return absl::OkStatus();
   }
 
   // Returns what is wrong with the row's exposure or time, or null.
-  const char* ReadDuration(absl::string_view field) {
+  const char* ReadDuration(const TableCell& cell) {
     T& x = row_[parsed_.targets.features];
-    if (const char* wrong = ReadNumber(field, layout_.decimal, x)) return wrong;
+    if (const char* wrong = cell.ToNumber(x)) return wrong;
     if (options_.outcome == CsvOptions::Outcome::kEvent) {
       return x >= 0 ? nullptr : "is negative, but a time must be >= 0";
     }
@@ -282,85 +287,62 @@ class Parser {
   }
 
   // Returns whether the maker imputes a value of the row, and counts the row.
-  bool CountImputed(const std::vector<absl::string_view>& fields) {
+  bool CountImputed(const TableRow& row) {
     for (size_t i = 0; i < layout_.features.size(); ++i) {
       const size_t column = layout_.features[i];
-      if (!options_.maker->Imputes(i, fields[column], form_)) continue;
+      if (!options_.maker->Imputes(i, row[column])) continue;
       if (imputed_++ == 0) first_imputed_ = column;
       return true;
     }
     return false;
   }
 
-  bool IsRefusedCategory(size_t feature, absl::string_view field) const {
-    return options_.refuses_unknown && !made_.empty() && !IsMissing(field) &&
-           options_.maker->Imputes(feature, field, form_);
-  }
-
   absl::Status Bad(size_t column, absl::string_view what) const {
-    return BadValue(rows_, layout_.names[column], rows_.fields()[column], what);
+    return BadValue(rows_, layout_.names[column], rows_.row().field(column),
+                    what);
   }
 
-  absl::Status TakeRow(const std::vector<absl::string_view>& fields) {
-    for (size_t i = 0; i < layout_.features.size(); ++i) {
-      const absl::string_view field = fields[layout_.features[i]];
-      const char* const wrong = ReadFeature(i, field);
-      if (wrong == nullptr && IsRefusedCategory(i, field)) {
-        return Bad(layout_.features[i],
-                   "is a category that the training rows do not have, so the "
-                   "model cannot score it; remove such rows from data.test, or "
-                   "give them a known category");
-      }
-      if (wrong == nullptr) continue;
-      const bool missing = IsMissing(field);
-      troubles_.Add(rows_.line(), layout_.names[layout_.features[i]], field,
-                    missing ? nullptr : wrong);
-    }
+  absl::Status TakeRow(const TableRow& row) {
+    PARLEY_RETURN_IF_ERROR(ReadFeatures(row));
     // What else is wrong comes after these are mended.
     if (troubles_.any()) return absl::OkStatus();
-    const absl::string_view target =
+    const TableCell target =
         layout_.target && !layout_.names[*layout_.target].empty()
-            ? fields[*layout_.target]
-            : "0";
+            ? row[*layout_.target]
+            : TableCell::Read("0");
     if (layout_.duration) {
-      const absl::string_view duration = fields[*layout_.duration];
-      if (const char* what = ReadDuration(duration)) {
+      if (const char* what = ReadDuration(row[*layout_.duration])) {
         return Bad(*layout_.duration, what);
       }
     }
     T* auxiliary = row_.data() + row_.size() - layout_.auxiliary.size();
     for (const size_t column : layout_.auxiliary) {
-      if (const char* what =
-              ReadNumber(fields[column], layout_.decimal, *auxiliary++)) {
+      if (const char* what = row[column].ToNumber(*auxiliary++)) {
         return Bad(column, what);
       }
     }
     if (layout_.group) {
-      const absl::string_view group = fields[*layout_.group];
+      const absl::string_view group = row.field(*layout_.group);
       if (group.empty()) return Bad(*layout_.group, "");
       groups_.Add(std::string(group));
     }
     if (layout_.unit) {
-      if (fields[*layout_.unit].empty()) return Bad(*layout_.unit, "");
-      if (layout_.unit != layout_.group) units_.emplace(fields[*layout_.unit]);
+      if (row.field(*layout_.unit).empty()) return Bad(*layout_.unit, "");
+      if (layout_.unit != layout_.group)
+        units_.emplace(row.field(*layout_.unit));
     }
-    if (target.empty()) return Bad(*layout_.target, "");
+    if (target.field().empty()) return Bad(*layout_.target, "");
     const bool keep = filter_.Keeps(targets_.rows());
     if (const char* what = targets_.template Add<T>(target)) {
       return Bad(*layout_.target, what);
     }
     if (keys_) parsed_.targets.row_keys.push_back(keys_->KeyOf(rows_));
     const bool marks = options_.marks_imputed && !made_.empty();
-    const bool imputed = marks && CountImputed(fields);
+    const bool imputed = marks && CountImputed(row);
     if (!keep) return absl::OkStatus();
     if (marks) parsed_.kept.imputed.push_back(imputed);
-    if (listener_ != nullptr) {
-      heard_.clear();
-      for (const size_t column : layout_.features) {
-        heard_.push_back(fields[column]);
-      }
-      listener_->Take(heard_);
-      listener_->See(rows_);
+    if (visit_) {
+      (*visit_)(row);
       return absl::OkStatus();
     }
     std::copy(made_.begin(), made_.end(), row_.begin());
@@ -372,7 +354,7 @@ class Parser {
           rows_.StratumLabel(layout_.auxiliary.back());
     }
     if (layout_.unit) {
-      kept.unit.push_back(KeyOfId(fields[*layout_.unit]));
+      kept.unit.push_back(KeyOfId(row.field(*layout_.unit)));
     }
     if (kept.dense.size() + row_.size() > kept.dense.capacity()) {
       PARLEY_RETURN_IF_ERROR(Reserve());
@@ -464,16 +446,16 @@ class Parser {
 
   const CsvOptions& options_;
   RowFilter filter_;
-  CsvListener* const listener_;  // null: none
-  CsvRows rows_;
+  const RowVisitor visit_;
+  CsvRows& rows_;
   const CsvLayout& layout_;
-  const FieldForm form_ = layout_.form();
+
   Targets targets_;
   Texts groups_;
   std::optional<CsvRowKeys> keys_;
   std::set<std::string> units_;
   CsvTroubles troubles_;
-  std::vector<absl::string_view> heard_;
+
   std::vector<double> made_;  // the row before it is rounded
   std::vector<T> row_;
   std::vector<int64_t> kept_rows_;
@@ -483,10 +465,9 @@ class Parser {
 };
 
 template <typename T>
-absl::StatusOr<Parsed<T>> Parse(const CsvOptions& options, RowFilter filter,
-                                CsvListener* listener = nullptr) {
+absl::StatusOr<Parsed<T>> Parse(const CsvOptions& options, RowFilter filter) {
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(options));
-  return Parser<T>(options, filter, listener, std::move(rows)).Parse();
+  return Parser<T>(options, rows, filter, std::nullopt).Parse();
 }
 
 }  // namespace
@@ -511,11 +492,11 @@ absl::StatusOr<std::pair<Examples<T>, SourceTargets>> LoadCsvWhole(
   return std::pair(std::move(parsed.kept), std::move(parsed.targets));
 }
 
-absl::StatusOr<SourceTargets> ListenToCsv(const CsvOptions& options,
-                                          RowFilter filter,
-                                          CsvListener& listener) {
+absl::StatusOr<SourceTargets> VisitCsvRows(
+    const CsvOptions& options, CsvRows& rows, RowFilter filter,
+    absl::FunctionRef<void(const TableRow&)> visit) {
   PARLEY_ASSIGN_OR_RETURN(Parsed<double> parsed,
-                          Parse<double>(options, filter, &listener));
+                          Parser<double>(options, rows, filter, visit).Parse());
   return std::move(parsed.targets);
 }
 

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -19,6 +20,7 @@
 #include "common/data/dataset.h"
 #include "common/data/row_filter.h"
 #include "common/data/targets.h"
+#include "modules/tables/csv/table_cell.h"
 
 namespace parley {
 
@@ -45,23 +47,12 @@ absl::StatusOr<std::pair<Examples<T>, SourceTargets>> LoadCsvWhole(
 
 class CsvRows;
 
-// Hears of rows as they stand in the file.
-class CsvListener {
- public:
-  virtual ~CsvListener() = default;
-  // Before the first row: of the columns that would be features.
-  virtual void Begin(const std::vector<std::string>& columns,
-                     FieldForm form) = 0;
-  // A row that the filter keeps, a field for each of them.
-  virtual void Take(absl::Span<const absl::string_view> fields) = 0;
-  // Follows each Take, for a listener that needs the row's other columns.
-  virtual void See(const CsvRows&) {}
-};
-
+// Checks `rows`, which were opened with `options`, as LoadCsvTargets does, but
+// leaves their features to `visit`. It gets each row that the filter keeps.
 // SourceTargets::features is 0.
-absl::StatusOr<SourceTargets> ListenToCsv(const CsvOptions& options,
-                                          RowFilter filter,
-                                          CsvListener& listener);
+absl::StatusOr<SourceTargets> VisitCsvRows(
+    const CsvOptions& options, CsvRows& rows, RowFilter filter,
+    absl::FunctionRef<void(const TableRow&)> visit);
 
 }  // namespace parley
 

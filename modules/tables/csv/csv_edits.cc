@@ -75,19 +75,16 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
                 **column);
     }
   }
-  // The options scale and type override what the layout has found.
-  for (const size_t place : layout.possible_codes)
-    edits.columns_[place].may_have_codes = true;
   for (const size_t place : layout.codes) edits.columns_[place].is_text = true;
   for (const auto& [name, factor] : options.scaled) {
     PARLEY_ASSIGN_OR_RETURN(Column* const column, find("scale", name));
-    column->is_text = column->may_have_codes = false;
+
     column->factor = column->factor.value_or(1) * factor;
   }
   for (const auto& [name, type] : options.types) {
     PARLEY_ASSIGN_OR_RETURN(Column* const column,
                             find("declare the type of", name));
-    column->may_have_codes = false;
+
     column->is_text = type == "text";
     column->is_number = type == "number" || type == "integer";
     column->is_boolean = type == "boolean";
@@ -140,7 +137,7 @@ void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
     // PostgreSQL prints NaN among numbers.
     if ((column.is_literal && !field.empty() && field != "NaN" &&
          IsMissing(field)) ||
-        (column.may_have_codes && HasLeadingZero(field)) ||
+
         (column.is_text && !IsMissing(field) && !IsMarkedText(field)))
       field = column.marked = absl::StrCat(kTextMark, field);
     if ((column.is_id || column.is_target) && field == "NA") field = "";

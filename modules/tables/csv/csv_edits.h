@@ -50,9 +50,9 @@ class CsvEdits {
     // By the type option.
     bool is_text = false, is_number = false, is_boolean = false;
     bool is_event = false;
-    bool may_have_codes = false;  // See CsvLayout::possible_codes.
-    bool is_literal = false;      // As in CsvLayout.
-    std::string marked;           // The latest marked field.
+
+    bool is_literal = false;  // As in CsvLayout.
+    std::string marked;       // The latest marked field.
     bool is_unit = false;
     // These are for files with declared columns. An ID loses its text mark. In
     // an ID or a target, only an empty field counts as missing, so NA becomes

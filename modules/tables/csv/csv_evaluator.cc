@@ -20,7 +20,7 @@ namespace parley {
 namespace {
 
 constexpr size_t kMostCachedKeys = 10'000;
-constexpr char kNotANumber[] = "is not a number";  // ReadNumber's message.
+constexpr char kNotANumber[] = "is not a number";  // ToNumber's message.
 constexpr char kNotADate[] =
     "is not a date such as 2020-12-31 or 2020-12-31 14:05:00+01:00; for "
     "another "
@@ -37,11 +37,11 @@ bool IsTextConstant(const Expression& x) {
   return x.op == Expression::Op::kConstant && x.type == Expression::Type::kText;
 }
 
-std::string ComparisonKey(absl::string_view text, FieldForm form) {
+std::string ComparisonKey(const TableCell& cell) {
   // Sites may export the same boolean as t or as TRUE.
-  if (const auto truth = TruthOf(text); truth && Unmarked(text).size() > 3)
+  if (const auto truth = cell.truth(); truth && cell.text().size() > 3)
     return *truth ? "t" : "f";
-  return std::string(WithoutZeroFraction(CodeText(text, form)));
+  return std::string(WithoutZeroFraction(cell.Category()));
 }
 
 // The rows have only the labels. Those such as Yes and 10 would be read as
@@ -108,19 +108,19 @@ double StratumKey(absl::string_view label) {
   return static_cast<double>(KeyOfId(label) >> 16);
 }
 
-CsvEvaluator::CsvEvaluator(const CsvLayout& layout, bool lenient)
+CsvEvaluator::CsvEvaluator(const CsvLayout& layout, const CsvOptions& options)
     : names_(layout.names),
-      form_(layout.form()),
-      has_words_(layout.keeps_none && !lenient
-                     ? layout.has_words
-                     : std::vector<bool>(names_.size())),
-      lenient_(lenient),
+      form_(layout.decimal, options.dates),
+      lenient_(options.lenient.has_value()),
       filter_(layout.filter),
       derived_(layout.derived),
       in_filter_(derived_.size()),
       as_numbers_(derived_.size()),
       values_(derived_.size()),
       written_(derived_.size()) {
+  form_.keeps_none = options.keeps_none;
+  for (const FieldForm& form : layout.forms)
+    has_words_.push_back(form.keeps_none && options.keeps_none && !lenient_);
   if (filter_) status_ = CheckLabelsAsNumbers(*filter_, layout);
   if (filter_) Prepare(*filter_, true);
   for (size_t i = derived_.size(); i-- > 0;) {
@@ -136,7 +136,8 @@ void CsvEvaluator::Prepare(Expression& x, bool in_filter) {
   if (x.op == Op::kDerived && in_filter) in_filter_[x.index] = true;
   if (x.op == Op::kFold && x.args.empty()) needs_row_key_ = true;
   if (IsTextConstant(x)) {
-    x.key = ComparisonKey(x.text, ValueOfCode(x.text) ? FieldForm() : form_);
+    x.key = ComparisonKey(
+        TableCell::Read(x.text, ValueOfCode(x.text) ? FieldForm() : form_));
   }
   for (Expression& arg : x.args) {
     Prepare(arg, in_filter);
@@ -151,10 +152,9 @@ void CsvEvaluator::Prepare(Expression& x, bool in_filter) {
   }
 }
 
-absl::StatusOr<bool> CsvEvaluator::Keeps(
-    absl::Span<const absl::string_view> fields) {
+absl::StatusOr<bool> CsvEvaluator::Keeps(const TableRow& row) {
   if (!status_.ok()) return status_;
-  fields_ = fields;
+  row_ = row;
   uncached_keys_.clear();
   if (!filter_) return true;
   for (size_t i = 0; i < derived_.size(); ++i) {
@@ -183,7 +183,7 @@ absl::string_view CsvEvaluator::Write(const Value& value, bool logical,
   if (value.kind == Value::kDate) {
     return buffer = TimestampText(value.timestamp());
   }
-  if (value.kind != Value::kNumber) return value.text;
+  if (value.kind != Value::kNumber) return value.cell.field();
   const double x = value.number + 0.0;
   if (logical) return x != 0 ? "TRUE" : "FALSE";
   if (std::isinf(x)) return lenient_ ? "" : x < 0 ? "-Inf" : "Inf";
@@ -207,13 +207,16 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
   switch (x.op) {
     case Op::kConstant:
       if (x.type == Type::kMissing) return {};
-      if (x.type == Type::kText) return {Value::kText, 0, x.text, x.key};
+      if (x.type == Type::kText)
+        return {Value::kText, 0, TableCell::Text(x.text), x.key};
       if (x.type != Type::kDate) return {Value::kNumber, x.number};
       return Dated({}, {x.number, absl::StrContains(x.text, ':'),
                         x.flag ? std::optional(0) : std::nullopt});
-    case Op::kColumn:
-      if (IsMissing(fields_[x.index], has_words_[x.index])) return {};
-      return {Value::kField, 0, fields_[x.index], {}, x.index};
+    case Op::kColumn: {
+      const TableCell cell = row_[x.index].WithNone(has_words_[x.index]);
+      if (cell.missing()) return {};
+      return {Value::kField, 0, cell, {}, x.index};
+    }
     case Op::kDerived:
       return values_[x.index];
     case Op::kSame:
@@ -277,12 +280,7 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
         return number(a.timestamp().DaysIn(0));
       }
       // Text becomes NA as in R, but an ambiguous number or date stays bad.
-      double days = 0;
-      const bool is_text =
-          given.kind == Value::kField &&
-          MarksOf(Unmarked(given.text)) == Marks::kNoNumber &&
-          ReadDate(given.text, form_.dates, days) == DateKind::kNone;
-      return is_text ? Value() : a;
+      return given.kind == Value::kField && given.cell.IsWord() ? Value() : a;
     }
     case Op::kAsDate:
     case Op::kAsTime:
@@ -294,17 +292,18 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
 CsvEvaluator::Value CsvEvaluator::AsDate(const Expression& x) {
   const bool keeps_time = x.op == Expression::Op::kAsTime;
   Value a = Evaluate(x.args[0]);
-  if (a.kind == Value::kField && a.text == kTextMark) return {};  // As in R.
+  const absl::string_view text = a.cell.field();
+  if (a.kind == Value::kField && text == kTextMark) return {};  // As in R.
   if (a.kind == Value::kField && !x.text.empty()) {
-    std::optional<Timestamp> read = ReadTimestampAs(a.text, x.text);
+    std::optional<Timestamp> read = ReadTimestampAs(text, x.text);
     // As in R, as.Date ignores a time that follows the format.
-    const size_t hour = a.text.substr(0, a.text.find(':')).find_last_of(" T");
-    for (const size_t end : {a.text.find(':'), hour}) {
+    const size_t hour = text.substr(0, text.find(':')).find_last_of(" T");
+    for (const size_t end : {text.find(':'), hour}) {
       if (read || keeps_time) break;
-      read = ReadTimestampAs(a.text.substr(0, end), x.text);
+      read = ReadTimestampAs(text.substr(0, end), x.text);
     }
     // Another site may write its dates in a form that needs no format.
-    if (!read && ReadTimestamp(a.text, DateOrder::kUnknown, read.emplace()) !=
+    if (!read && ReadTimestamp(text, DateOrder::kUnknown, read.emplace()) !=
                      DateKind::kDate) {
       return Bad(a, "does not have the given date format");
     }
@@ -377,7 +376,7 @@ CsvEvaluator::Value CsvEvaluator::Match(const Expression& x) {
     const Value b = Evaluate(x.args[i]);
     // The field is converted only once.
     if (a.kind == Value::kField && b.kind == Value::kText) {
-      a = {Value::kText, 0, a.text, KeyOf(a), a.column};
+      a = {Value::kText, 0, a.cell, KeyOf(a), a.column};
     } else if (b.kind < Value::kText) {
       a = Quantity(a);
     }
@@ -444,18 +443,20 @@ CsvEvaluator::Value CsvEvaluator::Fold(const Expression& x) {
 CsvEvaluator::Value CsvEvaluator::Predict(const Expression& x) {
   if (x.model == nullptr) return Bad({}, "needs the model of predict()");
   std::vector<std::string> buffers(x.args.size());
-  std::vector<absl::string_view> fields(x.args.size());
-  for (size_t i = 0; i < fields.size(); ++i) {
+  std::vector<TableCell> inputs(x.args.size());
+  for (size_t i = 0; i < inputs.size(); ++i) {
     const Expression& arg = x.args[i];
     const Value value = Evaluate(arg);
     if (value.kind == Value::kBad) return value;
     // The model knows whether a word such as None is one of its categories.
-    fields[i] =
-        arg.op == Expression::Op::kColumn
-            ? fields_[arg.index]
-            : Write(value, arg.type == Expression::Type::kLogical, buffers[i]);
+    inputs[i] = arg.op == Expression::Op::kColumn
+                    ? row_[arg.index]
+                    : TableCell::Read(
+                          Write(value, arg.type == Expression::Type::kLogical,
+                                buffers[i]),
+                          form_);
   }
-  const auto [value, error, input] = x.model->Predict(fields, form_);
+  const auto [value, error, input] = x.model->Predict(inputs);
   if (error != nullptr) return Bad(Evaluate(x.args[input]), error);
   return std::isnan(value) ? Value() : Value{Value::kNumber, value};
 }
@@ -469,7 +470,7 @@ CsvEvaluator::Value CsvEvaluator::StartsWith(const Value& a,
     return Bad({}, "is not a text, which startsWith needs");
   }
   const auto written = [](const Value& value) {
-    return ComposedText(absl::StripPrefix(value.text, kTextMark));
+    return ComposedText(absl::StripPrefix(value.cell.field(), kTextMark));
   };
   return {Value::kNumber, written(a).starts_with(written(prefix)) ? 1.0 : 0.0};
 }
@@ -478,23 +479,21 @@ CsvEvaluator::Value CsvEvaluator::Equal(Value a, Value b) {
   if (a.kind >= Value::kMissing || b.kind >= Value::kMissing) {
     return Mismatch(a, b);
   }
-  if (a.kind >= Value::kText && b.kind >= Value::kText &&
-      IsMarkedText(a.text) &&
-      (b.kind == Value::kText || IsMarkedText(b.text))) {
+  if (a.kind >= Value::kText && b.kind >= Value::kText && a.cell.is_literal() &&
+      (b.kind == Value::kText || b.cell.is_literal())) {
     // Numerals in a frame's strings are equal only as written.
     const bool same = KeyOf(a) == KeyOf(b) && !ValueOfCode(KeyOf(a));
-    return {Value::kNumber,
-            same || Unmarked(a.text) == Unmarked(b.text) ? 1.0 : 0.0};
+    return {Value::kNumber, same || a.cell.text() == b.cell.text() ? 1.0 : 0.0};
   }
   // So are the levels of a factor.
   if (a.kind == Value::kText && b.kind == Value::kText && !a.column &&
       !b.column && ValueOfCode(a.key)) {
-    return {Value::kNumber, Unmarked(a.text) == Unmarked(b.text) ? 1.0 : 0.0};
+    return {Value::kNumber, a.cell.text() == b.cell.text() ? 1.0 : 0.0};
   }
   if (a.kind != Value::kText && b.kind != Value::kText) {
     const Value x = Quantity(a), y = Comparable(x, Quantity(b));
     if (x.kind == y.kind && x.kind < Value::kMissing &&
-        !(a.kind == b.kind && IsLongCode(a.text))) {
+        !(a.kind == b.kind && IsLongCode(a.cell.field()))) {
       return {Value::kNumber, x.number == y.number ? 1.0 : 0.0};
     }
     if (a.kind != Value::kField || b.kind != a.kind ||
@@ -507,24 +506,24 @@ CsvEvaluator::Value CsvEvaluator::Equal(Value a, Value b) {
 
 CsvEvaluator::Value CsvEvaluator::Quantity(Value value) const {
   if (value.kind != Value::kField) return value;
-  Timestamp timestamp;
-  const DateKind date = ReadTimestamp(value.text, form_.dates, timestamp);
+  const TableCell cell = value.cell;
+  const DateKind date = cell.date_kind();
   if (date == DateKind::kUnclear) {
     return Bad(
         value,
         "is a date whose order is unknown; set the dates option to "
         "day_first or month_first, or convert it to the form 2020-12-31");
   }
-  if (date == DateKind::kDate) return Dated(value, timestamp);
+  if (date == DateKind::kDate) return Dated(value, cell.timestamp());
   value.kind = Value::kNumber;
-  const char* const wrong = ReadNumber(value.text, form_.decimal, value.number);
+  const char* const wrong = cell.ToNumber(value.number);
   if (wrong == nullptr) return value;
-  if (const std::optional<bool> truth = SqlTruthOf(value.text)) {
+  if (const std::optional<bool> truth = cell.sql_truth()) {
     value.number = *truth ? 1 : 0;
     return value;
   }
   if (date == DateKind::kShortYear) return Bad(value, kShortYear);
-  return IsNone(value.text) ? Value() : Bad(value, wrong);
+  return cell.is_none() ? Value() : Bad(value, wrong);
 }
 
 CsvEvaluator::Value CsvEvaluator::Dated(Value value,
@@ -576,19 +575,19 @@ CsvEvaluator::Value CsvEvaluator::Truth(const Expression& x) {
 absl::string_view CsvEvaluator::KeyOf(const Value& value) {
   if (value.kind != Value::kField) return value.key;
   auto& keys = compared_[*value.column].keys;
-  if (const auto known = keys.find(value.text); known != keys.end()) {
+  if (const auto known = keys.find(value.cell.field()); known != keys.end()) {
     return known->second;
   }
   std::string& key = keys.size() < kMostCachedKeys
-                         ? keys[value.text]
+                         ? keys[value.cell.field()]
                          : uncached_keys_.emplace_back();
-  return key = ComparisonKey(value.text, form_);
+  return key = ComparisonKey(value.cell);
 }
 
 CsvEvaluator::Value CsvEvaluator::Bad(Value value,
                                       absl::string_view what) const {
   if (lenient_) return {};
-  return {Value::kBad, 0, value.text, what, value.column};
+  return {Value::kBad, 0, value.cell, what, value.column};
 }
 
 // Returns the result of an operation whose arguments are incompatible.
@@ -610,7 +609,7 @@ absl::Status CsvEvaluator::Error(absl::string_view where,
   return absl::InvalidArgumentError(absl::StrCat(
       where, ": ",
       bad.column ? absl::StrCat("column ", names_[*bad.column], ": ",
-                                QuoteValue(Printable(bad.text, 40)))
+                                QuoteValue(Printable(bad.cell.field(), 40)))
                  : "a computed value",
       " ", bad.key,
       bad.key == kNotANumber

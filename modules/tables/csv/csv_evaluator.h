@@ -16,6 +16,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "modules/tables/csv/csv_layout.h"
+#include "modules/tables/csv/table_cell.h"
 #include "modules/tables/expressions/expression.h"
 
 namespace parley {
@@ -34,19 +35,19 @@ std::optional<size_t> LabelledSource(const Expression& x,
 double StratumKey(absl::string_view label);
 
 // A value that does not fit its operation, such as text in a sum, is an error
-// only if the result depends on it. If `lenient`, it is a missing value.
-// Thread-compatible.
+// only if the result depends on it. With options.lenient, it is a missing
+// value. Thread-compatible.
 class CsvEvaluator {
  public:
-  CsvEvaluator(const CsvLayout& layout, bool lenient);
+  CsvEvaluator(const CsvLayout& layout, const CsvOptions& options);
 
   // Whether fold() needs a key that identifies each row. Set it before Keeps.
   bool needs_row_key() const { return needs_row_key_; }
   void set_row_key(uint64_t key) { row_key_ = key; }
 
-  // Starts a row, and returns whether the filter keeps it. `fields` must stay
+  // Starts a row, and returns whether the filter keeps it. `row` must stay
   // valid for Derive. Errors name the column and the value.
-  absl::StatusOr<bool> Keeps(absl::Span<const absl::string_view> fields);
+  absl::StatusOr<bool> Keeps(const TableRow& row);
   // Writes the row's derived columns, which are valid until the next row.
   absl::Status Derive(absl::Span<absl::string_view> derived);
   // Returns the row's label (FitRequest.strata) in the derived column at
@@ -63,9 +64,9 @@ class CsvEvaluator {
     enum Kind { kNumber, kDate, kText, kField, kMissing, kBad };
     Kind kind = kMissing;
     double number = 0;
-    absl::string_view text = {};
-    absl::string_view key = {};         // Of a text; for kBad, what is wrong.
-    std::optional<size_t> column = {};  // If `text` is a field.
+    TableCell cell = {};         // The field or the text that it comes from.
+    absl::string_view key = {};  // Of a text; for kBad, what is wrong.
+    std::optional<size_t> column = {};  // If `cell` is a field.
     // These apply to a date, whose `number` is Timestamp::days.
     bool has_time = false;
     std::optional<int> zone = {};
@@ -110,8 +111,8 @@ class CsvEvaluator {
                           std::string& buffer) const;
 
   std::vector<std::string> names_;
-  FieldForm form_;
-  std::vector<bool> has_words_;  // See CsvLayout.
+  FieldForm form_;               // Of computed values.
+  std::vector<bool> has_words_;  // Whether None is a word in the column.
   bool lenient_;
   bool needs_row_key_ = false;
   uint64_t row_key_ = 0;
@@ -125,7 +126,7 @@ class CsvEvaluator {
   // those whose time of day was ignored in a comparison with a whole date.
   std::set<size_t> subtracted_times_, compared_times_;
 
-  absl::Span<const absl::string_view> fields_;
+  TableRow row_;
   std::vector<Value> values_;
   std::vector<std::string> written_;
   std::deque<std::string> uncached_keys_;

@@ -8,7 +8,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/printable.h"
@@ -17,6 +16,7 @@
 #include "common/base/utf8.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
+#include "modules/tables/csv/column_forms.h"
 #include "modules/tables/csv/csv_columns.h"
 #include "modules/tables/csv/csv_edits.h"
 #include "modules/tables/csv/csv_records.h"
@@ -61,9 +61,7 @@ class Finder {
     NoteUnnamedColumns();
     PARLEY_ASSIGN_OR_RETURN(const std::set<size_t> inputs,
                             AssignCsvColumns(options_, layout_));
-    PARLEY_RETURN_IF_ERROR(FindDecimal(inputs));
-    LookForNone();
-    LookForCodes();
+    PARLEY_RETURN_IF_ERROR(FindColumnForms(options_, inputs, layout_));
     if (!layout_.declared.empty()) {
       DoubtDeclared(inputs);
       PARLEY_ASSIGN_OR_RETURN(CsvEdits edits,
@@ -380,7 +378,7 @@ class Finder {
   // row names, and other programs end each row with a separator.
   absl::Status FitRows() {
     layout_.separator = sample_.separator;
-    layout_.dates = options_.dates;
+
     if (sample_.rows.empty()) return absl::OkStatus();
     const std::vector<std::string>& fields = sample_.rows[0].fields;
     if (fields.size() != layout_.names.size() + 1) return absl::OkStatus();
@@ -423,85 +421,6 @@ class Finder {
     }
   }
 
-  struct Seen {
-    int64_t line = 0;  // 0 if none has been seen
-    std::string text;
-  };
-
-  absl::Status FindDecimal(const std::set<size_t>& inputs) {
-    if (!layout_.declared.empty()) return absl::OkStatus();
-    const bool commas = layout_.separator == ',';
-    if (options_.decimal_comma) {
-      layout_.decimal =
-          *options_.decimal_comma ? Decimal::kComma : Decimal::kPoint;
-      return absl::OkStatus();
-    }
-    std::vector<size_t> columns = layout_.features;
-    columns.insert(columns.end(), inputs.begin(), inputs.end());
-    columns.insert(columns.end(), layout_.auxiliary.begin(),
-                   layout_.auxiliary.end());
-    if (!commas && layout_.target) columns.push_back(*layout_.target);
-    if (layout_.duration) columns.push_back(*layout_.duration);
-    std::erase_if(columns, [&](size_t i) { return i >= layout_.file_columns; });
-    const absl::Status found = FindDecimalIn(columns);
-    if (found.ok() || options_.lenient) return found;
-    // The columns that the run does not use may settle an ambiguous number.
-    columns.clear();
-    for (size_t i = 0; i < layout_.file_columns; ++i) {
-      if (!layout_.hidden[i]) columns.push_back(i);
-    }
-    return FindDecimalIn(columns).ok() ? absl::OkStatus() : found;
-  }
-
-  absl::Status FindDecimalIn(const std::vector<size_t>& columns) {
-    const bool commas = layout_.separator == ',';
-    Seen point, comma, either;
-    for (const CsvRow& row : sample_.rows) {
-      if (row.fields.size() != layout_.file_columns) continue;
-      for (const size_t column : columns) {
-        const std::string& text = row.fields[column];
-        // For speed, skip values that could only confirm the decimal point.
-        if (point.line > 0 && !absl::StrContains(text, ',')) continue;
-        if (comma.line > 0 && !absl::StrContains(text, '.')) continue;
-        if (text.find_first_of(".,") == text.npos) continue;
-        const Marks marks = MarksOf(text);
-        Seen* const seen = marks == Marks::kPoint    ? &point
-                           : marks == Marks::kComma  ? &comma
-                           : marks == Marks::kEither ? &either
-                                                     : nullptr;
-        // If commas separate the fields, a point is a decimal point.
-        if (seen == nullptr || seen->line > 0 ||
-            (seen == &either && commas && !absl::StrContains(text, ','))) {
-          continue;
-        }
-        *seen = {row.line, text};
-      }
-    }
-    if (point.line > 0 && comma.line > 0) {
-      return Error(
-          std::max(point.line, comma.line),
-          absl::StrCat("expected one kind of decimal separator, got both ",
-                       QuoteValue(point.text), " (line ", point.line, ") and ",
-                       QuoteValue(comma.text), " (line ", comma.line,
-                       "); set decimal_comma to true or false"));
-    }
-    if (comma.line > 0) {
-      layout_.decimal = Decimal::kComma;
-      Note("numbers use a decimal comma, as in ", comma.text);
-    } else if (point.line > 0) {
-      layout_.decimal = Decimal::kPoint;
-    } else if (either.line > 0) {
-      return Error(
-          either.line,
-          absl::StrCat("'", either.text,
-                       "' is ambiguous (decimal or thousands separator); set "
-                       "decimal_comma to true or false"));
-    } else {
-      layout_.decimal = commas ? Decimal::kPerhapsPoint : Decimal::kUnknown;
-    }
-    return absl::OkStatus();
-  }
-
   // Returns a sampled value of the column for which `is` holds, or null.
   template <typename Predicate>
   const std::string* FindValue(size_t column, Predicate is) const {
@@ -511,98 +430,6 @@ class Finder {
       }
     }
     return nullptr;
-  }
-
-  // None means "missing" among numbers, but among words it is usually a word.
-  void LookForNone() {
-    const auto is_number = [this](const std::string& text) {
-      double x = 0;
-      return ReadNumber(text, layout_.decimal, x) == nullptr ||
-             ReadDate(text, layout_.dates, x) != DateKind::kNone;
-    };
-    const auto is_word = [&is_number](const std::string& text) {
-      return !IsMissing(text) && !is_number(text);
-    };
-    layout_.keeps_none = options_.keeps_none;
-    layout_.has_words.assign(layout_.names.size(), options_.keeps_none);
-    for (size_t i = 0; i < layout_.file_columns; ++i) {
-      // With differential privacy, no row may decide how another is read.
-      if (options_.only_empty_is_missing == true && layout_.declared.empty() &&
-          (options_.lenient || FindValue(i, is_word) != nullptr ||
-           FindValue(i, is_number) == nullptr))
-        layout_.literal.push_back(i);
-      const bool keeps = options_.keeps_none && !options_.lenient;
-      layout_.has_words[i] = (keeps && FindValue(i, is_word) != nullptr) ||
-                             ((keeps || i == layout_.target) &&
-                              FindValue(i, is_number) == nullptr);
-    }
-    if (options_.keeps_none) return;
-    for (const size_t column : layout_.features) {
-      const std::string& name = layout_.names[column];
-      if (FindValue(column, is_number) != nullptr ||
-          options_.only_empty_is_missing == true)
-        continue;
-      const std::string* const none = FindValue(column, IsNone);
-      if (none == nullptr ||
-          std::ranges::any_of(options_.replaced, [&](const auto& replaced) {
-            return absl::StrReplaceAll(
-                       absl::StrCat(replaced.column, ":", replaced.from),
-                       {{" ", ""}}) ==
-                   absl::StrReplaceAll(absl::StrCat(name, ":", *none),
-                                       {{" ", ""}});
-          })) {
-        continue;
-      }
-      layout_.doubts.push_back(PrivateWarning(
-          "missing_values", name, "column ", name, ": ", *none,
-          " counts as a missing value; if it is a category, rename it in the "
-          "file or with csv:FILE,replace=",
-          name, ":", *none, "=absent"));
-    }
-  }
-
-  void DoubtPadded(const std::string& name) {
-    const auto is_named = [&name](const auto& option) {
-      return NameKey(option.first) == NameKey(name);
-    };
-    if (std::ranges::any_of(options_.types, is_named) ||
-        std::ranges::any_of(options_.scaled, is_named) ||
-        (options_.maker != nullptr && !options_.maker->columns().empty())) {
-      return;
-    }
-    layout_.doubts.push_back(
-        PublicWarning(kNumbersAsText, name, "column ", name,
-                      " has numbers with leading zeros, so they are read as "
-                      "categories; add type=",
-                      name, ":number if they are quantities, or type=", name,
-                      ":text if they are codes"));
-  }
-
-  // As numbers, postcodes such as 0420 would lose their zeros and get a slope.
-  void LookForCodes() {
-    if (options_.lenient || !layout_.declared.empty()) return;
-    const auto is_other = [](const std::string& text) {
-      return !IsMissing(text) &&
-             !std::ranges::all_of(text, absl::ascii_isdigit);
-    };
-    for (const size_t column : layout_.features) {
-      if (column >= layout_.file_columns || FindValue(column, is_other))
-        continue;
-      if (FindValue(column, HasLeadingZero) != nullptr) {
-        layout_.codes.push_back(column);
-        DoubtPadded(layout_.names[column]);
-        continue;
-      }
-      const std::string* const first = FindValue(
-          column, [](const std::string& text) { return !IsMissing(text); });
-      const auto has_other_width = [first](const std::string& text) {
-        return !IsMissing(text) && text.size() != first->size();
-      };
-      if (sample_.is_cut && first != nullptr && first->size() > 2 &&
-          FindValue(column, has_other_width) == nullptr) {
-        layout_.possible_codes.push_back(column);
-      }
-    }
   }
 
   const CsvOptions& options_;

@@ -23,12 +23,12 @@ inline constexpr char kNumbersAsText[] = "numbers_as_text";
 struct CsvLayout {
   char separator = ',';
   Decimal decimal = Decimal::kPoint;
-  DateOrder dates = DateOrder::kUnknown;
-  bool keeps_none = false;
-  FieldForm form() const {
-    FieldForm form(decimal, dates);
-    form.keeps_none = keeps_none;
-    return form;
+  // How each of `names` writes its values.
+  std::vector<FieldForm> forms = {};
+  // For readers of CsvRows::fields().
+  FieldForm form() const { return {decimal, forms[0].dates}; }
+  bool IsMissingIn(size_t column, absl::string_view field) const {
+    return IsMissing(field, forms[column].keeps_none);
   }
   int64_t header = 0;  // The header's line number, or 0 without a header.
   // One name per field, and then one per derived column. A column with an empty
@@ -54,21 +54,11 @@ struct CsvLayout {
   std::optional<size_t> unit = {};
   std::optional<size_t> duration = {};
   std::vector<size_t> features = {};
-  // For each column, whether None is a category or a class like any other.
-  std::vector<bool> has_words = {};
   // The columns in which a text such as NA is a value.
   std::vector<size_t> literal = {};
   // The features whose numbers are codes with leading zeros, and so are text.
   std::vector<size_t> codes = {};
-  // Those whose first rows have whole numbers of one width, so that such a code
-  // may still follow.
-  std::vector<size_t> possible_codes = {};
-  bool IsMissingIn(size_t column, absl::string_view field) const {
-    return IsMissing(field) && !(has_words[column] && IsNone(field));
-  }
-  bool IsMissingTarget(absl::string_view field) const {
-    return IsMissing(field, target && has_words[*target]);
-  }
+
   // Messages for the caller to log: what was detected, and warnings.
   std::vector<std::string> notes = {};
   Warnings doubts = {};

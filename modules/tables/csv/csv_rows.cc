@@ -33,7 +33,7 @@ CsvRows::CsvRows(const CsvOptions& options, CsvLayout layout,
       outcome_(options.outcome),
       copies_(!edits_.empty() || !layout_.derived.empty() || lenient_) {
   if (layout_.filter || !layout_.derived.empty()) {
-    evaluator_.emplace(layout_, lenient_.has_value());
+    evaluator_.emplace(layout_, options);
   }
   if (evaluator_ && evaluator_->needs_row_key()) {
     // Equal rows are different persons, and must not all be in one fold.
@@ -61,7 +61,7 @@ absl::StatusOr<bool> CsvRows::Next() {
     ++counts_.offered;
     if (evaluator_) {
       if (fold_key_) evaluator_->set_row_key(fold_key_(*this));
-      const absl::StatusOr<bool> keeps = evaluator_->Keeps(fields());
+      const absl::StatusOr<bool> keeps = evaluator_->Keeps(row());
       if (!keeps.ok()) return Error(keeps.status().message());
       if (!*keeps) {
         ++counts_.filtered_out;
@@ -84,9 +84,9 @@ absl::StatusOr<bool> CsvRows::Next() {
 }
 
 bool CsvRows::IsComplete() {
-  const std::vector<absl::string_view>& row = fields();
+  const TableRow values = row();
   for (const size_t column : layout_.required) {
-    if (layout_.IsMissingIn(column, row[column])) return false;
+    if (values.missing(column)) return false;
   }
   return !lenient_ || SuitsTraining();
 }
@@ -94,7 +94,7 @@ bool CsvRows::IsComplete() {
 bool CsvRows::SuitsTraining() {
   float x = 0;
   const auto is_number = [&](size_t column) {
-    return ReadNumber(replaced_[column], layout_.decimal, x) == nullptr;
+    return row()[column].ToNumber(x) == nullptr;
   };
   for (const auto& id : {layout_.group, layout_.unit}) {
     if (id && replaced_[*id].empty()) return false;
@@ -109,13 +109,14 @@ bool CsvRows::SuitsTraining() {
 
 // Also gives each class one spelling, since a mixture could be refused.
 bool CsvRows::SuitsAsTarget(absl::string_view& field) {
-  if (layout_.IsMissingTarget(field)) return false;
+  const TableCell target = row()[*layout_.target];
+  if (target.missing()) return false;
   if (!lenient_->checks_target) return true;
   double x = 0;
-  const bool is_number = ReadNumber(field, layout_.decimal, x) == nullptr &&
-                         std::isfinite(static_cast<float>(x));
+  const bool is_number =
+      target.ToNumber(x) == nullptr && std::isfinite(static_cast<float>(x));
   if (const auto& names = lenient_->class_names; !names.empty()) {
-    const std::string text = CodeText(field, layout_.decimal);
+    const std::string text = target.Category();
     auto name = std::ranges::find(names, text);
     if (name == names.end()) {
       name = std::ranges::find_if(names, [&](const std::string& each) {
@@ -133,7 +134,7 @@ bool CsvRows::SuitsAsTarget(absl::string_view& field) {
     if (x < 0 || x >= static_cast<double>(classes) || x != std::floor(x)) {
       return false;
     }
-  } else if (!TruthOf(field)) {
+  } else if (!target.truth()) {
     return outcome_ != CsvOptions::Outcome::kCount || x >= 0;
   }
   field = class_number_ = UsualDigits(x);

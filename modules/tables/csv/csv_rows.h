@@ -1,5 +1,5 @@
-// Reads a CSV file's data rows, applying the site's renames and replacements,
-// and then the run's row filter and derived columns.
+// Reads a table as rows of typed values. It applies the site's renames and
+// replacements, and then the run's row filter and derived columns.
 #ifndef PARLEY_MODULES_TABLES_CSV_CSV_ROWS_H_
 #define PARLEY_MODULES_TABLES_CSV_CSV_ROWS_H_
 
@@ -16,6 +16,7 @@
 #include "modules/tables/csv/csv_evaluator.h"
 #include "modules/tables/csv/csv_layout.h"
 #include "modules/tables/csv/data_records.h"
+#include "modules/tables/csv/table_cell.h"
 
 namespace parley {
 
@@ -32,6 +33,9 @@ class CsvRows {
   // returns false at the end. Passes on the errors of DataRecords and
   // CsvEvaluator.
   absl::StatusOr<bool> Next();
+  // Returns the values of layout().names, which are valid until the next call
+  // of Next().
+  TableRow row() const { return {fields(), layout_.forms}; }
   // Returns one field per layout().names, after replacements. Trailing unnamed
   // columns may be absent. Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const {
@@ -43,7 +47,7 @@ class CsvRows {
   }
   // Counts the rows up to the current one.
   const RowCounts& counts() const { return counts_; }
-  // Returns the fields before replacements.
+  // Returns the file's own fields, to copy the row or to hash it.
   const std::vector<absl::string_view>& written() const {
     return records_.current().fields();
   }

@@ -15,6 +15,9 @@ namespace parley {
 namespace {
 
 constexpr size_t kHeaderWithin = 50;  // rows
+constexpr size_t kMostSampledRows = 1000;
+// A wider table has enough evidence of its header in fewer rows.
+constexpr size_t kMostSampledFields = 200'000;
 
 size_t CountFilled(const CsvRow& row) {
   return row.fields.size() -
@@ -32,7 +35,9 @@ absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
   PARLEY_ASSIGN_OR_RETURN(CsvRecords records,
                           CsvRecords::Open(path, separator, table));
   CsvSample sample{.separator = separator};
-  while (sample.rows.size() < CsvSample::kRows) {
+  size_t fields = 0;
+  while (sample.rows.size() < kMostSampledRows &&
+         (fields < kMostSampledFields || sample.rows.size() <= kHeaderWithin)) {
     const absl::StatusOr<bool> more = records.Next();
     if (absl::IsInvalidArgument(more.status()) && !records.has_invalid_text()) {
       sample.wrong = more.status();
@@ -40,10 +45,11 @@ absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
     }
     PARLEY_RETURN_IF_ERROR(more.status());
     if (!*more) break;
+    fields += records.fields().size();
     sample.rows.push_back(
         {records.line(), {records.fields().begin(), records.fields().end()}});
   }
-  sample.is_cut = sample.rows.size() == CsvSample::kRows;
+
   sample.declared = records.declared();
   sample.notes = records.notes();
   return sample;

@@ -20,17 +20,16 @@ struct CsvRow {
 };
 
 struct CsvSample {
-  static constexpr size_t kRows = 1000;  // The maximum.
-
   char separator;
   std::vector<CsvRow> rows = {};
-  bool is_cut = false;      // The file may have more rows.
+
   absl::Status wrong = {};  // The parse error that ended the sample, if any.
   std::vector<ColumnInfo> declared = {};
   std::vector<std::string> notes = {};
 };
 
-// Passes on InputFile's errors.
+// Reads up to 1,000 rows, but fewer of a wide table. Passes on InputFile's
+// errors.
 absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path, char separator,
                                         const TableLocation& table = {});
 

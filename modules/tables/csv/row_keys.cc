@@ -32,7 +32,7 @@ CsvRowKeys::CsvRowKeys(const CsvOptions& options, const CsvLayout& layout) {
 uint64_t CsvRowKeys::KeyOf(const CsvRows& rows) const {
   const CsvLayout& layout = rows.layout();
   if (layout.group) {
-    return KeyOfId(ComposedText(rows.fields()[*layout.group]));
+    return KeyOfId(ComposedText(rows.row().field(*layout.group)));
   }
   return KeyOfValues(rows);
 }

@@ -3,7 +3,6 @@
 #include "absl/strings/match.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
-#include "modules/tables/prepare/column_summarizer.h"
 
 namespace parley {
 
@@ -30,10 +29,9 @@ Categories::Categories(const v1::PreparedText& as)
   }
 }
 
-std::optional<int> Categories::Find(absl::string_view field,
-                                    FieldForm form) const {
+std::optional<int> Categories::Find(const TableCell& cell) const {
   const std::string text =
-      as_written_ ? CodeText(field, form) : FieldText(field, form);
+      as_written_ ? cell.Category() : cell.CategoryByValue();
   auto found = indices_.find(text);
   if (found == indices_.end()) {
     found = as_written_ ? indices_.find(WithoutZeroFraction(text))
@@ -43,12 +41,10 @@ std::optional<int> Categories::Find(absl::string_view field,
   return found->second;
 }
 
-std::optional<int> Categories::FindLevel(absl::string_view field,
-                                         FieldForm form) const {
-  if (const std::optional<int> index = Find(field, form)) return index;
+std::optional<int> Categories::FindLevel(const TableCell& cell) const {
+  if (const std::optional<int> index = Find(cell)) return index;
   double x = 0;
-  if (!reference_truth_ || ReadNumber(field, form.decimal, x) != nullptr ||
-      (x != 0 && x != 1)) {
+  if (!reference_truth_ || cell.ToNumber(x) != nullptr || (x != 0 && x != 1)) {
     return std::nullopt;
   }
   return (x == 1) == *reference_truth_ ? kReference : 0;

@@ -1,4 +1,4 @@
-// Matches CSV fields to the categories of a prepared text column.
+// Matches a table's values to the categories of a prepared text column.
 #ifndef PARLEY_MODULES_TABLES_PREPARE_CATEGORIES_H_
 #define PARLEY_MODULES_TABLES_PREPARE_CATEGORIES_H_
 
@@ -7,7 +7,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv/csv_number.h"
+#include "modules/tables/csv/table_cell.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -23,13 +23,16 @@ class Categories {
 
   explicit Categories(const v1::PreparedText& as = {});
 
-  // Returns the index of the field's category in as.text(), or kReference, or
+  // Returns the index of the value's category in as.text(), or kReference, or
   // nullopt if it has none.
-  std::optional<int> Find(absl::string_view field, FieldForm form) const;
+  std::optional<int> Find(const TableCell& cell) const;
 
   // Like Find, for a formula's factor. If its only levels are no and yes, or
   // false and true, it takes all such words in any case, and 0 and 1.
-  std::optional<int> FindLevel(absl::string_view field, FieldForm form) const;
+  std::optional<int> FindLevel(const TableCell& cell) const;
+  std::optional<int> FindLevel(absl::string_view field, FieldForm form) const {
+    return FindLevel(TableCell::Read(field, form));
+  }
 
  private:
   bool as_written_;

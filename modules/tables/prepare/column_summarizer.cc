@@ -1,16 +1,12 @@
 #include "modules/tables/prepare/column_summarizer.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <tuple>
 #include <utility>
 
-#include "absl/hash/hash.h"
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "common/base/text_mark.h"
 #include "common/data/csv/codes.h"
 #include "modules/tables/prepare/declared.h"
 
@@ -19,18 +15,6 @@ namespace {
 
 // The largest magnitude allowed. Its square is far from overflowing a double.
 constexpr double kMost = 1e120;
-
-// Each deferred value sets one of this many bits. The number of set bits is a
-// lower bound on the number of distinct values.
-constexpr size_t kHashBits = 1 << 14;
-
-constexpr char kUnclearDate[] =
-    "is a date, but the order of day and month is unknown: set dates to "
-    "day_first or month_first, or convert it to the form 2020-12-31";
-
-bool MayBeNumber(absl::string_view field) {
-  return std::ranges::any_of(field, absl::ascii_isdigit);
-}
 
 template <typename Queue>
 void KeepMost(Queue& queue, double x, size_t most) {
@@ -44,37 +28,13 @@ void KeepMost(Queue& queue, double x, size_t most) {
 
 }  // namespace
 
-std::string FieldText(absl::string_view field, FieldForm form) {
-  double x;
-  field = Unmarked(field);
-  if (!MayBeNumber(field) || ReadNumber(field, form.decimal, x) != nullptr) {
-    return std::string(field);
-  }
-  if (x == 0) x = 0;  // Turns -0 into 0.
-  char text[32];
-  const auto end = std::to_chars(text, text + sizeof text, x).ptr;
-  return std::string(text, end);
-}
-
 const std::string& TextOf(const v1::TextCount& value, bool as_written) {
   return as_written && !value.written().empty() ? value.written()
                                                 : value.text();
 }
 
-const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
-                         double& x) {
-  const bool has_point =
-      form.decimal == Decimal::kPoint || form.decimal == Decimal::kPerhapsPoint;
-  if (double quick = 0; has_point && !log && ParseShortNumber(field, quick)) {
-    x = quick;
-    return nullptr;
-  }
-  if (const char* wrong = ReadNumber(field, form.decimal, x)) {
-    if (!MayBeNumber(field)) return wrong;
-    const DateKind date = ReadDate(field, form.dates, x);
-    if (date == DateKind::kUnclear) return kUnclearDate;
-    if (date == DateKind::kNone) return wrong;
-  }
+const char* ReadPrepared(const TableCell& cell, bool log, double& x) {
+  if (const char* const wrong = cell.ToQuantity(x)) return wrong;
   if (std::fabs(x) > kMost) return "is too large";
   if (!log) return nullptr;
   if (x <= -1) {
@@ -91,42 +51,39 @@ ColumnSummarizer::ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows)
                         as_.number().missing() == v1::PrepareNumber::MEDIAN),
       texts_wanted_(!as_.has_number() && !IsDeclared(as_)) {}
 
-double ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
-  if (IsMissing(field, form.keeps_none && !as_.has_number())) {
-    ++missing_;
-    return NAN;
-  }
-  double x = 0;
-  const bool is_text =
-      as_.has_text() || (IsMarkedText(field) && !as_.has_number());
-  const char* const wrong =
-      is_text ? "" : ReadPrepared(field, form, as_.number().log(), x);
-  if (wrong == nullptr) {
-    AddNumber(x);
-    if (deferred_) {
-      DeferText(field, form, x);
-      return x;
+double ColumnSummarizer::Add(const TableCell& given) {
+  // The run file's choice overrides the table's type.
+  TableCell cell = given;
+  if (as_.has_number()) cell = given.WithNone(false).WithLiteral(false);
+  if (as_.has_text()) cell = given.WithLiteral(true);
+  double x = NAN;
+  if (!cell.missing()) {
+    // Under auto {}, only an unclear date is an error. Other texts are
+    // categories.
+    const bool must_be_number =
+        as_.has_number() ||
+        (!cell.is_literal() && cell.date_kind() == DateKind::kUnclear);
+    const bool is_text =
+        cell.kind() == TableCell::Kind::kText && !must_be_number;
+    const char* const wrong =
+        is_text ? "" : ReadPrepared(cell, as_.number().log(), x);
+    if (wrong == nullptr) {
+      AddNumber(x);
+    } else {
+      x = 0;
+      cell = cell.WithLiteral(true);
+      if (typer_.texts() == 0) first_text_ = std::string(cell.text());
+      if (must_be_number && wrong_.empty())
+        wrong_ =
+            absl::StrCat(QuoteValue(cell.text().substr(0, 40)), " ", wrong);
     }
-  } else {
-    x = 0;
-    StopDeferring();
-    if (++others_ == 1) first_text_ = std::string(Unmarked(field));
-    if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
-      wrong_ = absl::StrCat(QuoteValue(field.substr(0, 40)), " ", wrong);
-    }
   }
-  if (!texts_wanted_) return x;
-  AddText(field, form);
-  // A wide table with few rows or few values needs no memory for deferring.
-  constexpr int64_t kSample = 64;
-  if (numbers_ == kSample && others_ == 0 && texts_.size() > kSample / 2) {
-    deferred_ = {{}, {}, std::vector<bool>(kHashBits)};
-  }
+  typer_.Add(cell);
+  if (texts_wanted_ && !cell.missing()) CountValue(given);
   return x;
 }
 
 void ColumnSummarizer::AddNumber(double x) {
-  ++numbers_;
   sum_.Add(x);
   square_sum_.AddProduct(x, x);
   const auto most = static_cast<size_t>(min_rows_);
@@ -135,49 +92,35 @@ void ColumnSummarizer::AddNumber(double x) {
   if (quantiles_wanted_) quantiles_.Add(x);
 }
 
-void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
-  std::string code = CodeText(field, form);
-  decomposed_ = decomposed_ || (code != Unmarked(field) && !ValueOfCode(code));
-  marked_ = marked_ || IsMarkedText(field);
-  const auto found = texts_.find(code);
-  if (found != texts_.end()) {
-    ++found->second.rows;
-  } else if (texts_.size() < kMostTexts) {
-    texts_.emplace(std::move(code), Value{FieldText(field, form), 1});
+void ColumnSummarizer::CountValue(const TableCell& cell) {
+  double x = 0;
+  if (cell.IsPlainNumber() && cell.ToNumber(x) == nullptr &&
+      plain_numbers_.size() < kMostTexts) {
+    ++plain_numbers_[x];
   } else {
-    ++texts_left_out_;
+    CountCategory(cell, 1);
   }
   // A column with this many distinct numbers is not categorical.
-  if (others_ == 0 && texts_.size() > kMaxReported) {
+  if (typer_.texts() == 0 &&
+      texts_.size() + plain_numbers_.size() > kMaxReported) {
     texts_wanted_ = false;
     texts_.clear();
+    plain_numbers_.clear();
   }
 }
 
-void ColumnSummarizer::DeferText(absl::string_view field, FieldForm form,
-                                 double x) {
-  auto& [text, fields, hashes, distinct] = *deferred_;
-  text.append(field.data(), field.size());
-  fields.emplace_back(field.size(), form);
-  auto seen = hashes[absl::HashOf(x) % kHashBits];
-  distinct += seen ? 0 : 1;
-  seen = true;
-  if (distinct > kMaxReported) {  // There are at least as many spellings.
-    texts_wanted_ = false;
-    deferred_.reset();
-  } else if (fields.size() > 2 * distinct) {
-    StopDeferring();
+void ColumnSummarizer::CountCategory(const TableCell& cell, int64_t rows) {
+  std::string code = cell.Category();
+  decomposed_ = decomposed_ || (code != cell.text() && !ValueOfCode(code));
+  marked_ = marked_ || cell.is_literal();
+  const auto found = texts_.find(code);
+  if (found != texts_.end()) {
+    found->second.rows += rows;
+  } else if (texts_.size() < kMostTexts) {
+    texts_.emplace(std::move(code), Value{cell.CategoryByValue(), rows});
+  } else {
+    texts_left_out_ += rows;
   }
-}
-
-void ColumnSummarizer::StopDeferring() {
-  if (!deferred_) return;
-  absl::string_view text = deferred_->text;
-  for (const auto& [size, form] : deferred_->fields) {
-    if (texts_wanted_) AddText(text.substr(0, size), form);
-    text.remove_prefix(size);
-  }
-  deferred_.reset();
 }
 
 void ColumnSummarizer::ReportTexts(v1::ColumnSummary* summary) const {
@@ -218,19 +161,21 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
     return absl::InvalidArgumentError(
         absl::StrCat("column ", as_.name(), ": ", wrong_));
   }
-  StopDeferring();
+  for (const auto& [x, rows] : std::exchange(plain_numbers_, {}))
+    CountCategory(TableCell::Read(UsualDigits(x)), rows);
+  const int64_t numbers = typer_.quantities(), others = typer_.texts();
   v1::ColumnSummary summary;
   summary.set_name(as_.name());
   if (IsDeclared(as_)) return summary;
-  summary.set_numbers(numbers_);
-  summary.set_texts(others_);
-  summary.set_missing(missing_);
-  if (numbers_ >= min_rows_ && others_ == 0) {
+  summary.set_numbers(numbers);
+  summary.set_texts(others);
+  summary.set_missing(typer_.count(TableCell::Kind::kMissing));
+  if (numbers >= min_rows_ && others == 0) {
     *summary.mutable_sum() = sum_.ToProto();
     *summary.mutable_square_sum() = square_sum_.ToProto();
     // With fewer values, the two bounds would pass each other and approach the
     // extremes.
-    if (numbers_ - min_rows_ >= min_rows_ - 1) {
+    if (numbers - min_rows_ >= min_rows_ - 1) {
       summary.set_low(low_.top());
       summary.set_high(high_.top());
     }
@@ -240,9 +185,10 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
   }
   if (texts_wanted_) {
     ReportTexts(&summary);
-  } else if (others_ > 0) {
-    summary.set_other_texts(numbers_ + others_);
+  } else if (others > 0) {
+    summary.set_other_texts(numbers + others);
   }
+  texts_.clear();  // A wide table has thousands of these.
   return summary;
 }
 

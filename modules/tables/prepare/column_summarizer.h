@@ -13,25 +13,20 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv/csv_number.h"
 #include "common/measures/exact_sum.h"
+#include "modules/tables/csv/column_typer.h"
 #include "modules/tables/prepare/quantiles.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 
 namespace parley {
 
-// Returns a CSV field's category if numbers match by value: 1, 01, 1.0 and 1,0
-// all yield "1". If they match as written, it is CodeText.
-std::string FieldText(absl::string_view field, FieldForm form);
-
 // Returns the category of a reported value.
 const std::string& TextOf(const v1::TextCount& value, bool as_written);
 
-// Parses a number or date into `x`, applying log1p if `log` is set. Returns
-// null on success, or else a static description of the error.
-const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
-                         double& x);
+// Sets `x` to a number or date, applying log1p if `log` is set. Returns null on
+// success, or else a static description of the error.
+const char* ReadPrepared(const TableCell& cell, bool log, double& x);
 
 // Not thread-safe.
 class ColumnSummarizer {
@@ -46,7 +41,9 @@ class ColumnSummarizer {
 
   // Returns the number that it has summed, 0 for a text, or NaN if the value is
   // missing.
-  double Add(absl::string_view field, FieldForm form);
+  double Add(const TableCell& given);
+
+  ColumnType type() const { return typer_.type(); }
 
   // Returns the first non-numeric value, if any. It must not leave the site.
   const std::string& first_text() const { return first_text_; }
@@ -56,9 +53,8 @@ class ColumnSummarizer {
 
  private:
   void AddNumber(double x);
-  void AddText(absl::string_view field, FieldForm form);
-  void DeferText(absl::string_view field, FieldForm form, double x);
-  void StopDeferring();
+  void CountValue(const TableCell& cell);
+  void CountCategory(const TableCell& cell, int64_t rows);
   void ReportTexts(v1::ColumnSummary* summary) const;
 
   const v1::PrepareColumn as_;
@@ -66,29 +62,23 @@ class ColumnSummarizer {
   const bool quantiles_wanted_;
   bool texts_wanted_;
 
-  int64_t numbers_ = 0, others_ = 0, missing_ = 0;
+  ColumnTyper typer_;
   ExactSum sum_, square_sum_;
   // The min_rows_ lowest and the min_rows_ highest values.
   std::priority_queue<double> low_;
   std::priority_queue<double, std::vector<double>, std::greater<>> high_;
   Quantiles quantiles_;
   struct Value {
-    std::string text;  // The FieldText of its first row.
+    std::string text;  // The CategoryByValue of its first row.
     int64_t rows = 0;
   };
-  absl::flat_hash_map<std::string, Value> texts_;  // by CodeText
+  absl::flat_hash_map<std::string, Value> texts_;  // By category.
+  // The rows of plain numbers, whose categories are slow to spell and are
+  // seldom reported. Finish adds them to `texts_`.
+  absl::flat_hash_map<double, int64_t> plain_numbers_;
   bool marked_ = false;         // Whether a field is marked as text.
   bool decomposed_ = false;     // A text was not in Unicode's form NFC.
   int64_t texts_left_out_ = 0;  // rows
-  // Fields wait here as long as they look like measurements, whose
-  // spellings are slow to count and are never reported.
-  struct Deferred {
-    std::string text;  // All fields, one after another.
-    std::vector<std::pair<uint32_t, FieldForm>> fields;  // With their sizes.
-    std::vector<bool> hashes;                            // Of their values.
-    size_t distinct = 0;  // The bits that are set.
-  };
-  std::optional<Deferred> deferred_;
   std::string wrong_;
   std::string first_text_;
 };

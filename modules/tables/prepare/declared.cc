@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "common/data/csv/codes.h"
-#include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/csv/table_cell.h"
 
 namespace parley {
 namespace {
@@ -61,7 +61,7 @@ v1::PreparedColumn PrepareDeclared(const v1::PrepareColumn& column) {
   }
   std::set<std::string> by_value, written, in_full;
   for (const std::string& category : column.text().categories()) {
-    by_value.insert(FieldText(category, FieldForm()));
+    by_value.insert(TableCell::Read(category).CategoryByValue());
     written.emplace(WithoutZeroFraction(CodeText(category)));
     in_full.insert(CodeText(category));
   }

@@ -52,24 +52,20 @@ ForeignValues::ForeignValues(const v1::Data& data, bool takes_options)
   }
 }
 
-void ForeignValues::Add(size_t column, absl::string_view field,
-                        FieldForm form) {
-  if (IsMissing(field, form.keeps_none)) return;
+void ForeignValues::Add(size_t column, const TableCell& cell) {
+  if (cell.missing()) return;
   Column& at = columns_[column];
-  at.as.has_number() ? AddNumber(at, field, form)
-                     : AddCategory(at, field, form);
+  at.as.has_number() ? AddNumber(at, cell) : AddCategory(at, cell);
 }
 
-void ForeignValues::AddNumber(Column& column, absl::string_view field,
-                              FieldForm form) {
+void ForeignValues::AddNumber(Column& column, const TableCell& cell) {
   const v1::PreparedNumber& as = column.as.number();
   double x = 0;
-  const bool date = ReadNumber(field, form.decimal, x) != nullptr;
-  if (const char* const wrong =
-          date || as.log() ? ReadPrepared(field, form, as.log(), x) : nullptr) {
-    if (!IsMissing(field) && ++column.unreadable == 1) {
+  const bool date = cell.content() == TableCell::Kind::kDate;
+  if (const char* const wrong = ReadPrepared(cell, as.log(), x)) {
+    if (!cell.is_none() && ++column.unreadable == 1) {
       column.first_unreadable =
-          absl::StrCat(QuoteValue(Printable(field, 40)), " ", wrong);
+          absl::StrCat(QuoteValue(Printable(cell.text(), 40)), " ", wrong);
     }
     return;
   }
@@ -85,19 +81,18 @@ void ForeignValues::AddNumber(Column& column, absl::string_view field,
   const bool sparse = as.fill() >= 0 && as.fill() < as.scale();
   const bool flag =
       x == std::floor(x) && x >= 0 && as.fill() <= 1 && x <= (sparse ? 20 : 1);
-  if (!flag && ++column.foreign == 1) column.example = std::string(field);
+  if (!flag && ++column.foreign == 1) column.example = std::string(cell.text());
 }
 
-void ForeignValues::AddCategory(Column& column, absl::string_view field,
-                                FieldForm form) const {
+void ForeignValues::AddCategory(Column& column, const TableCell& cell) const {
   ++column.values;
-  const std::string text = CodeText(field, form);
-  if (has_formula_ ? column.categories.FindLevel(field, form)
-                   : column.categories.Find(field, form)) {
+  const std::string text = cell.Category();
+  if (has_formula_ ? column.categories.FindLevel(cell)
+                   : column.categories.Find(cell)) {
     if (!column.as.text().as_written() && column.guessed.empty() &&
         IsCode(text) && !column.declared.contains(text)) {
       column.guessed = text;
-      column.guessed_as = FieldText(field, form);
+      column.guessed_as = cell.CategoryByValue();
     }
     return;
   }

@@ -10,7 +10,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv/csv_number.h"
 #include "modules/tables/prepare/categories.h"
 #include "modules/tables/prepare/column_origin.h"
 #include "parley/v1/run.pb.h"
@@ -24,8 +23,8 @@ class ForeignValues {
   // `takes_options` is as for ColumnOrigins.
   explicit ForeignValues(const v1::Data& data, bool takes_options = true);
 
-  // Takes a field of the column data.prepare.prepared(column).
-  void Add(size_t column, absl::string_view field, FieldForm form);
+  // Takes a value of the column data.prepare.prepared(column).
+  void Add(size_t column, const TableCell& cell);
   // Returns at most two warnings for each column. They quote values, so they
   // must not leave the site.
   std::vector<std::string> Warnings() const;
@@ -56,10 +55,8 @@ class ForeignValues {
     std::string respelled_example;
   };
 
-  static void AddNumber(Column& column, absl::string_view field,
-                        FieldForm form);
-  void AddCategory(Column& column, absl::string_view field,
-                   FieldForm form) const;
+  static void AddNumber(Column& column, const TableCell& cell);
+  void AddCategory(Column& column, const TableCell& cell) const;
   std::string NumberWarning(const Column& column) const;
   std::string CategoryWarning(const Column& column) const;
 

@@ -51,7 +51,7 @@ std::vector<std::string> OrderedLevels(std::vector<std::string> known,
   const Categories reported(text);
   if (!text.text().empty() && !text.others()) {
     std::erase_if(known, [&reported](const std::string& level) {
-      return !reported.Find(level, FieldForm());
+      return !reported.Find(TableCell::Read(level));
     });
   }
   v1::PrepareColumn declared;
@@ -60,7 +60,7 @@ std::vector<std::string> OrderedLevels(std::vector<std::string> known,
   text = PrepareDeclared(declared).text();
   const Categories all(text);
   for (std::string& level : known) {
-    level = text.text(all.Find(level, FieldForm()).value_or(0));
+    level = text.text(all.Find(TableCell::Read(level)).value_or(0));
   }
   return known;
 }
@@ -83,7 +83,7 @@ absl::Status FinishFactor(const FormulaVariable& variable,
   }
   text.mutable_text()->Assign(levels.begin(), levels.end());
   const std::optional<int> first =
-      reference.empty() ? 0 : Categories(text).Find(reference, FieldForm());
+      reference.empty() ? 0 : Categories(text).Find(TableCell::Read(reference));
   if (!first && !text.others()) {
     return Unusable(variable,
                     absl::StrCat("has no level \"", Printable(reference, 40),

@@ -203,10 +203,8 @@ void FormulaDesign::ChooseScale(const FormulaTerm& term, bool centres,
 }
 
 std::optional<int> FormulaDesign::FindLevel(const Variable& variable,
-                                            absl::string_view field,
-                                            FieldForm form) {
-  if (const std::optional<int> index =
-          variable.categories.FindLevel(field, form)) {
+                                            const TableCell& cell) {
+  if (const std::optional<int> index = variable.categories.FindLevel(cell)) {
     return *index - Categories::kReference;
   }
   const int last = static_cast<int>(variable.levels.size()) - 1;
@@ -214,8 +212,8 @@ std::optional<int> FormulaDesign::FindLevel(const Variable& variable,
   return std::nullopt;
 }
 
-const char* FormulaDesign::Make(size_t column, absl::string_view field,
-                                FieldForm form, double* row) const {
+const char* FormulaDesign::Make(size_t column, const TableCell& cell,
+                                double* row) const {
   const Variable& variable = variables_[column];
   const auto multiply = [&](auto part_value) {
     for (const Use& use : variable.uses) {
@@ -228,14 +226,16 @@ const char* FormulaDesign::Make(size_t column, absl::string_view field,
   static constexpr char kMissing[] =
       "is missing; correct it, or add skip_missing=yes to the data source";
   if (!variable.levels.empty()) {
-    if (!lenient_ && IsMissing(field, form.keeps_none)) return kMissing;
-    const int level = FindLevel(variable, field, form).value_or(0);
+    // The model knows whether a word such as None is one of its levels.
+    const bool is_level = cell.is_none() && variable.categories.Find(cell);
+    if (!lenient_ && cell.missing() && !is_level) return kMissing;
+    const int level = FindLevel(variable, cell).value_or(0);
     multiply([level](int part) { return part == level ? 1.0 : 0.0; });
     return nullptr;
   }
   double x = 0;
-  if (const char* wrong = ReadPrepared(field, form, /*log=*/false, x)) {
-    if (!lenient_) return IsMissing(field) ? kMissing : wrong;
+  if (const char* wrong = ReadPrepared(cell, /*log=*/false, x)) {
+    if (!lenient_) return cell.WithNone(false).missing() ? kMissing : wrong;
     x = variable.as.number().fill();
   }
   x = Clipped(variable.as.number(), x);
@@ -249,10 +249,9 @@ const char* FormulaDesign::Make(size_t column, absl::string_view field,
   return nullptr;
 }
 
-bool FormulaDesign::Imputes(size_t column, absl::string_view field,
-                            FieldForm form) const {
+bool FormulaDesign::Imputes(size_t column, const TableCell& cell) const {
   const Variable& variable = variables_[column];
-  return !variable.levels.empty() && !FindLevel(variable, field, form);
+  return !variable.levels.empty() && !FindLevel(variable, cell);
 }
 
 }  // namespace parley

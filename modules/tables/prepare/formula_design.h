@@ -46,10 +46,9 @@ class FormulaDesign final : public FeatureMaker {
 
   const std::vector<std::string>& columns() const override { return names_; }
   int64_t features() const override { return std::ssize(features_); }
-  const char* Make(size_t column, absl::string_view field, FieldForm form,
+  const char* Make(size_t column, const TableCell& cell,
                    double* row) const override;
-  bool Imputes(size_t column, absl::string_view field,
-               FieldForm form) const override;
+  bool Imputes(size_t column, const TableCell& cell) const override;
 
  private:
   // A feature is the product of one part of each variable in its term: of the
@@ -77,7 +76,7 @@ class FormulaDesign final : public FeatureMaker {
   void ChooseScale(const FormulaTerm& term, bool centres,
                    FormulaFeature& feature) const;
   static std::optional<int> FindLevel(const Variable& variable,
-                                      absl::string_view field, FieldForm form);
+                                      const TableCell& cell);
 
   const bool lenient_;
   std::vector<std::string> names_;

@@ -34,16 +34,16 @@ Preparer::Preparer(
   }
 }
 
-const char* Preparer::Make(size_t column, absl::string_view field,
-                           FieldForm form, double* row) const {
+const char* Preparer::Make(size_t column, const TableCell& cell,
+                           double* row) const {
   const Column& at = columns_[column];
   double* const out = row + at.first;
   if (at.as.has_number()) {
     const v1::PreparedNumber& as = at.as.number();
     double x = 0;
-    bool missing = IsMissing(field);
+    bool missing = cell.WithNone(false).missing();
     if (!missing) {
-      const char* const wrong = ReadPrepared(field, form, as.log(), x);
+      const char* const wrong = ReadPrepared(cell, as.log(), x);
       if (wrong != nullptr && !lenient_) return wrong;
       missing = wrong != nullptr;
     }
@@ -55,10 +55,10 @@ const char* Preparer::Make(size_t column, absl::string_view field,
   const v1::PreparedText& as = at.as.text();
   const size_t width = as.text().size() + (as.others() ? 1 : 0);
   std::fill(out, out + width, 0.0);
-  const bool missing = IsMissing(field);
+  const bool missing = cell.WithNone(false).missing();
   if (missing && as.reference().empty()) return nullptr;
   const std::optional<int> index =
-      at.categories.Find(missing ? kMissingCategory : field, form);
+      at.categories.Find(missing ? TableCell::Text(kMissingCategory) : cell);
   if (index) {
     if (*index != Categories::kReference) out[*index] = 1;
   } else if (as.others()) {
@@ -67,13 +67,12 @@ const char* Preparer::Make(size_t column, absl::string_view field,
   return nullptr;
 }
 
-bool Preparer::Imputes(size_t column, absl::string_view field,
-                       FieldForm form) const {
-  if (IsMissing(field)) return true;
+bool Preparer::Imputes(size_t column, const TableCell& cell) const {
+  if (cell.WithNone(false).missing()) return true;
   const Column& at = columns_[column];
   const v1::PreparedText& as = at.as.text();
   if (as.reference().empty() || as.others()) return false;
-  return !at.categories.Find(field, form);
+  return !at.categories.Find(cell);
 }
 
 }  // namespace parley

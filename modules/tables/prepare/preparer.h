@@ -1,4 +1,4 @@
-// Converts CSV fields to features with a run's fitted preparation.
+// Converts a table's values to features with a run's fitted preparation.
 #ifndef PARLEY_MODULES_TABLES_PREPARE_PREPARER_H_
 #define PARLEY_MODULES_TABLES_PREPARE_PREPARER_H_
 
@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "common/data/csv/csv_number.h"
 #include "modules/tables/csv/csv.h"
 #include "modules/tables/prepare/categories.h"
 #include "parley/v1/run.pb.h"
@@ -23,10 +22,9 @@ class Preparer final : public FeatureMaker {
 
   const std::vector<std::string>& columns() const override { return names_; }
   int64_t features() const override { return static_cast<int64_t>(features_); }
-  const char* Make(size_t column, absl::string_view field, FieldForm form,
+  const char* Make(size_t column, const TableCell& cell,
                    double* row) const override;
-  bool Imputes(size_t column, absl::string_view field,
-               FieldForm form) const override;
+  bool Imputes(size_t column, const TableCell& cell) const override;
 
  private:
   struct Column {

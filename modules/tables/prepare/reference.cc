@@ -25,7 +25,7 @@ absl::Status UseReference(const v1::PrepareColumn& as, FittedColumn& fitted) {
   }
   if (std::ranges::count(out.text(), reference) == 0) {
     const std::optional<int> index =
-        Categories(out).Find(reference, FieldForm());
+        Categories(out).Find(TableCell::Read(reference));
     if (index) reference = out.text(*index);
   }
   if (std::erase(texts, reference) == 0) {

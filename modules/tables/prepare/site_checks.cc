@@ -87,7 +87,8 @@ Warning CheckSpellings(const ClientColumn& site,
     if (best == usual.end() || best->second.text == text) continue;
     // A column that is not fitted yet has no categories to ask.
     if (!as.text().empty() &&
-        model.FindLevel(text, {}) == model.FindLevel(best->second.text, {})) {
+        model.FindLevel(TableCell::Read(text)) ==
+            model.FindLevel(TableCell::Read(best->second.text))) {
       continue;
     }
     // A site that uses both a lot means both, like the genotypes AA and Aa.
@@ -238,7 +239,8 @@ std::string CheckAgainstPooled(const ClientColumn& site,
     if (theirs.empty() || own.contains(theirs)) continue;
     for (const auto& [text, rows] : own) {
       if (SpellingKey(text) != SpellingKey(theirs) ||
-          model.FindLevel(text, {}) == model.FindLevel(theirs, {})) {
+          model.FindLevel(TableCell::Read(text)) ==
+              model.FindLevel(TableCell::Read(theirs))) {
         continue;
       }
       return absl::StrCat(

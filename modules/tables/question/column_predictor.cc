@@ -19,6 +19,7 @@
 #include "common/setup/build.h"
 #include "common/setup/hooks.h"
 #include "common/setup/sources.h"
+#include "modules/tables/csv/table_cell.h"
 #include "modules/tables/question/site_intercept.h"
 
 namespace parley {
@@ -70,43 +71,38 @@ class ColumnPredictor final : public RowModel {
     return made;
   }
 
-  Prediction Predict(absl::Span<const absl::string_view> fields,
-                     FieldForm form) const override {
+  Prediction Predict(const std::vector<TableCell>& inputs) const override {
+    absl::Span<const TableCell> cells = inputs;
     double baseline = source_.baseline_hazard();
     if (const auto& keys = source_.stratum_keys(); !keys.empty()) {
       double key = 0;
-      if (fields.empty() ||
-          ReadNumber(fields.back(), form.decimal, key) != nullptr)
-        return {NAN};
+      if (cells.empty() || cells.back().ToNumber(key) != nullptr) return {NAN};
       const auto found = std::ranges::find(keys, key);
       if (found == keys.end()) return {NAN};
       baseline =
           source_.stratum_hazards(static_cast<int>(found - keys.begin()));
-      fields.remove_suffix(1);
+      cells.remove_suffix(1);
     }
-    if (fields.size() < columns_) return {NAN};
+    if (cells.size() < columns_) return {NAN};
     const v1::Data& data = source_.run().data();
     const bool has_formula = !data.formula().empty();
-    form.keeps_none = has_formula;
+
     // The last number is any time or exposure, which the offset replaces.
     std::vector<double> row(source_.run().model().features() + 1, 1);
     double offset = 0;
-    for (size_t i = 0; i < fields.size(); ++i) {
+    for (size_t i = 0; i < cells.size(); ++i) {
       const bool prepared = maker_ != nullptr && i < columns_;
-      const bool missing = IsMissing(
-          fields[i],
+      const TableCell cell = cells[i].WithNone(
           has_formula && prepared &&
-              data.prepare().prepared(static_cast<int>(i)).has_text());
+          data.prepare().prepared(static_cast<int>(i)).has_text());
       // A formula imputes nothing, and an unknown category is not its
       // reference.
-      if (missing
-              ? has_formula || !prepared
-              : has_formula && prepared && maker_->Imputes(i, fields[i], form))
+      if (cell.missing() ? has_formula || !prepared
+                         : has_formula && prepared && maker_->Imputes(i, cell))
         return {NAN};
       const char* const error =
-          prepared ? maker_->Make(i, fields[i], form, row.data())
-                   : ReadNumber(fields[i], form.decimal,
-                                i < columns_ ? row[i] : offset);
+          prepared ? maker_->Make(i, cell, row.data())
+                   : cell.ToNumber(i < columns_ ? row[i] : offset);
       if (error != nullptr) return {NAN, error, i};
     }
     const std::vector<T> features(row.begin(), row.end());

@@ -1,4 +1,4 @@
-// Decides the type of a column from its declaration or else its values.
+// Chooses the SQL type that holds a column's values without loss.
 #ifndef PARLEY_MODULES_TABLES_SOURCES_COLUMN_TYPES_H_
 #define PARLEY_MODULES_TABLES_SOURCES_COLUMN_TYPES_H_
 
@@ -10,8 +10,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "modules/tables/csv/column_typer.h"
 #include "modules/tables/csv/csv_rows.h"
-#include "modules/tables/csv/typed_csv.h"
 
 namespace parley {
 
@@ -21,9 +21,6 @@ namespace parley {
 absl::StatusOr<CsvRows> OpenColumns(CsvOptions csv,
                                     std::vector<std::string> columns = {});
 
-// Parses an integer that is written in its usual way, so neither 007 nor +7.
-std::optional<int64_t> PlainInteger(absl::string_view field);
-
 // Returns the type option for the column, or "".
 std::string DeclaredTypeOf(const CsvOptions& csv, const std::string& column);
 
@@ -31,21 +28,19 @@ std::string DeclaredTypeOf(const CsvOptions& csv, const std::string& column);
 inline constexpr char kUnitTypeSuffix[] = " unit";
 
 // Thread-compatible.
-class ColumnTyper {
+class SqlColumn {
  public:
-  // Borrows `layout`.
-  ColumnTyper(const CsvLayout& layout, size_t column);
+  SqlColumn(const CsvLayout& layout, size_t column);
 
-  void Add(absl::string_view field);
+  void Add(const TableCell& cell);
 
   // The type is unknown if it is not declared and all values were missing.
   ColumnInfo info() const;
-
   // Returns a key of TYPES in query_table.py, or an error if the values do not
   // have the `declared` type.
   absl::StatusOr<std::string> DuckDbType(const std::string& declared) const;
   bool has_only_letters() const {
-    return !is_text_ && letters_ == values_ && values_ > 0;
+    return letters_ == typer_.values() && letters_ > 0;
   }
   // Returns whether DuckDB can read all numbers and dates as they are written.
   bool plain() const { return plain_; }
@@ -53,10 +48,12 @@ class ColumnTyper {
   const std::set<int>& zones() const { return zones_; }
 
  private:
-  const CsvLayout* layout_;
-  size_t column_;
+  void AddNumber(const TableCell& cell);
+
   ColumnInfo declared_;
-  bool is_text_ = false;  // No further value can change that.
+  bool has_decimal_comma_;
+  ColumnTyper typer_;
+  bool is_text_;  // It has labels, or codes such as V45.
   bool whole_ = true;
   bool plain_ = true;
   bool has_time_ = false, has_fraction_ = false;
@@ -65,12 +62,12 @@ class ColumnTyper {
   std::set<int> zones_;
   int64_t letters_ = 0, t_ = 0, f_ = 0;
   bool has_codes_ = false;  // Numbers such as 0420.
-  int64_t values_ = 0, numbers_ = 0, booleans_ = 0, dates_ = 0,
-          unclear_dates_ = 0;
+  int64_t truths_ = 0;      // True and false. Yes and no are compared as texts.
+  int64_t unclear_dates_ = 0;
 };
 
 // Returns one for each of the layout's features.
-std::vector<ColumnTyper> TypersOf(const CsvLayout& layout);
+std::vector<SqlColumn> SqlColumnsOf(const CsvLayout& layout);
 
 }  // namespace parley
 

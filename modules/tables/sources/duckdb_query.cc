@@ -27,10 +27,10 @@ namespace {
 
 // Returns a number or a date as DuckDB reads it. A time that has an offset
 // from UTC is followed by @ and its minutes.
-std::string InDuckDbForm(absl::string_view field, FieldForm form) {
-  Timestamp time;
-  if (ReadTimestamp(field, form.dates, time) != DateKind::kDate)
-    return PlainNumber(field, form.decimal).value_or(std::string(field));
+std::string InDuckDbForm(const TableCell& cell) {
+  if (cell.content() != TableCell::Kind::kDate) return cell.Category();
+  const absl::string_view field = cell.text();
+  Timestamp time = cell.timestamp();
   const std::optional<int> zone = std::exchange(time.zone, std::nullopt);
   // Timestamp would lose the microseconds.
   const bool has_fraction = field.size() > 20 && field[4] == '-' &&
@@ -131,7 +131,7 @@ class DuckDbQuery {
 
  private:
   struct Column {
-    ColumnTyper typer;
+    SqlColumn typer;
     std::set<std::string, std::less<>> marks = {};  // Such as NA.
     bool converts = false;
   };
@@ -163,15 +163,15 @@ class DuckDbQuery {
       if (!more) return absl::OkStatus();
       out += '0';
       for (size_t i = 0; i < columns.size(); ++i) {
-        const absl::string_view field = rows.fields()[layout.features[i]];
+        const TableCell cell = rows.row()[layout.features[i]];
+        const absl::string_view field = cell.field();
         out += ',';
-        if (!layout.IsMissingIn(layout.features[i], field)) {
-          columns[i].typer.Add(field);
-          AppendDuckDbField(
-              columns[i].converts
-                  ? absl::string_view(InDuckDbForm(field, layout.form()))
-                  : field,
-              out);
+        if (!cell.missing()) {
+          columns[i].typer.Add(cell);
+          AppendDuckDbField(columns[i].converts
+                                ? absl::string_view(InDuckDbForm(cell))
+                                : field,
+                            out);
         } else if (!field.empty() && layout.declared.empty() &&
                    field == rows.written()[layout.features[i]]) {
           columns[i].marks.insert(std::string(field));
@@ -192,7 +192,7 @@ class DuckDbQuery {
     PARLEY_ASSIGN_OR_RETURN(CsvRows rows,
                             FromReader(OpenColumns(table.source, names)));
     std::vector<Column> columns;
-    for (const ColumnTyper& typer : TypersOf(rows.layout()))
+    for (const SqlColumn& typer : SqlColumnsOf(rows.layout()))
       columns.push_back({typer});
     PARLEY_ASSIGN_OR_RETURN(const int file, NewFile());
     PARLEY_RETURN_IF_ERROR(Copy(rows, columns, file));

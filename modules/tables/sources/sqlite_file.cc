@@ -15,6 +15,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/csv/csv_number.h"
+#include "modules/tables/csv/table_cell.h"
 #include "modules/tables/csv/typed_csv.h"
 
 namespace parley {
@@ -162,9 +163,8 @@ class SqliteFileReader {
       column.has_blob |= type == SQLITE_BLOB;
       column.has_number |= type == SQLITE_INTEGER || type == SQLITE_FLOAT;
       if (type != SQLITE_TEXT || column.has_text || Text(i).empty()) continue;
-      double days = 0;
-      column.has_date =
-          ReadDate(Text(i), DateOrder::kUnknown, days) != DateKind::kNone;
+      const DateKind date = TableCell::Read(Text(i)).date_kind();
+      column.has_date = date == DateKind::kDate || date == DateKind::kUnclear;
       column.has_text = !column.has_date;
     }
     return absl::OkStatus();

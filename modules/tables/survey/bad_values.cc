@@ -5,7 +5,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "common/base/text_mark.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
@@ -18,16 +17,9 @@
 namespace parley {
 namespace {
 
-// After so many rows, a sample shows the range of the other values.
-constexpr int64_t kRowsReadWhole = 2000;
-constexpr int64_t kSampleStep = 16;
 constexpr int64_t kFewestValues = 20;
 constexpr size_t kMostWords = 4;
 constexpr int64_t kFewestRowsOfWord = 10;
-
-bool MayBeCodeOrNegative(absl::string_view field) {
-  return field[0] == '-' || field[0] == '8' || field[0] == '9';
-}
 
 // Several reasons for a missing value get neighbouring codes, such as 98
 // and 99.
@@ -87,19 +79,20 @@ void BadValues::FindInputs(const Expression& x, bool is_tested) {
   }
 }
 
-void BadValues::Add(const CsvRows& rows) {
-  const auto& fields = rows.fields();
-  const bool is_sampled = ++rows_ <= kRowsReadWhole || rows_ % kSampleStep == 0;
+std::vector<std::string> BadValues::Columns() const {
+  std::set<std::string> names;
+  for (const auto& [column, numbers] : numbers_) names.insert(names_[column]);
+  for (const auto& [column, words] : words_) names.insert(names_[column]);
+  return {names.begin(), names.end()};
+}
+
+void BadValues::Add(const TableRow& row) {
   for (auto& [column, numbers] : numbers_) {
-    if (column >= fields.size()) continue;
-    const absl::string_view field = fields[column];
-    if (field.empty() || !(is_sampled || MayBeCodeOrNegative(field))) continue;
+    const TableCell cell = row[column];
     double x = 0;
-    if (IsMarkedText(field) ||
-        ReadNumber(field, rows.layout().decimal, x) != nullptr) {
-      continue;
-    }
-    if (IsUsualCode(x)) {
+    if (cell.is_literal() || cell.ToNumber(x) != nullptr) continue;
+    // A number within the range of the others is not apart from them.
+    if ((x < numbers.low || x > numbers.high) && IsUsualCode(x)) {
       ++numbers.codes[x];
       continue;
     }
@@ -109,9 +102,9 @@ void BadValues::Add(const CsvRows& rows) {
     numbers.is_whole &= x == std::floor(x);
   }
   for (auto& [column, words] : words_) {
-    if (column < fields.size() && words.rows.size() <= kMostWords &&
-        !IsMissing(fields[column]))
-      ++words.rows[Unmarked(fields[column])];
+    if (words.rows.size() > kMostWords) continue;
+    const TableCell cell = row[column].WithNone(false);
+    if (!cell.missing()) ++words.rows[cell.text()];
   }
 }
 

@@ -11,7 +11,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "common/base/warning.h"
-#include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/csv/csv_layout.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -26,14 +26,16 @@ class BadValues {
   BadValues(const CsvOptions& csv, const CsvLayout& read,
             const v1::RunConfig& config);
 
-  void Add(const CsvRows& rows);
+  // Returns the names of the columns that Add looks at.
+  std::vector<std::string> Columns() const;
+  void Add(const TableRow& row);
   // Returns a warning with the code kBadData for each sign.
   Warnings Finish() const;
 
  private:
   struct Numbers {
     bool is_model_term = false;  // A model takes these numbers as they are.
-    int64_t count = 0;           // Of the sampled ones, without codes.
+    int64_t count = 0;           // Without codes.
     double low = INFINITY, high = -INFINITY;
     bool is_whole = true;
     std::pair<double, double> declared = {INFINITY,
@@ -57,7 +59,6 @@ class BadValues {
   std::map<size_t, Words> words_;
   std::set<size_t> tested_;  // The run's expressions test their values, and so
                              // may handle codes.
-  int64_t rows_ = 0;
 };
 
 }  // namespace parley

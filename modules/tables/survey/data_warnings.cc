@@ -1,7 +1,6 @@
 #include "modules/tables/survey/data_warnings.h"
 
 #include <algorithm>
-#include <deque>
 #include <map>
 #include <optional>
 #include <utility>
@@ -17,11 +16,11 @@
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "modules/tables/csv/csv_rows.h"
-#include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/foreign_values.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/response.h"
+#include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
@@ -57,45 +56,31 @@ Warnings Shortened(Warnings warnings) {
 absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
     const CsvOptions& csv, const std::string& name,
     const v1::RunConfig& config) {
-  const int64_t min_rows = config.data().prepare().min_rows();
+  const v1::Prepare all =
+      AutomaticPreparation(config.data().prepare().min_rows());
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
   const CsvLayout& layout = rows.layout();
-  struct Site {
-    int64_t rows = 0;
-    std::deque<ColumnSummarizer> columns;
-    std::optional<ResponseSummarizer> response;
-  };
-  std::map<std::string, Site> sites;
+  const TableSummarizer::Options options = {
+      .response = ResponseColumns(config, layout)};
+  std::map<std::string, TableSummarizer> sites;
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
     const std::string key =
-        layout.group ? ComposedText(rows.fields()[*layout.group]) : name;
+        layout.group ? ComposedText(rows.row().field(*layout.group)) : name;
     if (sites.size() == kSitesChecked && !sites.contains(key)) continue;
-    Site& site = sites[key];
-    if (++site.rows > kRowsCheckedPerSite) {
-      if (layout.group) continue;
+    TableSummarizer& site =
+        sites.try_emplace(key, layout, all, options).first->second;
+    if (site.rows() < kRowsCheckedPerSite) {
+      site.Add(rows.row());
+    } else if (!layout.group) {
       break;
-    }
-    if (!site.response) site.response.emplace(config, layout);
-    site.response->Add(rows);
-    for (size_t i = 0; i < layout.features.size(); ++i) {
-      if (site.rows == 1) {
-        v1::PrepareColumn as;
-        as.set_name(layout.names[layout.features[i]]);
-        site.columns.emplace_back(std::move(as), min_rows);
-      }
-      site.columns[i].Add(rows.fields()[layout.features[i]], layout.form());
     }
   }
   std::vector<ClientSummary> summaries;
   for (auto& [key, site] : sites) {
     summaries.push_back({key, {}});
-    std::move(*site.response).Finish(&summaries.back().summary);
-    for (ColumnSummarizer& column : site.columns) {
-      PARLEY_ASSIGN_OR_RETURN(*summaries.back().summary.add_column(),
-                              std::move(column).Finish());
-    }
+    PARLEY_ASSIGN_OR_RETURN(summaries.back().summary, site.Finish());
   }
   return summaries;
 }
@@ -150,7 +135,7 @@ ForeignValues FindForeignValues(const CsvOptions& csv, const v1::Data& data,
   const CsvLayout& layout = rows->layout();
   while (rows->Next().value_or(false)) {
     for (size_t i = 0; i < layout.features.size(); ++i) {
-      foreign.Add(i, rows->fields()[layout.features[i]], layout.form());
+      foreign.Add(i, rows->row()[layout.features[i]]);
     }
   }
   return foreign;

@@ -52,12 +52,11 @@ class UnitCounter {
         width_(question.has_magnitudes() ? kMagnitudeBins : kSpreadBins),
         bins_(width_ * CountedColumns(question)) {}
 
-  // `rows` is the number of rows of the field's unit.
-  void Add(int column, absl::string_view field, FieldForm form, bool log,
-           int64_t rows) {
-    if (IsMissing(field)) return;
+  // `rows` is the number of rows of the value's unit.
+  void Add(int column, const TableCell& cell, bool log, int64_t rows) {
+    if (cell.WithNone(false).missing()) return;
     double x = 0;
-    const bool number = ReadPrepared(field, form, log, x) == nullptr;
+    const bool number = ReadPrepared(cell, log, x) == nullptr;
     uint64_t* const bins = &bins_[column * width_];
     if (question_.has_magnitudes()) {
       bins[number ? MagnitudeBin(x) : kTextBin] += kOne / rows;
@@ -106,7 +105,7 @@ absl::Status ForEachCountedRow(
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) return absl::OkStatus();
-    take(rows, layout.unit ? std::string(rows.fields()[*layout.unit]) : "");
+    take(rows, layout.unit ? std::string(rows.row().field(*layout.unit)) : "");
   }
 }
 
@@ -165,12 +164,12 @@ absl::StatusOr<ExactCounts> CountCsv(CsvOptions csv,
         if (!grouped) ++units;
         const CsvLayout& layout = rows.layout();
         for (int i = 0; i < std::ssize(columns); ++i) {
-          counter.Add(i, rows.fields()[layout.features[columns[i].feature]],
-                      layout.form(), columns[i].log, size);
+          counter.Add(i, rows.row()[layout.features[columns[i].feature]],
+                      columns[i].log, size);
         }
         if (!question.target()) return;
-        counter.Add(question.columns_size(), rows.fields()[*layout.target],
-                    layout.form(), /*log=*/false, size);
+        counter.Add(question.columns_size(), rows.row()[*layout.target],
+                    /*log=*/false, size);
       }));
   return counter.Finish(units);
 }

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "common/config/model_options.h"
-#include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
 #include "modules/tables/expressions/formula.h"
 #include "modules/tables/prepare/site_checks.h"
@@ -31,18 +30,13 @@ std::vector<std::string> TimesInFormula(const std::string& text) {
 
 }  // namespace
 
-ResponseSummarizer::ResponseSummarizer(const v1::RunConfig& config,
-                                       const CsvLayout& layout) {
-  const auto add = [&](size_t field) {
-    if (std::ranges::count(fields_, field) > 0) return;
-    v1::PrepareColumn as;
-    as.set_name(layout.names[field]);
-    fields_.push_back(field);
-    // It is 0 for a data.train without data.prepare.
-    const int64_t min_rows = config.data().prepare().min_rows();
-    columns_.emplace_back(std::move(as), std::max<int64_t>(min_rows, 1));
+std::vector<size_t> ResponseColumns(const v1::RunConfig& config,
+                                    const CsvLayout& layout) {
+  std::vector<size_t> columns;
+  const auto add = [&columns](size_t field) {
+    if (std::ranges::count(columns, field) == 0) columns.push_back(field);
   };
-  if (!layout.target || !config.data().has_prepare()) return;
+  if (!layout.target || !config.data().has_prepare()) return columns;
   add(*layout.target);
   if (layout.duration && !layout.hidden[*layout.duration]) {
     add(*layout.duration);
@@ -57,28 +51,7 @@ ResponseSummarizer::ResponseSummarizer(const v1::RunConfig& config,
       }
     }
   }
-}
-
-void ResponseSummarizer::Add(const CsvRows& rows,
-                             std::vector<std::vector<double>>* values) {
-  if (values != nullptr) values->resize(fields_.size());
-  for (size_t i = 0; i < fields_.size(); ++i) {
-    absl::string_view field = rows.fields()[fields_[i]];
-    // One site's yes is another site's 1.
-    if (const std::optional<bool> truth = TruthOf(field)) {
-      field = *truth ? "1" : "0";
-    }
-    const double x = columns_[i].Add(field, rows.layout().form());
-    if (values != nullptr) (*values)[i].push_back(x);
-  }
-}
-
-void ResponseSummarizer::Finish(v1::DataSummary* summary) && {
-  for (ColumnSummarizer& column : columns_) {
-    // Labels that look like unclear dates are valid, but have no statistics.
-    *summary->add_response() =
-        std::move(column).Finish().value_or(v1::ColumnSummary());
-  }
+  return columns;
 }
 
 Warnings CheckResponses(const std::vector<ClientSummary>& sites,

@@ -369,7 +369,7 @@ class SecureQuestionnaire final : public Questionnaire {
     }
     words_[asked.columns(number)].words.insert(value);
     v1::TextCount& added = *column.add_text();
-    added.set_text(FieldText(value, FieldForm()));
+    added.set_text(TableCell::Read(value).CategoryByValue());
     added.set_rows(count);
     if (added.text() != value) added.set_written(value);
     // A site reports a zero fraction only if it also has the number without.

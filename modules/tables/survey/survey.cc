@@ -15,7 +15,6 @@
 #include "common/config/model_options.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
-#include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 #include "common/features/dp_plan.h"
@@ -33,6 +32,7 @@
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/response.h"
+#include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
@@ -53,107 +53,48 @@ std::string SpelledAs(const std::vector<std::string>& names,
   return column;
 }
 
-class Summarizer final : public CsvListener {
- public:
-  // `asked` is CsvOptions::columns, which a file may spell in another case.
-  Summarizer(const v1::RunConfig& config, std::vector<std::string> asked,
-             Declarations* site)
-      : config_(config),
-        prepare_(config.data().prepare()),
-        asked_(std::move(asked)),
-        site_(site),
-        keeps_values_(site != nullptr &&
-                      (site->compares() || site->options().max_leverage < 1)) {}
-
-  void Begin(const std::vector<std::string>& columns, FieldForm form) override {
-    form_ = form;
-    for (const std::string& column : asked_.empty() ? columns : asked_) {
-      std::optional<v1::PrepareColumn> way = WayOf(prepare_, column);
-      columns_.push_back(way ? std::make_unique<ColumnSummarizer>(
-                                   *std::move(way), prepare_.min_rows())
-                             : nullptr);
-      values_.emplace_back().reserve(
-          keeps_values_ ? site_->options().training.size() : 0);
-    }
+// Returns false if one person dominates the column. `values` are those of the
+// `training` rows or, if that is empty, of all.
+bool DeclareMoments(const v1::ColumnSummary& column, std::vector<double> values,
+                    const RowList& training, Declarations& site) {
+  if (column.numbers() + column.texts() == 0) return true;
+  if (!values.empty() && !training.empty()) {
+    const std::vector<double> own =
+        std::exchange(values, std::vector<double>(training.back() + 1, NAN));
+    for (size_t i = 0; i < own.size(); ++i) values[training[i]] = own[i];
   }
-  void Take(absl::Span<const absl::string_view> fields) override {
-    ++rows_;
-    for (size_t i = 0; i < fields.size(); ++i) {
-      if (!columns_[i]) continue;
-      const double x = columns_[i]->Add(fields[i], form_);
-      if (keeps_values_) values_[i].push_back(x);
-    }
-  }
+  GroupSums sums(site, {column.name()}, {});
+  sums.Require(RowsWithValues(values));
+  if (!column.has_sum()) values.clear();
+  const Permit permit = sums.Moments(values);
+  permit.Covers(column.name());
+  return static_cast<bool>(permit);
+}
 
-  void See(const CsvRows& rows) override {
-    if (!response_) response_.emplace(config_, rows.layout());
-    response_->Add(rows, keeps_values_ ? &response_values_ : nullptr);
+absl::Status DeclareSummary(TableSummarizer& table, const RowList& training,
+                            Declarations& site, v1::DataSummary& summary) {
+  const auto dominated = [&site](const std::string& name) {
+    return site.RevealsPerson("the mean and variance of " + Printable(name),
+                              "ask the site to look for a row of totals, "
+                              "derive its logarithm, remove it");
+  };
+  for (int i = 0; i < summary.column_size(); ++i) {
+    if (!DeclareMoments(summary.column(i),
+                        std::move(table.features()[i].values), training, site))
+      return dominated(summary.column(i).name());
   }
-
-  // It has heard the `training` rows or, if that is empty, all.
-  absl::StatusOr<v1::DataSummary> Finish(const RowList& training) && {
-    const auto dominated = [this](const std::string& name) {
-      return site_->RevealsPerson("the mean and variance of " + Printable(name),
-                                  "ask the site to look for a row of totals, "
-                                  "derive its logarithm, remove it");
-    };
-    std::map<std::string, v1::ColumnSummary> by_name;
-    for (size_t i = 0; i < columns_.size(); ++i) {
-      if (columns_[i] == nullptr) continue;
-      PARLEY_ASSIGN_OR_RETURN(v1::ColumnSummary summary,
-                              std::move(*columns_[i]).Finish());
-      const std::string name = summary.name();
-      if (!Declare(summary, std::move(values_[i]), training))
-        return dominated(name);
-      by_name.emplace(name, std::move(summary));
-    }
-    v1::DataSummary summary;
-    summary.set_rows(rows_);
-    if (response_) std::move(*response_).Finish(&summary);
-    response_values_.resize(summary.response_size());
-    for (int i = 0; i < summary.response_size(); ++i) {
-      v1::ColumnSummary& column = *summary.mutable_response(i);
-      if (Declare(column, std::move(response_values_[i]), training)) continue;
-      if (i == 0) return dominated(column.name());
-      // The sums of the times serve only to compare the sites.
-      column.clear_sum();
-      column.clear_square_sum();
-    }
-    for (auto& [name, column] : by_name) {
-      *summary.add_column() = std::move(column);
-    }
-    return summary;
+  for (int i = 0; i < summary.response_size(); ++i) {
+    v1::ColumnSummary& column = *summary.mutable_response(i);
+    if (DeclareMoments(column, std::move(table.response()[i].values), training,
+                       site))
+      continue;
+    if (i == 0) return dominated(column.name());
+    // The sums of the times serve only to compare the sites.
+    column.clear_sum();
+    column.clear_square_sum();
   }
-
- private:
-  // Returns false if one person dominates the column.
-  bool Declare(const v1::ColumnSummary& column, std::vector<double> values,
-               const RowList& training) {
-    if (site_ == nullptr || column.numbers() + column.texts() == 0) return true;
-    if (keeps_values_ && !training.empty()) {
-      const std::vector<double> heard =
-          std::exchange(values, std::vector<double>(training.back() + 1, NAN));
-      for (size_t i = 0; i < heard.size(); ++i) values[training[i]] = heard[i];
-    }
-    GroupSums sums(*site_, {column.name()}, {});
-    sums.Require(RowsWithValues(values));
-    if (!column.has_sum()) values.clear();
-    const Permit permit = sums.Moments(values);
-    permit.Covers(column.name());
-    return static_cast<bool>(permit);
-  }
-
-  const v1::RunConfig& config_;
-  const v1::Prepare& prepare_;
-  const std::vector<std::string> asked_;
-  Declarations* const site_;
-  const bool keeps_values_;
-  std::vector<std::vector<double>> values_, response_values_;
-  FieldForm form_;
-  std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null if unused
-  std::optional<ResponseSummarizer> response_;
-  int64_t rows_ = 0;
-};
+  return absl::OkStatus();
+}
 
 void SummarizeLabels(const SourceTargets& targets, v1::DataSummary* summary) {
   if (!targets.labels.empty()) {
@@ -196,9 +137,9 @@ absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
 }
 
 // Adds the declared positions of the values and labels that `summary` reports.
-absl::Status PlaceLevels(const CsvOptions& csv, v1::DataSummary& summary) {
-  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
-  if (layout.declared.empty()) return absl::OkStatus();
+void PlaceLevels(const CsvOptions& csv, const CsvLayout& layout,
+                 v1::DataSummary& summary) {
+  if (layout.declared.empty()) return;
   const auto dictionaries = LevelDictionary::OfColumns(layout);
   const auto add = [&](size_t field, const std::string& level, auto* levels) {
     std::string placed = dictionaries[field].Place(level);
@@ -215,14 +156,13 @@ absl::Status PlaceLevels(const CsvOptions& csv, v1::DataSummary& summary) {
       add(fields[column.name()], TextOf(value, true), column.mutable_levels());
     }
   }
-  if (!layout.target) return absl::OkStatus();
+  if (!layout.target) return;
   std::vector<std::string> labels = WrittenLabels(summary);
   labels.insert(labels.end(), summary.label_text().begin(),
                 summary.label_text().end());
   for (const std::string& label : labels) {
     add(*layout.target, label, summary.mutable_label_levels());
   }
-  return absl::OkStatus();
 }
 
 // Summarizes the `training` rows for data.prepare, or all if that is empty.
@@ -230,19 +170,30 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
                                               const v1::RunConfig& config,
                                               const RowList& training,
                                               Declarations* site = nullptr) {
-  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary names, NamesIn(csv));
-  Summarizer summarizer(config, csv.columns, site);
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
+  const CsvLayout& layout = rows.layout();
+  TableSummarizer table(
+      layout, config.data().prepare(),
+      {.names = csv.columns,
+       .response = ResponseColumns(config, layout),
+       .keeps_values = site != nullptr &&
+                       (site->compares() || site->options().max_leverage < 1)});
   PARLEY_ASSIGN_OR_RETURN(
       const SourceTargets targets,
-      ListenToCsv(csv, training.empty() ? RowFilter() : RowFilter(training),
-                  summarizer));
+      VisitCsvRows(csv, rows,
+                   training.empty() ? RowFilter() : RowFilter(training),
+                   [&table](const TableRow& row) { table.Add(row); }));
   if (site != nullptr)
     PARLEY_RETURN_IF_ERROR(site->CheckRows(std::ssize(targets.values)));
-  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
-                          std::move(summarizer).Finish(training));
-  summary.set_outcome(names.outcome());
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, table.Finish());
+  if (site != nullptr)
+    PARLEY_RETURN_IF_ERROR(DeclareSummary(table, training, *site, summary));
+  std::sort(summary.mutable_column()->pointer_begin(),
+            summary.mutable_column()->pointer_end(),
+            [](const auto* a, const auto* b) { return a->name() < b->name(); });
+  if (layout.target) summary.set_outcome(layout.names[*layout.target]);
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
-  PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
+  PlaceLevels(csv, layout, summary);
   return summary;
 }
 
@@ -267,7 +218,8 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
   summary.set_rows(trains_on_all ? std::ssize(targets.values)
                                  : std::ssize(split.first));
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
-  PARLEY_RETURN_IF_ERROR(PlaceLevels(csv, summary));
+  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
+  PlaceLevels(csv, layout, summary);
   return summary;
 }
 
@@ -431,13 +383,21 @@ v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
 }
 
 absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config) {
-  const DataSource source = SourceOf(config, config.data().train(), "train");
-  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
-  if (config.privacy().has_dp()) return NamesIn(csv);
+  if (config.privacy().has_dp()) {
+    return NamesIn(std::get<CsvOptions>(
+        SourceOf(config, config.data().train(), "train").kind));
+  }
   std::vector<int64_t> rows;
   if (config.data().held_out() > 0) {
     PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(config));
   }
+  return SummarizeTrain(config, rows);
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeTrain(
+    const v1::RunConfig& config, const std::vector<int64_t>& rows) {
+  const DataSource source = SourceOf(config, config.data().train(), "train");
+  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
   return SummarizeRows(csv, config, rows);
 }
 

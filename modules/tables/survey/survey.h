@@ -38,6 +38,9 @@ v1::DataSummary WithoutStatistics(const v1::DataSummary& summary);
 
 // Like SummarizeOwn, for the training rows of data.train, which must be CSV.
 absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config);
+// The same for these `rows` of data.train, in ascending order.
+absl::StatusOr<v1::DataSummary> SummarizeTrain(
+    const v1::RunConfig& config, const std::vector<int64_t>& rows);
 
 // Like ApplySurvey, but fits data.prepare to the training rows of data.train.
 // With privacy.dp, it spends the survey's budget, and each call draws new

@@ -37,27 +37,30 @@ Warnings TableWarnings(const std::string& spec, const v1::RunConfig& config,
 
 Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
                        const std::vector<std::string>& person_columns) {
-  absl::StatusOr<CsvRows> rows = OpenColumns(csv);
-  if (!rows.ok()) return {};  // The run itself reports that.
-  // With the names, it also finds the decimal separator.
-  if (auto named = OpenColumns(csv, rows->FeatureColumns()); named.ok())
-    rows.emplace(*std::move(named));
+  const CsvOptions whole = csv;
   // Only the columns that the run reads matter.
   csv.columns = ColumnsToRead(config.data());
   ReadOutcomes(config, csv);
   csv.without_target = csv.target.empty() && csv.outcome_column.empty();
   const absl::StatusOr<CsvLayout> read = FindCsvLayout(csv);
+  BadValues values(csv, read.value_or(CsvLayout()), config);
+  absl::StatusOr<CsvRows> rows = OpenColumns(whole, values.Columns());
+  // A run may use a column that cannot be a feature, such as an ignored time.
+  if (!rows.ok()) {
+    auto all = OpenColumns(whole);
+    if (!all.ok()) return {};  // The run itself reports that.
+    rows.emplace(*std::move(all));
+  }
   const std::vector<std::string>& names = rows->layout().names;
   const auto person =
       std::ranges::find_first_of(names, person_columns, {}, NameKey, NameKey);
   absl::flat_hash_set<uint64_t> persons;
   bool repeats = false;
-  BadValues values(csv, read.value_or(CsvLayout()), config);
   while (rows->Next().value_or(false)) {
-    values.Add(*rows);
+    values.Add(rows->row());
     if (person == names.end() || repeats) continue;
-    const absl::string_view id = rows->fields()[person - names.begin()];
-    repeats = !IsMissing(id) && !persons.insert(Checksum(id)).second;
+    const TableCell id = rows->row()[person - names.begin()];
+    repeats = !id.missing() && !persons.insert(Checksum(id.field())).second;
   }
   Warnings warnings = values.Finish();
   for (const std::string& column : csv.confirmed) {

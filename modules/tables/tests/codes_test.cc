@@ -73,7 +73,7 @@ class CodesTest : public SurveyedSites {
   static int FeatureOf(const v1::RunConfig& config, const std::string& field) {
     const Preparer preparer(config.data().prepare().prepared());
     std::vector<double> row(preparer.features());
-    preparer.Make(0, field, FieldForm(), row.data());
+    preparer.Make(0, TableCell::Read(field), row.data());
     const auto set = std::ranges::find(row, 1);
     return set == row.end() ? -1 : static_cast<int>(set - row.begin());
   }

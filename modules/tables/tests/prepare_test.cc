@@ -36,7 +36,7 @@ absl::StatusOr<FittedColumn> Fit(const v1::PrepareColumn& way,
   for (const Column& column : clients) {
     ColumnSummarizer summarizer(way, min_rows);
     for (const std::string& field : column) {
-      summarizer.Add(field, Decimal::kPoint);
+      summarizer.Add(TableCell::Read(field));
     }
     auto summary = std::move(summarizer).Finish();
     if (!summary.ok()) return summary.status();
@@ -54,7 +54,7 @@ std::vector<double> Row(const FittedColumn& fitted, const std::string& field) {
   *columns.Add() = fitted.prepared;
   const Preparer preparer(columns);
   std::vector<double> row(preparer.features(), -1);
-  EXPECT_EQ(preparer.Make(0, field, Decimal::kPoint, row.data()), nullptr);
+  EXPECT_EQ(preparer.Make(0, TableCell::Read(field), row.data()), nullptr);
   return row;
 }
 
@@ -171,7 +171,7 @@ TEST(PrepareTest, DatesAreDays) {
   const auto read = [](const char* text, DateOrder order) {
     double x = -1;
     const char* const wrong =
-        ReadPrepared(text, {Decimal::kPoint, order}, false, x);
+        ReadPrepared(TableCell::Read(text, {Decimal::kPoint, order}), false, x);
     return wrong == nullptr ? x : -1;
   };
   for (const DateOrder order :
@@ -198,8 +198,8 @@ TEST(PrepareTest, CountsSpellingsUnlessAColumnStartsWithTooManyNumbers) {
   const auto reported = [](int numbers, int word_at) {
     ColumnSummarizer summarizer(Way(""), 1);
     for (int i = 0; i < numbers; ++i) {
-      if (i == word_at) summarizer.Add("word", Decimal::kPoint);
-      summarizer.Add(absl::StrCat(i), Decimal::kPoint);
+      if (i == word_at) summarizer.Add(TableCell::Read("word"));
+      summarizer.Add(TableCell::Read(absl::StrCat(i)));
     }
     const v1::ColumnSummary summary = *std::move(summarizer).Finish();
     return absl::StrCat(summary.text_size(), " + ", summary.other_texts());
@@ -216,7 +216,7 @@ TEST(PrepareTest, WhatFewRowsShowStaysAtTheSite) {
   Column site;
   for (int i = 0; i < 20; ++i) site.push_back(absl::StrCat(i));
   ColumnSummarizer numbers(Way("number { scale: MIN_MAX }"), 5);
-  for (const std::string& field : site) numbers.Add(field, Decimal::kPoint);
+  for (const std::string& field : site) numbers.Add(TableCell::Read(field));
   const auto told = std::move(numbers).Finish();
   ASSERT_OK(told);
   EXPECT_EQ(told->low(), 4);  // five rows are no higher
@@ -224,7 +224,7 @@ TEST(PrepareTest, WhatFewRowsShowStaysAtTheSite) {
 
   ColumnSummarizer texts(Way("text { most: 9 }"), 2);
   for (const char* text : {"flu", "flu", "rare"}) {
-    texts.Add(text, Decimal::kPoint);
+    texts.Add(TableCell::Read(text));
   }
   const auto counted = std::move(texts).Finish();
   ASSERT_OK(counted);

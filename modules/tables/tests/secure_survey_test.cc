@@ -129,9 +129,9 @@ class DeclaredColumnTest : public SurveyedSites {
         Survey(Load(RunWith(way)))->data().prepare().prepared());
     std::vector<double> features(fields.size() * preparer.features());
     for (size_t i = 0; i < fields.size(); ++i) {
-      EXPECT_EQ(
-          preparer.Make(0, fields[i], {}, &features[i * preparer.features()]),
-          nullptr);
+      EXPECT_EQ(preparer.Make(0, TableCell::Read(fields[i]),
+                              &features[i * preparer.features()]),
+                nullptr);
     }
     return features;
   }

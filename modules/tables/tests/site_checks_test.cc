@@ -46,7 +46,8 @@ std::vector<std::string> Checked(const std::vector<Cells>& sites,
   as.mutable_number()->set_log(way.number().log());
   for (size_t i = 0; i < sites.size(); ++i) {
     ColumnSummarizer summarizer(way, 10);
-    for (int row = 0; row < kSiteRows; ++row) summarizer.Add(sites[i](row), {});
+    for (int row = 0; row < kSiteRows; ++row)
+      summarizer.Add(TableCell::Read(sites[i](row)));
     summaries[i] = std::move(summarizer).Finish().value();
     told.push_back({std::string(1, static_cast<char>('a' + i)), &summaries[i]});
     if (summaries[i].texts() > 0) as.mutable_text();
@@ -141,7 +142,8 @@ std::vector<std::string> Foreign(v1::PreparedColumn as, const Cells& cells) {
   v1::Data data;
   *data.mutable_prepare()->add_prepared() = as;
   ForeignValues foreign(data);
-  for (int row = 0; row < kSiteRows; ++row) foreign.Add(0, cells(row), {});
+  for (int row = 0; row < kSiteRows; ++row)
+    foreign.Add(0, TableCell::Read(cells(row)));
   return foreign.Warnings();
 }
 

@@ -13,29 +13,25 @@
 #include "common/setup/build.h"
 #include "common/setup/sources.h"
 #include "modules/tables/csv/csv_rows.h"
-#include "modules/tables/prepare/column_summarizer.h"
-#include "modules/tables/survey/survey_result.h"
+#include "modules/tables/survey/survey.h"
 #include "tools/sim/client_name.h"
 
 namespace parley {
 namespace {
 
-CsvOptions TrainCsv(const v1::RunConfig& config) {
-  return std::get<CsvOptions>(
-      SourceOf(config, config.data().train(), "train").kind);
-}
-
 // Returns the values in the order of their partitions.
 absl::StatusOr<std::vector<std::string>> PartValues(
     const v1::RunConfig& config) {
-  CsvOptions csv = TrainCsv(config);
+  CsvOptions csv = std::get<CsvOptions>(
+      SourceOf(config, config.data().train(), "train").kind);
   csv.group = config.data().partition().by_column().column();
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
   std::set<std::string> texts, composed;
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    const std::string text = std::string(rows.fields()[*rows.layout().group]);
+    const std::string text =
+        std::string(rows.row().field(*rows.layout().group));
     if (composed.insert(ComposedText(text)).second) texts.insert(text);
   }
   std::multimap<double, std::string> numbers;
@@ -50,41 +46,6 @@ absl::StatusOr<std::vector<std::string>> PartValues(
   for (const auto& [number, text] : numbers) values.push_back(text);
   return values;
 }
-
-class PartsSummarizer final : public CsvListener {
- public:
-  PartsSummarizer(const v1::Prepare& prepare, std::vector<std::string> names)
-      : prepare_(prepare), names_(std::move(names)) {}
-
-  void Begin(const std::vector<std::string>& columns, FieldForm form) override {
-    form_ = form;
-    if (names_.empty()) names_ = columns;
-    for (size_t i = 0; i < names_.size(); ++i) {
-      if (const auto way = WayOf(prepare_, names_[i])) {
-        columns_.try_emplace(names_[i], i,
-                             ColumnSummarizer(*way, prepare_.min_rows()));
-      }
-    }
-  }
-  void Take(absl::Span<const absl::string_view> fields) override {
-    for (auto& [name, column] : columns_) {
-      column.second.Add(fields[column.first], form_);
-    }
-  }
-  absl::Status AddTo(v1::DataSummary& summary) && {
-    for (auto& [name, column] : columns_) {
-      PARLEY_ASSIGN_OR_RETURN(*summary.add_column(),
-                              std::move(column.second).Finish());
-    }
-    return absl::OkStatus();
-  }
-
- private:
-  const v1::Prepare& prepare_;
-  std::vector<std::string> names_;
-  FieldForm form_;
-  std::map<std::string, std::pair<size_t, ColumnSummarizer>> columns_;
-};
 
 }  // namespace
 
@@ -116,13 +77,8 @@ absl::Status PrepareParts(const std::vector<int64_t>& parts,
     rows.insert(rows.end(), own.begin(), own.end());
   }
   std::ranges::sort(rows);
-  const CsvOptions csv = TrainCsv(*config);
-  PartsSummarizer summarizer(prepare, csv.columns);
-  PARLEY_RETURN_IF_ERROR(
-      ListenToCsv(csv, RowFilter(rows), summarizer).status());
   std::vector<ClientSummary> all = {{"data.train", {}}};
-  all[0].summary.set_rows(std::ssize(rows));
-  PARLEY_RETURN_IF_ERROR(std::move(summarizer).AddTo(all[0].summary));
+  PARLEY_ASSIGN_OR_RETURN(all[0].summary, SummarizeTrain(*config, rows));
   return StateColumns(all, config, nullptr).status();
 }
 

@@ -1,0 +1,68 @@
+#include "modules/tables/survey/table_summarizer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/status_macros.h"
+#include "modules/tables/survey/survey_result.h"
+
+namespace parley {
+
+v1::Prepare AutomaticPreparation(int64_t min_rows) {
+  v1::Prepare prepare;
+  prepare.mutable_auto_();
+  prepare.set_min_rows(min_rows);
+  return prepare;
+}
+
+TableSummarizer::TableSummarizer(const CsvLayout& layout,
+                                 const v1::Prepare& prepare,
+                                 const Options& options)
+    : keeps_values_(options.keeps_values) {
+  // It is 0 for a data.train without data.prepare.
+  const int64_t min_rows = std::max<int64_t>(prepare.min_rows(), 1);
+  for (size_t i = 0; i < layout.features.size(); ++i) {
+    const size_t place = layout.features[i];
+    if (auto way =
+            WayOf(prepare, i < options.names.size() ? options.names[i]
+                                                    : layout.names[place]))
+      features_.push_back({place, ColumnSummarizer(*std::move(way), min_rows)});
+  }
+  for (const size_t place : options.response) {
+    v1::PrepareColumn way;
+    way.set_name(layout.names[place]);
+    response_.push_back({place, ColumnSummarizer(std::move(way), min_rows)});
+  }
+}
+
+void TableSummarizer::Add(const TableRow& row) {
+  ++rows_;
+  const auto add = [this](Column& column, const TableCell& cell) {
+    const double x = column.summarizer.Add(cell);
+    if (keeps_values_) column.values.push_back(x);
+  };
+  for (Column& column : features_) add(column, row[column.place]);
+  for (Column& column : response_) {
+    // One site's yes is another site's 1.
+    const TableCell cell = row[column.place];
+    const std::optional<bool> truth = cell.truth();
+    add(column, truth ? TableCell::Read(*truth ? "1" : "0") : cell);
+  }
+}
+
+absl::StatusOr<v1::DataSummary> TableSummarizer::Finish() {
+  v1::DataSummary summary;
+  summary.set_rows(rows_);
+  for (Column& column : features_) {
+    PARLEY_ASSIGN_OR_RETURN(*summary.add_column(),
+                            std::move(column.summarizer).Finish());
+  }
+  for (Column& column : response_) {
+    // Labels that look like unclear dates are valid, but have no statistics.
+    *summary.add_response() =
+        std::move(column.summarizer).Finish().value_or(v1::ColumnSummary());
+  }
+  return summary;
+}
+
+}  // namespace parley
