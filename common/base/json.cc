@@ -242,6 +242,11 @@ const std::string* Json::AsString() const {
   return kind_ == kString ? &text_ : nullptr;
 }
 
+std::string Json::TextOf(absl::string_view key) const {
+  const Json* const member = Find(key);
+  return member != nullptr && member->kind_ == kString ? member->text_ : "";
+}
+
 const Json* Json::Find(absl::string_view key) const {
   for (const auto& [name, value] : members_) {
     if (name == key) return &value;

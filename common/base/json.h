@@ -77,6 +77,8 @@ class Json {
   // The member of that name, or null where there is none. Looks at one after
   // another.
   const Json* Find(absl::string_view key) const;
+  // Returns the member of that name if it is a string, or else "".
+  std::string TextOf(absl::string_view key) const;
 
  private:
   friend class JsonParser;

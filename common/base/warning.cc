@@ -21,13 +21,8 @@ Warning WarningOfJson(const Json& json) {
   if (const std::string* const text = json.AsString()) {
     return PublicWarning("", "", *text);
   }
-  const auto text_of = [&json](const char* key) {
-    const Json* const member = json.Find(key);
-    const bool is_text = member != nullptr && member->AsString() != nullptr;
-    return is_text ? *member->AsString() : "";
-  };
   const Json* const is_public = json.Find("is_public");
-  return {text_of("code"), text_of("subject"), text_of("text"),
+  return {json.TextOf("code"), json.TextOf("subject"), json.TextOf("text"),
           is_public != nullptr && is_public->AsBool().value_or(false)};
 }
 

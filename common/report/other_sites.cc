@@ -13,13 +13,6 @@
 namespace parley {
 namespace {
 
-std::string TextOfMember(const Json& object, absl::string_view key) {
-  const Json* const member = object.Find(key);
-  return member != nullptr && member->AsString() != nullptr
-             ? *member->AsString()
-             : "";
-}
-
 Json ItemsWhere(const Json& list, absl::FunctionRef<bool(size_t)> keeps) {
   Json kept = Json::Array();
   for (size_t i = 0; i < list.items().size(); ++i) {
@@ -58,8 +51,8 @@ class OtherSiteFilter {
     Json members = Json::Object();
     for (const auto& [name, member] : value.members()) {
       // The other sites stay listed, but without the counts of their rows.
-      const bool is_flow = key == "sites" && name == "flow" &&
-                           TextOfMember(value, "name") != site_;
+      const bool is_flow =
+          key == "sites" && name == "flow" && value.TextOf("name") != site_;
       if (key == "metrics" && name == kRowsRatio) continue;
       members.Set(name, is_flow ? Json() : Filtered(member, key, name));
     }
@@ -71,14 +64,14 @@ class OtherSiteFilter {
     if (key == "sites" && value.AsString() != nullptr)
       others_.insert(*value.AsString());
     if (key == "clients" && value.is_object())
-      others_.insert(TextOfMember(value, "name"));
+      others_.insert(value.TextOf("name"));
     for (const Json& item : value.items()) FindNames(item, key);
     for (const auto& [name, member] : value.members()) FindNames(member, name);
   }
 
   bool IsOfOtherSite(const Json& item, absl::string_view parent,
                      absl::string_view key) const {
-    if (key == "by_site") return TextOfMember(item, "site") != site_;
+    if (key == "by_site") return item.TextOf("site") != site_;
     if (key == "warnings") return QuotesSurvey(WarningOfJson(item));
     const auto is_name = [](const Json& cell, const auto& names) {
       return cell.AsString() != nullptr && names.contains(*cell.AsString());
@@ -111,8 +104,8 @@ class OtherSiteFilter {
     if (!strata || !variables || !table) return description;
     const auto keeps = [&](size_t i) {
       return i >= strata->items().size() ||
-             TextOfMember(strata->items()[i], "kind") != "site" ||
-             TextOfMember(strata->items()[i], "name") == site_;
+             strata->items()[i].TextOf("kind") != "site" ||
+             strata->items()[i].TextOf("name") == site_;
     };
     Json lines = Json::Array(), kept = Json::Array();
     for (const Json& line : table->items())

@@ -26,7 +26,6 @@
 #include "modules/statistics/fit/fit_declaration.h"
 #include "modules/statistics/fit/fit_design.h"
 #include "modules/statistics/fit/likelihood.h"
-#include "modules/statistics/fit/pooled_terms.h"
 #include "modules/statistics/fit/site_effects.h"
 #include "modules/statistics/rules/workloads.h"
 #include "modules/tables/prepare/set_sketch.h"
@@ -80,11 +79,9 @@ class FitSumTrainer final : public SumTrainer {
   }
 
   absl::Status Declare(Declarations& site) override {
-    PARLEY_ASSIGN_OR_RETURN(Permit permit,
-                            DeclareDesign(config_, rows_.All(), site));
+    PARLEY_ASSIGN_OR_RETURN(Permit permit, DeclareDesign(config_, rows_.All(),
+                                                         site, &pooled_terms_));
     CoverDerivatives(permit);
-    pooled_terms_ =
-        FindPooledTerms(FitDesignOf(config_), rows_.All(), site.options());
     for (const char* entry : {"fit:site_effects", "fit:fractional",
                               "fit:pooled_terms", "fit:treatment"})
       permit.Covers(entry);

@@ -109,22 +109,26 @@ void AddBlocks(const RowList& rows, int64_t size,
 
 absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
                                      const Batch<double>& rows,
-                                     Declarations& site) {
+                                     Declarations& site,
+                                     std::vector<double>* pooled_terms) {
   const RowList& known = site.options().training;
   const RowList training = known.empty() ? FirstRows(rows.rows) : known;
   if (std::ssize(training) != rows.rows) return RowsChangedError();
-  if (site.options().max_leverage >= 1)
-    return ProductSums(site, training, {}, 0).Finish({});
+
   FitDesign design = FitDesignOf(config);
   const int64_t features = design.shape.features =
       rows.features - design.shape.auxiliary() -
       (DurationColumnOf(config.model()).empty() ? 0 : 1);
+  const std::vector<double> pooled =
+      FindPooledTerms(design, rows, site.options());
+  if (pooled_terms != nullptr) *pooled_terms = pooled;
+  if (site.options().max_leverage >= 1)
+    return ProductSums(site, training, {}, 0).Finish({});
   const int64_t joint = WorkloadOf(config).is_exact_analysis
                             ? features
                             : std::min(features, kMaxJointFeatures);
   Likelihood likelihood(design.shape, rows);
-  const std::vector<double> pooled =
-      FindPooledTerms(design, rows, site.options());
+
   if (std::ranges::max(pooled) > 0) site.PoolTerm();
   const auto declare =
       [&](std::vector<double> weights,

@@ -13,10 +13,11 @@ namespace parley {
 
 // Declares the products of the features and the outcome of the training rows,
 // which determine a fit's derivatives and any other model's gradients. A
-// refusal names the first term that isolates a person.
-absl::StatusOr<Permit> DeclareDesign(const v1::RunConfig& config,
-                                     const Batch<double>& rows,
-                                     Declarations& site);
+// refusal names the first term that isolates a person. If `pooled_terms` is not
+// null, it gets the result of FindPooledTerms.
+absl::StatusOr<Permit> DeclareDesign(
+    const v1::RunConfig& config, const Batch<double>& rows, Declarations& site,
+    std::vector<double>* pooled_terms = nullptr);
 
 // Covers the entries of TallyDerivatives that need no option.
 void CoverDerivatives(const Permit& permit);

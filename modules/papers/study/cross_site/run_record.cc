@@ -12,15 +12,6 @@
 #include "common/report/metrics_log.h"
 
 namespace parley {
-namespace {
-
-std::string TextMember(const Json& object, const char* key) {
-  const Json* const member = object.Find(key);
-  return member && member->AsString() ? *member->AsString() : "";
-}
-
-}  // namespace
-
 absl::StatusOr<RunRecord> RunRecord::Open(const std::string& folder) {
   RunRecord record;
   record.path_ = folder + "/cross-site.json";
@@ -43,7 +34,7 @@ absl::StatusOr<RunRecord> RunRecord::Open(const std::string& folder) {
     return file->Invalid(
         "the file is damaged: remove its folder to start anew");
   }
-  record.id_ = TextMember(*json, "id");
+  record.id_ = json->TextOf("id");
   const auto& runs = json->Find("runs")->members();
   record.runs_ = {runs.begin(), runs.end()};
   return record;
@@ -53,11 +44,11 @@ std::optional<SiteRunResult> RunRecord::Find(const SiteRun& run) const {
   const auto found = runs_.find(run.name);
   if (found == runs_.end()) return std::nullopt;
   const Json& entry = found->second;
-  SiteRunResult result = {.failure = TextMember(entry, "failure"),
-                          .folder = TextMember(entry, "folder")};
-  const auto round = FromJsonLine(TextMember(entry, "round"));
-  if (TextMember(entry, "key") != run.key || !round.ok() ||
-      !google::protobuf::TextFormat::ParseFromString(TextMember(entry, "model"),
+  SiteRunResult result = {.failure = entry.TextOf("failure"),
+                          .folder = entry.TextOf("folder")};
+  const auto round = FromJsonLine(entry.TextOf("round"));
+  if (entry.TextOf("key") != run.key || !round.ok() ||
+      !google::protobuf::TextFormat::ParseFromString(entry.TextOf("model"),
                                                      &result.model)) {
     return std::nullopt;
   }
