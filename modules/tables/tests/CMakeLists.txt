@@ -17,14 +17,15 @@ parley_test(survey_machine_test TSAN MACHINES
   LIBS parley_server_algorithms parley_client_session parley_test_support)
 
 parley_process_tests(data data_doubts datasets expressions headers prepare private_survey provenance
-  queries same_table table_checks)
+  queries same_table table_checks typed_table)
 parley_starts_pypi_python(
   tables.headers.test_evident_and_confirmed_headers_are_offered
   tables.headers.test_no_row_is_offered
   tables.queries.test_a_plans_sql_has_the_limits_of_its_inputs
   tables.queries.test_a_plans_sql_runs_only_while_its_text_is_approved
   tables.queries.test_gossip_and_check_in_runs_train_on_a_query
-  tables.queries.test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again)
+  tables.queries.test_withdrawing_a_plan_ends_its_query_until_it_is_approved_again
+  tables.typed_table.test_sql)
 # Each is one test, because importing pandas or starting R takes longer than any of its cases.
 parley_script_test(declared_levels_test)
 parley_script_test(formula_test)

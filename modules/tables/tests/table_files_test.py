@@ -51,6 +51,9 @@ odd <- data.frame(kg = c(1, 5, 2), part = labelled(1:3, c(low = 1L, high = 3L)),
                   same = labelled(1:3, c(None = 1L, x = 2L, x = 3L)), text = c("NA", "", "01"),
                   at = as.POSIXct("2020-01-02 03:04:05", tz = "UTC"))
 write_sav(odd, "odd.sav")
+write_sav(data.frame(far = labelled(c(1:7, 77), c("Refused by the relatives" = 77)),
+                     both = labelled(1:8, c("Don't know / refused" = 8L)),
+                     near = labelled(1:8, c("Missing teeth" = 8L))), "answers.sav")
 write_sav(odd[rep(1:3, 10), ], "long.sav")
 fit <- function(d) results(glm({FORMULA}, binomial, d, subset = {WHERE}, control = exact_glm))
 list(one = fit(d), three = fit(rbind(d, d, d)))
@@ -192,6 +195,19 @@ class TableFilesTest(unittest.TestCase):
             displayName="Patients", ref="A1:C22", totalsRowCount=1))
         book.save("t.xlsx")
         self.assertIn("20 used", parley("fit", "stay ~ age", "t.xlsx").stdout)
+
+    def test_longer_labels_for_no_answer(self) -> None:
+        said = parley("data", "answers.sav").stdout
+        for name, values in (("far", "12.5 % +1 to 7"), ("both", "12.5 % +1 to 7"),
+                             ("near", "- +1 to 8")):
+            self.assertRegex(said, f"{name} +numbers +{values},")
+
+    def test_a_few_lists_in_a_sheet_are_no_decimals(self) -> None:
+        write_workbook("t.xlsx", rows=[["answers", "dose"], *[["1", "1,5"], ["2", "2,25"]] * 10,
+                                       ["1,3", "3"]])
+        said = parley("data", "t.xlsx").stdout
+        self.assertRegex(said, r"answers +text .* 1,3 ")
+        self.assertRegex(said, r"dose +numbers +- +1.5 to 3,")
 
     def test_parquet_folders(self) -> None:
         table = pyarrow.parquet.read_table("a.parquet")
