@@ -155,10 +155,10 @@ std::optional<std::pair<std::string, double>> ReadScaled(
 
 std::optional<Kind> ReadCsv(absl::string_view rest) {
   const std::optional<Options> options = ReadOptions(
-      rest,
-      {"target", "use", "ignore", "separator", "decimal_comma", "header",
-       "skip_missing", "dates", "rename", "replace", "scale", "table", "site",
-       "person", "type", "missing", "encoding", "totals", "confirm"});
+      rest, {"target",  "use",          "ignore", "separator", "decimal_comma",
+             "header",  "skip_missing", "dates",  "rename",    "replace",
+             "scale",   "table",        "site",   "person",    "type",
+             "missing", "encoding",     "totals", "confirm",   "copy"});
   if (!options) return std::nullopt;
   CsvOptions csv{.path = options->path, .hides_ignored = true};
   for (const auto& [name, value] : options->values) {
@@ -175,6 +175,8 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       csv.site = value;
     } else if (name == "person") {  // Only DataForRun adds this option.
       csv.person = value;
+    } else if (name == "copy") {  // Only ReadSiteFiles adds this option.
+      csv.copies.push_back(value);
     } else if (name == "use") {
       csv.use.push_back(value);
     } else if (name == "ignore") {

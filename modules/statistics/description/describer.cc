@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <deque>
 #include <set>
 
 #include "absl/algorithm/container.h"
@@ -14,13 +13,13 @@
 #include "modules/statistics/description/correlations.h"
 #include "modules/statistics/description/pooled_cells.h"
 #include "modules/statistics/description/quartiles.h"
+#include "modules/statistics/description/site_comparison.h"
 #include "modules/statistics/description/site_description.h"
 #include "modules/statistics/description/survival_curves.h"
 #include "modules/statistics/description/survival_result.h"
 #include "modules/statistics/description/weighted_sums.h"
 #include "modules/statistics/description/weighted_table.h"
 #include "modules/statistics/fit/result_notes.h"
-#include "modules/tables/prepare/pooled_checks.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/table_warnings.h"
@@ -75,29 +74,6 @@ bool CoversWeights(const v1::DescribeQuestion& question,
   for (const auto& [cell, units] : curves.counts)
     uncovered -= static_cast<double>(units);
   return std::abs(uncovered) <= static_cast<double>(table.Get(Counted::kRows));
-}
-
-// Applies the survey's checks to the sites' sums for a column of numbers.
-Warnings CompareSites(const v1::DescribeQuestion& question,
-                      const std::map<std::string, DescriptionCounts>& by_site,
-                      int column, const std::string& name) {
-  std::deque<v1::ColumnSummary> summaries;
-  std::vector<ClientColumn> sites;
-  for (const auto& [site, counts] : by_site) {
-    v1::ColumnSummary& summary = summaries.emplace_back();
-    sites.push_back({site, &summary});
-    summary.set_name(name);
-    ExactSum sum, squares;
-    for (const int part : PartsOfStratum(question, 0)) {
-      const size_t place = PlaceOfSum(question, column, part);
-      sum.Merge(counts.sums[place]);
-      squares.Merge(counts.sums[place + 1]);
-    }
-    summary.set_numbers(MomentsOf(question, counts, column, 0).rows);
-    *summary.mutable_sum() = sum.ToProto();
-    *summary.mutable_square_sum() = squares.ToProto();
-  }
-  return CheckSiteNumbers(sites, /*log=*/false, ColumnOrigins());
 }
 
 absl::Status DescribedRowsChanged(const char* results) {
@@ -341,16 +317,10 @@ absl::Status Describer::CheckTable(const DescriptionCounts& sum) const {
           " to leave such text out; if the numbers are codes, use "
           "--categorical"));
     }
-    // Table 1 shows each word for a category in a row of its own.
-    if (question_.categorical(i)) continue;
-    if (options_.secure) {
-      SizeSums sizes;
-      for (int k = 0; k < std::ssize(sizes); ++k)
-        sizes[k] = kinds_.Get(Counted::kHasSize, i, k);
-      std::ranges::move(CheckSizes(name, sizes), std::back_inserter(warnings));
-      continue;
-    }
-    std::ranges::move(CompareSites(question_, by_site_, i, name),
+    std::ranges::move(options_.secure
+                          ? CompareSummedSites(question_, kinds_, sum,
+                                               std::ssize(sites_), i, name)
+                          : CompareDescribedSites(question_, by_site_, i, name),
                       std::back_inserter(warnings));
   }
   return RefuseBadData(warnings);

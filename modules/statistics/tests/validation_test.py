@@ -286,7 +286,7 @@ class Validation(QuerySitesCase):
 
         self.write("run.textproto", """model { logistic {} } local { newton {} }
             data { formula: "ill ~ age" derive { name: "ps" expression: "predict('./m')" } }""")
-        self.parley("fit exang~chol --family binomial va.csv --dir m")
+        self.parley("fit exang~chol --family binomial csv:va.csv,replace=chol:0=NA --dir m")
         held = self.parley(f"submit run.textproto {at}").strip()
         request = " ".join(self.approve("va", held).split())
         self.assertIn("does not derive ps = predict(chol)", request)

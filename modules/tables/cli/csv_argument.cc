@@ -104,6 +104,8 @@ absl::StatusOr<std::vector<SiteCsvFile>> ReadSiteFiles(
     } else {
       LogWarning(file.csv.path, " is a copy of ", original->csv.path,
                  ", and is left out so that no row counts twice");
+      original->csv.copies.push_back(
+          std::filesystem::path(file.csv.path).filename());
     }
   }
   return distinct;
@@ -135,6 +137,7 @@ std::string CsvArgumentOf(const CsvOptions& csv) {
   if (!csv.encoding.empty()) add("encoding=", csv.encoding);
   if (csv.totals) add("totals=", *csv.totals ? "yes" : "no");
   for (const std::string& column : csv.confirmed) add("confirm=", column);
+  for (const std::string& copy : csv.copies) add("copy=", copy);
   if (csv.skip_missing) add("skip_missing=yes");
   if (csv.dates == DateOrder::kDay) add("dates=day_first");
   if (csv.dates == DateOrder::kMonth) add("dates=month_first");

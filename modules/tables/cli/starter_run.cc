@@ -262,8 +262,11 @@ absl::StatusOr<std::string> RunFileFor(std::vector<DataProfile> profiles) {
   PARLEY_ASSIGN_OR_RETURN(const StarterPlan plan,
                           PlanStarter(std::move(profiles)));
   const CsvOptions& first = plan.files[0].source;
+  // A run file's data.train lacks these options.
   const bool clients = plan.files.size() > 1 || !first.renamed.empty() ||
-                       !first.replaced.empty() || !first.scaled.empty();
+                       !first.replaced.empty() || !first.scaled.empty() ||
+                       !first.types.empty() || !first.use.empty() ||
+                       first.only_empty_is_missing == true;
   std::string text;
   for (const std::string& note : plan.notes) text += CommentLine(note);
   text += "\n";

@@ -67,6 +67,13 @@ std::string InputLine(const CsvRows& rows) {
   return line;
 }
 
+void LogDoubts(const std::string& path, const CsvRows& rows,
+               const ForeignValues& foreign) {
+  for (const Warning& one : rows.UnusedEdits())
+    LogWarning(path, ": ", one.text);
+  for (const std::string& one : foreign.Warnings()) LogWarning(path, ": ", one);
+}
+
 template <typename T>
 absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
                                bool alone, TakeRows<T> take) {
@@ -118,10 +125,7 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) {
-      for (const Warning& one : rows.UnusedEdits())
-        LogWarning(csv.path, ": ", one.text);
-      for (const std::string& one : foreign.Warnings())
-        LogWarning(csv.path, ": ", one);
+      LogDoubts(csv.path, rows, foreign);
       return hand_over();
     }
     for (size_t i = 0; i < layout.features.size(); ++i) {
@@ -234,12 +238,21 @@ std::optional<ImageFolderOptions> PicturesOf(const std::string& data) {
 }
 
 absl::Status WritePredictionColumn(
-    const v1::RunConfig& run, const DataToPredict& data,
+    const v1::RunConfig& run, const v1::Data& trained,
+    const DataToPredict& data,
     absl::FunctionRef<absl::Status(absl::string_view)> write) {
   PARLEY_ASSIGN_OR_RETURN(CsvOptions csv,
                           ReadCsvArgument(data.data, data.target));
   PARLEY_RETURN_IF_ERROR(AskEveryRow(run, csv));
-  csv.columns = {run.data().derive().rbegin()->name()};
+  const auto [prediction, call] = csv.derived.back();
+  csv.columns = {prediction};
+  // The model's inputs become columns too, to be compared with its training
+  // data.
+  for (int i = 0; i < trained.prepare().prepared_size(); ++i) {
+    csv.columns.push_back(absl::StrCat(prediction, " input ", i));
+    csv.derived.emplace_back(csv.columns.back(), call.args[i]);
+  }
+  ForeignValues foreign(trained);
   csv.by_name = true;
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
   const CsvLayout& layout = rows.layout();
@@ -252,6 +265,8 @@ absl::Status WritePredictionColumn(
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
     line = data.alone ? "" : InputLine(rows);
+    for (size_t i = 1; i < layout.features.size(); ++i)
+      foreign.Add(i - 1, rows.row()[layout.features[i]]);
     double value = 0;
     if (rows.row()[layout.features[0]].ToNumber(value)) {
       AddCell(style, "NA", &line);
@@ -260,8 +275,7 @@ absl::Status WritePredictionColumn(
       AddCell(style, value, &line, std::numeric_limits<double>::digits10);
     }
   }
-  for (const Warning& one : rows.UnusedEdits())
-    LogWarning(csv.path, ": ", one.text);
+  LogDoubts(csv.path, rows, foreign);
   if (unknown > 0) {
     LogWarning(csv.path, ": the prediction is NA in ", unknown,
                unknown == 1 ? " row" : " rows",

@@ -52,9 +52,11 @@ absl::Status ReadUnlabelled(
     absl::FunctionRef<absl::Status(const UnlabelledRows<T>&)> take);
 
 // Passes `write` a CSV header and a line for each row of a table: the input
-// columns, and the number in the last derived column of `run` or NA.
+// columns, and the number in the last derived column of `run` or NA. That is a
+// call of predict(), whose model has prepared its inputs as in `trained`.
 absl::Status WritePredictionColumn(
-    const v1::RunConfig& run, const DataToPredict& data,
+    const v1::RunConfig& run, const v1::Data& trained,
+    const DataToPredict& data,
     absl::FunctionRef<absl::Status(absl::string_view)> write);
 
 }  // namespace parley

@@ -32,12 +32,17 @@
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/sources/duckdb_query.h"
 #include "modules/tables/sources/sql_text.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
 
 constexpr int64_t kRowsForTypes = 1000;
 constexpr size_t kMaxOfferedLevels = 50;
+
+bool HasBudget(const v1::Site& site, const v1::SiteDataset& dataset) {
+  return site.has_max_epsilon() || dataset.limits().has_max_epsilon();
+}
 
 // A file's labels may have been made from its values, such as names, so a level
 // is shown only if enough persons have it, and no run would need an approval
@@ -50,8 +55,7 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   if (std::cmp_greater(dataset.columns_size(), kMaxOfferedBytes / 10))
     return absl::OutOfRangeError("it has too many columns");
   const DisclosureRules rules = RulesFor(site, {});
-  const bool has_budget =
-      site.has_max_epsilon() || dataset.limits().has_max_epsilon();
+  const bool has_budget = HasBudget(site, dataset);
   const bool shows_levels = !site.has_approval() && !site.has_secure_sum() &&
                             AllowsSubmitter(site, "").ok();
   csv->ignore.clear();
@@ -148,6 +152,9 @@ absl::StatusOr<v1::SiteDataset> ReadOffer(const std::string& site_file,
   }
   PARLEY_RETURN_IF_ERROR(OpenDataset(
       data.site, dataset, /*needs_persons=*/!SqlOf(dataset).empty()));
+  // In a private run, no exact figure may decide what the coordinator sees.
+  if (HasBudget(data.site, dataset) && !dataset.hidden())
+    PARLEY_RETURN_IF_ERROR(CheckWholeTable(SpecOf(dataset)));
   if (const absl::Status added = AddDetails(data.site, dataset); !added.ok())
     LogWarning("data set \"", dataset.name(),
                "\" is offered without its types: ", added.message());

@@ -353,6 +353,19 @@ void TablesModule::AddTo(SessionHooks& hooks) {
                  : WithCause(Marked(sign, kPublicMark), v1::Cause::NO_ROWS);
     };
     PARLEY_RETURN_IF_ERROR(stops(CheckOwnAgainstPooled(spec, config)));
+    // A site with a budget has not even started with such a table. At others,
+    // the verdict is the same for all private runs, and names nothing in the
+    // table.
+    if (const absl::Status sign =
+            config.privacy().has_dp() && config.data().has_prepare()
+                ? CheckWholeTable(spec)
+                : absl::OkStatus();
+        !sign.ok()) {
+      LogWarning(sign.message());
+      return stops(absl::InvalidArgumentError(
+          "this site's table needs a correction before it can take part in "
+          "private runs; the site's log has the cause"));
+    }
     // No survey has looked at the table of a run that continues a model.
     if ((config.start().has_run() || config.start().has_file()) &&
         !config.privacy().has_dp()) {

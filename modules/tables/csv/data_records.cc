@@ -159,10 +159,11 @@ absl::Status DataRecords::CheckEnd() const {
   if (doubtful_row_ > 0 && rows_ - doubtful_row_ <= kMostRowsBelowTotals)
     return MayBeTotals(doubtful_line_);
   if (!totals_.StartsWithTotals()) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(
-      path_, ":", first_line_,
-      ": this row has the totals of the rows below it; delete it, or set the "
-      "option totals=no if it is data"));
+  return absl::InvalidArgumentError(
+      absl::StrCat(path_, ":", first_line_,
+                   ": this row has the totals of rows below it; delete all "
+                   "rows of totals and subtotals, or set the "
+                   "option totals=no if it is data"));
 }
 
 absl::Status DataRecords::MayBeTotals(int64_t line) const {

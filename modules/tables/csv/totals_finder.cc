@@ -126,7 +126,7 @@ void TotalsFinder::Add(Row row) {
     column.is_numeric = column.is_numeric && !TruthOf(field) &&
                         ReadNumber(field, decimal_, x) == nullptr;
     if (!column.is_numeric) continue;
-    if (rows_ == 1) column.first = x;
+    if (rows_ <= std::ssize(column.top)) column.top[rows_ - 1] = x;
     for (Sum* sum : {&column.all, &column.group}) {
       sum->total += x;
       sum->largest = std::max(sum->largest, std::abs(x));
@@ -136,6 +136,10 @@ void TotalsFinder::Add(Row row) {
     column.is_whole &= x == std::floor(x);
     column.digits = std::max(column.digits, WholeDigits(field, decimal_));
   }
+  // One sum at any point of the table could be chance. The grand total may
+  // stand above the first subtotal.
+  has_subtotal_on_top_ =
+      has_subtotal_on_top_ || SumsRowsBelow(0, 2) || SumsRowsBelow(1, 2);
   if (rows_ != kRowsAlwaysJudged || FirstRowStandsOut()) return;
   for (size_t i = 0; i < columns_.size(); ++i) {
     if (columns_[i].is_numeric && watched_.size() < kColumnsWatched)
@@ -150,22 +154,39 @@ void TotalsFinder::AddTotals() {
 
 bool TotalsFinder::FirstRowStandsOut() const {
   return std::ranges::any_of(columns_, [](const Column& column) {
-    return column.is_numeric && column.first > 0 &&
-           column.first >= 0.499 * column.all.total;
+    return column.is_numeric && column.top[0] > 0 &&
+           column.top[0] >= 0.499 * column.all.total;
   });
 }
 
-bool TotalsFinder::StartsWithTotals() const {
-  if (!watched_.empty()) return false;
-  int64_t sums = 0, others = 0;
+bool TotalsFinder::SumsRowsBelow(size_t top, int64_t fewest_sums) const {
+  std::set<double> sums;  // Copies of one column count once.
+  int64_t others = 0;
+  bool has_many_terms = false;
   for (const Column& column : columns_) {
-    if (!column.is_numeric || column.first == 0) continue;
-    const Sum rest = {.total = column.all.total - column.first,
-                      .terms = column.all.terms - 1};
-    ++(Equals(column.first, rest, column.is_whole, kFewestTerms) ? sums
-                                                                 : others);
+    const double x = column.top[top];
+    if (!column.is_numeric || x == 0) continue;
+    Sum rest = column.all;
+    for (size_t i = 0; i <= top; ++i) {
+      rest.total -= column.top[i];
+      rest.terms -= column.top[i] != 0;
+    }
+    const bool may_be_small_group = fewest_sums > 1 && std::abs(x) >= kLargeSum;
+    if (column.top[0] >= x &&
+        Equals(x, rest, column.is_whole,
+               may_be_small_group ? kFewestTermsOfGroup : kFewestTerms)) {
+      sums.insert(x);
+      has_many_terms |= rest.terms >= kFewestTerms;
+    } else {
+      ++others;
+    }
   }
-  return sums > 0 && sums >= others;
+  return std::ssize(sums) >= fewest_sums &&
+         others <= (has_many_terms ? std::ssize(sums) : 0);
+}
+
+bool TotalsFinder::StartsWithTotals() const {
+  return has_subtotal_on_top_ || (watched_.empty() && SumsRowsBelow(0, 1));
 }
 
 }  // namespace parley

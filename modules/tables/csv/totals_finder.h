@@ -3,6 +3,7 @@
 #ifndef PARLEY_MODULES_TABLES_CSV_TOTALS_FINDER_H_
 #define PARLEY_MODULES_TABLES_CSV_TOTALS_FINDER_H_
 
+#include <array>
 #include <cstdint>
 #include <vector>
 
@@ -37,7 +38,8 @@ class TotalsFinder {
   void Add(Row row);
   void AddTotals();
 
-  // Requires that no row is being skipped.
+  // Returns whether the first row has the totals of all rows below it, or
+  // subtotals stand above their groups.
   bool StartsWithTotals() const;
 
  private:
@@ -53,18 +55,22 @@ class TotalsFinder {
     bool is_numeric = true, is_whole = true, is_complete = true;
     Sum all, group;
     int64_t values = 0;
-    double first = 0;
-    size_t digits = 0;  // The most before the decimal separator.
+    std::array<double, 2> top = {};  // The values of the first two rows.
+    size_t digits = 0;               // The most before the decimal separator.
   };
 
   static bool Equals(double x, Sum sum, bool is_whole, int64_t fewest_terms);
   bool FirstRowStandsOut() const;
+  // Returns whether one of the `top` rows has the sums of all later rows so
+  // far.
+  bool SumsRowsBelow(size_t top, int64_t fewest_sums) const;
 
   Decimal decimal_;
   std::vector<Column> columns_;
   int64_t rows_ = 0;
   std::vector<size_t> watched_;  // Empty while every row needs a verdict.
   bool follows_totals_ = false;
+  bool has_subtotal_on_top_ = false;
 };
 
 }  // namespace parley

@@ -53,7 +53,7 @@ ForeignValues::ForeignValues(const v1::Data& data, bool takes_options)
 }
 
 void ForeignValues::Add(size_t column, const TableCell& cell) {
-  if (cell.missing()) return;
+  if (cell.missing() || (cell.is_none() && !has_formula_)) return;
   Column& at = columns_[column];
   at.as.has_number() ? AddNumber(at, cell) : AddCategory(at, cell);
 }

@@ -1,16 +1,76 @@
 #include "modules/tables/prepare/pooled_checks.h"
 
 #include <algorithm>
-#include <bit>
 #include <cmath>
 #include <vector>
 
-#include "absl/strings/str_join.h"
+#include "absl/strings/ascii.h"
 #include "common/base/printable.h"
+#include "common/data/csv/codes.h"
 #include "common/wire/checksum.h"
+#include "modules/tables/prepare/garbled_text.h"
 #include "modules/tables/prepare/site_checks.h"
 
 namespace parley {
+
+namespace {
+
+// Some words that all sites have, and two lists of which each site has one.
+struct Vocabularies {
+  enum { kFirst, kSecond, kShared, kParts };
+  struct Part {
+    std::vector<std::string> words;
+    int64_t marks = 0;
+    double rows = 0;
+  };
+
+  // The digits of `choice` in base kParts assign each word to a part.
+  Vocabularies(const PooledWords& pooled, int choice) {
+    for (const auto& [word, rows] : pooled.rows) {
+      Part& part = parts[choice % kParts];
+      part.words.push_back(word);
+      part.marks += MarkOfWord(word);
+      part.rows += static_cast<double>(rows);
+      choice /= kParts;
+    }
+  }
+
+  // Returns how many sites have the first list, or 0 if the parts do not
+  // explain the marks.
+  int64_t SitesWithFirst(const PooledWords& pooled) const {
+    const auto& [first, second, shared] = parts;
+    const size_t size = first.words.size() + shared.words.size();
+    if (first.words.empty() || first.words.size() != second.words.size() ||
+        size < 2 || size > kFewCategories) {
+      return 0;
+    }
+    for (int64_t some = 1; 2 * some <= pooled.sites; ++some) {
+      if (some * first.marks + (pooled.sites - some) * second.marks +
+              pooled.sites * shared.marks ==
+          pooled.marks) {
+        return AreCommon(pooled, some) ? some : 0;
+      }
+    }
+    return 0;
+  }
+
+  // Sites lack rare categories by chance, or withhold them.
+  bool AreCommon(const PooledWords& pooled, int64_t some) const {
+    const auto& [first, second, shared] = parts;
+    if (shared.words.empty()) return true;
+    const double all = first.rows + second.rows + shared.rows;
+    const double of_first =
+        all * static_cast<double>(some) / static_cast<double>(pooled.sites);
+    return static_cast<double>(pooled.withheld) <= 0.02 * all &&
+           first.rows + second.rows >= 0.2 * all &&
+           first.rows >= 0.05 * of_first &&
+           second.rows >= 0.05 * (all - of_first);
+  }
+
+  std::array<Part, kParts> parts;
+};
+
+}  // namespace
 
 SizeSums SizeOfMeasurement(double count, double sum, double squares) {
   constexpr double kFewestNumbers = 20;
@@ -51,32 +111,51 @@ int64_t MarkOfWord(const std::string& word) {
   return static_cast<int64_t>(Checksum(word) >> 32);
 }
 
-Warnings CheckWords(const std::string& column,
-                    const std::set<std::string>& words, int64_t marks,
-                    int64_t sites) {
-  // Longer lists, such as wards or towns, may well differ between sites.
-  if (words.size() < 4 || words.size() > 8 || words.size() % 2 != 0) return {};
-  for (unsigned half = 0; half < 1U << words.size(); ++half) {
-    if (2 * std::popcount(half) != std::ssize(words)) continue;
-    std::array<int64_t, 2> sums = {};
-    std::array<std::vector<std::string>, 2> lists;
-    unsigned rest = half;
-    for (const std::string& word : words) {
-      sums[rest & 1] += MarkOfWord(word);
-      lists[rest & 1].push_back(QuoteValue(Printable(word, 40)));
-      rest >>= 1;
+bool MayBeOtherWords(const std::vector<std::string>& categories,
+                     bool share_others) {
+  return std::ranges::all_of(categories, [&](const std::string& category) {
+    if (const auto number = ValueOfCode(category))
+      return std::abs(*number) <= 2;
+    const std::string last_word =
+        category.substr(category.find_last_of(" _") + 1);
+    const bool is_step = std::ranges::any_of(category, absl::ascii_isdigit) ||
+                         last_word.find_first_not_of("IV") == std::string::npos;
+    return !(is_step && share_others);
+  });
+}
+
+Warnings CheckWords(const std::string& column, const PooledWords& words) {
+  const std::string name = Printable(column);
+  const auto sign = [&](const auto&... finding) {
+    return Warnings{PublicWarning(
+        kSitesDisagree, column, "column ", name, " has ", finding...,
+        "; a site can read its file as csv:FILE,replace=", name, ":OLD=NEW",
+        HowToConfirm(name))};
+  };
+  std::vector<std::string> all;
+  for (const auto& [word, rows] : words.rows) all.push_back(word);
+  for (const std::string& word : all) {
+    if (const std::string* const proper = FindUngarbled(word, all))
+      return sign(QuotedTexts({word}), ", which is ", QuotedTexts({*proper}),
+                  " with garbled letters");
+  }
+  if (all.size() > 2 * kFewCategories) return {};
+  int choices = 1;
+  for (size_t i = 0; i < all.size(); ++i) choices *= Vocabularies::kParts;
+  for (int choice = 0; choice < choices; ++choice) {
+    const Vocabularies lists(words, choice);
+    const int64_t some = lists.SitesWithFirst(words);
+    const auto& first = lists.parts[Vocabularies::kFirst].words;
+    const auto& second = lists.parts[Vocabularies::kSecond].words;
+    const bool share = !lists.parts[Vocabularies::kShared].words.empty();
+    if (some == 0 || !MayBeOtherWords(first, share) ||
+        !MayBeOtherWords(second, share)) {
+      continue;
     }
-    for (int64_t some = 1; 2 * some <= sites; ++some) {
-      if (some * sums[0] + (sites - some) * sums[1] != marks) continue;
-      const std::string name = Printable(column);
-      return {PublicWarning(
-          kSitesDisagree, column, "column ", name, " has ",
-          absl::StrJoin(lists[0], ", "), " at ", some, " of the sites, but ",
-          absl::StrJoin(lists[1], ", "),
-          " at the others, so they may code the same categories differently; a "
-          "site can read its file as csv:FILE,replace=",
-          name, ":OLD=NEW", HowToConfirm(name))};
-    }
+    return sign(
+        QuotedTexts(first), " at ", some, " of the sites, but ",
+        QuotedTexts(second),
+        " at the others, so they may code the same categories differently");
   }
   return {};
 }

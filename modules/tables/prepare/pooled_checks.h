@@ -6,8 +6,9 @@
 
 #include <array>
 #include <cstdint>
-#include <set>
+#include <map>
 #include <string>
+#include <vector>
 
 #include "common/base/warning.h"
 
@@ -27,11 +28,28 @@ Warnings CheckSizes(const std::string& column, const SizeSums& sums);
 // Each site adds this for each category that it reports.
 int64_t MarkOfWord(const std::string& word);
 
-// Returns a warning if each site has one of two equally long lists of words,
-// which have none in common. `words` are those of all sites.
-Warnings CheckWords(const std::string& column,
-                    const std::set<std::string>& words, int64_t marks,
-                    int64_t sites);
+// Longer lists of categories, such as wards or towns, may well differ between
+// sites.
+inline constexpr size_t kFewCategories = 4;
+
+// Returns whether these categories, which some sites lack, may be other words
+// for theirs. Numbers such as years and doses are not, apart from 0, 1 and 2.
+// If the sites share other categories, nor are steps of a scale, such as T2 or
+// III.
+bool MayBeOtherWords(const std::vector<std::string>& categories,
+                     bool share_others);
+
+// A column's categories at all sites together.
+struct PooledWords {
+  std::map<std::string, int64_t> rows;
+  int64_t withheld = 0;  // Rows with another category.
+  int64_t marks = 0;     // The sum of the sites' MarkOfWord.
+  int64_t sites = 0;
+};
+
+// Returns a warning if the sites have two lists of categories, which differ in
+// equally many common words, or if a category is also there in garbled form.
+Warnings CheckWords(const std::string& column, const PooledWords& words);
 
 }  // namespace parley
 

@@ -11,12 +11,12 @@
 #include "common/data/spelling.h"
 #include "modules/tables/prepare/categories.h"
 #include "modules/tables/prepare/column_summarizer.h"
+#include "modules/tables/prepare/garbled_text.h"
+#include "modules/tables/prepare/pooled_checks.h"
 
 namespace parley {
 namespace {
 
-// Longer lists, such as wards or towns, may well differ between sites.
-constexpr size_t kFewCategories = 4;
 constexpr size_t kMostReplacements = 5;
 
 using RowsByText = std::map<std::string, double>;
@@ -33,12 +33,6 @@ RowsByText FrequentTexts(const ClientColumn& site) {
 double FilledRows(const ClientColumn& site) {
   return static_cast<double>(site.summary->numbers()) +
          static_cast<double>(site.summary->texts());
-}
-
-std::string QuotedTexts(const std::vector<std::string>& texts) {
-  return absl::StrJoin(texts, ", ", [](std::string* out, const auto& text) {
-    absl::StrAppend(out, QuoteValue(Printable(text, 40)));
-  });
 }
 
 std::string ReplaceRemedy(const ClientColumn& site,
@@ -111,6 +105,31 @@ Warning CheckSpellings(const ClientColumn& site,
       is_strong);
 }
 
+// Returns a warning for each site that has a garbled form of a category.
+Warnings CheckGarbled(const std::vector<ClientColumn>& sites,
+                      const ColumnOrigins& origins) {
+  std::vector<std::string> all;
+  for (const ClientColumn& site : sites) {
+    for (const auto& [text, rows] : FrequentTexts(site)) all.push_back(text);
+  }
+  Warnings warnings;
+  for (const ClientColumn& site : sites) {
+    for (const auto& [text, rows] : FrequentTexts(site)) {
+      const std::string* const proper = FindUngarbled(text, all);
+      if (proper == nullptr) continue;
+      warnings.push_back(SiteFinding(
+          site,
+          absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts({text}),
+                       ", which is ", QuotedTexts({*proper}),
+                       " with garbled letters",
+                       ReplaceRemedy(site, origins, {text}, {*proper})),
+          /*is_strong=*/true));
+      break;
+    }
+  }
+  return warnings;
+}
+
 // Returns the categories of `site` that `other` lacks in any spelling, or none
 // if that could be chance.
 std::vector<std::string> CategoriesOnlyAt(const ClientColumn& site,
@@ -136,10 +155,17 @@ std::vector<std::string> CategoriesOnlyAt(const ClientColumn& site,
   return only;
 }
 
+bool HaveSameCategories(const ClientColumn& a, const ClientColumn& b) {
+  const auto key = [](const auto& entry) { return entry.first; };
+  return std::ranges::equal(FrequentTexts(a), FrequentTexts(b), {}, key, key);
+}
+
 // Finds different words or codes, such as F and Female, or 0/1 and 1/2.
-// `is_outvoted` says that most sites have the words of the `largest` one.
+// `is_outvoted` says that most sites have the words of the `largest` one, and
+// `has_two_lists` that all have either those or the words of `site`.
 Warning CheckVocabulary(const ClientColumn& site, const ClientColumn& largest,
-                        bool is_outvoted, const ColumnOrigins& origins) {
+                        bool is_outvoted, bool has_two_lists,
+                        const ColumnOrigins& origins) {
   const std::vector<std::string> from = CategoriesOnlyAt(site, largest);
   const std::vector<std::string> theirs = CategoriesOnlyAt(largest, site);
   if (from.empty() || theirs.empty()) return {};
@@ -157,8 +183,11 @@ Warning CheckVocabulary(const ClientColumn& site, const ClientColumn& largest,
   }
   // Sites may also have their own wards, or other stages of a disease.
   const bool has_no_common_word = from.size() == FrequentTexts(site).size();
-  const bool is_strong =
-      from.size() == theirs.size() && (std::ranges::count(to, "NEW") == 0 ||
+  const bool are_words = from.size() == theirs.size() &&
+                         MayBeOtherWords(from, !has_no_common_word) &&
+                         MayBeOtherWords(theirs, !has_no_common_word);
+  const bool abbreviates = std::ranges::count(to, "NEW") == 0;
+  const bool is_strong = are_words && (abbreviates || has_two_lists ||
                                        (is_outvoted && has_no_common_word));
   return SiteFinding(
       site,
@@ -181,8 +210,15 @@ Warnings CheckVocabularies(std::vector<ClientColumn> sites,
     return CategoriesOnlyAt(site, *largest).empty();
   });
   for (const ClientColumn& site : sites) {
-    warnings.push_back(CheckVocabulary(
-        site, *largest, 2 * agreeing > std::ssize(sites), origins));
+    if (CategoriesOnlyAt(site, *largest).empty()) continue;
+    const bool has_two_lists =
+        std::ranges::all_of(sites, [&](const auto& other) {
+          return HaveSameCategories(other, site) ||
+                 HaveSameCategories(other, *largest);
+        });
+    warnings.push_back(CheckVocabulary(site, *largest,
+                                       2 * agreeing > std::ssize(sites),
+                                       has_two_lists, origins));
   }
   return warnings;
 }
@@ -200,6 +236,12 @@ Warning SiteFinding(const ClientColumn& site, const std::string& text,
 std::string HowToConfirm(const std::string& column) {
   return absl::StrCat("; if the values are right, the site can add confirm=",
                       column);
+}
+
+std::string QuotedTexts(const std::vector<std::string>& texts) {
+  return absl::StrJoin(texts, ", ", [](std::string* out, const auto& text) {
+    absl::StrAppend(out, QuoteValue(Printable(text, 40)));
+  });
 }
 
 std::string ColumnAtSite(const ClientColumn& site) {
@@ -222,6 +264,13 @@ std::string CheckAgainstPooled(const ClientColumn& site,
                                const v1::PreparedColumn& pooled) {
   const std::string name = Printable(pooled.name());
   if (pooled.has_number()) {
+    if (HasOnlyZeros(site, pooled.number())) {
+      return absl::StrCat(
+          "column ", name,
+          " is 0 in all of this site's rows, unlike at other sites; if it was "
+          "not measured, read the file as csv:FILE,replace=",
+          name, ":0=NA", HowToConfirm(name));
+    }
     if (!IsDwarfed(site, pooled.number())) return "";
     return absl::StrCat(
         "in column ", name,
@@ -273,6 +322,8 @@ Warnings CheckSites(const v1::PreparedColumn& as,
                (values.size() == 2 && site.summary->other_texts() == 0);
       });
   if (as.has_text()) {
+    std::ranges::move(CheckGarbled(sites, origins),
+                      std::back_inserter(warnings));
     const auto usual = UsualSpellings(sites);
     for (const ClientColumn& site : sites) {
       warnings.push_back(CheckSpellings(site, usual, as.text(), origins));

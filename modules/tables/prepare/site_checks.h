@@ -25,6 +25,9 @@ inline constexpr double kMissingCodes[] = {
     999999, -99999, 99999, -9999, 9999, 8888, -999.9, 999.9, -999,
     999,    888,    -99.9, 99.9,  -99,  99,   -88,    -9,    9};
 
+// Zero is no value of a measurement whose mean is so many deviations above it.
+inline constexpr double kDeviationsAboveZero = 3.5;
+
 // Returns warnings about the column that `sites` summarize and that is prepared
 // as `as`. Each names the site and how to correct its data. The order of
 // `sites` matters only for ties. A single site is checked by itself.
@@ -58,6 +61,10 @@ std::string CheckAgainstPooled(const ClientColumn& site,
 // pooled ones.
 bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled);
 
+// Returns whether all of the site's numbers are 0, in a column of measurements
+// that most of the pooled rows have.
+bool HasOnlyZeros(const ClientColumn& site, const v1::PreparedNumber& pooled);
+
 // The part of CheckSites for class labels, whose spelling does not matter.
 Warnings CheckSiteLabels(const std::vector<ClientColumn>& sites,
                          const ColumnOrigins& origins);
@@ -70,6 +77,9 @@ Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites);
 Warning SiteFinding(const ClientColumn& site, const std::string& text,
                     bool is_strong = false);
 std::string HowToConfirm(const std::string& column);
+
+// Returns the texts in quotes, safe to print.
+std::string QuotedTexts(const std::vector<std::string>& texts);
 
 // Returns "column NAME at SITE", safe to print.
 std::string ColumnAtSite(const ClientColumn& site);

@@ -130,7 +130,7 @@ bool HasSpikeOfZeros(const SiteNumbers& numbers) {
                       rest.high == std::floor(rest.high) && rest.high <= 20;
   return numbers.RowsOf(0) > 0 && numbers.low >= 0 && !counts &&
          rest.rows >= kFewestNumbers && rest.IsMeasurement() &&
-         rest.Mean() > 3.5 * rest.Deviation() &&
+         rest.Mean() > kDeviationsAboveZero * rest.Deviation() &&
          (rest.frequent.empty() ||
           rest.frequent.begin()->first > rest.Mean() / 3);
 }
@@ -169,17 +169,24 @@ void RemoveCodes(SiteNumbers& numbers, Warnings& warnings) {
   }
 }
 
-std::string CheckConstant(const SiteNumbers& own, const SiteNumbers& usual) {
+Warning CheckConstant(const SiteNumbers& own, const SiteNumbers& usual) {
   const double value = own.Mean();
   // A value that is common elsewhere, as 0 in a sparse column, may be real.
   const bool common = usual.RowsOf(value) > 0.2 * usual.rows ||
                       (usual.frequent.empty() && value == usual.low);
-  if (own.Deviation() > 0 || common) return "";
-  return absl::StrFormat(
-      "%s is %g in every row, but varies at %s (mean %.4g), so it may not have "
-      "been measured%s",
-      ColumnAtSite(own.site), value, Printable(usual.site.client), usual.Mean(),
-      AsMissing(own, absl::StrCat(value)));
+  if (own.Deviation() > 0 || common) return {};
+  // Zeros that the other site has, too, may have been removed from `usual`.
+  const SiteNumbers all = *SiteNumbersOf(usual.site, false);
+  const bool is_strong =
+      value == 0 && all.Mean() > kDeviationsAboveZero * all.Deviation();
+  return SiteFinding(own.site,
+                     absl::StrFormat("%s is %g in every row, but varies at %s "
+                                     "(mean %.4g), so it may not have "
+                                     "been measured%s",
+                                     ColumnAtSite(own.site), value,
+                                     Printable(usual.site.client), usual.Mean(),
+                                     AsMissing(own, absl::StrCat(value))),
+                     is_strong);
 }
 
 // A change of unit multiplies the mean and the deviation by the same factor.
@@ -263,6 +270,14 @@ bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled) {
   return own.Deviation() < own.Mean() && 8 * own.Deviation() < pooled.scale();
 }
 
+bool HasOnlyZeros(const ClientColumn& site, const v1::PreparedNumber& pooled) {
+  const auto own = SiteNumbersOf(site, false);
+  // If half of all rows are 0, the deviation is a little above the mean. A site
+  // may well lack flags or small counts.
+  return own && own->rows >= kFewestNumbers && own->square_sum == 0 &&
+         pooled.offset() >= 10 && pooled.offset() > 0.9 * pooled.scale();
+}
+
 Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites) {
   std::vector<SiteNumbers> all;
   for (const ClientColumn& site : sites) {
@@ -317,7 +332,7 @@ Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
                                            measured[measured.size() / 2]);
   const SiteNumbers& usual = second->rows > first->rows ? *second : *first;
   for (const SiteNumbers& own : all) {
-    warnings.push_back(SiteFinding(own.site, CheckConstant(own, usual)));
+    warnings.push_back(CheckConstant(own, usual));
     warnings.push_back(CheckUnit(own, usual));
   }
   std::erase_if(warnings, [](const Warning& w) { return w.text.empty(); });

@@ -20,6 +20,8 @@ namespace {
 constexpr int64_t kFewestValues = 20;
 constexpr size_t kMostWords = 4;
 constexpr int64_t kFewestRowsOfWord = 10;
+// Fewer different numbers are levels, such as doses, of which 0 may be one.
+constexpr size_t kFewestMeasuredValues = 12;
 
 // Several reasons for a missing value get neighbouring codes, such as 98
 // and 99.
@@ -35,6 +37,29 @@ bool IsUsualCode(double x) {
 
 }  // namespace
 
+void BadValues::Zeros::Add(double x) {
+  if (x == 0) {
+    ++zeros_;
+    return;
+  }
+  ++others_;
+  sum_ += x;
+  squares_ += x * x;
+  low_ = std::min(low_, x);
+  if (some_.size() < kFewestMeasuredValues) some_.insert(x);
+}
+
+bool BadValues::Zeros::AreApart() const {
+  // If most rows have 0, it is the absence of something, such as of a garage.
+  if (zeros_ < kFewestRowsOfWord || zeros_ > others_ ||
+      some_.size() < kFewestMeasuredValues)
+    return false;
+  const double mean = sum_ / others_;
+  const double deviation =
+      std::sqrt(std::max(0.0, squares_ / others_ - mean * mean));
+  return mean > kDeviationsAboveZero * deviation && low_ > mean / 3;
+}
+
 BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
                      const v1::RunConfig& config)
     : names_(read.names), takes_options_(!config.data().has_train()) {
@@ -44,8 +69,10 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
     FindInputs(column.expression, column.expression.is_factor);
   for (const size_t column : read.features) {
     const auto way = WayOf(config.data().prepare(), names_[column]);
-    if (!way || !way->has_text())
+    if (!way || !way->has_text()) {
       numbers_[column].is_model_term = HasModel(config);
+      numbers_[column].compares_clocks = true;
+    }
     if (way && DeclaresRange(way->number()))
       numbers_[column].declared = {way->number().low(), way->number().high()};
   }
@@ -68,6 +95,8 @@ void BadValues::FindInputs(const Expression& x, bool is_tested) {
     numbers_[x.index];
     if (is_tested) tested_.insert(x.index);
   }
+  if (x.op == Op::kAsNumber && x.args[0].op == Op::kColumn)
+    numbers_[x.args[0].index].compares_clocks = true;
   const bool compares = x.op == Op::kEqual || x.op == Op::kMatch;
   const bool tests = compares || x.op == Op::kIfElse || x.op == Op::kStratum;
   for (const Expression& arg : x.args) {
@@ -89,6 +118,9 @@ std::vector<std::string> BadValues::Columns() const {
 void BadValues::Add(const TableRow& row) {
   for (auto& [column, numbers] : numbers_) {
     const TableCell cell = row[column];
+    if (cell.content() == TableCell::Kind::kDate && cell.timestamp().has_time)
+      (cell.timestamp().zone ? numbers.has_zoned_times
+                             : numbers.has_local_times) = true;
     double x = 0;
     if (cell.is_literal() || cell.ToNumber(x) != nullptr) continue;
     // A number within the range of the others is not apart from them.
@@ -97,6 +129,7 @@ void BadValues::Add(const TableRow& row) {
       continue;
     }
     ++numbers.count;
+    numbers.zeros.Add(x);
     numbers.low = std::min(numbers.low, x);
     numbers.high = std::max(numbers.high, x);
     numbers.is_whole &= x == std::floor(x);
@@ -165,6 +198,14 @@ Warnings BadValues::Finish() const {
           " apart from its other values, as a code for a missing value is; ",
           Remedy(name, value + "=NA")));
     }
+    const bool declares_zero =
+        numbers.declared.first <= 0 && numbers.declared.second >= 0;
+    if (numbers.zeros.AreApart() && !declares_zero) {
+      found.push_back(PublicWarning(kBadData, names_[column], "column ", name,
+                                    " has zeros far below its other values, as "
+                                    "a code for a missing value is; ",
+                                    Remedy(name, "0=NA")));
+    }
   }
   for (const auto& [column, words] : words_) {
     if (!LacksWantedWords(words)) continue;
@@ -175,6 +216,15 @@ Warnings BadValues::Finish() const {
         wanted,
         "\", but has no such value; if the site has another word for it, ",
         Remedy(name, "WORD=" + wanted)));
+  }
+  for (const auto& [column, numbers] : numbers_) {
+    if (!numbers.compares_clocks) continue;
+    if (numbers.has_zoned_times)
+      found.push_back(
+          PublicWarning(kZonedTimes, names_[column], "times have a time zone"));
+    if (numbers.has_local_times)
+      found.push_back(PublicWarning(kLocalTimes, names_[column],
+                                    "times have no time zone"));
   }
   return found;
 }

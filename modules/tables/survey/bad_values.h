@@ -16,6 +16,14 @@
 
 namespace parley {
 
+// These codes are facts about a column of times, which WarningsOfSites
+// compares.
+inline constexpr char kZonedTimes[] = "zoned_times";
+inline constexpr char kLocalTimes[] = "local_times";
+inline bool IsFactAboutTimes(const Warning& warning) {
+  return warning.code == kZonedTimes || warning.code == kLocalTimes;
+}
+
 // Looks for codes for missing values among measurements, and for columns that a
 // run compares with words that the site does not use. It must get all rows of
 // the table, so that a run's filter cannot make it tell anything about chosen
@@ -29,10 +37,21 @@ class BadValues {
   // Returns the names of the columns that Add looks at.
   std::vector<std::string> Columns() const;
   void Add(const TableRow& row);
-  // Returns a warning with the code kBadData for each sign.
+  // Returns a warning with the code kBadData for each sign, and then the facts
+  // about times.
   Warnings Finish() const;
 
  private:
+  // Tells whether zeros stand apart from a measurement.
+  class Zeros {
+   public:
+    void Add(double x);
+    bool AreApart() const;
+
+   private:
+    double zeros_ = 0, others_ = 0, sum_ = 0, squares_ = 0, low_ = INFINITY;
+    std::set<double> some_;  // The first few different ones among the others.
+  };
   struct Numbers {
     bool is_model_term = false;  // A model takes these numbers as they are.
     int64_t count = 0;           // Without codes.
@@ -41,6 +60,10 @@ class BadValues {
     std::pair<double, double> declared = {INFINITY,
                                           -INFINITY};  // By the run file.
     std::map<double, int64_t> codes;
+    Zeros zeros;
+    // Only a time that becomes a number depends on its zone.
+    bool compares_clocks = false;
+    bool has_zoned_times = false, has_local_times = false;
   };
   struct Words {
     std::set<std::string> wanted;

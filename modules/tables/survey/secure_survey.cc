@@ -180,12 +180,14 @@ class SecureQuestionnaire final : public Questionnaire {
 
   absl::Status Take(const Tally& sum, int32_t clients) override {
     const v1::SurveyQuestion asked = *std::exchange(question_, std::nullopt);
-    clients_ = clients;
+
     const std::vector<int64_t> marks = sum.Counts("marks");
     for (int i = 0;
          std::ssize(marks) == asked.columns_size() && i < asked.columns_size();
-         ++i)
+         ++i) {
       words_[asked.columns(i)].marks = marks[i];
+      words_[asked.columns(i)].sites = clients;
+    }
     return asked.has_totals() ? TakeTotals(sum, clients)
                               : TakeValues(asked, sum);
   }
@@ -206,9 +208,10 @@ class SecureQuestionnaire final : public Questionnaire {
 
   Warnings Doubts(const std::string& outcome) const override {
     Warnings warnings;
-    for (const auto& [name, found] : words_)
-      std::ranges::move(CheckWords(name, found.words, found.marks, clients_),
-                        std::back_inserter(warnings));
+    for (auto [name, found] : words_) {
+      found.withheld = columns_.at(name).rest.other_texts();
+      std::ranges::move(CheckWords(name, found), std::back_inserter(warnings));
+    }
     SizeSums sums;
     if (sizes_.size() != sums.size() * (ways_.size() + 1)) return warnings;
     for (size_t i = 0; i <= ways_.size(); ++i) {
@@ -367,7 +370,7 @@ class SecureQuestionnaire final : public Questionnaire {
           static_cast<uint64_t>(column.other_texts()) + count));
       return true;
     }
-    words_[asked.columns(number)].words.insert(value);
+    words_[asked.columns(number)].rows[value] = count;
     v1::TextCount& added = *column.add_text();
     added.set_text(TableCell::Read(value).CategoryByValue());
     added.set_rows(count);
@@ -385,12 +388,8 @@ class SecureQuestionnaire final : public Questionnaire {
   const int64_t pooled_rows_;
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Pooled> columns_;
-  struct Words {
-    std::set<std::string> words;
-    int64_t marks = 0;
-  };
-  std::map<std::string, Words> words_;  // By column.
-  int32_t clients_ = 0;
+  std::map<std::string, PooledWords> words_;  // By column.
+
   std::vector<int64_t> sizes_;
   v1::DataSummary labels_;
   DeclaredOrder label_order_;

@@ -415,8 +415,10 @@ absl::StatusOr<SurveyNotes> PrepareTrain(v1::RunConfig* config) {
       config->mutable_data()->add_columns(SpelledAs(csv.columns, column));
     }
   }
-  if (config->privacy().has_dp()) return PrepareTrainWithNoise(csv, config);
+  // This holds with privacy.dp too, because the coordinator has the file
+  // itself.
   PARLEY_RETURN_IF_ERROR(RefuseBadData(TableWarnings(csv, *config, {})));
+  if (config->privacy().has_dp()) return PrepareTrainWithNoise(csv, config);
   std::vector<ClientSummary> all;
   all.push_back({"data.train", std::move(summary)});
   return StateColumns(all, config, nullptr);

@@ -22,6 +22,7 @@
 #include "common/wire/warnings.h"
 #include "modules/tables/prepare/categories.h"
 #include "modules/tables/prepare/declared.h"
+#include "modules/tables/survey/bad_values.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/survey.h"
@@ -266,6 +267,7 @@ v1::Provenance TrainProvenance(const v1::RunConfig& config,
     Warnings warnings = TableWarnings(
         std::get<CsvOptions>(SourceOf(config, train, "train").kind), config,
         {});
+    std::erase_if(warnings, IsFactAboutTimes);
     for (Warning& warning : warnings) warning.text.insert(0, "data.train: ");
     AddPublicWarnings(warnings, provenance.mutable_warnings());
   }

@@ -6,6 +6,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
+#include "common/base/status_macros.h"
 #include "common/config/survey_needs.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data_form.h"
@@ -24,6 +25,12 @@ constexpr size_t kMaxTableWarnings = 20;
 constexpr size_t kMaxSignsShown = 5;
 constexpr char kConfirmed[] = "confirmed";
 constexpr absl::string_view kAllColumns = "*";
+
+// The sites that have each kind of times in one column.
+struct SitesByClock {
+  std::string column;
+  std::vector<std::string> zoned, local;
+};
 
 }  // namespace
 
@@ -68,6 +75,11 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
                                      "the values of column ", Printable(column),
                                      " are confirmed"));
   }
+  for (const std::string& copy : csv.copies) {
+    warnings.push_back(PublicWarning("site_left_out", "", Printable(copy),
+                                     " is a copy of this site's file, and is "
+                                     "left out so that no row counts twice"));
+  }
   if (repeats && config.local().newton().cluster().empty()) {
     warnings.push_back(PublicWarning(
         "repeated_persons", "",
@@ -83,6 +95,23 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
     }
   }
   return warnings;
+}
+
+absl::Status CheckWholeTable(const std::string& spec) {
+  auto form = ReadOwnDataForm(spec);
+  auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
+  if (csv == nullptr) return absl::OkStatus();
+  const absl::StatusOr<CsvRows> header = OpenColumns(*csv);
+  if (!header.ok()) return absl::OkStatus();
+  // With the names, it also finds the decimal separator.
+  absl::StatusOr<CsvRows> rows = OpenColumns(*csv, header->FeatureColumns());
+  if (!rows.ok()) return absl::OkStatus();
+  BadValues values(*csv, rows->layout(), {});
+  while (true) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows->Next());
+    if (!more) return RefuseBadData(values.Finish());
+    values.Add(rows->row());
+  }
 }
 
 bool IsConfirmed(const CsvOptions& csv, const std::string& column) {
@@ -115,10 +144,29 @@ absl::Status RefuseBadData(const Warnings& warnings) {
 
 Warnings WarningsOfSites(const std::map<std::string, Warnings>& by_site) {
   std::map<Warning, std::vector<std::string>> sites;
+  std::map<std::string, SitesByClock> clocks;
   for (const auto& [site, own] : by_site) {
-    for (const Warning& warning : own) sites[warning].push_back(site);
+    for (const Warning& warning : own) {
+      if (!IsFactAboutTimes(warning)) {
+        sites[warning].push_back(site);
+        continue;
+      }
+      SitesByClock& clock = clocks[NameKey(warning.subject)];
+      clock.column = warning.subject;
+      (warning.code == kZonedTimes ? clock.zoned : clock.local).push_back(site);
+    }
   }
   Warnings warnings;
+  for (const auto& [key, clock] : clocks) {
+    if (clock.zoned.empty() || clock.local.empty()) continue;
+    warnings.push_back(
+        PublicWarning(kSitesDisagree, clock.column, "column ", clock.column,
+                      " has times with a time zone at ", ListNames(clock.zoned),
+                      ", but without one at ", ListNames(clock.local),
+                      ", which would count as UTC; export all times with their "
+                      "offsets, or all without",
+                      HowToConfirm(clock.column)));
+  }
   for (const auto& [warning, names] : sites)
     warnings.push_back(AtSites(names, warning));
   return warnings;

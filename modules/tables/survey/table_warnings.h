@@ -23,6 +23,11 @@ Warnings TableWarnings(const std::string& spec, const v1::RunConfig& config,
 Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
                        const std::vector<std::string>& person_columns);
 
+// Looks at all columns of the table that `spec` names, whatever a run asks.
+// Returns InvalidArgument for a strong sign of bad data or a faulty row. Other
+// data passes, as does a table that cannot be opened, which the run reports.
+absl::Status CheckWholeTable(const std::string& spec);
+
 // Returns whether the site has confirmed the values of the column.
 bool IsConfirmed(const CsvOptions& csv, const std::string& column);
 
@@ -31,7 +36,8 @@ bool IsConfirmed(const CsvOptions& csv, const std::string& column);
 // its sites' warnings through this before it computes anything.
 absl::Status RefuseBadData(const Warnings& warnings);
 
-// Adds the sites to each warning, so that one that they share stands once.
+// Adds the sites to each warning, so that one that they share stands once. The
+// facts about times become a sign of bad data if they differ, and are dropped.
 Warnings WarningsOfSites(const std::map<std::string, Warnings>& by_site);
 
 }  // namespace parley

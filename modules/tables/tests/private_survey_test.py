@@ -14,6 +14,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
 from folders import TestFolder  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -36,7 +37,7 @@ class PrivateSurveyTest(unittest.TestCase):
                              f"{rng.choice(['icu', 'ward-' + site])},{int(age + dose > 0)}")
             (self.folder / f"{site}.csv").write_text("\n".join(lines) + "\n")
 
-    def train(self, name, privacy, text=RUN, target="y", limits=None):
+    def train(self, name, privacy, text=RUN, target="y", limits=None, code=0):
         """Returns the completed run file and the coordinator's log."""
         run, log = self.folder / f"{name}.textproto", self.folder / f"{name}.log"
         run.write_text(text + privacy)
@@ -52,7 +53,7 @@ class PrivateSurveyTest(unittest.TestCase):
                      "--log", f"{name}-{site}.log"], cwd=self.folder)
                 stack.callback(client.wait)
                 stack.callback(client.kill)
-            self.assertEqual(server.wait(), 0, log.read_text())
+            self.assertEqual(server.wait(), code, log.read_text())
         return (self.folder / name / "run.textproto").read_text(), log.read_text()
 
     def test_secure_sums_prepare_columns_as_a_plain_survey_does(self):
@@ -69,6 +70,25 @@ class PrivateSurveyTest(unittest.TestCase):
             self.assertNotIn("icu", run + log)
             self.assertAlmostEqual(int(re.search(r"\brows: (\d+)", run)[1]), 1600, delta=100)
             self.assertGreater(rounds_of(self.folder / name)[-1]["held_out"]["accuracy"], 0.7)
+
+    def test_a_site_checks_its_table_without_showing_it(self):
+        with open(self.folder / "east.csv", "a") as file:
+            file.write("-99,0.01,icu,1\n" * 20)
+        (self.folder / "data.site").write_text('dataset { name: "d" data: "csv:east.csv" '
+                                               'limits { max_epsilon: 3 } }')
+        (self.folder / "own.site").write_text("max_epsilon: 3")
+        for flags in ("--site-file data.site", "--site-file own.site --data csv:east.csv"):
+            done = subprocess.run(
+                [BIN / "parley-client", "--name", "east", "--state", "state", "--server",
+                 f"127.0.0.1:{reserve_port()}", *flags.split()],
+                cwd=self.folder, capture_output=True, text=True, timeout=120)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn("replace=age:-99=NA", done.stderr)
+        # A site without a budget starts, but declines all private runs.
+        _, log = self.train("run", "privacy { dp { epsilon: 3 } }", code=1)
+        self.assertIn("needs a correction", log)
+        self.assertNotIn("column age", log)
+        self.assertIn("replace=age:-99=NA", (self.folder / "run-east.log").read_text())
 
     def test_one_run_with_its_survey_may_use_a_whole_budget(self):
         self.train("all", "privacy { dp { epsilon: 3 } }", limits="max_epsilon: 3")

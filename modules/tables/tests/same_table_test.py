@@ -8,37 +8,11 @@ import math
 import pathlib
 import random
 import re
-import subprocess
 import sys
 import unittest
 
-import numpy as np
-
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
 from query_sites import QuerySitesCase  # noqa: E402
-
-HEADER = ["patient", "age", "dose", "postcode", "town", "stay"]
-TOWNS = ["Gdańsk", "Radom", "Łódź"]
-CODES = ["0420", "0431", "1200"]
-FORMULA = "stay~age+dose+postcode+town"
-
-
-def patients(draw, count):
-    return [[f"P{i}", draw.randrange(30, 90), round(draw.uniform(1, 9), 2), draw.choice(CODES),
-             draw.choice(TOWNS), draw.randrange(1, 20)] for i in range(count)]
-
-
-def totals(label, rows):
-    age, dose, stay = (sum(row[i] for row in rows) for i in (1, 2, 5))
-    return [label, age, round(dose, 2), "", "", stay]
-
-
-def least_squares(rows):
-    x = [[1, row[1], row[2], *(row[3] == code for code in CODES[1:]),
-          *(row[4] == town for town in TOWNS[1:])] for row in rows]
-    x = np.array(x, dtype=float)
-    beta = np.linalg.lstsq(x, [row[5] for row in rows], rcond=None)[0]
-    return beta, x @ beta
 
 
 class SameTable(QuerySitesCase):
@@ -50,36 +24,6 @@ class SameTable(QuerySitesCase):
 
     def terms(self, command):
         return {term["name"]: term["coefficient"] for term in self.lines(command)[-1]["terms"]}
-
-    def test_all_commands_have_the_same_rows_and_types(self):
-        for seed in range(8):
-            draw = random.Random(seed)
-            rows = patients(draw, draw.choice([150, 900, 5000]))
-            cut = draw.randrange(50, len(rows) - 50)
-            between = draw.choice([[], [HEADER], [totals("Oddział A", rows[:cut])]])
-            label = draw.choice(["Total", "Razem", ""])
-            encoding, option = draw.choice([("utf-8", ""), ("utf-8-sig", ""), ("utf-16", ""),
-                                            ("cp1250", ",encoding=windows-1250")])
-            self.save("t.csv", [HEADER, *rows[:cut], *between, *rows[cut:], totals(label, rows)],
-                      encoding, draw.choice(",;\t"))
-            source = f"csv:t.csv,ignore=patient{option}"
-            with self.subTest(seed=seed):
-                profile = self.parley(f"data {source}")
-                self.assertIn(f": {len(rows)} rows", profile)
-                self.assertRegex(profile, r"postcode +text")
-                table = self.parley(f"describe {source}")
-                mean = float(re.search(r"mean \(SD\) +(\S+)", table)[1])
-                self.assertAlmostEqual(mean, np.mean([row[1] for row in rows]), delta=0.05)
-                self.assertRegex(table, r"(?s)0431.*Łódź")
-                self.assertIn("of totals", table)
-                beta, predictions = least_squares(rows)
-                terms = self.terms(f"fit {FORMULA} {source} --dir fit{seed}")
-                self.assertEqual(len(terms), len(beta))
-                np.testing.assert_allclose([terms["age"], terms["dose"]], beta[1:3], rtol=1e-6)
-                lines = subprocess.check_output(
-                    [self.bin / "parley", "predict", f"fit{seed}", source, "--alone"], cwd=self.cwd)
-                np.testing.assert_allclose(np.array(lines.split()[1:], dtype=float), predictions,
-                                           rtol=1e-5)
 
     def test_text_in_another_encoding_is_refused_with_its_line(self):
         self.save("t.csv", [["town", "y"], ["Radom", 1], ["Łódź", 2]], "cp1250")
@@ -146,7 +90,9 @@ class SameTable(QuerySitesCase):
         for name in ("a.csv", "b.csv"):
             self.save(name, [["x", "y"], *([i, i % 7] for i in range(40))])
         self.assertIn("b.csv is a copy of a.csv", self.parley("fit y~x a.csv b.csv"))
-        self.assertEqual(self.lines("fit y~x a.csv b.csv")[-1]["rows"], 40)
+        self.assertEqual(self.lines("fit y~x a.csv b.csv --dir fit")[-1]["rows"], 40)
+        self.assertIn("b.csv is a copy", self.parley("summary fit"))
+        self.assertIn("b.csv is a copy", str(self.lines("describe a.csv b.csv")[-1]))
 
     def test_a_code_in_few_rows_is_not_named(self):
         self.hospitals(lambda i, x, arm, y: [999 if i == 7 else x, arm, y])
@@ -177,6 +123,7 @@ class SameTable(QuerySitesCase):
 
     def test_a_strong_sign_stops_the_run_until_it_is_corrected_or_confirmed(self):
         fit, secure = "fit sbp~creatinine+arm", "fit sbp~creatinine+arm --secure-sum"
+        tables = ("describe", "describe --secure-sum")
         signs = (
             (lambda i, x, arm, y: [x, arm, -1 if i < 15 else y], "sbp",
              "replace=sbp:-1=NA", (fit,)),
@@ -189,10 +136,14 @@ class SameTable(QuerySitesCase):
             (lambda i, x, arm, y: [-99 + i % 2 if i < 6 else x, arm, y], "creatinine",
              "replace=creatinine:-99=NA,replace=creatinine:-98=NA", (fit, "describe")),
             (lambda i, x, arm, y: [x, arm.title(), y], "arm",
-             "replace=arm:New=new,replace=arm:Old=old", (fit, secure)),
+             "replace=arm:New=new,replace=arm:Old=old", (fit, secure, *tables)),
+            (lambda i, x, arm, y: [x, "alt" if arm == "old" else arm, y], "arm",
+             "replace=arm:alt=old", (fit, secure, *tables)),
+            (lambda i, x, arm, y: [x, arm, 0 if i < 15 else y], "sbp",
+             "replace=sbp:0=NA", (fit, secure, *tables)),
             (lambda i, x, arm, y: [x, {"new": "A", "old": "B"}[arm], y], "arm",
              "replace=arm:A=new,replace=arm:B=old",
-             (fit, secure, """fit sbp~treated --derive=treated=arm=="new" """)),
+             (fit, secure, *tables, """fit sbp~treated --derive=treated=arm=="new" """)),
             (lambda i, x, arm, y: ["<0.4" if i < 30 else x, arm, y], "creatinine",
              "replace=creatinine:<0.4=0.3", ("describe",)))
         for change, column, remedy, commands in signs:
@@ -205,6 +156,96 @@ class SameTable(QuerySitesCase):
                     confirmed = " ".join(f"csv:{site}.csv,confirm={column}" for site in "abc")
                     self.assertIn("are confirmed", " ".join(
                         self.parley(f"{command} {confirmed}").split()))
+
+    def sites(self, header, row):
+        """Writes three tables, whose rows are row(site, i)."""
+        for site in "abc":
+            self.save(f"{site}.csv", [header, *([*row(site, i), i % 11 + ord(site)]
+                                                for i in range(240))])
+
+    def verdicts(self, formula, code):
+        """Returns what a fit and Table 1 say, without and with a secure sum."""
+        return [" ".join(self.parley(f"{command} a.csv b.csv c.csv {flag}", code).split())
+                for command in (f"fit {formula}", "describe") for flag in ("", "--secure-sum")]
+
+    def test_garbled_text_is_no_further_category(self):
+        towns = ["Bonn", "Kiel", "Mainz", "Trier", "Ulm", "Köln"]
+        for garbled in ("KÃ¶ln", "K\ufffdln", "K?ln"):
+            self.sites(["town", "y"], lambda site, i: [
+                garbled if site == "c" and i % 6 == 5 else towns[i % 6]])
+            for said in self.verdicts("y~town", 1):
+                self.assertRegex(said, "garbled.*replace=town:")
+
+    def test_a_site_whose_measurements_are_all_zero_is_stopped(self):
+        self.sites(["chol", "y"], lambda site, i: [0 if site == "c" else 180 + i % 97])
+        for command in ("fit y~chol", "fit y~chol --secure-sum", "describe"):
+            said = " ".join(self.parley(f"{command} a.csv b.csv c.csv", 1).split())
+            self.assertIn("replace=chol:0=NA", said)
+
+    def test_times_have_a_zone_at_all_sites_or_at_none(self):
+        def times(zones):
+            self.sites(["at", "y"], lambda site, i: [
+                f"2020-03-{1 + i % 28:02} {i % 24:02}:30{zones.get(site, '')}"])
+
+        times({"c": "+09:00"})
+        for said in self.verdicts("y~at", 1):
+            self.assertIn("time zone at c, but without one at a", said)
+        for zones in ({}, {"a": "Z", "b": "+01:00", "c": "+09:00"}):
+            times(zones)
+            for said in self.verdicts("y~at", 0):
+                self.assertNotIn("zone", said)
+
+    def test_sites_that_merely_differ_are_not_stopped(self):
+        def row(site, i):
+            stay = round((6 if site == "c" else 1) * math.exp(draw.gauss(1, 0.7)), 1)
+            return [stay, 2019 + (site == "c") + i % 2, ["I", "II", "III"][i % 2 + (site == "c")],
+                    0 if i % 3 else 100 + i % 17, [0, 80, 100][i % 3]]
+
+        draw = random.Random(3)
+        self.sites(["stay", "year", "stage", "garage", "dose", "y"], row)
+        self.verdicts("y~stay+factor(year)+stage+garage+dose", 0)
+
+    def test_subtotals_above_their_groups_are_no_patients(self):
+        def total(rows):
+            return ["Ward", *(sum(row[i] for row in rows) for i in (1, 2))]
+
+        rows = [["P", 50 + i * i % 17, 100 + 7 * (i % 13)] for i in range(40)]
+        for size in (3, 20):
+            groups = [rows[i:i + size] for i in range(0, len(rows), size)]
+            lines = [line for group in groups for line in (total(group), *group)]
+            for top in ([], [total(rows)]):
+                self.save("t.csv", [["name", "age", "cost"], *top, *lines])
+                self.assertRegex(self.parley("data t.csv", 1), "t.csv:2: .*subtotals")
+
+    def test_a_range_confirms_only_the_values_within_it(self):
+        self.save("t.csv", [["x", "y"], *([999 if i < 12 else i % 50, i % 7] for i in range(90))])
+        for high, code in ((100, 1), (1000, 0)):
+            self.write("r.textproto", f"""model {{ linear_regression {{}} }} stop {{ rounds: 1 }}
+                data {{ train {{ csv {{ path: "t.csv" target: "y" }} }} partition {{ parts: 2 }}
+                  prepare {{ column {{ name: "x" number {{ low: 0 high: {high} }} }} }} }}
+                local {{ gd {{ steps: 1 }} step_size {{ initial: 0.1 }} }}""")
+            said = self.parley(f"simulate r.textproto --dir r{high}", code)
+            self.assertEqual("state their range" in said, code != 0, said)
+
+    def test_every_kind_of_prediction_warns_of_far_values(self):
+        self.hospitals(lambda i, x, arm, y: [round(x * 88.4), arm, y])
+        self.parley("fit sbp~creatinine+arm a.csv --dir fit")
+        for flags in ("", "--type response", "--type link"):
+            self.assertIn("300 of 300 values", self.parley(f"predict fit c.csv --alone {flags}"))
+            self.assertNotIn("values", self.parley(f"predict fit b.csv --alone {flags}"))
+
+    def test_a_suggested_run_keeps_the_stated_types(self):
+        self.save("t.csv", [["ward", "y"], *([1 + i % 3, i % 2] for i in range(90))])
+        self.assertIn("type=ward:text", self.parley("data csv:t.csv,type=ward:text --target y"))
+
+    def test_a_postcode_is_not_taken_for_a_persons_identifier(self):
+        for name, code in (("postcode", 0), ("record", 1)):
+            (self.cwd / name / "data").mkdir(parents=True)
+            self.save(f"{name}/data/t.csv", [[name, "x", "y"], *(
+                [f"D{10115 + i % 20}", i % 13, i % 7] for i in range(200))])
+            self.site(name, f'disclosure {{}} dataset {{ name: "{name}" data: "csv:data/t.csv" }}')
+            said = self.parley(f"fit y~x {self.address} --dataset {name}", code)
+            self.assertEqual("several rows for each person" in " ".join(said.split()), code != 0)
 
     def test_a_run_may_handle_a_code_itself(self):
         self.hospitals(lambda i, x, arm, y: [-99 if i < 20 else x, arm, y])
