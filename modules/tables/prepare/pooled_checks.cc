@@ -48,16 +48,18 @@ struct Vocabularies {
       if (some * first.marks + (pooled.sites - some) * second.marks +
               pooled.sites * shared.marks ==
           pooled.marks) {
-        return AreCommon(pooled, some) ? some : 0;
+        return ReplaceEachOther(pooled, some) ? some : 0;
       }
     }
     return 0;
   }
 
-  // Sites lack rare categories by chance, or withhold them.
-  bool AreCommon(const PooledWords& pooled, int64_t some) const {
+  // Sites may also lack rare categories by chance, or withhold them.
+  bool ReplaceEachOther(const PooledWords& pooled, int64_t some) const {
     const auto& [first, second, shared] = parts;
     if (shared.words.empty()) return true;
+    // Sites that share some categories may each have several of their own.
+    if (first.words.size() > 1) return false;
     const double all = first.rows + second.rows + shared.rows;
     const double of_first =
         all * static_cast<double>(some) / static_cast<double>(pooled.sites);

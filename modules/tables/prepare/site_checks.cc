@@ -187,8 +187,9 @@ Warning CheckVocabulary(const ClientColumn& site, const ClientColumn& largest,
                          MayBeOtherWords(from, !has_no_common_word) &&
                          MayBeOtherWords(theirs, !has_no_common_word);
   const bool abbreviates = std::ranges::count(to, "NEW") == 0;
-  const bool is_strong = are_words && (abbreviates || has_two_lists ||
-                                       (is_outvoted && has_no_common_word));
+  const bool replaces = has_no_common_word ? has_two_lists || is_outvoted
+                                           : has_two_lists && from.size() == 1;
+  const bool is_strong = are_words && (abbreviates || replaces);
   return SiteFinding(
       site,
       absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts(from), ", but ",

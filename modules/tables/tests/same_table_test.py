@@ -199,11 +199,12 @@ class SameTable(QuerySitesCase):
         def row(site, i):
             stay = round((6 if site == "c" else 1) * math.exp(draw.gauss(1, 0.7)), 1)
             return [stay, 2019 + (site == "c") + i % 2, ["I", "II", "III"][i % 2 + (site == "c")],
-                    0 if i % 3 else 100 + i % 17, [0, 80, 100][i % 3]]
+                    0 if i % 3 else 100 + i % 17, [0, 80, 100][i % 3],
+                    ("ABEF" if site == "c" else "ABGH")[i % 4]]
 
         draw = random.Random(3)
-        self.sites(["stay", "year", "stage", "garage", "dose", "y"], row)
-        self.verdicts("y~stay+factor(year)+stage+garage+dose", 0)
+        self.sites(["stay", "year", "stage", "garage", "dose", "field", "y"], row)
+        self.verdicts("y~stay+factor(year)+stage+garage+dose+field", 0)
 
     def test_subtotals_above_their_groups_are_no_patients(self):
         def total(rows):
