@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/data/csv/csv_number.h"
 
 namespace parley {
@@ -92,6 +93,12 @@ absl::StatusOr<std::string> CheckMixedColumn(
     return absl::StrCat(found, ", and is encoded as categories", remedy);
   }
   if (all.quantities.size() >= kFewestQuantities) {
+    if (all.quantities.size() > kMostCodes) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "column ", name, " has many numbers with a unit or a sign, such as ",
+          QuoteValue(Printable(*all.quantities.begin(), 40)),
+          ", which would be categories", remedy));
+    }
     return absl::StrCat("column ", name, " is encoded as categories, but \"",
                         *all.quantities.begin(),
                         "\" and other values look like numbers with a unit",

@@ -14,7 +14,8 @@ namespace parley {
 // Checks a column that has text at one or more clients. Returns an empty string
 // if it holds ordinary categories, and a warning if they may be numbers.
 // Returns InvalidArgument if most of its values, or all at some client, are
-// numbers that vary too much to be codes. The row counts must be valid.
+// numbers that vary too much to be codes, or if as many have a unit. The row
+// counts must be valid.
 absl::StatusOr<std::string> CheckMixedColumn(
     const std::string& name, const std::vector<ClientColumn>& columns);
 

@@ -198,9 +198,9 @@ class SameTable(QuerySitesCase):
     def test_sites_that_merely_differ_are_not_stopped(self):
         def row(site, i):
             stay = round((6 if site == "c" else 1) * math.exp(draw.gauss(1, 0.7)), 1)
-            return [stay, 2019 + (site == "c") + i % 2, ["I", "II", "III"][i % 2 + (site == "c")],
+            return [stay, 2019 + (site == "b") + i // 7 % 2, ["I", "II", "III"][i % 2 + (site == "c")],
                     0 if i % 3 else 100 + i % 17, [0, 80, 100][i % 3],
-                    ("ABEF" if site == "c" else "ABGH")[i % 4]]
+                    ("ABEF" if site == "c" else "ABGH")[i // 2 % 4]]
 
         draw = random.Random(3)
         self.sites(["stay", "year", "stage", "garage", "dose", "field", "y"], row)
@@ -234,6 +234,10 @@ class SameTable(QuerySitesCase):
         for flags in ("", "--type response", "--type link"):
             self.assertIn("300 of 300 values", self.parley(f"predict fit c.csv --alone {flags}"))
             self.assertNotIn("values", self.parley(f"predict fit b.csv --alone {flags}"))
+
+    def test_amounts_with_a_sign_are_no_categories(self):
+        self.save("t.csv", [["cost", "y"], *([f"${10 + i % 20}.50", i % 7] for i in range(400))])
+        self.assertRegex(self.parley("fit y~cost t.csv", 1), r"(?s)cost.*\$10.50")
 
     def test_a_suggested_run_keeps_the_stated_types(self):
         self.save("t.csv", [["ward", "y"], *([1 + i % 3, i % 2] for i in range(90))])
