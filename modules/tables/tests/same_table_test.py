@@ -198,7 +198,8 @@ class SameTable(QuerySitesCase):
     def test_sites_that_merely_differ_are_not_stopped(self):
         def row(site, i):
             stay = round((6 if site == "c" else 1) * math.exp(draw.gauss(1, 0.7)), 1)
-            return [stay, 2019 + (site == "b") + i // 7 % 2, ["I", "II", "III"][i % 2 + (site == "c")],
+            return [stay, 2019 + (site == "b") + i // 7 % 2,
+                    ["I", "II", "III"][i % 2 + (site == "c")],
                     0 if i % 3 else 100 + i % 17, [0, 80, 100][i % 3],
                     ("ABEF" if site == "c" else "ABGH")[i // 2 % 4]]
 

@@ -50,7 +50,8 @@ class Table:
         self.encoding = draw.choice(["utf-8", "utf-8-sig", "utf-16", "windows-1250"])
         cut = draw.randrange(50, count - 50)
         above, below = self.rows[:cut], self.rows[cut:]
-        between = draw.choice([[], [HEADER], [self.totals("Oddział A", above, "")]])
+        subtotals = self.totals("Oddział A", above, "")
+        between: list[list[Any]] = draw.choice([[], [HEADER], [subtotals]])
         # The label of the totals may stand in any column without a sum.
         labels = draw.choice([("Total", ""), ("", "Razem"), ("", "")])
         self.lines = [HEADER, *above, *between, *below,
