@@ -78,7 +78,9 @@ class OneApprovalTest(ConsortiumCase):
         self.serve()
         self.call("parley join " + self.invite("alice --role analyst"))
         for site in sites:
-            self.call(f"parley join {self.invite(site)} --data csv:{site}.csv --no-start")
+            # These hospitals write 0 if they have not measured the cholesterol.
+            options = ",confirm=chol" if site in ("switzerland", "va") else ""
+            self.call(f"parley join {self.invite(site)} --data csv:{site}.csv{options} --no-start")
             with open(self.folder / site / "site.textproto", "a") as file:
                 file.write("approval {}\n")
         for site in sites:

@@ -26,9 +26,6 @@ class SiteColumn {
   };
 
   void Add(const TableCell& cell);
-  void Add(absl::string_view field, FieldForm form) {
-    Add(TableCell::Read(field, form));
-  }
 
   // Returns NaN for a missing value or a text. A date is its days since 1970.
   double number(int64_t row) const { return numbers_[row]; }

@@ -25,11 +25,6 @@ struct CsvLayout {
   Decimal decimal = Decimal::kPoint;
   // How each of `names` writes its values.
   std::vector<FieldForm> forms = {};
-  // For readers of CsvRows::fields().
-  FieldForm form() const { return {decimal, forms[0].dates}; }
-  bool IsMissingIn(size_t column, absl::string_view field) const {
-    return IsMissing(field, forms[column].keeps_none);
-  }
   int64_t header = 0;  // The header's line number, or 0 without a header.
   // One name per field, and then one per derived column. A column with an empty
   // name is skipped.

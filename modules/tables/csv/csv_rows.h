@@ -35,11 +35,8 @@ class CsvRows {
   absl::StatusOr<bool> Next();
   // Returns the values of layout().names, which are valid until the next call
   // of Next().
-  TableRow row() const { return {fields(), layout_.forms}; }
-  // Returns one field per layout().names, after replacements. Trailing unnamed
-  // columns may be absent. Valid until the next call of Next().
-  const std::vector<absl::string_view>& fields() const {
-    return copies_ ? replaced_ : records_.current().fields();
+  TableRow row() const {
+    return {copies_ ? replaced_ : written(), layout_.forms};
   }
   // As that of CsvEvaluator, for one of layout().names.
   std::string StratumLabel(size_t column) {

@@ -8,6 +8,7 @@
 #include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 
@@ -50,6 +51,25 @@ uint64_t CsvRowKeys::KeyOfValues(const CsvRows& rows) const {
                : XXH3_64bits_withSeed(field.data(), field.size(), seed);
   }
   return key;
+}
+
+uint64_t HashOfWrittenRow(const CsvRows& rows, std::string& buffer) {
+  const std::vector<absl::string_view>& fields = rows.written();
+  const auto is_apart = [](absl::string_view a, absl::string_view b) {
+    return reinterpret_cast<uintptr_t>(a.end()) + 1 !=
+           reinterpret_cast<uintptr_t>(b.begin());
+  };
+  // The fields of a plain line are copied at once.
+  if (std::ranges::adjacent_find(fields, is_apart) == fields.end()) {
+    buffer.assign(fields.front().begin(), fields.back().end()) += '\0';
+    for (const absl::string_view field : fields)
+      buffer[field.end() - fields.front().begin()] = '\0';
+  } else {
+    buffer.clear();
+    for (const absl::string_view field : fields)
+      buffer.append(field.begin(), field.end()) += '\0';
+  }
+  return Checksum(buffer);
 }
 
 }  // namespace parley

@@ -3,6 +3,7 @@
 #define PARLEY_MODULES_TABLES_CSV_ROW_KEYS_H_
 
 #include <cstdint>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -28,6 +29,11 @@ class CsvRowKeys {
   // The index of each column that counts, and the hash of its name.
   std::vector<std::pair<size_t, uint64_t>> columns_;
 };
+
+// Returns a hash of all of the current row's fields as the file writes them,
+// each followed by a zero byte. Sites store these, so they must never change.
+// `buffer` only saves allocations.
+uint64_t HashOfWrittenRow(const CsvRows& rows, std::string& buffer);
 
 }  // namespace parley
 

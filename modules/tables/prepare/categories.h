@@ -30,9 +30,6 @@ class Categories {
   // Like Find, for a formula's factor. If its only levels are no and yes, or
   // false and true, it takes all such words in any case, and 0 and 1.
   std::optional<int> FindLevel(const TableCell& cell) const;
-  std::optional<int> FindLevel(absl::string_view field, FieldForm form) const {
-    return FindLevel(TableCell::Read(field, form));
-  }
 
  private:
   bool as_written_;

@@ -138,7 +138,7 @@ class CsvQuestionTest : public testing::Test {
       const absl::StatusOr<bool> more = rows->Next();
       if (!more.ok()) return std::string(more.status().message());
       if (!*more) return absl::StrJoin(targets, " ");
-      targets.emplace_back(rows->fields()[*rows->layout().target]);
+      targets.emplace_back(rows->row().field(*rows->layout().target));
     }
   }
 

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <string>
 
-#include "absl/strings/str_join.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/data_root.h"
 #include "common/base/text_mark.h"
@@ -42,8 +42,11 @@ class TableFileTest : public testing::Test {
     if (!rows.ok()) return rows.status().ToString();
     layout_ = rows->layout();
     std::string text;
-    while (rows->Next().value())
-      text += absl::StrJoin(rows->fields(), "|") + ";";
+    while (rows->Next().value()) {
+      for (size_t i = 0; i < rows->layout().names.size(); ++i)
+        absl::StrAppend(&text, i > 0 ? "|" : "", rows->row().field(i));
+      text += ";";
+    }
     return absl::StrReplaceAll(text, {{kTextMark, "^"}});
   }
 

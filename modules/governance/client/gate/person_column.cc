@@ -9,7 +9,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
-#include "common/base/text_mark.h"
 #include "common/setup/own_data_form.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/csv/csv_rows.h"
@@ -42,11 +41,11 @@ bool IsNameOfIdentifier(std::string name) {
          });
 }
 
-bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
+bool LooksLikeIdentifier(absl::string_view name, const TableCell& cell) {
   if (absl::StartsWithIgnoreCase(name, "zip") ||
       absl::StartsWithIgnoreCase(name, "post"))
     return false;
-  field = Unmarked(field);
+  const absl::string_view field = cell.text();
   return !field.empty() && absl::ascii_isalpha(field[0]) &&
          std::search_n(field.begin(), field.end(), kFewestDigitsOfId, true,
                        [](char c, bool) { return absl::ascii_isdigit(c); }) !=
@@ -65,20 +64,19 @@ std::string FindRecurringPersons(const std::string& spec) {
     int64_t rows = 0;
   };
   std::map<size_t, Values> candidates;
-  for (size_t i = 0; i < rows->written().size(); ++i) {
+  for (size_t i = 0; i < rows->layout().file_columns; ++i) {
     const std::string& name = rows->layout().names[i];
     if (!IsConfirmed(csv, name) &&
         (IsNameOfIdentifier(name) ||
-         LooksLikeIdentifier(name, rows->written()[i]))) {
+         LooksLikeIdentifier(name, rows->row()[i]))) {
       candidates[i];
     }
   }
   if (candidates.empty()) return "";
   do {
     for (auto& [i, values] : candidates) {
-      if (i >= rows->written().size() || IsMissing(rows->written()[i]))
-        continue;
-      values.distinct.insert(Checksum(rows->written()[i]));
+      if (rows->row().missing(i)) continue;
+      values.distinct.insert(Checksum(rows->row().field(i)));
       ++values.rows;
     }
   } while (rows->Next().value_or(false));

@@ -40,14 +40,13 @@ struct PlannedTable {
   std::vector<PlannedColumn> columns, filters;
 };
 
-uint64_t ValueKey(const CsvLayout& layout, size_t column,
-                  absl::string_view field) {
-  if (layout.IsMissingIn(column, field)) return PlannedColumn::kMissing;
+uint64_t ValueKey(const TableCell& cell) {
+  if (cell.missing()) return PlannedColumn::kMissing;
   double x = 0;
-  if (const std::optional<bool> truth = SqlTruthOf(field)) {
+  if (const std::optional<bool> truth = cell.sql_truth()) {
     x = *truth ? 1 : 0;
-  } else if (ReadNumber(field, layout.decimal, x) != nullptr) {
-    return Checksum(field);
+  } else if (cell.ToNumber(x) != nullptr) {
+    return Checksum(cell.field());
   }
   return x == 0   ? PlannedColumn::kFalse
          : x == 1 ? PlannedColumn::kTrue
@@ -105,8 +104,8 @@ absl::StatusOr<PlannedTable> ReadPlanned(const RunData& data,
     for (size_t i = 0; i < names.size(); ++i) {
       PlannedColumn& column =
           i < count ? table.columns[i] : table.filters[i - count];
-      const uint64_t value = column.values.emplace_back(
-          ValueKey(rows.layout(), fields[i], rows.fields()[fields[i]]));
+      const uint64_t value =
+          column.values.emplace_back(ValueKey(rows.row()[fields[i]]));
       if (row == 0 || !column.levels.empty())
         column.levels[value].push_back(row);
       if (column.levels.size() > kMaxPlannedLevels) column.levels.clear();

@@ -136,8 +136,8 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
     if (!more) break;
     hashes.push_back(hash_of(reader));
     for (size_t i = 0; i < columns.size(); ++i)
-      columns[i].Add(reader.fields()[layout.features[i]], layout.form());
-    outcome.Add(reader.fields()[*layout.target], layout.form());
+      columns[i].Add(reader.row()[layout.features[i]]);
+    outcome.Add(reader.row()[*layout.target]);
   }
   if (hashes.size() != census.persons.size()) return RowsChangedError();
 

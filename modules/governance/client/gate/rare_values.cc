@@ -74,14 +74,13 @@ std::string RareValues::Key() const {
   return key;
 }
 
-void RareValues::Add(const std::vector<absl::string_view>& fields,
-                     int64_t person) {
+void RareValues::Add(const TableRow& row, int64_t person) {
   ++rows_;
   const int64_t most = std::max(options_.min_persons, kMaxCountedValues);
   for (auto& [index, column] : columns_) {
     const bool fits = index == labels_ || std::ssize(column.values) <= most ||
-                      column.values.contains(fields[index]);
-    Value& value = fits ? column.values[fields[index]] : column.surplus;
+                      column.values.contains(row.field(index));
+    Value& value = fits ? column.values[row.field(index)] : column.surplus;
     ++value.rows;
     if (IsRare(value)) value.persons.insert(person);
   }

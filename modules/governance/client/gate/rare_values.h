@@ -12,6 +12,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "modules/tables/csv/csv_layout.h"
+#include "modules/tables/csv/table_cell.h"
 
 namespace parley {
 
@@ -33,7 +34,7 @@ class RareValues {
 
   // Identifies what is checked.
   std::string Key() const;
-  void Add(const std::vector<absl::string_view>& fields, int64_t person);
+  void Add(const TableRow& row, int64_t person);
 
   // Returns a derived column in which all but a few persons have one value, or
   // which has a rare level.

@@ -38,9 +38,7 @@ std::vector<size_t> FindRelatedColumns(CsvOptions csv) {
   for (int row = 0; row < kRelatedRows && rows->Next().value_or(false); ++row) {
     for (size_t j = 0; j < values.size(); ++j) {
       double& x = values[j].emplace_back();
-      if (j >= rows->fields().size() ||
-          ReadNumber(rows->fields()[j], rows->layout().decimal, x) != nullptr)
-        x = NAN;
+      if (rows->row()[j].ToNumber(x) != nullptr) x = NAN;
     }
   }
   std::vector<size_t> first(values.size()), measured;

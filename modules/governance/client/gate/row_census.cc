@@ -38,6 +38,7 @@
 #include "modules/governance/client/gate/related_columns.h"
 #include "modules/governance/rules/run_needs.h"
 #include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/csv/row_keys.h"
 #include "modules/tables/sources/table_file.h"
 #include "modules/tables/survey/survey.h"
 
@@ -172,25 +173,9 @@ absl::StatusOr<PersonHasher> PersonHasher::Create(
   return hasher;
 }
 
-// Without an identifier, it hashes the fields, each followed by a zero byte.
 uint64_t PersonHasher::operator()(const CsvRows& rows) {
-  if (unit_) return KeyOfId(rows.fields()[*unit_]);
-  // Each field is followed by a zero. Those of a plain line are copied at once.
-  const std::vector<absl::string_view>& fields = rows.written();
-  const auto is_apart = [](absl::string_view a, absl::string_view b) {
-    return reinterpret_cast<uintptr_t>(a.end()) + 1 !=
-           reinterpret_cast<uintptr_t>(b.begin());
-  };
-  if (std::ranges::adjacent_find(fields, is_apart) == fields.end()) {
-    text_.assign(fields.front().begin(), fields.back().end()) += '\0';
-    for (const absl::string_view field : fields)
-      text_[field.end() - fields.front().begin()] = '\0';
-  } else {
-    text_.clear();
-    for (const absl::string_view field : fields)
-      text_.append(field.begin(), field.end()) += '\0';
-  }
-  return Checksum(text_);
+  return unit_ ? KeyOfId(rows.row().field(*unit_))
+               : HashOfWrittenRow(rows, buffer_);
 }
 
 void SeparateEqualRows(std::vector<uint64_t>& hashes) {
@@ -305,15 +290,14 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
              : std::ssize(taken.persons);
     double weight = 1;
     const bool used = !weights ||
-                      ReadNumber(rows.fields()[*weights], layout.decimal,
-                                 weight) != nullptr ||
+                      rows.row()[*weights].ToNumber(weight) != nullptr ||
                       std::abs(weight) > zero;
     taken.persons.push_back(person);
     taken.hashes.push_back(hash);
     taken.used.push_back(used);
     if (!used) continue;
     AddToRowSet(hash, taken.sets[0]);
-    rare.Add(rows.fields(), person);
+    rare.Add(rows.row(), person);
   }
   const int64_t persons = taken.PersonsIn(taken.used);
   taken.trains = taken.used;

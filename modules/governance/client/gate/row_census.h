@@ -63,7 +63,7 @@ class PersonHasher {
 
  private:
   std::optional<size_t> unit_;
-  std::string text_;
+  std::string buffer_;
 };
 
 // Equal rows are different persons, so they need different hashes.

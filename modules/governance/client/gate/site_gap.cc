@@ -102,8 +102,7 @@ absl::Status FindLackingLevels(const std::string& spec,
     while (!unseen.empty()) {
       PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
       if (!more) break;
-      unseen.erase(
-          categories.FindLevel(rows.fields()[column], rows.layout().form()));
+      unseen.erase(categories.FindLevel(rows.row()[column]));
     }
     for (const auto& [index, level] : unseen) {
       gap.add_levels(
