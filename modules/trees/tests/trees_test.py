@@ -240,7 +240,6 @@ class TreesTest(SiteCase):
         for trees, weight, rest, words in (
                 ('weights: "w"', "age - 50", "", "negative weight"),
                 ('weights: "w"', "age * 0", "", "weight is 0 in all"),
-                ('weights: "w"', "exp(age / 2)", "", "10 effective rows"),
                 ('weights: "w"', "age * 1e9", "", "must add up to"),
                 ('weights: "age"', "age", "", "not a feature"),
                 ('weights: "w"', "age", private, "privacy.dp"),

@@ -107,7 +107,8 @@ bool ChecksRows(const RunData& data, const v1::RunConfig& config) {
   const v1::Newton& newton = config.local().newton();
   return form.ok() && std::holds_alternative<CsvOptions>(*form) &&
          !config.model().has_custom() &&
-         (rules.apply || !newton.cluster().empty() || newton.lacking() != 0);
+         (rules.apply || !newton.cluster().empty() || newton.by_site() ||
+          newton.lacking() != 0);
 }
 
 Gate::Gate(std::shared_ptr<RowHistory> history)
