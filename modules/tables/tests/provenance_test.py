@@ -68,10 +68,10 @@ class ProvenanceTest(unittest.TestCase):
     def recorded(self) -> Any:
         return json.loads((self.folder / "run/provenance.json").read_text())
 
-    def test_rows_that_change_after_the_survey_cause_a_warning(self) -> None:
+    def test_rows_added_after_the_survey_cause_a_warning(self) -> None:
         for mode, parts in (("", ""), ("gossip { topology { ring {} } }", "partition {parts: 2}")):
             shutil.rmtree(self.folder / "run", ignore_errors=True)
-            for rounds, lines in ((2, 81), (4, 41)):
+            for rounds, lines in ((2, 41), (4, 81)):
                 (self.folder / "rows.csv").write_text("".join(ROWS.splitlines(True)[:lines]))
                 server = self.serve(
                     f"{GD} {mode} data {{ {DATA} {parts} }} cohort {{ min: 2 }} "
@@ -81,7 +81,7 @@ class ProvenanceTest(unittest.TestCase):
                 self.assertEqual(server.wait(), 0)
                 self.assertEqual([client.wait(PATIENCE) for client in clients], [0, 0])
                 self.assertEqual("were trained on" in str(self.recorded()["warnings"]), rounds > 2)
-            self.assertRegex((self.folder / "run/status.json").read_text(), "on 48 rows.* 120 rows")
+            self.assertRegex((self.folder / "run/status.json").read_text(), "on 120 rows.* 48 rows")
 
     def test_a_resumed_fit_states_its_sites_and_rows(self) -> None:
         run = f"{FIT} data {{ {DATA} }} cohort {{ min: 2 }}"
