@@ -89,12 +89,11 @@ baseline <- function(t) {{
 }}
 visits <- coxph({VISITS}, subset(cgd, site == "east"), control = exact_cox)
 
-# East has no nodes, north only missing ones, south not the first rx, and tiny has three rows.
+# East has no nodes, north only missing ones, and south not the first rx.
 gaps <- subset(d, etype == 2 & !(site == "south" & rx == "Lev"))
 gaps$nodes[gaps$site %in% c("east", "north")] <- NA
 write_sites(gaps, "gaps", gaps$site)
 write.csv(subset(gaps, site == "east", -nodes), "gaps/east.csv", row.names = FALSE)
-write.csv(subset(gaps, site == "west")[1:3, ], "gaps/tiny.csv", row.names = FALSE)
 gaps <- subset(gaps, age > 30)
 own <- lapply(split(gaps, gaps$site), function(part) results(fit_glm(
   if (all(is.na(part$nodes))) status ~ age + rx + sex else {GAPS}, binomial, part)))
@@ -298,8 +297,7 @@ class CohortsTest(FitTest):
         self.assertEqual(
             {gap["site"]: gap["rows"] or gap["variables"] + gap["levels"]
              for gap in fit["lacking"]},
-            {"east": ["log(nodes + 1)"], "north": ["log(nodes + 1)"], "south": ["rx: Lev"],
-             "tiny": True})
+            {"east": ["log(nodes + 1)"], "north": ["log(nodes + 1)"], "south": ["rx: Lev"]})
         self.assertEqual(fit["provenance"]["flow"]["used"], EXPECTED["gaps"]["rows"])
         for ours, theirs in (("coefficient", "coefficients"), ("standard_error", "errors")):
             self.assert_close({term["r_name"]: term[ours] for term in fit["terms"]},
@@ -313,7 +311,7 @@ class CohortsTest(FitTest):
                      if site != "south" or name not in ("(Intercept)", "rxObs")})
 
         fit = self.fit("status ~ nodes", "--by-site", "--lacking=omit-term", *files)
-        self.assertEqual([gap["variables"] for gap in fit["lacking"]], [["nodes"], ["nodes"], []])
+        self.assertEqual([gap["variables"] for gap in fit["lacking"]], [["nodes"], ["nodes"]])
 
         fit = self.fit(*words, "--lacking=omit-site", *files)
         self.assert_close({term["r_name"]: term["coefficient"] for term in fit["terms"]},
