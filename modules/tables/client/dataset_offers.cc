@@ -20,7 +20,6 @@
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/base/text_mark.h"
 #include "common/base/utf8.h"
 #include "common/config/run_queries.h"
 #include "common/data/spelling.h"
@@ -33,12 +32,17 @@
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/sources/duckdb_query.h"
 #include "modules/tables/sources/sql_text.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
 
 constexpr int64_t kRowsForTypes = 1000;
 constexpr size_t kMaxOfferedLevels = 50;
+
+bool HasBudget(const v1::Site& site, const v1::SiteDataset& dataset) {
+  return site.has_max_epsilon() || dataset.limits().has_max_epsilon();
+}
 
 // A file's labels may have been made from its values, such as names, so a level
 // is shown only if enough persons have it, and no run would need an approval
@@ -51,8 +55,7 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
   if (std::cmp_greater(dataset.columns_size(), kMaxOfferedBytes / 10))
     return absl::OutOfRangeError("it has too many columns");
   const DisclosureRules rules = RulesFor(site, {});
-  const bool has_budget =
-      site.has_max_epsilon() || dataset.limits().has_max_epsilon();
+  const bool has_budget = HasBudget(site, dataset);
   const bool shows_levels = !site.has_approval() && !site.has_secure_sum() &&
                             AllowsSubmitter(site, "").ok();
   csv->ignore.clear();
@@ -60,7 +63,7 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
       CsvRows rows,
       OpenColumns(*csv, {dataset.columns().begin(), dataset.columns().end()}));
   const std::vector<size_t>& places = rows.layout().features;
-  std::vector<ColumnTyper> typers = TypersOf(rows.layout());
+  std::vector<SqlColumn> typers = SqlColumnsOf(rows.layout());
   std::optional<size_t> unit;
   // The persons by column and level, up to rules.min_persons.
   std::map<size_t, std::map<std::string, std::set<std::string>>> persons;
@@ -74,15 +77,15 @@ absl::Status AddDetails(const v1::Site& site, v1::SiteDataset& dataset) {
        !has_budget && (row < kRowsForTypes || !persons.empty()); ++row) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    const auto& fields = rows.fields();
+    const TableRow cells = rows.row();
     for (size_t i = 0; i < places.size() && row < kRowsForTypes; ++i)
-      typers[i].Add(fields[places[i]]);
+      typers[i].Add(cells[places[i]]);
     for (auto& [i, levels] : persons) {
-      if (rows.layout().IsMissingIn(places[i], fields[places[i]])) continue;
-      const auto level = levels.find(std::string(Unmarked(fields[places[i]])));
+      if (cells.missing(places[i])) continue;
+      const auto level = levels.find(std::string(cells[places[i]].text()));
       if (level != levels.end() &&
           std::ssize(level->second) < rules.min_persons)
-        level->second.insert(unit ? std::string(fields[*unit])
+        level->second.insert(unit ? std::string(cells.field(*unit))
                                   : absl::StrCat(row));
     }
   }
@@ -149,6 +152,9 @@ absl::StatusOr<v1::SiteDataset> ReadOffer(const std::string& site_file,
   }
   PARLEY_RETURN_IF_ERROR(OpenDataset(
       data.site, dataset, /*needs_persons=*/!SqlOf(dataset).empty()));
+  // In a private run, no exact figure may decide what the coordinator sees.
+  if (HasBudget(data.site, dataset) && !dataset.hidden())
+    PARLEY_RETURN_IF_ERROR(CheckWholeTable(SpecOf(dataset)));
   if (const absl::Status added = AddDetails(data.site, dataset); !added.ok())
     LogWarning("data set \"", dataset.name(),
                "\" is offered without its types: ", added.message());

@@ -5,7 +5,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "common/base/text_mark.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
@@ -18,16 +17,11 @@
 namespace parley {
 namespace {
 
-// After so many rows, a sample shows the range of the other values.
-constexpr int64_t kRowsReadWhole = 2000;
-constexpr int64_t kSampleStep = 16;
 constexpr int64_t kFewestValues = 20;
 constexpr size_t kMostWords = 4;
 constexpr int64_t kFewestRowsOfWord = 10;
-
-bool MayBeCodeOrNegative(absl::string_view field) {
-  return field[0] == '-' || field[0] == '8' || field[0] == '9';
-}
+// Fewer different numbers are levels, such as doses, of which 0 may be one.
+constexpr size_t kFewestMeasuredValues = 12;
 
 // Several reasons for a missing value get neighbouring codes, such as 98
 // and 99.
@@ -43,6 +37,29 @@ bool IsUsualCode(double x) {
 
 }  // namespace
 
+void BadValues::Zeros::Add(double x) {
+  if (x == 0) {
+    ++zeros_;
+    return;
+  }
+  ++others_;
+  sum_ += x;
+  squares_ += x * x;
+  low_ = std::min(low_, x);
+  if (some_.size() < kFewestMeasuredValues) some_.insert(x);
+}
+
+bool BadValues::Zeros::AreApart() const {
+  // If most rows have 0, it is the absence of something, such as of a garage.
+  if (zeros_ < kFewestRowsOfWord || zeros_ > others_ ||
+      some_.size() < kFewestMeasuredValues)
+    return false;
+  const double mean = sum_ / others_;
+  const double deviation =
+      std::sqrt(std::max(0.0, squares_ / others_ - mean * mean));
+  return mean > kDeviationsAboveZero * deviation && low_ > mean / 3;
+}
+
 BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
                      const v1::RunConfig& config)
     : names_(read.names), takes_options_(!config.data().has_train()) {
@@ -52,8 +69,10 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
     FindInputs(column.expression, column.expression.is_factor);
   for (const size_t column : read.features) {
     const auto way = WayOf(config.data().prepare(), names_[column]);
-    if (!way || !way->has_text())
+    if (!way || !way->has_text()) {
       numbers_[column].is_model_term = HasModel(config);
+      numbers_[column].compares_clocks = true;
+    }
     if (way && DeclaresRange(way->number()))
       numbers_[column].declared = {way->number().low(), way->number().high()};
   }
@@ -76,6 +95,8 @@ void BadValues::FindInputs(const Expression& x, bool is_tested) {
     numbers_[x.index];
     if (is_tested) tested_.insert(x.index);
   }
+  if (x.op == Op::kAsNumber && x.args[0].op == Op::kColumn)
+    numbers_[x.args[0].index].compares_clocks = true;
   const bool compares = x.op == Op::kEqual || x.op == Op::kMatch;
   const bool tests = compares || x.op == Op::kIfElse || x.op == Op::kStratum;
   for (const Expression& arg : x.args) {
@@ -87,31 +108,36 @@ void BadValues::FindInputs(const Expression& x, bool is_tested) {
   }
 }
 
-void BadValues::Add(const CsvRows& rows) {
-  const auto& fields = rows.fields();
-  const bool is_sampled = ++rows_ <= kRowsReadWhole || rows_ % kSampleStep == 0;
+std::vector<std::string> BadValues::Columns() const {
+  std::set<std::string> names;
+  for (const auto& [column, numbers] : numbers_) names.insert(names_[column]);
+  for (const auto& [column, words] : words_) names.insert(names_[column]);
+  return {names.begin(), names.end()};
+}
+
+void BadValues::Add(const TableRow& row) {
   for (auto& [column, numbers] : numbers_) {
-    if (column >= fields.size()) continue;
-    const absl::string_view field = fields[column];
-    if (field.empty() || !(is_sampled || MayBeCodeOrNegative(field))) continue;
+    const TableCell cell = row[column];
+    if (cell.content() == TableCell::Kind::kDate && cell.timestamp().has_time)
+      (cell.timestamp().zone ? numbers.has_zoned_times
+                             : numbers.has_local_times) = true;
     double x = 0;
-    if (IsMarkedText(field) ||
-        ReadNumber(field, rows.layout().decimal, x) != nullptr) {
-      continue;
-    }
-    if (IsUsualCode(x)) {
+    if (cell.is_literal() || cell.ToNumber(x) != nullptr) continue;
+    // A number within the range of the others is not apart from them.
+    if ((x < numbers.low || x > numbers.high) && IsUsualCode(x)) {
       ++numbers.codes[x];
       continue;
     }
     ++numbers.count;
+    numbers.zeros.Add(x);
     numbers.low = std::min(numbers.low, x);
     numbers.high = std::max(numbers.high, x);
     numbers.is_whole &= x == std::floor(x);
   }
   for (auto& [column, words] : words_) {
-    if (column < fields.size() && words.rows.size() <= kMostWords &&
-        !IsMissing(fields[column]))
-      ++words.rows[Unmarked(fields[column])];
+    if (words.rows.size() > kMostWords) continue;
+    const TableCell cell = row[column].WithNone(false);
+    if (!cell.missing()) ++words.rows[cell.text()];
   }
 }
 
@@ -172,6 +198,14 @@ Warnings BadValues::Finish() const {
           " apart from its other values, as a code for a missing value is; ",
           Remedy(name, value + "=NA")));
     }
+    const bool declares_zero =
+        numbers.declared.first <= 0 && numbers.declared.second >= 0;
+    if (numbers.zeros.AreApart() && !declares_zero) {
+      found.push_back(PublicWarning(kBadData, names_[column], "column ", name,
+                                    " has zeros far below its other values, as "
+                                    "a code for a missing value is; ",
+                                    Remedy(name, "0=NA")));
+    }
   }
   for (const auto& [column, words] : words_) {
     if (!LacksWantedWords(words)) continue;
@@ -182,6 +216,15 @@ Warnings BadValues::Finish() const {
         wanted,
         "\", but has no such value; if the site has another word for it, ",
         Remedy(name, "WORD=" + wanted)));
+  }
+  for (const auto& [column, numbers] : numbers_) {
+    if (!numbers.compares_clocks) continue;
+    if (numbers.has_zoned_times)
+      found.push_back(
+          PublicWarning(kZonedTimes, names_[column], "times have a time zone"));
+    if (numbers.has_local_times)
+      found.push_back(PublicWarning(kLocalTimes, names_[column],
+                                    "times have no time zone"));
   }
   return found;
 }
