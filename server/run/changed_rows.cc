@@ -12,7 +12,6 @@
 #include "common/report/gossip_watch.h"
 #include "common/report/metrics_log.h"
 #include "common/wire/warnings.h"
-#include "server/round/totals.h"
 #include "server/store/journal.h"
 #include "server/store/run_store.h"
 
@@ -39,11 +38,17 @@ absl::Status ForEachRowCount(const v1::RunConfig& config,
         !record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
       return;
     const v1::RoundCommitted& round = record.round_committed();
-    if (const v1::TaskOutcome* const sum = TotalOf(round, v1::TRAIN)) {
-      return take(std::ssize(CountedNames(round, v1::TRAIN)), sum->weight());
+    const auto trains = [](const v1::TaskOutcome& task) {
+      return task.counted() && task.kind() == v1::TRAIN;
+    };
+    // A secure sum has only the total.
+    if (const auto sum = std::ranges::find_if(round.totals(), trains);
+        sum != round.totals().end()) {
+      return take(std::ranges::count_if(round.outcomes(), trains),
+                  sum->weight());
     }
     for (const v1::TaskOutcome& task : round.outcomes()) {
-      if (task.counted() && task.kind() == v1::TRAIN)
+      if (trains(task))
         total +=
             task.weight() - std::exchange(latest[task.client()], task.weight());
     }

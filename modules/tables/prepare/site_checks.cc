@@ -272,6 +272,13 @@ std::string CheckAgainstPooled(const ClientColumn& site,
           "not measured, read the file as csv:FILE,replace=",
           name, ":0=NA", HowToConfirm(name));
     }
+    if (IsOversized(site, pooled.number())) {
+      return absl::StrCat(
+          "in column ", name,
+          ", this site's numbers are far larger than those of the other sites; "
+          "if it has another unit, read its file as csv:FILE,scale=",
+          name, ":FACTOR", HowToConfirm(name));
+    }
     if (!IsDwarfed(site, pooled.number())) return "";
     return absl::StrCat(
         "in column ", name,

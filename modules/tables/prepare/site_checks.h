@@ -61,6 +61,10 @@ std::string CheckAgainstPooled(const ClientColumn& site,
 // pooled ones.
 bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled);
 
+// Returns whether they are many times as large and as spread out as the pooled
+// ones. The survey would have shown that, so the site has come after it.
+bool IsOversized(const ClientColumn& site, const v1::PreparedNumber& pooled);
+
 // Returns whether all of the site's numbers are 0, in a column of measurements
 // that most of the pooled rows have.
 bool HasOnlyZeros(const ClientColumn& site, const v1::PreparedNumber& pooled);

@@ -270,6 +270,12 @@ bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled) {
   return own.Deviation() < own.Mean() && 8 * own.Deviation() < pooled.scale();
 }
 
+bool IsOversized(const ClientColumn& site, const v1::PreparedNumber& pooled) {
+  if (UnitRatio(site, pooled).value_or(1) < 4) return false;
+  const SiteNumbers own = *SiteNumbersOf(site, false);
+  return own.Deviation() < own.Mean() && own.Deviation() > 4 * pooled.scale();
+}
+
 bool HasOnlyZeros(const ClientColumn& site, const v1::PreparedNumber& pooled) {
   const auto own = SiteNumbersOf(site, false);
   // If half of all rows are 0, the deviation is a little above the mean. A site

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
 #include "common/features/outliers.h"
@@ -214,8 +215,9 @@ Warnings ForeignValueWarnings(const std::string& spec,
 absl::Status CheckOwnAgainstPooled(const std::string& spec,
                                    const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
-  if (!csv || !config.privacy().has_secure_sum() || config.privacy().has_dp())
-    return absl::OkStatus();
+  // A device has too few rows, and too special ones, for such a comparison.
+  const bool is_device = ChecksIn(config) && !config.privacy().has_secure_sum();
+  if (!csv || is_device || config.privacy().has_dp()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(const auto sites, SummarizeSites(*csv, "", config));
   if (sites.empty()) return absl::OkStatus();
   const v1::Prepare& prepare = config.data().prepare();
@@ -239,7 +241,8 @@ absl::Status CheckOwnAgainstPooled(const std::string& spec,
       signs.push_back(PublicWarning(kBadData, as.name(), text));
   }
   const auto factor = CommonUnitFactor(std::move(ratios));
-  if (!factor || !ComparesUnits(config)) return RefuseBadData(signs);
+  if (!factor || !config.privacy().has_secure_sum() || !ComparesUnits(config))
+    return RefuseBadData(signs);
   return absl::FailedPreconditionError(absl::StrCat(
       "in most columns, this site's numbers are far ",
       *factor < 1 ? "smaller than those of all sites together, so either "

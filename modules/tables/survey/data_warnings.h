@@ -32,9 +32,10 @@ Warnings TrainWarnings(const v1::RunConfig& config);
 Warnings ForeignValueWarnings(const std::string& spec,
                               const v1::RunConfig& config);
 
-// Under a secure sum, the coordinator cannot compare the sites. Returns an
-// error if the pooled preparation shows that this site has other units or
-// spellings than the others. The message has none of the site's figures.
+// The coordinator cannot compare a site that joins late, or any site under a
+// secure sum. Returns an error if the pooled preparation shows that this site
+// has other units or spellings than the others. The message has none of the
+// site's figures.
 absl::Status CheckOwnAgainstPooled(const std::string& spec,
                                    const v1::RunConfig& config);
 
