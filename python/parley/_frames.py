@@ -14,6 +14,7 @@ import numpy as np
 
 # Tells the programs that a field is text, whatever it looks like; see common/base/text_mark.h.
 TEXT_MARK = "\u2060"
+_NATIVE_NUMBERS = ("float64", "int64", "int32", "bool")
 
 
 def field(value: Any) -> str:
@@ -57,6 +58,9 @@ def csv_text(frame: Any, texts: Collection[Any] = (), row_name: str | None = Non
     columns: list[Iterable[Any]] = [] if row_name is None else [[row_name, *range(len(frame))]]
     for name, column in frame.items():
         mark = TEXT_MARK if name in texts else ""
+        if not mark and column.dtype.name in _NATIVE_NUMBERS:
+            columns.append([name, *_native_numbers(column)])
+            continue
         if column.dtype.kind == "M" and _has_only_dates(column):
             column = column.dt.date
         fields = ("" if value is None else mark + field(value) for value in _values(column))
@@ -68,11 +72,21 @@ def csv_text(frame: Any, texts: Collection[Any] = (), row_name: str | None = Non
     return text.getvalue()
 
 
+def _native_numbers(column: Any) -> list[Any]:
+    """Return Python's own numbers, which the module csv formats several times as fast."""
+    values: list[Any] = column.to_numpy().tolist()
+    for row in np.flatnonzero(column.isna()).tolist():
+        values[row] = None
+    return values
+
+
 def _values(column: Any) -> list[Any]:
     """Return the values of a Series, with None for each missing one."""
+    # A list is faster to iterate over, but would turn a float32 into a float.
+    values = column.tolist() if column.dtype.name in ("str", "string") else column.array
     # pandas.read_stata(convert_missing=True) keeps Stata's missing values as objects.
     return [None if missing or type(value).__name__ == "StataMissingValue" else value
-            for value, missing in zip(column.array, column.isna())]
+            for value, missing in zip(values, column.isna().tolist())]
 
 
 def _has_only_dates(column: Any) -> bool:

@@ -68,13 +68,20 @@ plain_column <- function(x) {
   replace(plain, as.vector(is.na(x)), NA)
 }
 
+# Returns the fewest digits that give the same numbers. They need no quotes.
+number_fields <- function(x) {
+  distinct <- unique(x[!is.na(x)])
+  digits <- sprintf("%.15g", distinct)
+  inexact <- as.double(digits) != distinct
+  digits[inexact] <- sprintf("%.17g", distinct[inexact])
+  c(digits, "")[match(x, distinct, nomatch = length(distinct) + 1)]
+}
+
 csv_fields <- function(x, is_text) {
+  if (is.numeric(x) && !is.object(x) && !is_text) return(number_fields(as.double(x)))
   fields <- if (inherits(x, "POSIXct")) {
     # R cuts off the digits of a second instead of rounding them.
     format(x + 0.0005, "%Y-%m-%d %H:%M:%OS3%z")
-  } else if (is.double(x) && !is.object(x) && !is_text) {
-    short <- sprintf("%.15g", replace(x, is.na(x), 0))
-    ifelse(as.double(short) == x, short, sprintf("%.17g", x))
   } else {
     utf8_bytes(as.character(x))
   }
