@@ -608,7 +608,7 @@ int MainWith(int argc, char** argv, ServerSettings settings) {
   if (settings.local_clients != nullptr &&
       (settings.queue || !settings.bridge_fd)) {
     return flags.UsageError(
-        absl::InvalidArgumentError("--local-clients requires --bridge-fd, and "
+        absl::InvalidArgumentError("hosting clients requires --bridge-fd, and "
                                    "cannot be combined with --queue"));
   }
   if (!settings.bridge_fd) return SetUpAndRun(flags, settings, nullptr).code;

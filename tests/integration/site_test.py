@@ -56,7 +56,7 @@ class SiteTest(unittest.TestCase):
         refused = {
             "large": (RUN % ("mlp { hidden: 50 }", ROWS) + ONE, "this site's limit is 100"),
             "foreign": (RUN % ("logistic {}", f'csv {{ path: "{elsewhere}" target: "y" }}') + ONE,
-                        f"{elsewhere} is not in data"),
+                        "/rows.csv is not in data"),
         }
         with Server(BIN, None, self.folder / "runs") as server:
             def parley(*words):

@@ -26,7 +26,7 @@ endif()
 
 # The coordinator of Python's parley.run, with all clients in its process.
 add_library(parley_cli_local_clients STATIC
-  local/local_clients_command.cc
+  local/hosted_clients.cc
   local/local_network.cc
   local/worker_pool.cc
 )

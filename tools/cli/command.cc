@@ -12,7 +12,7 @@
 #include "modules/governance/cli/commands.h"
 #include "modules/statistics/cli/commands.h"
 #include "modules/tables/cli/commands.h"
-#include "tools/cli/local/local_clients_command.h"
+#include "tools/cli/local/hosted_clients.h"
 
 namespace parley {
 namespace {

@@ -14,6 +14,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/text_format.h"
+#include "common/files/file_io.h"
 #include "common/setup/load.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/statistics/data/describe_data.h"
@@ -171,6 +172,10 @@ TEST_F(ColumnChecksTest, BatchesAndHeldOutRowsNeedEnoughPersons) {
 // The ward icu has a feature, as if it were frequent at another site.
 TEST_F(ColumnChecksTest, NoGradientOfAPredictiveModelShowsARareCategory) {
   can_edit_ = true;
+  // With these, the common wards do not isolate the patient by themselves.
+  WriteAll(file_, *ReadWhole(file_) +
+                      "201,50,F,no,x,20,0,121\n202,60,M,no,y,20,0,133\n"
+                      "203,55,M,no,z,20,0,127\n");
   constexpr char kRun[] = R"pb(
     model { linear_regression {} }
     precision: FLOAT64
@@ -194,13 +199,13 @@ TEST_F(ColumnChecksTest, NoGradientOfAPredictiveModelShowsARareCategory) {
   ASSERT_OK_AND_ASSIGN(
       const TrainResult result,
       trainer->Train({.round = 1, .client = "a", .values = {}}, model));
-  EXPECT_EQ(result.examples, 201);
+  EXPECT_EQ(result.examples, 204);
   // At zeros, a category's gradient is the sum of its pressures. So no sum or
   // difference of them may be the patient's.
   std::vector<double> sums = {0};
   for (const double x : model.As<double>()) {
     for (const double sum : std::vector(sums))
-      sums.insert(sums.end(), {sum + 201 * x, sum - 201 * x});
+      sums.insert(sums.end(), {sum + 204 * x, sum - 204 * x});
   }
   EXPECT_THAT(sums, ::testing::Each(Not(::testing::DoubleNear(150.3, 1e-6))));
   can_edit_ = false;

@@ -164,7 +164,7 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
   readers.emplace_back(SqlOf(dataset).text,
                        dataset.limits().unit_column().empty());
   std::set<std::string> units;
-  bool pools = true;
+  bool has_default_min_rows = false, pools = true;
   for (int i = count - 1; i >= 0; --i) {
     const v1::SiteDataset& input = site.dataset(i);
     bool is_read = false, gives_unit = false;
@@ -183,10 +183,13 @@ absl::Status AddDataset(const v1::Site& site, const v1::SiteDataset& dataset,
     v1::Site alone = general;
     AddLimits(input.limits(), alone);
     CompleteRules(config, alone);
+    has_default_min_rows |= !alone.has_min_rows();
     pools &= alone.disclosure().pool_with_pinned_sites();
     PARLEY_RETURN_IF_ERROR(
         InheritLimits(input.limits(), alone, own.limits(), data.site));
   }
+  if (has_default_min_rows && data.site.has_min_rows())
+    data.site.set_min_rows(std::max(data.site.min_rows(), kDefaultSiteMinRows));
   if (!pools && data.site.has_disclosure())
     data.site.mutable_disclosure()->clear_pool_with_pinned_sites();
   units.erase("");

@@ -1,6 +1,6 @@
 // `parley --local-clients FILE FLAG...`, which the Python package starts.
-#ifndef PARLEY_TOOLS_CLI_LOCAL_LOCAL_CLIENTS_COMMAND_H_
-#define PARLEY_TOOLS_CLI_LOCAL_LOCAL_CLIENTS_COMMAND_H_
+#ifndef PARLEY_TOOLS_CLI_LOCAL_HOSTED_CLIENTS_H_
+#define PARLEY_TOOLS_CLI_LOCAL_HOSTED_CLIENTS_H_
 
 namespace parley {
 
@@ -13,4 +13,4 @@ int LocalClientsCommand(int argc, const char* const* argv);
 
 }  // namespace parley
 
-#endif  // PARLEY_TOOLS_CLI_LOCAL_LOCAL_CLIENTS_COMMAND_H_
+#endif  // PARLEY_TOOLS_CLI_LOCAL_HOSTED_CLIENTS_H_

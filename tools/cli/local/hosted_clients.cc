@@ -1,4 +1,4 @@
-#include "tools/cli/local/local_clients_command.h"
+#include "tools/cli/local/hosted_clients.h"
 
 #include <algorithm>
 #include <cstdlib>
