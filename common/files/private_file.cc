@@ -25,6 +25,14 @@ absl::Status ReplacePrivateFile(const std::string& path,
   return ReplaceFile(path, text);
 }
 
+static bool IsTemporaryFolderOfSystem(const std::string& folder) {
+  std::error_code ignored;
+  for (const char* shared : {"/tmp", "/var/tmp", "/dev/shm", "/run/lock"}) {
+    if (std::filesystem::equivalent(folder, shared, ignored)) return true;
+  }
+  return false;
+}
+
 absl::Status MakePrivateFolder(const std::string& folder) {
   PARLEY_RETURN_IF_ERROR(
       MakeFolders(std::filesystem::path(folder).parent_path()));
@@ -33,7 +41,9 @@ absl::Status MakePrivateFolder(const std::string& folder) {
   if (errno != EEXIST || stat(folder.c_str(), &info) != 0)
     return FileError("create the folder", folder);
   // A container's volume has that bit too, but belongs to the image's user.
-  if ((info.st_mode & S_ISVTX) != 0 && info.st_uid == 0) {
+  // So has a new tmpfs, which root can close.
+  if ((info.st_mode & S_ISVTX) != 0 && info.st_uid == 0 &&
+      (geteuid() != 0 || IsTemporaryFolderOfSystem(folder))) {
     return absl::FailedPreconditionError(
         folder +
         " is shared by all users, so it cannot keep keys or results; choose a "

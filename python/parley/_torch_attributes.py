@@ -7,25 +7,38 @@ import logging
 from collections.abc import Iterator
 from typing import Any
 
+import numpy as np
 import torch
 
 from ._job import Task
+from ._torch_objective import map_tensors
 
 _KEY = "torch.attributes"  # in task.state
 _ABSENT = object()
+# Larger results of a step, such as attention maps, are only there to be looked at.
+_MOST_CARRIED_NUMBERS = 100_000
 
-_Place = tuple[str, str]  # the name of a layer, and of its attribute or buffer
+_Place = tuple[str, str, str]  # the name of a layer, the kind of entry, and its name
+_ATTRIBUTE, _BUFFER, _NON_PERSISTENT = "attribute", "buffer", "non-persistent buffer"
 
 
 class Attributes:
     """The clients of parley.run share a model, so each keeps its changes to the layers' plain
-    attributes and non-persistent buffers in its task.state, as its own process would keep them."""
+    attributes and to the buffers that do not travel in its task.state, as its own process would."""
 
     def __init__(self, model: torch.nn.Module) -> None:
         self._layers = dict(model.named_modules())
+        self._stored = {(name, key) for name, layer in self._layers.items()
+                        for key, value in layer._buffers.items()
+                        if value is not None and key not in layer._non_persistent_buffers_set}
         self._first = dict(self._entries())
-        self._copies = {place: (value._version, value.detach().clone())
-                        for place, value in self._first.items() if _can_change_in_place(value)}
+        # A view of a weight changes with that weight.
+        stored = [*model.parameters(),
+                  *(self._layers[name]._buffers[key] for name, key in self._stored)]
+        memory = {one.untyped_storage().data_ptr() for one in stored if _is_dense(one)}
+        self._copies = {place: value.clone() for place, value in self._first.items()
+                        if _is_dense(value) and not value.requires_grad
+                        and value.untyped_storage().data_ptr() not in memory}
         self._has_warned = False
 
     @contextlib.contextmanager
@@ -34,7 +47,7 @@ class Attributes:
         # Opening task.state would save a file in each round.
         own = {} if task._store.is_empty() else task.state.get(_KEY, {})
         for place, value in own.items():
-            self._table(place)[place[1]] = value
+            self._set(place, value)
         try:
             yield
         finally:
@@ -47,34 +60,46 @@ class Attributes:
         for name, layer in self._layers.items():
             for key, value in vars(layer).items():
                 if key != "training":
-                    yield (name, key), value
-            for key in layer._non_persistent_buffers_set:
-                yield (name, key), layer._buffers.get(key)
+                    yield (name, _ATTRIBUTE, key), value
+            for key, value in layer._buffers.items():
+                if key in layer._non_persistent_buffers_set:
+                    yield (name, _NON_PERSISTENT, key), value
+                elif (name, key) not in self._stored:
+                    yield (name, _BUFFER, key), value
 
-    def _table(self, place: _Place) -> dict[str, Any]:
-        layer = self._layers[place[0]]
-        table: dict[str, Any] = layer._buffers if place[1] in layer._buffers else vars(layer)
-        return table
+    def _set(self, place: _Place, value: Any) -> None:
+        name, kind, key = place
+        layer = self._layers[name]
+        table: dict[str, Any] = vars(layer) if kind == _ATTRIBUTE else layer._buffers
+        if value is _ABSENT:
+            del table[key]
+            layer._non_persistent_buffers_set.discard(key)
+        elif kind == _ATTRIBUTE:
+            table[key] = value
+        else:
+            layer.register_buffer(key, value, persistent=kind == _BUFFER)
 
     def _take_changes(self) -> dict[_Place, Any]:
-        # A tensor that follows from the present weights is computed again in each step.
         changed = {place: value for place, value in self._entries()
                    if value is not self._first.get(place, _ABSENT)
-                   and getattr(value, "grad_fn", None) is None}
+                   and not self._is_recomputed(place, value)}
         # Other objects cannot be saved, and the plain attributes may describe them.
         if not all(map(_is_plain, changed.values())):
             return {}
         for place in changed:
-            if place in self._first:
-                self._table(place)[place[1]] = self._first[place]
-            else:
-                del self._table(place)[place[1]]
-        for place, (version, copy) in self._copies.items():
+            self._set(place, self._first.get(place, _ABSENT))
+        # PyTorch's counter of versions misses a change through .data.
+        for place, copy in self._copies.items():
             tensor = self._first[place]
-            if tensor._version != version:
+            if not torch.equal(tensor, copy):
                 changed.setdefault(place, tensor.clone())
-                self._copies[place] = tensor.copy_(copy)._version, copy
-        return changed
+                tensor.data = copy.clone()
+        return {place: map_tensors(value, torch.Tensor.detach) for place, value in changed.items()}
+
+    def _is_recomputed(self, place: _Place, value: Any) -> bool:
+        """Returns whether each step derives the value from the weights, as weight_norm does."""
+        return getattr(value, "grad_fn", None) is not None and (
+            torch.is_tensor(self._first.get(place)) or value.numel() > _MOST_CARRIED_NUMBERS)
 
     def _warn(self, places: list[_Place]) -> None:
         if places and not self._has_warned:
@@ -82,17 +107,17 @@ class Attributes:
             logging.getLogger("parley").warning(
                 "training has changed %s, but only the state dict travels, so each client keeps "
                 "its own and the result has none of it; if the model needs it to predict, make it "
-                "a persistent buffer", ", ".join(".".join(filter(None, one)) for one in places[:3]))
+                "a persistent buffer", ", ".join(
+                ".".join(filter(None, (name, key))) for name, _, key in places[:3]))
 
 
-def _can_change_in_place(value: Any) -> bool:
-    return (type(value) is torch.Tensor and not value.requires_grad and not value.is_inference()
-            and not value.is_meta)
+def _is_dense(value: Any) -> bool:
+    return (type(value) in (torch.Tensor, torch.nn.Parameter) and value.layout == torch.strided
+            and not (value.is_inference() or value.is_meta or value.is_quantized))
 
 
 def _is_plain(value: Any) -> bool:
     if type(value) in (tuple, list):
         return all(map(_is_plain, value))
-    if type(value) is torch.Tensor:
-        return value.grad_fn is None
-    return value is None or isinstance(value, (int, float, str))
+    return value is None or type(value) is torch.Tensor or isinstance(
+        value, (int, float, str, np.ndarray, np.generic))

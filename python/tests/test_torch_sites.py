@@ -132,8 +132,10 @@ class WarmsUp(nn.Linear):
 
     def forward(self, x: Any) -> Any:
         self.steps += 1
-        self.mean.lerp_(x.mean(0), 0.1)
-        return super().forward(x - self.mean) * min(1, self.steps / 10)
+        self.mean.data.lerp_(x.mean(0), 0.1)
+        if not hasattr(self, "scale"):
+            self.register_buffer("scale", x.abs().max(), persistent=False)
+        return super().forward((x - self.mean) / self.scale) * min(1, self.steps / 10)
 
 
 @pytest.mark.parametrize("simulate", [False, True])

@@ -32,7 +32,8 @@ class ProgramsTest(GuardTest):
 
     def client(self, address, site, flags=""):
         return self.start(f"{site}.log", f"parley-client --server {address} --name {site} "
-                                         f"--data csv:{site}.csv,target=outcome {flags}")
+                                         f"--data csv:{site}.csv,target=outcome,confirm=outcome "
+                                         f"{flags}")
 
     def rounds(self, run):
         path = self.cwd / run / "metrics.jsonl"
