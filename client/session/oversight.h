@@ -38,10 +38,11 @@ class RowAdmission {
             "a survey needs the module tables, which this client lacks"),
         kPublicMark);
   }
-  // Returns the warnings about the trainer's data that no survey has sent.
-  virtual Warnings TableWarnings(const SessionDriverOptions&,
-                                 const v1::RunConfig&) {
-    return {};
+  // Returns the warnings about the trainer's data that no survey has sent, or
+  // an error if one of them is a strong sign of bad data.
+  virtual absl::StatusOr<Warnings> TableWarnings(const SessionDriverOptions&,
+                                                 const v1::RunConfig&) {
+    return Warnings();
   }
   // Returns what must run on the sequence before the result is used.
   virtual Closure Finish() {

@@ -431,9 +431,15 @@ class SessionDriver::Impl final : private Oversight::Session {
                                            *seams_.transport, privacy_,
                                            [this] { return !ends_; })
                                : factory.status();
-              if (bench.ok())
-                (*bench)->warnings =
+              if (bench.ok()) {
+                auto warnings =
                     admission->TableWarnings(options, registered.config());
+                if (warnings.ok()) {
+                  (*bench)->warnings = *std::move(warnings);
+                } else {
+                  bench = warnings.status();
+                }
+              }
               LoopPosition* position = nullptr;
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;

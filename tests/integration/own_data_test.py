@@ -86,21 +86,23 @@ class OwnDataTest(PeersTest):
                 rows.write("0.25,1\n" * 7)
         self.assertIn("trained on 607 rows", (folder / "report.html").read_text())
 
-    def test_a_late_site_with_another_unit_is_refused(self):
-        for site, months in enumerate((1, 1, 12)):
-            (self.folder / f"{site}.csv").write_text("age,y\n" + "".join(
-                f"{(40.5 + i % 41) * months},{i % 3 // 2}\n" for i in range(100 + site)))
-        run, folder = self.write_run("late", "data { prepare { auto {} } }")
-        run.write_text(run.read_text().replace("min: 3", "min: 2"))
-
-        def join(site):
+    def test_a_late_site_with_bad_data_is_refused(self):
+        def join(site, age=lambda i: 40.5 + i % 41, sexes="FM"):
+            (self.folder / f"{site}.csv").write_text("age,sex,y\n" + "".join(
+                f"{age(i)},{sexes[i % 2]},{i % 3 // 2}\n" for i in range(200 + site)))
             return self.join(site, server.address, data=f"csv:{self.folder}/{site}.csv,target=y")
 
+        run, folder = self.write_run("late", "data { prepare { auto {} } }")
+        run.write_text(run.read_text().replace("min: 3", "min: 2"))
+        faults = {"scale=age:FACTOR": {"age": lambda i: 12 * (40.5 + i % 41)},
+                  "replace=age:-99=NA": {"age": lambda i: 40.5 + i % 41 if i % 9 else -99},
+                  "replace=sex:OLD=NEW": {"sexes": ("Female", "Male")}}
         with self.serve(run, folder, "--set", "stop.rounds=1000000") as server:
             join(0), join(1)
             self.wait_for_rounds(folder, 1)
-            self.assertNotEqual(join(2).wait(PATIENCE), 0)
-        self.assertIn("scale=age:FACTOR", self.log(2))
+            for site, (advice, fault) in enumerate(faults.items(), 2):
+                self.assertNotEqual(join(site, **fault).wait(PATIENCE), 0)
+                self.assertIn(advice, self.log(site))
 
     def test_a_small_site_that_has_only_the_rare_class_counts_in_full(self):
         random = np.random.default_rng(2)

@@ -6,7 +6,10 @@
 
 #include "client/session/config_trainer.h"
 #include "client/session/hooks.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/wire/failure.h"
 #include "common/wire/warnings.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/site_gap.h"
@@ -17,6 +20,7 @@
 #include "modules/tables/client/survey_job.h"
 #include "modules/tables/survey/fit_gaps.h"
 #include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "tools/modules/table.h"
 
 namespace parley {
@@ -194,12 +198,18 @@ class SiteOversight final : public Oversight {
       return answer;
     }
 
-    Warnings TableWarnings(const SessionDriverOptions& options,
-                           const v1::RunConfig& config) override {
+    absl::StatusOr<Warnings> TableWarnings(
+        const SessionDriverOptions& options,
+        const v1::RunConfig& config) override {
       const TableSnapshot::Scope scope(site_.gate_.snapshot());
       Warnings warnings = site_.has_sent_warnings_
                               ? Warnings()
                               : WarningsForAnalyst(config, options);
+      // The coordinator acts on such signs only in the survey, before the run.
+      if (const absl::Status sign = RefuseBadData(warnings);
+          !sign.ok() && !ChecksIn(config)) {
+        return WithCause(Marked(sign, kPublicMark), v1::Cause::NO_ROWS);
+      }
       const RowEdits& edits = site_.gate_.edits();
       if (edits.trains_on_all) {
         warnings.push_back(PublicWarning(

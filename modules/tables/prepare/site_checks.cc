@@ -308,7 +308,20 @@ std::string CheckAgainstPooled(const ClientColumn& site,
           name, ":OLD=NEW", HowToConfirm(name));
     }
   }
-  return "";
+  // The model has the frequent categories of every site that was surveyed.
+  const auto is_known = [&model](const auto& entry) {
+    return model.FindLevel(TableCell::Read(entry.first)).has_value();
+  };
+  const size_t categories = all.size() - std::ranges::count(all, "");
+  if (own.size() < 2 || own.size() != categories || pooled.text().others() ||
+      std::ranges::any_of(own, is_known)) {
+    return "";
+  }
+  return absl::StrCat(
+      "in column ", name,
+      ", this site has none of the other sites' categories; if it has other "
+      "words for them, read its file as csv:FILE,replace=",
+      name, ":OLD=NEW", HowToConfirm(name));
 }
 
 Warnings CheckSiteLabels(const std::vector<ClientColumn>& sites,
