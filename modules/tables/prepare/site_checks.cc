@@ -262,10 +262,16 @@ std::string SiteRemedy(const ClientColumn& site, const ColumnOrigins& origins,
 }
 
 std::string CheckAgainstPooled(const ClientColumn& site,
-                               const v1::PreparedColumn& pooled) {
+                               const v1::PreparedColumn& pooled,
+                               bool only_if_late) {
   const std::string name = Printable(pooled.name());
   if (pooled.has_number()) {
-    if (HasOnlyZeros(site, pooled.number())) {
+    // Had the site been surveyed, its small numbers would have spread the
+    // pooled ones.
+    const bool may_be_small =
+        !only_if_late ||
+        pooled.number().offset() > 2.5 * pooled.number().scale();
+    if (may_be_small && HasOnlyZeros(site, pooled.number())) {
       return absl::StrCat(
           "column ", name,
           " is 0 in all of this site's rows, unlike at other sites; if it was "
@@ -279,7 +285,7 @@ std::string CheckAgainstPooled(const ClientColumn& site,
           "if it has another unit, read its file as csv:FILE,scale=",
           name, ":FACTOR", HowToConfirm(name));
     }
-    if (!IsDwarfed(site, pooled.number())) return "";
+    if (!may_be_small || !IsDwarfed(site, pooled.number())) return "";
     return absl::StrCat(
         "in column ", name,
         ", this site's numbers are far smaller than those of all sites "
@@ -296,6 +302,7 @@ std::string CheckAgainstPooled(const ClientColumn& site,
     if (theirs.empty() || own.contains(theirs)) continue;
     for (const auto& [text, rows] : own) {
       if (SpellingKey(text) != SpellingKey(theirs) ||
+          (only_if_late && model.FindLevel(TableCell::Read(text))) ||
           model.FindLevel(TableCell::Read(text)) ==
               model.FindLevel(TableCell::Read(theirs))) {
         continue;

@@ -53,9 +53,11 @@ std::optional<double> UnitRatio(const ClientColumn& site,
 
 // Returns a strong sign that `site` records the column differently from the
 // other sites with which it has been prepared as `pooled`, or else an empty
-// string.
+// string. `only_if_late` leaves out what a surveyed site could show, which the
+// coordinator has judged already.
 std::string CheckAgainstPooled(const ClientColumn& site,
-                               const v1::PreparedColumn& pooled);
+                               const v1::PreparedColumn& pooled,
+                               bool only_if_late = false);
 
 // Returns whether the site's numbers are close together, and tiny beside the
 // pooled ones.

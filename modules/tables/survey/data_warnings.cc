@@ -237,7 +237,9 @@ absl::Status CheckOwnAgainstPooled(const std::string& spec,
         ratio && as.has_number()) {
       ratios.push_back(*ratio);
     }
-    if (const std::string text = CheckAgainstPooled(column, as); !text.empty())
+    const std::string text = CheckAgainstPooled(
+        column, as, /*only_if_late=*/!config.privacy().has_secure_sum());
+    if (!text.empty())
       signs.push_back(PublicWarning(kBadData, as.name(), text));
   }
   const auto factor = CommonUnitFactor(std::move(ratios));

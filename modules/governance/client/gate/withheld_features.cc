@@ -108,9 +108,10 @@ absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
     candidates.push_back(Assess(j, column_of(j), kept));
   std::ranges::stable_sort(candidates, std::greater(), &Candidate::priority);
   // Only rare features may be withheld, so the others must be taken first.
-  std::ranges::stable_partition(candidates, [&](const Candidate& one) {
-    return !IsRareTerm(column_of(one.feature), site.rule.min_persons);
-  });
+  std::stable_partition(
+      candidates.begin(), candidates.end(), [&](const Candidate& one) {
+        return !IsRareTerm(column_of(one.feature), site.rule.min_persons);
+      });
   AddOutcome(config.model(), rows.target, kept);
   for (const Candidate& candidate : candidates) {
     const int64_t feature = candidate.feature;
