@@ -16,10 +16,10 @@ SiteTable TableToDescribe() {
   SiteTable table = {.rows = 24, .names = {"age", "arm", "days"}};
   table.target_name = "died";
   for (int row = 0; row < table.rows; ++row) {
-    table.columns["age"].Add(absl::StrCat(row * 7 % 19), {});
-    table.columns["arm"].Add(row % 3 ? "a" : "b", {});
-    table.columns["days"].Add(absl::StrCat(row), {});
-    table.target.Add(absl::StrCat(row % 2), {});
+    table.columns["age"].Add(TableCell::Read(absl::StrCat(row * 7 % 19)));
+    table.columns["arm"].Add(TableCell::Read(row % 3 ? "a" : "b"));
+    table.columns["days"].Add(TableCell::Read(absl::StrCat(row)));
+    table.target.Add(TableCell::Read(absl::StrCat(row % 2)));
   }
   return table;
 }

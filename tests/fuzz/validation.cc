@@ -39,7 +39,7 @@ void PredictWithDistortedModel(Tape& tape) {
   DefinitionOf(column);
   if (const auto predictor = MakeColumnPredictor(model, 1); predictor.ok()) {
     for (const char* field : {"1", "", "text"})
-      (*predictor)->Predict({field}, {});
+      (*predictor)->Predict({TableCell::Read(field)});
   }
 }
 
