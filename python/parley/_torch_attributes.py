@@ -107,8 +107,8 @@ class Attributes:
             logging.getLogger("parley").warning(
                 "training has changed %s, but only the state dict travels, so each client keeps "
                 "its own and the result has none of it; if the model needs it to predict, make it "
-                "a persistent buffer", ", ".join(
-                ".".join(filter(None, (name, key))) for name, _, key in places[:3]))
+                "a persistent buffer",
+                ", ".join(".".join(filter(None, (name, key))) for name, _, key in places[:3]))
 
 
 def _is_dense(value: Any) -> bool:

@@ -107,7 +107,8 @@ class CheckTest(SiteTest):
         flags = site(self.queue())
         self.assertRegex(self.check(flags)["ONNX Runtime"], "^ok: not installed")
         self.write("site", 'models: ["mlp"]')
-        self.assertRegex(self.check(f"{flags} --site-file site")["ONNX Runtime"], "^ok: not installed")
+        self.assertRegex(self.check(f"{flags} --site-file site")["ONNX Runtime"],
+                         "^ok: not installed")
         self.write("site", 'models: ["exported"]')
         self.assert_fails(self.check(f"{flags} --site-file site"), "ONNX Runtime", "pip install")
         library = os.environ["PARLEY_ONNXRUNTIME"]
