@@ -119,6 +119,7 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   site.other_version.clear();
   site.is_device = hello.returning() || hello.once();
   session.may_check_in = IsDevice(hello);
+  session.once = hello.once();
   site.status.set_state(kSiteDisconnected);
   site.status.clear_detail();
   site.status.set_software(SiteText(hello.software(), kMaxSoftwareBytes));
@@ -213,8 +214,9 @@ void SiteDirectory::OnSent(Id id, const v1::ServerMessage& message) {
   if (message.has_goodbye() && !session.left) {
     session.farewell = SiteText(message.goodbye().reason(), kMaxReasonBytes);
     const v1::Goodbye& goodbye = message.goodbye();
-    session.retry =
-        goodbye.retry() || (goodbye.more_runs() && !goodbye.run_over());
+    // After a short run, the site may not yet have its session for the next.
+    const bool has_finished = goodbye.run_over() && session.once;
+    session.retry = goodbye.retry() || (goodbye.more_runs() && !has_finished);
     if (session.run.empty()) session.run = message.run();
   }
   if (session.site.empty()) return;

@@ -130,6 +130,7 @@ class SiteDirectory {
     bool retry = false;   // It is expected to reconnect.
     bool joined = false;  // The run has admitted it.
     bool may_check_in = false;
+    bool once = false;  // It takes part in one run only.
   };
 
   // Returns the site, which is added if it is new.

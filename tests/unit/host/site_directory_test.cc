@@ -221,6 +221,17 @@ TEST_F(SiteDirectoryTest, SiteThatRefusesARunOfAQueueHasNotLeft) {
   EXPECT_EQ(First().state(), "disconnected");
 }
 
+TEST_F(SiteDirectoryTest, SiteBetweenTwoRunsOfAQueueHasNotLeft) {
+  const Id id = Register("north");
+  Join(id);
+  v1::ServerMessage goodbye;
+  goodbye.mutable_goodbye()->set_more_runs(true);
+  goodbye.mutable_goodbye()->set_run_over(true);
+  sites_.OnSent(id, goodbye);
+  sites_.Close(id, absl::OkStatus());
+  EXPECT_EQ(First().state(), "disconnected");
+}
+
 TEST_F(SiteDirectoryTest, SilentSiteIsLostWhileAnotherSessionLingers) {
   const Id lobby = Register("north"), run = Register("north");
   now_ += 15;
