@@ -95,6 +95,20 @@ void PeerResults::DiscardAverage() const {
              removed.ok() ? "removed it" : removed.message());
 }
 
+void PeerResults::NoteWarnings(const std::string& json) const {
+  const std::string path = ResultPath(*this);
+  if (path.empty() || !IsAlone(path)) return;
+  // Several peers of one machine may be given the same path.
+  const std::string own = absl::StrCat(path, ".", name);
+  absl::Status noted = ReplaceWithCopy(own, path);
+  if (noted.ok()) noted = AddFileNotes(own, {{kWarningsNote, json}});
+  if (noted.ok()) noted = RenameFile(own, path);
+  // The file is gone if the model has been discarded.
+  if (noted.ok() || absl::IsNotFound(noted)) return;
+  RemoveFile(own).IgnoreError();
+  LogWarning("cannot add the run's warnings to its model: ", noted.message());
+}
+
 absl::Status PeerResults::SaveWithoutAverage(const ParameterVector& model,
                                              bool first) const {
   const std::string path = ResultPath(*this);

@@ -26,6 +26,8 @@ struct PeerResults {
   // Undoes SaveAverage outside a run's folder, whose coordinator marks the
   // model itself. Logs the outcome.
   void DiscardAverage() const;
+  // Adds the run's warnings to that file, unless it is in the run's own folder.
+  void NoteWarnings(const std::string& json) const;
   // For an algorithm without an average. A run's folder gets every peer's
   // model, and that of the `first` peer as its own.
   absl::Status SaveWithoutAverage(const ParameterVector& model,

@@ -320,6 +320,10 @@ class RendezvousPeer final : public PeerHost {
     if (has_saved_.exchange(false)) results_.DiscardAverage();
   }
 
+  void NoteWarnings(const std::string& json) override {
+    if (has_saved_) results_.NoteWarnings(json);
+  }
+
   bool IsWorking() override {
     const bool is_finishing = finishes_ && seconds_without_room_ == 0;
     return node_->HasWorked() || evaluator_->is_evaluating() || is_finishing;

@@ -57,6 +57,8 @@ class PeerHost {
   virtual bool IsWorking() { return true; }
   // Removes the final average, if the peer has saved it. It is no result.
   virtual void DiscardResult() {}
+  // Adds the run's warnings to the final average, if the peer has saved it.
+  virtual void NoteWarnings(const std::string& /*json*/) {}
   // Hands over what the peer has, and ends.
   virtual void Leave(const std::string& reason) = 0;
   virtual void Stop(const std::string& reason) = 0;

@@ -319,6 +319,12 @@ class SessionDriver::Impl final : private Oversight::Session {
           };
         });
   }
+  void Perform(session_effect::NoteWarnings& e) {
+    RunWork(Kind::kResults, [this, json = std::move(e.json)]() -> Closure {
+      seams_.peer->NoteWarnings(json);
+      return [this] { FinishIfQuiet(); };
+    });
+  }
   void Perform(session_effect::FetchResults& e) {
     if (e.fleet) return FetchFleetModel(e.run, *e.fleet);
     if (!served_ || served_->name() != e.run || !options_.save_model.empty() ||

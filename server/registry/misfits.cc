@@ -83,6 +83,14 @@ std::string Misfits::Text() const {
                       wanted_, ": ", List(reasons_));
 }
 
+std::optional<std::string> Misfits::WhyTooFew(size_t registered, int64_t needed,
+                                              int64_t expected) const {
+  const int64_t able = std::max(needed, expected) - std::ssize(without_rows_);
+  if (std::cmp_greater_equal(registered, needed) || able >= needed)
+    return std::nullopt;
+  return "too few sites can take part: " + List(without_rows_);
+}
+
 int64_t Misfits::Querying() const {
   return std::ranges::count(holders_, v1::Cause::RUNNING_QUERY,
                             [](const auto& hold) { return hold.second; });

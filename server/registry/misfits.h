@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -70,10 +71,11 @@ class Misfits {
   }
   // Those of them that have no updates left in their privacy budget.
   const std::set<std::string>& exhausted() const { return exhausted_; }
-  // The reasons of those that have no rows that they could use for the run.
-  const std::map<std::string, std::string>& without_rows() const {
-    return without_rows_;
-  }
+  // Returns why the run cannot get the `needed` clients, if too many of the
+  // `expected` ones have no rows that they could use. Waiting would not help,
+  // because their rows stay as they are.
+  std::optional<std::string> WhyTooFew(size_t registered, int64_t needed,
+                                       int64_t expected) const;
   bool Holds(const std::string& client) const {
     return holders_.contains(client);
   }

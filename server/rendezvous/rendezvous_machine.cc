@@ -106,6 +106,12 @@ void RendezvousMachine::Impl::Reconcile() {
   misfits.Look(state_.registry.size(), state_.now());
   if (status_.NobodyFits() && state_.now() >= misfits.gives_up_at())
     state_.end = {v1::FAILED, misfits.Text()};
+  if (!state_.end && !state_.peers.begun()) {
+    const int expected = state_.config().cohort().expected();
+    if (auto why = misfits.WhyTooFew(state_.registry.size(),
+                                     state_.peers.peers(), expected))
+      state_.end = {v1::FAILED, *std::move(why)};
+  }
   keeper_.BeginIfReady();
   if (!state_.end) {
     desk_.AnswerSurplus();
@@ -292,6 +298,7 @@ void RendezvousMachine::Impl::On(event::RunWritten& e) {
   if (e.state == v1::FAILED && ModelsOf(state_.peers) > 1)
     goodbye.set_reason(SayModels(state_.peers));
   if (e.state == v1::FINISHED) goodbye.set_final_model(v1::Goodbye::OFFERED);
+  goodbye.set_model_warnings(e.model_warnings);
   // Whoever is away goes on by itself.
   Reception& reception = state_.reception;
   reception.Close(std::move(goodbye),

@@ -243,16 +243,11 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
                out_.now);
   if (out_.now >= misfits.gives_up_at()) {
     flow_.Stop({v1::FAILED, misfits.Text()});
-  } else if (const auto& unable = misfits.without_rows();
-             !unable.empty() && !fleet) {
-    // Waiting would not help, because their rows stay as they are.
+  } else if (!fleet) {
     const v1::Cohort& cohort = context_.options.config.cohort();
-    if (context_.registry.size() < static_cast<size_t>(cohort.min()) &&
-        std::max(cohort.min(), cohort.expected()) - std::ssize(unable) <
-            cohort.min()) {
-      flow_.Stop({v1::FAILED,
-                  "too few sites can take part: " + Misfits::List(unable)});
-    }
+    if (auto why = misfits.WhyTooFew(context_.registry.size(), cohort.min(),
+                                     cohort.expected()))
+      flow_.Stop({v1::FAILED, *std::move(why)});
   }
   MaybeSortParts();
   flow_.Advance();

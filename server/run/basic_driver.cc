@@ -527,7 +527,8 @@ void BasicDriver::TellEnd() {
   finished_ = true;
   watch_timer_.Cancel();
   board_.TellAll(status_);
-  Bring(event::RunWritten{status_.state(), status_.cause().code()});
+  Bring(event::RunWritten{status_.state(), status_.cause().code(),
+                          ModelWarnings(options_.config, status_)});
   if (options_.on_end) options_.on_end(status_);
   end_told_ = true;
   TellDismissed();

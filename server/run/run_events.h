@@ -47,6 +47,7 @@ struct StopRequested {
 struct RunWritten {
   v1::RunState state;
   v1::Cause::Code cause = v1::Cause::OTHER;
+  std::string model_warnings = {};  // As ModelWarnings.
 };
 
 }  // namespace event

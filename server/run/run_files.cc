@@ -153,9 +153,8 @@ absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
   return WriteHtmlReport({run}, absl::StrCat(folder, "/", kReportFile));
 }
 
-absl::Status AnnotateModels(const v1::RunConfig& config,
-                            const v1::RunStatus& status,
-                            const std::string& folder) {
+std::string ModelWarnings(const v1::RunConfig& config,
+                          const v1::RunStatus& status) {
   Warnings warnings = WarningsIn(status.warnings());
   std::erase_if(warnings, [](const Warning& warning) {
     return warning.code == kSettingWarning;
@@ -171,9 +170,15 @@ absl::Status AnnotateModels(const v1::RunConfig& config,
   }
   std::ranges::sort(warnings);
   warnings.erase(std::unique(warnings.begin(), warnings.end()), warnings.end());
+  return warnings.empty() ? "" : WarningsToJson(warnings).ToString();
+}
+
+absl::Status AnnotateModels(const v1::RunConfig& config,
+                            const v1::RunStatus& status,
+                            const std::string& folder) {
   FileNotes notes;
-  if (!warnings.empty())
-    notes[kWarningsNote] = WarningsToJson(warnings).ToString();
+  if (const std::string json = ModelWarnings(config, status); !json.empty())
+    notes[kWarningsNote] = json;
   for (const absl::string_view file : {kBestFile, kModelFile}) {
     if (const std::string why = WhyNoResult(config, status);
         file == kModelFile && !why.empty()) {

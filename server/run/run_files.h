@@ -30,6 +30,11 @@ int64_t EndTimeInStatusJson(const std::string& text);
 absl::Status WriteReport(const v1::RunConfig& config, v1::RunStatus& status,
                          const std::string& folder);
 
+// Returns the ended run's public warnings as its models carry them, which is as
+// JSON, or an empty string if there are none.
+std::string ModelWarnings(const v1::RunConfig& config,
+                          const v1::RunStatus& status);
+
 // Adds the ended run's public warnings to the metadata of its models. If its
 // last model is untrained or has diverged, that is noted too, so that readers
 // refuse it.

@@ -227,6 +227,10 @@ struct FetchResults {
 struct RestorePersonalModel {
   int64_t best_round = 0;
 };
+// The gossip run has ended with these warnings, as in Goodbye.model_warnings.
+struct NoteWarnings {
+  std::string json;
+};
 // The session's last effect.
 struct Exit {
   absl::Status status;
@@ -251,7 +255,8 @@ using SessionEffect =
                  session_effect::Review, session_effect::CancelReview,
                  session_effect::TrainAhead, session_effect::CancelAhead,
                  session_effect::Away, session_effect::FetchResults,
-                 session_effect::RestorePersonalModel, session_effect::Exit>;
+                 session_effect::RestorePersonalModel,
+                 session_effect::NoteWarnings, session_effect::Exit>;
 
 }  // namespace parley
 

@@ -300,6 +300,8 @@ void SessionMachine::OnGoodbye(const std::string& run,
   if (offer_.exists() && !goodbye.retry()) {
     step_.Emit(session_effect::CancelReview{});
   }
+  if (peer_.has_started() && !goodbye.model_warnings().empty())
+    step_.Emit(session_effect::NoteWarnings{goodbye.model_warnings()});
   if (goodbye.run_over()) {
     step_.Log(LogLevel::kInfo, text + "; the run is over");
     // A description ends in its survey, before the client has joined it.

@@ -123,6 +123,14 @@ void RoundRecorder::WriteLastRound() {
   std::optional<RoundReport> last = state_.ledger.TakeLast();
   if (!last) return;
   Annotate(*last);
+  // A site that has come too late for any round is named beside the result.
+  const PeerTable& peers = state_.peers;
+  for (const auto* list : {&peers.entries(), &peers.waiting()}) {
+    for (const PeerEntry& entry : *list) {
+      if (!absl::c_linear_search(last->asked, entry.name))
+        last->asked.push_back(entry.name);
+    }
+  }
   AddEvaluations(state_.peers, state_.config(), &*last);
   privacy_.Annotate(*last, /*is_last=*/true);
   Write(*std::move(last));

@@ -167,6 +167,7 @@ class Federation {
   void Perform(session_effect::Say&) {}
   void Perform(session_effect::FetchResults&) {}
   void Perform(session_effect::RestorePersonalModel&) {}
+  void Perform(session_effect::NoteWarnings&) {}
   void Perform(session_effect::Exit& e) { exited_ = e.status; }
 
   // --------------------------------------------------------------- network

@@ -104,6 +104,9 @@ std::string Word(const SessionEffect& effect) {
     std::string operator()(const session_effect::RestorePersonalModel&) {
       return "restore the personal model";
     }
+    std::string operator()(const session_effect::NoteWarnings&) {
+      return "note the warnings";
+    }
     std::string operator()(const session_effect::Exit& e) {
       return absl::StrCat("exit ", absl::StatusCodeToString(e.status.code()));
     }
