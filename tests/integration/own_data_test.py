@@ -104,6 +104,48 @@ class OwnDataTest(PeersTest):
                 self.assertNotEqual(join(site, **fault).wait(PATIENCE), 0)
                 self.assertIn(advice, self.log(site))
 
+    def test_gossip_fails_at_once_if_a_site_has_bad_data(self):
+        with open(self.folder / "2.csv", "a") as rows:
+            rows.write("-99,0\n" * 9)
+        run, folder = self.write_run("bad", "gossip {} data { prepare { column { name: 'x' "
+                                     "number { scale: NONE } } } columns: 'x' }")
+        with self.serve(run, folder) as server:
+            self.start_sites(server)
+            self.assertEqual(server.wait(), 1)
+        self.assertIn("replace=x:-99=NA", status_of(folder)["reason"])
+
+    def test_the_peers_copies_have_the_warnings_of_the_result(self):
+        run, folder = self.write_run("gossip", "gossip {}")
+        (self.folder / "1.csv").write_text((self.folder / "0.csv").read_text())
+        with self.serve(run, folder) as server:
+            for site in self.start_sites(server):
+                self.assertEqual(site.wait(PATIENCE), 0)
+            self.assertEqual(server.wait(), 0)
+        for model in ("gossip", "0.safetensors", "2.safetensors"):
+            self.assertIn("identical", self.parley("predict", model, "2.csv"))
+
+    def test_gossip_beside_a_large_site_needs_no_more_rounds(self):
+        random = np.random.default_rng(3)
+        for site, rows in enumerate((3200, 64, 64)):
+            x = random.normal(size=rows)
+            np.savetxt(self.folder / f"{site}.csv", np.c_[x, 2 * x], "%.6g", ",", header="x,y",
+                       comments="")
+        slopes = {}
+        for name, more in (("federated", ""), ("gossip", "gossip {}")):
+            run, folder = self.write_run(name, "")
+            run.write_text("model { linear_regression {} } cohort { min: 3 } stop { rounds: 20 } "
+                           "local { sgd { batch_size: 32 } step_size { initial: 0.001 } } " + more)
+            with self.serve(run, folder) as server:
+                for site in self.start_sites(server):
+                    self.assertEqual(site.wait(PATIENCE), 0)
+                self.assertEqual(server.wait(), 0)
+            self.parley("model", "export", name, f"{name}.npz")
+            with np.load(self.folder / f"{name}.npz") as model:
+                slopes[name] = model["weight"].item()
+        # Both are halfway to the true slope of 2.
+        self.assertAlmostEqual(slopes["federated"], 1, delta=0.1)
+        self.assertAlmostEqual(slopes["gossip"], slopes["federated"], delta=0.05)
+
     def test_a_small_site_that_has_only_the_rare_class_counts_in_full(self):
         random = np.random.default_rng(2)
         sites = []

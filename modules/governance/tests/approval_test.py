@@ -297,6 +297,19 @@ class ApprovalTest(unittest.TestCase):
         wait_until(lambda: "rejected" in self.parley("sites", self.address))
         self.assertNotIn("waiting for approval", self.parley("sites", self.address))
 
+    def test_a_run_that_was_stopped_during_a_hold_resumes(self):
+        self.serve()
+        self.client("north")
+        run = self.submit("held", SURVEYED + LOCAL + "cohort { min: 1 } stop { rounds: 2 }")
+        self.await_detail(run, "waiting for approval (north)")
+        self.parley("stop", self.address, "--run", run)
+        wait_until(lambda: not self.requests("north"))
+        # The request is refused for the moment in which the run is still closing.
+        wait_until(lambda: subprocess.run([BIN / "parley", "submit", "--resume", run, self.address],
+                                          check=False).returncode == 0)
+        self.decide("north", run)
+        self.finish(run)
+
     def test_gossip_waits_for_every_peer(self):
         server = self.serve(MIXTURE % (3, 2) + LOCAL + "gossip { topology { ring {} } }"
                             "stop { rounds: 3 }")

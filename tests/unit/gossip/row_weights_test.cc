@@ -78,6 +78,22 @@ TEST(RowWeights, ScaleLocalChangesByShareOfLargestPeer) {
   }
 }
 
+TEST(RowWeights, DoubleTheLargestPeersChangeAtMost) {
+  InlineExecutor pool;
+  GossipWorldOptions options = Options(
+      &pool, {.combine = true, .weighs_rows = true, .weighs_steps = true}, 1);
+  const Matrix w = MatrixOf(*options.schedule, 0);
+  Trajectory trajectory;
+  trajectory.Watch(&options);
+  FinalModel(std::move(options));
+  Matrix x = StartMatrix(kPeers, kElements);
+  for (int j = 0; j < kPeers; ++j)
+    x(j, 3) -= kRows[j] / 2500 * 0.1 * (x(j, 3) - j);
+  x = w * x;
+  for (int j = 0; j < kPeers; ++j)
+    EXPECT_NEAR(trajectory.At(1)[j][3], x(j, 3), 1e-12);
+}
+
 TEST(RowWeights, MakeExactAverageEqualFedAvg) {
   InlineExecutor pool;
   GossipWorldOptions options =

@@ -301,6 +301,27 @@ TEST(RendezvousMachineTest, ASurplusSiteWithItsOwnDataJoinsTheRun) {
   EXPECT_TRUE(world.Said(": 3 peers"));
 }
 
+TEST(RendezvousMachineTest, ASiteThatComesTooLateIsNamedInTheLastRound) {
+  v1::RunConfig config = GossipRun(2, 1);
+  config.mutable_data()->clear_train();
+  config.mutable_gossip()->set_send_result(false);
+  RendezvousWorld world(config);
+  const auto join = [&world](const std::string& name) {
+    v1::Register hello = world.Hello(name);
+    hello.set_wants_part(false);
+    hello.set_peer_address(name + ":1");
+    world.Join(name, hello);
+  };
+  for (const char* name : {"a", "b"}) join(name);
+  for (const char* name : {"a", "b"}) world.Report(name, 1);
+  join("late");
+  for (const char* name : {"a", "b"}) world.Done(name);
+  ASSERT_TRUE(world.end);
+  EXPECT_THAT(world.reports.back().asked,
+              testing::ElementsAre("a", "b", "late"));
+  EXPECT_THAT(world.reports.back().counted, testing::ElementsAre("a", "b"));
+}
+
 TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
   v1::RunConfig config = GossipRun(2, 5);
   config.mutable_cohort()->add_clients("north-*");
