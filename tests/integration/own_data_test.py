@@ -104,15 +104,16 @@ class OwnDataTest(PeersTest):
                 self.assertNotEqual(join(site, **fault).wait(PATIENCE), 0)
                 self.assertIn(advice, self.log(site))
 
-    def test_gossip_fails_at_once_if_a_site_has_bad_data(self):
+    def test_a_run_fails_at_once_if_a_site_has_bad_data(self):
         with open(self.folder / "2.csv", "a") as rows:
             rows.write("-99,0\n" * 9)
-        run, folder = self.write_run("bad", "gossip {} data { prepare { column { name: 'x' "
-                                     "number { scale: NONE } } } columns: 'x' }")
-        with self.serve(run, folder) as server:
-            self.start_sites(server)
-            self.assertEqual(server.wait(), 1)
-        self.assertIn("replace=x:-99=NA", status_of(folder)["reason"])
+        for name, more in (("plain", ""), ("gossip", "gossip {}")):
+            run, folder = self.write_run(name, more + " data { prepare { auto {} } }")
+            with self.subTest(name), self.serve(run, folder) as server:
+                self.start_sites(server)
+                self.wait_until(lambda: (folder / "status.json").exists())
+                self.assertEqual(server.wait(), 1)
+                self.assertIn("replace=x:CODE=NA", status_of(folder)["reason"])
 
     def test_the_peers_copies_have_the_warnings_of_the_result(self):
         run, folder = self.write_run("gossip", "gossip {}")

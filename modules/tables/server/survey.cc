@@ -17,6 +17,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 #include "common/wire/warnings.h"
 #include "modules/tables/survey/data_warnings.h"
@@ -232,8 +233,10 @@ class Survey final : public Inquiry {
     if (const std::string text = DifferentOutcomes(provenance); !text.empty())
       warnings.push_back(
           PublicWarning(kDifferentOutcomes, "", Printable(text, 2000)));
-    PARLEY_RETURN_IF_ERROR(RefuseBadData(warnings));
-    PARLEY_RETURN_IF_ERROR(CheckRareRows(warnings, provenance.flow()));
+    absl::Status usable = RefuseBadData(warnings);
+    if (usable.ok()) usable = CheckRareRows(warnings, provenance.flow());
+    // With this cause, the run ends instead of waiting for other clients.
+    if (!usable.ok()) return WithCause(std::move(usable), v1::Cause::NO_ROWS);
     AddPublicWarnings(warnings, provenance.mutable_warnings());
     for (const Warning& note : notes.warnings) out_.Warn(note.text);
     for (const Warning& warning : warnings) out_.Warn(warning.text);

@@ -9,6 +9,7 @@
 #include "common/config/run_queries.h"
 #include "common/features/rules/validate.h"
 #include "common/features/run_gossip.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/attendance.h"
 #include "server/algorithms/cohort_selector.h"
@@ -190,7 +191,11 @@ class InquiryProgram final : public RoundProgram {
         conflict_since_ = absl::InfiniteFuture();
         return *std::move(next);
       }
-      if (!terms_.patient) return Fail(next.status());
+      // Sites keep their rows, but a fleet has other devices.
+      const bool is_final =
+          CauseOf(next.status()).code() == v1::Cause::NO_ROWS &&
+          !ChecksIn(config_);
+      if (!terms_.patient || is_final) return Fail(next.status());
       conflict_ = std::string(next.status().message());
       context_.out.Warn(conflict_);
     }

@@ -301,6 +301,19 @@ TEST(RendezvousMachineTest, ASurplusSiteWithItsOwnDataJoinsTheRun) {
   EXPECT_TRUE(world.Said(": 3 peers"));
 }
 
+TEST(RendezvousMachineTest, FailsAtOnceIfANeededSiteHasNoUsableRows) {
+  RendezvousWorld world(GossipRun(2, 5));
+  for (const char* name : {"a", "b"}) world.Join(name, world.Hello(name));
+  v1::ClientMessage message;
+  message.mutable_leave()->set_reason("column x has the code -99");
+  message.mutable_leave()->set_unfit(true);
+  message.mutable_leave()->mutable_cause()->set_code(v1::Cause::NO_ROWS);
+  world.Say("b", message);
+  ASSERT_TRUE(world.end);
+  EXPECT_EQ(world.end->state, v1::FAILED);
+  EXPECT_THAT(world.end->reason, HasSubstr("b: column x has the code -99"));
+}
+
 TEST(RendezvousMachineTest, ASiteThatComesTooLateIsNamedInTheLastRound) {
   v1::RunConfig config = GossipRun(2, 1);
   config.mutable_data()->clear_train();
