@@ -13,6 +13,9 @@ namespace {
 using RowWeights = GossipMachineOptions::RowWeights;
 
 constexpr double kMaxRows = 1e15;
+// More peers mix so slowly that longer steps would lead them away from the
+// pooled model.
+constexpr int kMaxPeersThatDouble = 4;
 
 bool IsValid(const PeerSize& size) {
   const auto is_share = [](double share) { return share >= 0 && share <= 1; };
@@ -103,6 +106,10 @@ absl::Time RowWeigher::WakeAt(absl::Time now) const {
   return polls ? std::min(deadline_, now + absl::Milliseconds(100)) : deadline_;
 }
 
+bool RowWeigher::MayDouble() const {
+  return weights_ == RowWeights::kHalfLargest && peers_ <= kMaxPeersThatDouble;
+}
+
 void RowWeigher::AgreeOnValues() {
   double rows = 0, steps = 0, most_steps = 0;
   std::vector<double> shares(latest_.class_shares.size());
@@ -120,8 +127,7 @@ void RowWeigher::AgreeOnValues() {
   if (common_.steps == 0 && knows_steps) {
     steps /= static_cast<double>(rows_->size());
     // More steps make up for the smaller weights beside a very large peer.
-    if (weights_ == RowWeights::kHalfLargest)
-      steps = std::max(steps, most_steps / 2);
+    if (MayDouble()) steps = std::max(steps, most_steps / 2);
     common_.steps = std::ceil(steps);
   }
   if (common_.class_shares.empty() && knows_shares) {
@@ -170,9 +176,7 @@ absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
   const double mean = sum / static_cast<double>(rows_->size());
   // A share above 1 could make a running variance negative, unless all average.
   const double share = rows / (weights_ == RowWeights::kMean ? mean : largest);
-  double factor = weights_ == RowWeights::kHalfLargest
-                      ? rows / std::max(mean, largest / 2)
-                      : share;
+  double factor = MayDouble() ? rows / std::max(mean, largest / 2) : share;
   // The change then counts as if the peer had taken the common number of steps.
   if (common_.steps > 0 && latest_.steps > 0) {
     factor *= common_.steps / latest_.steps;

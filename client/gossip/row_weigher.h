@@ -40,6 +40,7 @@ class RowWeigher {
 
  private:
   static std::optional<v1::PeerMessage> MessageOf(const PeerSizes& rows);
+  bool MayDouble() const;
   void AgreeOnValues();
   bool IsOutlier() const;
 
