@@ -570,14 +570,8 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
   options.machine.holds_average = HoldsAverage(options.algorithm);
   if (options.algorithm.weighs_rows) {
     using RowWeights = GossipMachineOptions::RowWeights;
-    // Momentum or tracking would amplify a change that is already doubled.
-    const bool only_mixes = traits.trains_first && traits.states == 0;
-    options.machine.weights = RowWeights::kLargest;
-    if (traits.averages) {
-      options.machine.weights = RowWeights::kMean;
-    } else if (only_mixes && options.algorithm.weighs_steps) {
-      options.machine.weights = RowWeights::kHalfLargest;
-    }
+    options.machine.weights =
+        traits.averages ? RowWeights::kMean : RowWeights::kLargest;
   }
   auto state = std::make_unique<PeerState>(
       options.algorithm, std::move(options.start), hello.index(),

@@ -59,10 +59,8 @@ struct GossipMachineOptions {
   std::optional<int64_t> trained_rounds = {};
   int64_t evaluate_every = 0;  // evaluation.every
   bool holds_average = false;  // As HoldsAverage.
-  // By what a peer's rows are divided to weigh its local change. kHalfLargest
-  // is the mean instead if that is larger.
-  enum class RowWeights { kNone, kLargest, kHalfLargest, kMean };
-  RowWeights weights = RowWeights::kNone;
+  // By what a peer's rows are divided to weigh its local change.
+  enum class RowWeights { kNone, kLargest, kMean } weights = RowWeights::kNone;
   double rows = 0;           // Of this peer, if its checkpoint states them.
   double largest_norm = 0;   // Likewise, as in gossip_effect::Weigh.
   CommonValues common = {};  // As far as the checkpoint states them.

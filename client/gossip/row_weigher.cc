@@ -13,9 +13,6 @@ namespace {
 using RowWeights = GossipMachineOptions::RowWeights;
 
 constexpr double kMaxRows = 1e15;
-// More peers mix so slowly that longer steps would lead them away from the
-// pooled model.
-constexpr int kMaxPeersThatDouble = 4;
 
 bool IsValid(const PeerSize& size) {
   const auto is_share = [](double share) { return share >= 0 && share <= 1; };
@@ -106,18 +103,13 @@ absl::Time RowWeigher::WakeAt(absl::Time now) const {
   return polls ? std::min(deadline_, now + absl::Milliseconds(100)) : deadline_;
 }
 
-bool RowWeigher::MayDouble() const {
-  return weights_ == RowWeights::kHalfLargest && peers_ <= kMaxPeersThatDouble;
-}
-
 void RowWeigher::AgreeOnValues() {
-  double rows = 0, steps = 0, most_steps = 0;
+  double rows = 0, steps = 0;
   std::vector<double> shares(latest_.class_shares.size());
   bool knows_steps = true, knows_shares = true;
   for (const auto& [peer, size] : *rows_) {
     rows += size.rows;
     steps += size.steps;
-    most_steps = std::max(most_steps, size.steps);
     knows_steps = knows_steps && size.steps >= 1;
     knows_shares = knows_shares && size.class_shares.size() == shares.size();
     for (size_t i = 0; knows_shares && i < shares.size(); ++i) {
@@ -125,10 +117,7 @@ void RowWeigher::AgreeOnValues() {
     }
   }
   if (common_.steps == 0 && knows_steps) {
-    steps /= static_cast<double>(rows_->size());
-    // More steps make up for the smaller weights beside a very large peer.
-    if (MayDouble()) steps = std::max(steps, most_steps / 2);
-    common_.steps = std::ceil(steps);
+    common_.steps = std::ceil(steps / static_cast<double>(rows_->size()));
   }
   if (common_.class_shares.empty() && knows_shares) {
     for (double& share : shares) share /= rows;
@@ -152,8 +141,8 @@ bool RowWeigher::IsOutlier() const {
   });
 }
 
-// Dividing by the mean makes an exact average equal FedAvg. With gossip,
-// factors above 2 diverge if there is much local work.
+// Dividing by the mean makes an exact average equal FedAvg. With gossip, such
+// factors above 1 overshoot if there is much local work.
 absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
   const auto own = rows_->find(self_);
   if (own == rows_->end()) return std::nullopt;
@@ -173,10 +162,11 @@ absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
     sum += size.rows;
     largest = std::max(largest, size.rows);
   }
-  const double mean = sum / static_cast<double>(rows_->size());
-  // A share above 1 could make a running variance negative, unless all average.
-  const double share = rows / (weights_ == RowWeights::kMean ? mean : largest);
-  double factor = MayDouble() ? rows / std::max(mean, largest / 2) : share;
+  const double unit = weights_ == RowWeights::kMean
+                          ? sum / static_cast<double>(rows_->size())
+                          : largest;
+  const double share = rows / unit;
+  double factor = share;
   // The change then counts as if the peer had taken the common number of steps.
   if (common_.steps > 0 && latest_.steps > 0) {
     factor *= common_.steps / latest_.steps;

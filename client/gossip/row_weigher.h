@@ -40,7 +40,6 @@ class RowWeigher {
 
  private:
   static std::optional<v1::PeerMessage> MessageOf(const PeerSizes& rows);
-  bool MayDouble() const;
   void AgreeOnValues();
   bool IsOutlier() const;
 

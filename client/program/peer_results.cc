@@ -103,8 +103,7 @@ void PeerResults::NoteWarnings(const std::string& json) const {
   absl::Status noted = ReplaceWithCopy(own, path);
   if (noted.ok()) noted = AddFileNotes(own, {{kWarningsNote, json}});
   if (noted.ok()) noted = RenameFile(own, path);
-  // The file is gone if the model has been discarded.
-  if (noted.ok() || absl::IsNotFound(noted)) return;
+  if (noted.ok()) return;
   RemoveFile(own).IgnoreError();
   LogWarning("cannot add the run's warnings to its model: ", noted.message());
 }

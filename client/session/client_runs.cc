@@ -14,10 +14,16 @@
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/wire/check_in.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
 namespace {
+
+// A site that serves a queue stays, so its rows may be corrected meanwhile.
+bool IsWorthRetrying(const absl::Status& status) {
+  return MayBeTemporary(status) || CauseOf(status).code() == v1::Cause::NO_ROWS;
+}
 
 // One file for all runs, as with --save-model, would not show which is there.
 SessionDriverOptions WithOwedResults(SessionDriverOptions options) {
@@ -168,7 +174,7 @@ class ClientRuns::Impl {
       if (waiting_ == id) waiting_ = 0;
       if (!status.ok()) Decline(part.run, status);
       // The waiting session still excludes the run, so it has to be replaced.
-      if (MayBeTemporary(status) && waiting_ != 0 && !stopping_) {
+      if (IsWorthRetrying(status) && waiting_ != 0 && !stopping_) {
         replaced_.insert(waiting_);
         parts_[std::exchange(waiting_, 0)].session->Stop("reconnecting");
       }
@@ -201,7 +207,7 @@ class ClientRuns::Impl {
                      ": no longer taking part in this run: ", why.message()));
     declined_.push_back(run);
     temporary_.erase(run);
-    if (MayBeTemporary(why)) temporary_.insert(run);
+    if (IsWorthRetrying(why)) temporary_.insert(run);
     if (declined_.size() <= kMaxExceptRuns - kMaxRuns) return;
     temporary_.erase(declined_.front());
     declined_.pop_front();

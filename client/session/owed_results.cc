@@ -73,12 +73,14 @@ OwedResults::Debt OwedResults::DebtOf(const Entry& entry) const {
     return fs::last_write_time(path, missing) < entry.since;
   };
   const v1::RunConfig& config = entry.config;
-  return {
-      config,
-      HasModelForSites(config) &&
-          lacks(FinalModelPath("", state_folder_, config.name())),
-      StoresReport(config) && lacks(ResultsStem(state_folder_, config.name()) +
-                                    kResultIndexEnding)};
+  const bool lacks_report =
+      StoresReport(config) &&
+      lacks(ResultsStem(state_folder_, config.name()) + kResultIndexEnding);
+  // A peer that has missed the end has saved its model without the warnings.
+  const bool lacks_model =
+      lacks(FinalModelPath("", state_folder_, config.name())) ||
+      (config.has_gossip() && lacks_report);
+  return {config, HasModelForSites(config) && lacks_model, lacks_report};
 }
 
 void OwedResults::Release(const std::string& run) {

@@ -95,6 +95,29 @@ void ChooseGraph(int peers, v1::Gossip* gossip) {
   }
 }
 
+// With sites that differ, a sparse graph needs more rounds than a federated run
+// and ends further from the pooled model. An exact average has neither fault,
+// and each peer sends less than two models for it.
+bool ShouldAverageExactly(const v1::RunConfig& config) {
+  const v1::Gossip& gossip = config.gossip();
+  const bool is_open =
+      gossip.algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET &&
+      gossip.topology().kind_case() == v1::Topology::KIND_NOT_SET &&
+      !gossip.has_outer() && gossip.average_every() == 0;
+  const bool needs_several_models = gossip.keep_ensemble() ||
+                                    config.has_diagnostics() ||
+                                    config.start().random().per_peer();
+  // A run without a cohort may have no coordinator, and could then never
+  // average without a peer that has died.
+  const int peers = config.cohort().min();
+  const bool has_small_cohort = peers > 0 &&
+                                peers <= kMaxPeersOfCompleteGraph &&
+                                peers == config.data().partition().parts();
+  return is_open && !needs_several_models && has_small_cohort &&
+         NeedsItsSites(config) && !config.privacy().has_dp() &&
+         gossip.weights() != v1::Gossip::EQUAL;
+}
+
 void OverrideForGossip(v1::RunConfig* config) {
   const bool has_own_data = !config->data().has_train();
   if (config->cohort().min() > 0 && (has_own_data || config->has_loop())) {
@@ -102,6 +125,10 @@ void OverrideForGossip(v1::RunConfig* config) {
             config->cohort().min());
   }
   v1::Gossip* const gossip = config->mutable_gossip();
+  if (ShouldAverageExactly(*config)) {
+    gossip->mutable_exact_average();
+    gossip->clear_topology();
+  }
   ChooseGraph(config->data().partition().parts(), gossip);
   if (gossip->has_clipped_gossip()) return;
   DEFAULT(gossip, send_result, true);

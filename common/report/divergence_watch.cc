@@ -23,6 +23,10 @@ struct Rise {
 };
 constexpr Rise kRises[] = {{kStretch, 2}, {3, 5}, {1, 100}};
 
+// A short run has no level yet. Its training loss diverges if it has risen in
+// each of so many rounds, by this factor in all, to above its first value.
+constexpr Rise kSteadyRise = {5, 4};
+
 // Changes below this share of the first loss do not matter.
 constexpr double kNegligibleShare = 1e-3;
 
@@ -106,7 +110,19 @@ bool DivergenceWatch::HasDiverged() const {
     const double slack = has_training && name != kTrainingLoss ? 100 : 1;
     return loss.latest.back() > loss.first + slack * std::abs(loss.first);
   };
-  return Find(1).has_value() && std::ranges::any_of(losses_, is_worse);
+  return RisesSteadily() ||
+         (Find(1).has_value() && std::ranges::any_of(losses_, is_worse));
+}
+
+bool DivergenceWatch::RisesSteadily() const {
+  const auto training = losses_.find(kTrainingLoss);
+  if (training == losses_.end()) return false;
+  const Loss& loss = training->second;
+  if (loss.negative || std::ssize(loss.latest) <= kSteadyRise.length)
+    return false;
+  const auto start = loss.latest.end() - kSteadyRise.length - 1;
+  return std::is_sorted(start, loss.latest.end()) &&
+         loss.latest.back() > std::max(loss.first, kSteadyRise.factor * *start);
 }
 
 void DivergenceWatch::AddLoss(const std::string& name,
@@ -166,6 +182,11 @@ std::optional<std::string> DivergenceWatch::Find(int least_length) const {
         absl::StrFormat("the %s has risen from %.4g in round %d to %.4g", name,
                         loss.level, loss.level_round, loss.latest.back());
     if (name == kTrainingLoss) break;
+  }
+  if (found.empty() && least_length <= kSteadyRise.length && RisesSteadily()) {
+    found = absl::StrFormat(
+        "the training loss has risen in each of the last %d rounds, to %.4g",
+        kSteadyRise.length, losses_.at(kTrainingLoss).latest.back());
   }
   if (drifting_rounds_ >= least_length) {
     absl::StrAppendFormat(

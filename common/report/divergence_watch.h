@@ -44,6 +44,7 @@ class DivergenceWatch {
 
   void AddLoss(const std::string& name, std::optional<double> value,
                int64_t round);
+  bool RisesSteadily() const;
   bool PeersDriftApart() const;
   // Only counts signs that have lasted for at least this many values.
   std::optional<std::string> Find(int least_length) const;

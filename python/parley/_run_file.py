@@ -126,6 +126,8 @@ class Asked:
                 raise ValueError(f"data.partition.parts is {asked.data.partition.parts}, but there "
                                  f"are {clients} peers; they must be equal")
             sets["data.partition.parts"] = clients
+            if not asked.cohort.HasField("min") and not asked.data.HasField("train"):
+                sets["cohort.min"] = clients  # The defaults are then those of real sites.
         elif not asked.cohort.HasField("min"):
             sets["cohort.min"] = clients
         elif asked.cohort.min > clients:

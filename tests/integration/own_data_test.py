@@ -50,7 +50,7 @@ class OwnDataTest(PeersTest):
     def test_balanced_classes_use_the_pooled_counts(self):
         pooled = LogisticRegression(C=1e9, class_weight="balanced").fit(np.c_[self.x], self.y)
         for name, more in (("plain", ""), ("secure", "privacy { secure_sum {} }"),
-                           ("gossip", "gossip { exact_average {} }")):
+                           ("gossip", "gossip {}")):
             with self.subTest(name), self.serve(*self.write_run(name, more)) as server:
                 for site in self.start_sites(server):
                     self.assertEqual(site.wait(PATIENCE), 0)
@@ -143,9 +143,9 @@ class OwnDataTest(PeersTest):
             self.parley("model", "export", name, f"{name}.npz")
             with np.load(self.folder / f"{name}.npz") as model:
                 slopes[name] = model["weight"].item()
-        # Both are halfway to the true slope of 2.
+        # Both are halfway to the true slope of 2. A sparse graph would be far behind.
         self.assertAlmostEqual(slopes["federated"], 1, delta=0.1)
-        self.assertAlmostEqual(slopes["gossip"], slopes["federated"], delta=0.05)
+        self.assertAlmostEqual(slopes["gossip"], slopes["federated"], delta=1e-4)
 
     def test_a_small_site_that_has_only_the_rare_class_counts_in_full(self):
         random = np.random.default_rng(2)

@@ -31,6 +31,7 @@ local { sgd { batch_size: 50 epochs: 1 } step_size { initial: 0.05 } momentum: 0
 checkpoints { every: 3 }
 cohort { min: 3 }
 """
+TABLE = "".join(f"{i / 100},{i * 37 % 100 / 100}\n" for i in range(100))
 
 
 class QueueTest(unittest.TestCase):
@@ -333,6 +334,40 @@ class QueueTest(unittest.TestCase):
         self.wait_until(lambda: self.parley("sites", self.address).count("idle") >= 3)
         self.watch(self.submit(run))
         self.assertEqual(len(self.metrics("g-1")[-1]["counted"]), 3)
+
+    def start_table_site(self, rows, *flags):
+        """Starts a queue with one site, and returns a run file for it."""
+        (self.folder / "rows.csv").write_text("a,y\n" + rows)
+        self.server()
+        self.start(BIN / "parley-client", "--server", self.address, "--name", "site", "--data",
+                   f"csv:{self.folder}/rows.csv,target=y", "--log", self.folder / "site.log", *flags)
+        self.await_listening()
+        self.wait_until(lambda: "idle" in self.parley("sites", self.address))
+        run = self.folder / "t.textproto"
+        run.write_text("model { linear_regression {} features: 1 } data { by_name: false }"
+                       "local { gd {} step_size { initial: 0.1 } } stop { rounds: 3 }"
+                       "cohort { min: 1 }")
+        return run
+
+    def test_a_site_returns_to_a_run_once_its_file_is_corrected(self):
+        self.watch(self.submit(self.start_table_site("")), code=1)
+        (self.folder / "rows.csv").write_text("a,y\n" + TABLE)
+        self.wait_until(lambda: subprocess.run(
+            [BIN / "parley", "submit", "--resume", "t-1", self.address]).returncode == 0)
+        self.watch("t-1")
+
+    def test_a_site_that_could_not_note_its_rows_tries_again(self):
+        state = self.folder / "state"
+        self.small_disk(state)
+        (self.folder / "site").write_text("disclosure {}")
+        run = self.start_table_site(TABLE, "--state", state, "--site-file", self.folder / "site")
+        with contextlib.suppress(OSError), open(state / "filler", "wb", buffering=0) as filler:
+            while True:
+                filler.write(bytes(4096))
+        self.submit(run)
+        self.wait_until(lambda: "cannot record the rows" in self.log("site"))
+        (state / "filler").unlink()
+        self.watch("t-1")
 
     def small_disk(self, folder):
         """A file system of its own, which root can make."""

@@ -33,6 +33,7 @@ const Kind kKinds[] = {
     {"federated", "checkpoints { every: 4 }"},
     {"secure_sum", "privacy { secure_sum {} }"},
     {"default_gossip", "gossip {}"},
+    {"directed", "gossip { d_sgd {} }"},
     {"ring",
      "gossip { topology { ring {} } evaluate_average: true } checkpoints { "
      "every: 4 }"},

@@ -300,8 +300,11 @@ void SessionMachine::OnGoodbye(const std::string& run,
   if (offer_.exists() && !goodbye.retry()) {
     step_.Emit(session_effect::CancelReview{});
   }
-  if (peer_.has_started() && !goodbye.model_warnings().empty())
+  // A withheld model is removed, and adding the warnings would restore it.
+  if (peer_.has_started() && !goodbye.model_warnings().empty() &&
+      goodbye.final_model() != v1::Goodbye::WITHHELD) {
     step_.Emit(session_effect::NoteWarnings{goodbye.model_warnings()});
+  }
   if (goodbye.run_over()) {
     step_.Log(LogLevel::kInfo, text + "; the run is over");
     // A description ends in its survey, before the client has joined it.

@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/map_lookup.h"
 #include "common/base/status_macros.h"
 #include "common/config/measured_rounds.h"
 #include "common/features/gossip_algorithm.h"
@@ -158,6 +159,18 @@ void RoundRecorder::Annotate(RoundReport& report) {
   for (const std::string& name : report.counted) {
     if (!absl::c_linear_search(report.asked, name)) {
       report.asked.push_back(name);
+    }
+  }
+  // A run that needs all peers cannot complete a round without one. Only that
+  // peer's report has then been lost, for example in the coordinator's absence.
+  const bool had_all =
+      state_.Settings().minimum_peers() >= state_.peers.peers() &&
+      !state_.has_pairs() && FindValue(report.metrics, kLostEdges) == 0;
+  for (const PeerEntry& entry : state_.peers.entries()) {
+    if (had_all && entry.has_model() &&
+        state_.peers.FirstRoundOf(entry) <= report.round &&
+        !absl::c_linear_search(report.counted, entry.name)) {
+      report.counted.push_back(entry.name);
     }
   }
   for (const std::string& name : report.asked) {

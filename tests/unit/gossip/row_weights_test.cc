@@ -78,29 +78,6 @@ TEST(RowWeights, ScaleLocalChangesByShareOfLargestPeer) {
   }
 }
 
-TEST(RowWeights, DoubleTheLargestChangeOnlyAmongFewPeers) {
-  for (const auto& [peers, unit] : {std::pair{4, 2500.0}, {5, 5000.0}}) {
-    InlineExecutor pool;
-    GossipWorldOptions options = BenchOptions(
-        &pool, MakeSchedule({.kind = "ring"}, peers), /*rounds=*/1, kElements);
-    options.algorithm = {
-        .combine = true, .weighs_rows = true, .weighs_steps = true};
-    options.trainer = [](int peer) {
-      return std::make_unique<QuadraticTrainer>(peer);
-    };
-    const Matrix w = MatrixOf(*options.schedule, 0);
-    Trajectory trajectory;
-    trajectory.Watch(&options);
-    FinalModel(std::move(options));
-    Matrix x = StartMatrix(peers, kElements);
-    for (int j = 0; j < peers; ++j)
-      x(j, 3) -= kRows[j] / unit * 0.1 * (x(j, 3) - j);
-    x = w * x;
-    for (int j = 0; j < peers; ++j)
-      EXPECT_NEAR(trajectory.At(1)[j][3], x(j, 3), 1e-12);
-  }
-}
-
 TEST(RowWeights, MakeExactAverageEqualFedAvg) {
   InlineExecutor pool;
   GossipWorldOptions options =

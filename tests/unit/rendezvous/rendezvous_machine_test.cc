@@ -314,6 +314,24 @@ TEST(RendezvousMachineTest, FailsAtOnceIfANeededSiteHasNoUsableRows) {
   EXPECT_THAT(world.end->reason, HasSubstr("b: column x has the code -99"));
 }
 
+TEST(RendezvousMachineTest, APeerWhoseReportIsLostStillCounts) {
+  v1::RunConfig config = GossipRun(2, 3);
+  config.mutable_data()->clear_train();
+  config.mutable_gossip()->set_send_result(false);
+  RendezvousWorld world(config);
+  for (const std::string name : {"a", "b"}) {
+    v1::Register hello = world.Hello(name);
+    hello.set_wants_part(false);
+    hello.set_peer_address(name + ":1");
+    world.Join(name, hello);
+  }
+  for (const int round : {1, 2, 3}) world.Report("a", round);
+  for (const int round : {1, 3}) world.Report("b", round);
+  for (const char* name : {"a", "b"}) world.Done(name);
+  ASSERT_EQ(world.reports.size(), 3U);
+  EXPECT_THAT(world.reports[1].counted, testing::ElementsAre("a", "b"));
+}
+
 TEST(RendezvousMachineTest, ASiteThatComesTooLateIsNamedInTheLastRound) {
   v1::RunConfig config = GossipRun(2, 1);
   config.mutable_data()->clear_train();

@@ -68,6 +68,14 @@ TEST(DivergenceWatchTest, FindsALossThatRisesButStaysBelowTheFirst) {
   EXPECT_THAT(WatchLoss(34, loss).warned_in, ElementsAre(31));
 }
 
+TEST(DivergenceWatchTest, FindsASteadyRiseInAShortRun) {
+  const Curve loss = [](double t) {
+    return t == 1 ? 10 : t <= 4 ? 2 : 2 * std::pow(1.4, t - 4);
+  };
+  EXPECT_EQ(WatchLoss(8, loss).verdict, "");
+  EXPECT_THAT(WatchLoss(9, loss).verdict, HasSubstr("each of the last 5"));
+}
+
 TEST(DivergenceWatchTest, FindsAnExplosionInAShortRun) {
   EXPECT_THAT(WatchLoss(2, [](double t) { return std::pow(1e3, t); }).verdict,
               HasSubstr("to 1e+06"));

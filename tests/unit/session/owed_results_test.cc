@@ -38,5 +38,20 @@ TEST(OwedResults, ARestartedSiteAsksUntilItHasTheFiles) {
   EXPECT_TRUE(std::filesystem::is_empty(folder + "/owed"));
 }
 
+TEST(OwedResults, APeerThatMissedTheEndFetchesTheModelWithItsWarnings) {
+  const std::string folder = ::testing::TempDir() + "parley_owed_by_peer";
+  std::filesystem::remove_all(folder);
+  v1::RunConfig config;
+  config.set_name("risk-1");
+  config.mutable_model()->mutable_logistic();
+  config.mutable_gossip()->set_send_result(true);
+  OwedResults(folder).Hold(config);
+  std::filesystem::create_directories(folder + "/results");
+  std::ofstream(FinalModelPath("", folder, "risk-1")) << "its own copy";
+  const auto due = OwedResults(folder).TakeDue(absl::UnixEpoch());
+  ASSERT_EQ(due.size(), 1U);
+  EXPECT_TRUE(due[0].lacks_model);
+}
+
 }  // namespace
 }  // namespace parley::owed_results_test

@@ -6,9 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "client/session/site.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/config/workload.h"
+#include "common/files/file_io.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/gated_trainer.h"
 
@@ -117,6 +119,11 @@ absl::StatusOr<Holds> Gate::Commit() {
     LogWarning("cannot record the rows of run ", census_.sets[0].run(), ": ",
                recorded.message());
     if (policy != v1::Site::RECORD) {
+      // With this code, the site tries the run again.
+      if (IsDiskFull(recorded)) {
+        return Marked(absl::ResourceExhaustedError("this site's disk is full"),
+                      kPublicMark);
+      }
       return RefusedBySite(
           "this site cannot compare the run's rows with those of earlier runs, "
           "and its log has the reason",
