@@ -240,9 +240,11 @@ absl::Status Bridge::ReadReply() {
   if (reply.has_result()) {
     answer_ = std::move(*reply.mutable_result());
   } else {
-    answer_ =
-        WithCause(absl::FailedPreconditionError(reply.failure()),
-                  reply.diverged() ? v1::Cause::DIVERGED : v1::Cause::OTHER);
+    v1::Cause::Code cause = v1::Cause::OTHER;
+    if (reply.diverged()) cause = v1::Cause::DIVERGED;
+    // Like a site whose file is empty, it has no rows that this run could use.
+    if (reply.mismatch()) cause = v1::Cause::NO_ROWS;
+    answer_ = WithCause(absl::FailedPreconditionError(reply.failure()), cause);
   }
   changed_.SignalAll();
   return absl::OkStatus();

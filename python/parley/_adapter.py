@@ -13,7 +13,9 @@ import numpy as np
 import xxhash
 
 from ._client import Client
+from ._dial import Mismatch
 from ._job import Evaluate, Task, Train
+from ._moments import with_moments
 from ._private import PrivateWork
 from ._run_scope import advance_generation, run_scope
 from ._wire import Parameters
@@ -40,7 +42,9 @@ class Adapter(Client):
                  private: PrivateWork | None = None, preload: Callable[[], object] | None = None,
                  frozen: Callable[[bool], tuple[set[int], str]] | None = None,
                  device: str | None = None, portable_model: object = None,
-                 exclusive: object = None, seeds_itself: bool = False, **own: Any) -> None:
+                 exclusive: object = None, seeds_itself: bool = False,
+                 adaptive: Callable[[], Sequence[str]] = list, chooses_steps: bool = False,
+                 **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -60,6 +64,8 @@ class Adapter(Client):
         portable_model: the client's model, if it costs little to do each task in another process.
         exclusive: an object with the client's data and state, which no other client may have.
         seeds_itself: `train` and `evaluate` seed the global generators for each task.
+        adaptive: returns the names of the tensors whose optimizer has moments to share.
+        chooses_steps: `train` ignores the run's equal_steps.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -73,17 +79,19 @@ class Adapter(Client):
         self.private, self.preload, self._frozen = private, preload, frozen
         self.device, self.portable_model = device, portable_model
         self.exclusive, self.seeds_itself = exclusive, seeds_itself
+        self.adaptive, self.chooses_steps = adaptive, chooses_steps
         self._bench = dataclasses.replace(
             self._bench, select=select, private=private,
             check=functools.partial(_check_layout, self.layout, self._bench.check))
 
     @property
     def parameters(self) -> Mapping[str, Any] | None:
-        """The initial parameters. Those of a PyTorch model are a copy of its present ones."""
+        """What a run starts from: a copy of the model's present weights, and for an optimizer
+        such as Adam its moments, whose names begin with "parley.moments/"."""
         if self.start is None:
             return self._bench.initial
         advance_generation()
-        return self.start(False)
+        return with_moments(self.start(False), self.adaptive())
 
     @property
     def model_params(self) -> Mapping[str, str]:
@@ -93,7 +101,9 @@ class Adapter(Client):
         advance_generation()
         same = {what: _digest(values) for what, values in self.layout.items()}
         sizes = {sum(map(np.size, (self._bench.initial or {}).values()))} if same else set()
-        if self._frozen is not None:
+        if self._frozen is None:
+            sizes |= {3 * size for size in sizes}  # A run may have two moments for each weight.
+        else:
             sizes, frozen = self._frozen(compared)
             same |= {"frozen weights": frozen} if frozen else {}
         return [f"same:{size}:{what}={digest}" for size in sorted(sizes)
@@ -112,8 +122,8 @@ def _check_layout(layout: Mapping[str, Any], check: Callable[[Any], None] | None
                   config: Any) -> None:
     for what, (key, own) in zip(layout, layout_params(layout).items()):
         if config.model.custom.params.get(key, own) != own:
-            raise ValueError(f"this client's {what} differ from those of the client that the run "
-                             "was started from; use the same ones, in the same order")
+            raise Mismatch(f"this client's {what} differ from those of the client that the run "
+                           "was started from; use the same ones, in the same order")
     if check is not None:
         check(config)
 

@@ -76,9 +76,9 @@ class Call:
         """Answers with a BridgeResult that has these fields."""
         self._answer(result=_proto.BridgeResult(**fields))
 
-    def fail(self, text: str, diverged: bool = False) -> None:
+    def fail(self, text: str, diverged: bool = False, mismatch: bool = False) -> None:
         """Answers that the call failed, and why."""
-        self._answer(failure=_text(text), diverged=diverged)
+        self._answer(failure=_text(text), diverged=diverged, mismatch=mismatch)
 
     def _answer(self, **fields: Any) -> None:
         """Only the first answer counts."""

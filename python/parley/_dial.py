@@ -32,6 +32,10 @@ class Dismissed(Refused):
     """The coordinator ended the session, and the client only repeats its reason."""
 
 
+class Mismatch(ValueError):
+    """A site's frozen weights, columns or classes are not the run's. Waiting would not help."""
+
+
 class Unreachable(ConnectionError):
     """No coordinator responds at the given address."""
 

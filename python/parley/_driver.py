@@ -5,6 +5,8 @@ from __future__ import annotations
 import enum
 from typing import Any, Protocol
 
+from ._dial import Mismatch
+
 
 class Driver(Protocol):
     """Does what the machine wants; answers by its on_... methods."""
@@ -12,7 +14,7 @@ class Driver(Protocol):
     def dial(self, connection: int, address: str) -> None: ...
     def hang_up(self) -> None: ...
     def send(self, message: Any) -> None: ...
-    def adopt(self, registered: Any) -> str:
+    def adopt(self, registered: Any) -> str | Mismatch:
         """Gets ready for a run; the reason where that cannot be, else ""."""
     def survey(self, run: str, config: Any) -> None:
         """Finds out what a run that has not begun wants to know of this client's

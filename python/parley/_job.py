@@ -18,6 +18,7 @@ import xxhash
 
 from . import _proto
 from ._dial import Refused
+from ._moments import is_moment, weight_of, without_moments
 from ._own_data import OwnData, Rows
 from ._seeds import Secret, derive
 from ._task_state import TaskState
@@ -240,7 +241,11 @@ class Workbench:
         if initial is not None and protects_rows(config):  # Buffers do not travel.
             initial = {name: initial[name] for name in names if name in initial}
         elif self.select is not None:
-            initial = self.select(names)
+            initial = self.select([name for name in names if not is_moment(name)])
+        if initial is not None:  # Whether the moments travel is up to the run.
+            weights = without_moments(initial)
+            initial = weights | {name: weights[weight_of(name)] for name in names
+                                 if is_moment(name) and weight_of(name) in weights}
         if initial is not None and (wrong := spec.difference(initial)):
             raise Refused(f"this client's model does not match the run's model: {wrong}")
         check_exact(initial or {}, spec.dtype)
@@ -267,8 +272,8 @@ class Workbench:
         the function's exception, or an error that says what is wrong with its result."""
         assert self.evaluate is not None
         with self.state.use(None) as state:
-            told = self.evaluate(parameters, self._task("evaluate", request, parameters, None,
-                                                        state))
+            told = self.evaluate(without_moments(parameters),
+                                 self._task("evaluate", request, parameters, None, state))
             _expect(told, Evaluation, "evaluate")
             if float(told.examples) == 0:
                 raise NoRows("this client has no rows to evaluate on")

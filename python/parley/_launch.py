@@ -20,6 +20,7 @@ from ._client import Client
 from ._coordinator_process import CoordinatorProcess
 from ._dial import Path
 from ._job import protects_rows
+from ._moments import can_share, with_moments, without_moments
 from ._progress import Progress
 from ._run_file import Asked, RunFile
 from ._run_scope import advance_generation, run_scope
@@ -68,19 +69,28 @@ class Launch:
 
     def own_model(self, folder: pathlib.Path, start: Mapping[str, Any] | None,
                   clients: int | None, evaluates: bool,
-                  client: Client | None = None) -> dict[str, object]:
-        """Saves `start`, and returns the settings that clients like `client` need."""
+                  like: Sequence[Client] = ()) -> dict[str, object]:
+        """Saves `start`, and returns the settings that clients `like` these need."""
+        config = self.asked.with_sets({**self._arguments, **self._sets})
+        adapters = [one for one in like if isinstance(one, Adapter)]
+        client = adapters[0] if adapters else None
+        only_adapters = bool(like) and len(adapters) == len(like)
+        if client is not None and isinstance(start, Mapping):
+            if not config.model.custom.spec.tensors:  # Otherwise the run file names the tensors.
+                shares = only_adapters and can_share(config)
+                start = with_moments(without_moments(start), client.adaptive() if shares else ())
         private: dict[str, object] = {}
-        if isinstance(client, Adapter) and client.private is not None:
-            if protects_rows(config := self.asked.with_sets(self._sets)):
-                private, start = client.private.complete_run(config, start)
+        if client is not None and client.private is not None and protects_rows(config):
+            private, start = client.private.complete_run(config, start)
         # An .npz has no room for a privacy label. A resumed run keeps the file that it has.
         notes = {} if (folder / "start.npz").exists() else self.asked.start_privacy
         file = None if start is None else folder / ("start.safetensors" if notes else "start.npz")
         if file is not None and start is not None and not (folder / "journal").exists():
             write_start(file, start, notes)
         sets = self.asked.sets(file, clients, self.gossips, evaluates)
-        if isinstance(client, Adapter):
+        if only_adapters and all(one.chooses_steps for one in adapters):
+            sets.update(_own_steps_sets(config, folder))
+        if client is not None:
             sets.update(self.asked.sgd_sets(client.sgd, self._sets))
             if self.asked.config.model.WhichOneof("kind") in (None, "custom"):
                 sets.update((f"model.custom.params.{key}", json.dumps(value, ensure_ascii=False))
@@ -92,7 +102,7 @@ class Launch:
         the result gets those names. A resumed run keeps the settings that it began with."""
         if self.asked.config.model.WhichOneof("kind") not in (None, "custom"):
             return {}
-        stored = (folder / "run.textproto").read_text() if (folder / "journal").exists() else None
+        stored = _stored_text(folder)
         return {f"model.custom.params.{key}": json.dumps(value)
                 for key, value in layout_params(client.layout).items()
                 if stored is None or key in stored}
@@ -167,6 +177,21 @@ class Launch:
             names = [tensor.name for tensor in tensors] or list(client._bench.initial or ())
             return dataclasses.replace(ended, _complete=lambda sent: complete(sent, names))
         return ended
+
+
+def _stored_text(folder: pathlib.Path) -> str | None:
+    """Returns the settings of a run that has begun."""
+    return (folder / "run.textproto").read_text() if (folder / "journal").exists() else None
+
+
+def _own_steps_sets(config: Any, folder: pathlib.Path) -> dict[str, object]:
+    """Returns the settings for clients that do not take equal steps."""
+    if config.equal_steps:
+        raise ValueError("the run file sets equal_steps, but the clients train for whole epochs, "
+                         "because they have the argument epochs, Opacus or a linear estimator; "
+                         "remove equal_steps")
+    stored = _stored_text(folder)  # A resumed run keeps the settings that it began with.
+    return {"equal_steps": False} if stored is None or "equal_steps: false" in stored else {}
 
 
 def _make_folder(asked: Path | None, name: str) -> pathlib.Path:

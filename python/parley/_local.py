@@ -177,12 +177,13 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
                                  "or with evaluate_central")
 
     find("parley")  # for its errors
+    sets = launch.own_model(folder, start, len(members), evaluates,
+                            [member.given for member in members])
     if not simulate and (framework := _unforkable(members)):
         simulate = True
         logging.getLogger("parley").warning(
             "%s has been used in this process and does not survive a fork, so the clients take "
             "turns in this process, as with simulate=True", framework)
-    sets = launch.own_model(folder, start, len(members), evaluates, *adapters[:1])
     Pool(members, in_process=simulate, retries=retries, check=check).run(
         launch, folder, sets, shown.update)
 

@@ -13,7 +13,7 @@ import math
 from typing import Any
 
 from . import _proto
-from ._dial import Dismissed, Refused, Unreachable
+from ._dial import Dismissed, Mismatch, Refused, Unreachable
 from ._driver import Ended
 from ._machine_job import JobMachine
 from ._machine_state import FIRST_DELAY, MAX_DELAY
@@ -201,7 +201,8 @@ class Machine(JobMachine):
         elif self._job and other_term:
             self._job.wanted = False
         if other_model:
-            reason = self.driver.adopt(registered)
+            reason = str(refused := self.driver.adopt(registered))
+            self._mismatch = isinstance(refused, Mismatch)
             self._adopted = not reason
             if reason:
                 return self._leave(reason, Refused(reason), declines=registered.more_runs)
@@ -329,6 +330,7 @@ class Machine(JobMachine):
         self.driver.send(_proto.ClientMessage(
             run=run, term=term, leave=_proto.Leave(
                 reason=self._leave_reason,
+                cause=_proto.Cause(code="NO_ROWS") if self._mismatch else None,
                 unfit=self._declines or self._exit_error is not None)))
         self._link_deadline = self._now + LEAVE_TIMEOUT
 

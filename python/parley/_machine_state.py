@@ -43,6 +43,7 @@ class MachineState:
         self._leave_reason = ""  # the same
         self._registered: Any = None
         self._adopted = False
+        self._mismatch = False  # why it has not adopted the run
         self._run = ""
         self._term = 0
         # The terms and tokens of the coordinator processes that were left for a later term.

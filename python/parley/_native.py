@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from ._bridge import Bridge, Call, describe
-from ._dial import Dismissed, Refused, Unreachable
+from ._dial import Dismissed, Mismatch, Refused, Unreachable
 from ._job import DivergenceError, NoRows, Request, Workbench
 from ._patience import Patience
 from ._private import count_units, work_on_units
@@ -103,7 +103,8 @@ class NativeSession:
                 raise Refused(why)
             bench = self._bench.adopt(Spec.from_proto(begin.spec), begin.config, begin.state_folder)
         except (Refused, ValueError) as error:
-            return call.fail(str(error) or type(error).__name__)
+            return call.fail(str(error) or type(error).__name__,
+                             mismatch=isinstance(error, Mismatch))
         if call.memory:
             store(call.memory[0], bench.spec, bench.local)
         bench.local.clear()  # The program keeps them.

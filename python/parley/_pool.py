@@ -25,10 +25,12 @@ from ._coordinator_process import CoordinatorProcess
 from ._dial import Refused
 from ._launch import Launch
 from ._members import Member
+from ._run_scope import run_scope
 from ._worker_session import WorkerSession
 from ._workers import Worker
 
 _LISTEN = ("--listen", "127.0.0.1:0", "--own-user")
+_CPU_QUOTA = pathlib.Path("/sys/fs/cgroup/cpu.max")
 
 
 class Unsuitable(Refused, ValueError):
@@ -73,8 +75,10 @@ class Pool:
     @contextlib.contextmanager
     def _coordinator(self, launch: Launch, folder: pathlib.Path,
                      sets: Mapping[str, object]) -> Iterator[CoordinatorProcess]:
-        described = _proto.LocalClients(client=[
-            _describe(member, portable) for member, portable in zip(self._members, self._portable)])
+        described = _proto.LocalClients()
+        for i, (member, portable) in enumerate(zip(self._members, self._portable)):
+            is_copy = i > 0 and member.functions is self._members[i - 1].functions
+            described.client.add(**_describe(member), portable=portable, is_copy=is_copy)
         with contextlib.ExitStack() as stack:
             if not self._in_process:
                 _preload(self._members)
@@ -118,6 +122,9 @@ class Pool:
 
         coordinator.notices.update(client_end=on_client_end, client_log=_log)
         with contextlib.ExitStack() as stack:
+            # The coordinator is in a reference cycle, which must not keep the clients' loaders: a
+            # process that is forked later would collect them, and fail to end their workers.
+            stack.callback(coordinator.notices.clear)
             if self._own_end is not None:
                 session = stack.enter_context(contextlib.closing(self._session()))
                 _listen(self._own_end, partial(_queue_call, coordinator, session), session)
@@ -150,8 +157,7 @@ class Pool:
 def _count_cores() -> int:
     """A container sees all cores of its host, but may have a quota of fewer."""
     cores = len(os.sched_getaffinity(0))
-    limit = pathlib.Path("/sys/fs/cgroup/cpu.max")
-    quota, period = limit.read_text().split() if limit.exists() else ("max", "")
+    quota, period = _CPU_QUOTA.read_text().split() if _CPU_QUOTA.exists() else ("max", "")
     return cores if quota == "max" else min(cores, math.ceil(int(quota) / int(period)))
 
 
@@ -170,15 +176,14 @@ def _portable(members: Sequence[Member]) -> list[bool]:
     return [model is not None and users[id(model)] > 1 for model in models]
 
 
-def _describe(member: Member, portable: bool) -> dict[str, Any]:
+def _describe(member: Member) -> dict[str, Any]:
     """Returns the fields of a LocalClients.Client."""
     given, data = member.given, member.given._bench.data
     return dict(
         name=member.name, labels=given._labels, data=data.word if data else "",
         features=[feature for feature in given._all_features()
                   if feature != _ROWS_FEATURE or "private" in member.functions],
-        trains="train" in member.functions, evaluates="evaluate" in member.functions,
-        portable=portable)
+        trains="train" in member.functions, evaluates="evaluate" in member.functions)
 
 
 def _preload(members: Sequence[Member]) -> None:
@@ -209,7 +214,7 @@ def _answer_calls(own: socket.socket, make_session: Callable[[], WorkerSession],
     if gpu is not None:
         sys.modules["torch"].cuda.set_device(gpu)
     calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
-    with contextlib.closing(make_session()) as session:
+    with run_scope(local=True), contextlib.closing(make_session()) as session:
         _listen(own, calls.put, session)
         while (call := calls.get()) is not None:
             session.answer(call)

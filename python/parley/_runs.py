@@ -17,6 +17,7 @@ from . import _files, _proto
 from ._command import RunWarning, warn, warnings_in
 from ._dial import Path
 from ._metrics import Metrics, read_metrics
+from ._moments import without_moments
 from ._run_state import RunState, state_of
 from ._summary import Summary, summarize
 from ._tensors import read_notes, read_safetensors
@@ -162,7 +163,7 @@ class Run:
                                                                        RunState.UNKNOWN):
             warn(RunWarning(f"the exact fit {self.name} has not finished, so its parameters are "
                             "not estimates", "unfinished"))
-        return self._complete(tensors)
+        return self._complete(without_moments(tensors))
 
     def _summary(self) -> str:
         words = [f"{self.state.name.lower()} after {self.rounds} of "
@@ -213,7 +214,7 @@ def load_parameters(path: Path) -> Parameters:
         warn(RunWarning(unfinished, "unfinished"))
     for warning in warnings_in(json.loads(notes.get("parley.warnings", "[]"))):
         warn(warning)
-    return parameters
+    return without_moments(parameters)
 
 
 def parse_stored_run(text: str) -> Any:

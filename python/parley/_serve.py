@@ -69,7 +69,7 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
     words += [os.fspath(flag) for flag in flags]
     with launch.running(folder, progress) as (path, shown):
         evaluates = client is not None and client._bench.evaluate is not None
-        own = launch.own_model(path, parameters, clients, evaluates, client)
+        own = launch.own_model(path, parameters, clients, evaluates, [client] if client else [])
         if isinstance(client, Adapter):
             own |= launch.layout_sets(path, client)
         with launch.coordinator(path, words, own) as coordinator, \

@@ -20,7 +20,7 @@ import grpc
 import numpy as np
 
 from . import _proto
-from ._dial import Calls, KeyFiles, Keys, Refused, connection_hint, dial
+from ._dial import Calls, KeyFiles, Keys, Mismatch, Refused, connection_hint, dial
 from ._driver import Ended
 from ._job import DivergenceError, Job, NoRows, Workbench
 from ._machine import Machine
@@ -183,7 +183,7 @@ class Session:
         if self._connection:
             self._connection.outbox.put(message)
 
-    def adopt(self, registered: Any) -> str:
+    def adopt(self, registered: Any) -> str | Mismatch:
         if why := config_refusal(registered.config) or refusal("the model", registered.spec):
             return why
         try:
@@ -198,6 +198,8 @@ class Session:
                         f"{self._max_model_bytes} bytes; raise max_model_bytes if there is "
                         "enough memory for several copies of the model")
             self._bench = self._bench.adopt(spec, registered.config)
+        except Mismatch as mismatch:
+            return mismatch
         except (WireError, Refused, ValueError) as error:
             return str(error) or type(error).__name__
         return ""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import numpy as np
+from scipy import special
 from sklearn import base, metrics
 
 # From scikit-learn's user guide, "Stochastic Gradient Descent", "Mathematical formulation".
@@ -39,9 +40,15 @@ def measure(model: Any, x: Any, y: Any) -> dict[str, float]:
 def _loss(model: Any, x: Any, y: Any) -> Any:
     name, epsilon = getattr(model, "loss", ""), getattr(model, "epsilon", 0.0)
     if not base.is_classifier(model):
+        if name == "poisson":  # half of the deviance, as MLPRegressor defines it
+            means = model.predict(x)
+            return (special.xlogy(y, y / means) - y + means).reshape(len(y), -1).sum(axis=1)
         if name not in _OF_ERROR:
             return None
         return _OF_ERROR[name](np.abs(model.predict(x) - y), epsilon)
+    if y.ndim == 2:  # Each label is a problem of its own.
+        return y.shape[1] * metrics.log_loss(y.ravel(), model.predict_proba(x).ravel(),
+                                             labels=[0, 1])
     if name in ("log_loss", "log"):
         return metrics.log_loss(y, model.predict_proba(x), labels=model.classes_)
     if name not in _OF_MARGIN and name not in _OF_ERROR:

@@ -15,6 +15,7 @@ import numpy as np
 from ._bridge import Call, describe
 from ._job import Evaluation
 from ._seeds import derive
+from ._moments import without_moments
 from ._shared_memory import Loan, store
 from ._strategy_state import read_state, write_state
 from ._types import cast, types_of
@@ -175,7 +176,7 @@ class CoordinatorFunctions:
         with Loan(model, self._spec, write_through=False) as loan:
             return _metrics_of(self._evaluate_central(
                 {name: cast(values, dtypes[name]) if name in dtypes else values
-                 for name, values in loan.tensors().items()},
+                 for name, values in without_moments(loan.tensors()).items()},
                 Round(request.round, self._config, read_only)))
 
 

@@ -17,6 +17,7 @@ from torch.utils import data
 from torch.utils.data._utils import collate
 
 from ._job import Task
+from ._run_scope import at_end_of_run
 from ._seeds import Secret, Stream, derive, seeded
 from ._torch_objective import rebuilt, rows_of
 
@@ -45,6 +46,9 @@ class Batches:
         self._seed = seed if isinstance(seed, Secret) else task.config.seed
         self._loader = divide(loader, task, self._draw)
         self._set_epoch(0, 1)
+        if self._loader is loader and getattr(loader, "persistent_workers", False):
+            if getattr(loader, "_iterator", None) is None:  # This run starts the workers.
+                at_end_of_run(lambda _: setattr(loader, "_iterator", None))
 
     def __enter__(self) -> Batches:
         return self

@@ -9,6 +9,7 @@ from torch.nn import functional
 from torch.overrides import TorchFunctionMode
 
 from ._torch_objective import Objective, field_of, graph_in, map_tensors, rows_of, scores_in
+from ._torch_origins import Origins
 from ._wire import Array
 
 _OF_CLASSES = (functional.cross_entropy, functional.nll_loss)
@@ -19,6 +20,12 @@ _OF_ELEMENTS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_lo
 _OF_TWO_CLASSES = (functional.binary_cross_entropy, functional.binary_cross_entropy_with_logits)
 _OF_REALS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_loss,
              functional.huber_loss)
+# What may lie between the model's output and the scores of a loss, besides nothing.
+_LINKS: dict[Any, list[tuple[str, ...]]] = {
+    functional.cross_entropy: [("log_softmax",)],
+    functional.nll_loss: [("log_softmax",), ("log",), ("softmax", "log")],
+    functional.binary_cross_entropy: [("sigmoid",), ("softmax",)]}
+_FEW_ROWS = 16  # In fewer, an input may equal the labels by chance.
 _MOST_CLASSES = 4096  # that parley-client measures
 
 
@@ -28,7 +35,7 @@ class Meter:
     A loss is known if it is the unchanged result of a function of torch.nn.functional, whether
     the model or the loss function called that. The arguments of the call give the class axis,
     the alignment of the targets, the ignore index and the reduction. Any other loss is averaged
-    by rows and has no accuracy.
+    by rows. Only a known loss of the model's own output has an accuracy and predictions.
 
     Attributes:
         batches, rows: The numbers so far.
@@ -39,19 +46,24 @@ class Meter:
 
     def __init__(self, objective: Objective, accuracy: bool, predicts: bool = False) -> None:
         self._objective, self._device = objective, objective.device()
-        plain = not accuracy and self._device.type == "cpu" and _is_plain_criterion(objective.loss)
-        self._criterion: Any = objective.loss if plain else None
+        self._is_plain = (not accuracy and self._device.type == "cpu"
+                          and _is_plain_criterion(objective.loss))
         self.batches = self.rows = self.labelled = self.examples = 0
         self.has_graphs = False
         self._total = self._weight = 0.0
-        self._right: int | None = 0 if accuracy else None  # None once a batch had none
+        self._judges = accuracy  # False once a batch's scores were not the model's own
+        self._right: int | None = 0  # None once a batch had no accuracy
         self._predictions: list[torch.Tensor] | None = [] if predicts else None  # the same
+        self._label_copies: set[int] | None = None  # inputs that equal the labels in all batches
 
     def __call__(self, batch: Any) -> torch.Tensor:
-        if self._criterion is not None and _is_labelled_table(batch):
+        if self._is_plain and _is_labelled_table(batch):
             return self._call_plainly(*batch)
-        recorder = _Recorder()
-        value = self._objective(batch, recorder, self._device)
+        if self._judges:
+            batch = map_tensors(batch, lambda tensor: tensor.to(self._device))
+        origins = Origins(batch) if self._judges else None
+        recorder = _Recorder(origins)
+        value = self._objective(batch, recorder, origins.note_output if origins else None)
         if not isinstance(value, torch.Tensor) or value.numel() != 1:
             got = (f"a tensor of shape {list(value.shape)}" if isinstance(value, torch.Tensor)
                    else f"a {type(value).__name__}")
@@ -67,26 +79,21 @@ class Meter:
         self.rows += rows
         self.labelled += labelled
         self._add(value.item(), labelled, targets or 0, function, given)
-        if self._predictions is not None:
-            # Tokens and pixels would need too much memory, and are not independent.
-            if function in _OF_REALS and _has_targets_first(given, batch):
-                given = given | {"input": given["target"], "target": given["input"]}
-            found = _predictions_in(function, given) if targets == labelled else None
-            if found is None:
-                self._predictions = None
-            else:
-                self._predictions.append(found)
+        if origins is not None:
+            self._judge(origins, function, given, one_each=targets == labelled)
         return value
 
     def metrics(self) -> dict[str, float]:
         metrics = {"loss": self._total / self._weight} if self._weight else {}
-        if self._right is not None and self.examples:
+        if self._has_own_scores() and self._right is not None and self.examples:
             metrics["accuracy"] = self._right / self.examples
         return metrics
 
     def predictions(self) -> Array | None:
         """Returns the rows that bridge.proto describes, or None if the loss does not tell them."""
-        if not self._predictions or len({part.shape[1] for part in self._predictions}) > 1:
+        if not (self._has_own_scores() and self._predictions):
+            return None
+        if len({part.shape[1] for part in self._predictions}) > 1:
             return None
         rows: Array = torch.cat(self._predictions).numpy()
         return rows
@@ -94,9 +101,10 @@ class Meter:
     def _call_plainly(self, inputs: torch.Tensor, labels: torch.Tensor) -> torch.Tensor:
         """The most common training step. Its call is known, and watching it would add a tenth to
         the time of a small model."""
-        value = self._criterion(scores_in(self._objective.model(inputs)), labels)
+        criterion: Any = self._objective.loss
+        value = criterion(scores_in(self._objective.model(inputs)), labels)
         rows = labels.shape[0]
-        targets = rows - labels.tolist().count(self._criterion.ignore_index)
+        targets = rows - labels.tolist().count(criterion.ignore_index)
         self.batches += 1
         self.rows += rows
         self.labelled += targets
@@ -108,22 +116,16 @@ class Meter:
 
     def _add(self, value: float, rows: int, targets: int, function: Any,
              given: dict[str, Any]) -> None:
-        examples, right = rows, None
+        examples = rows
         weight: float = rows  # what the loss has divided by, if it is a mean
-        if self._right is not None and targets == rows and _is_binary(function, given):
-            right = int(((_risks(function, given) > 0.5) == given["target"].flatten()).sum())
         if function in _OF_ELEMENTS and given.get("weight") is None:
             weight = targets
         elif function in _OF_CLASSES:
             weight = examples = targets
-            scores, labels = given["input"], given["target"]
-            if not labels.is_floating_point():  # not probabilities
-                if self._right is not None:
-                    hits = scores.argmax(_class_axis(scores)) == labels
-                    right = int((hits & (labels != given["ignore_index"])).sum())
-                if given["weight"] is not None:
-                    counted = labels[labels != given["ignore_index"]]
-                    weight = float(given["weight"][counted.long()].sum())
+            labels = given["target"]
+            if given["weight"] is not None and not labels.is_floating_point():
+                counted = labels[labels != given["ignore_index"]]
+                weight = float(given["weight"][counted.long()].sum())
         if given.get("reduction") == "sum":
             self._total += value
             self._weight += examples
@@ -131,7 +133,31 @@ class Meter:
             self._total += value * weight
             self._weight += weight
         self.examples += examples
+
+    def _judge(self, origins: Origins, function: Any, given: dict[str, Any],
+               one_each: bool) -> None:
+        """Adds a batch's hits and predictions. `one_each` says that each row has one target."""
+        if function in _OF_REALS and origins.is_from_model(given["target"]):
+            # A symmetric loss also works as mse_loss(y, output), but R² does not.
+            given = given | {"input": given["target"], "target": given["input"]}
+        if not _compares_own_output(origins, function, given):
+            self._judges = False
+            return
+        used_labels, copies = origins.labels_behind(given["input"], given["target"])
+        self._judges = not used_labels
+        self._label_copies = copies if self._label_copies is None else self._label_copies & copies
+        right = _hits_in(function, given) if one_each or function in _OF_CLASSES else None
         self._right = None if right is None or self._right is None else self._right + right
+        if self._predictions is not None:
+            # Tokens and pixels would need too much memory, and are not independent.
+            found = _predictions_in(function, given) if one_each else None
+            if found is None:
+                self._predictions = None
+            else:
+                self._predictions.append(found)
+
+    def _has_own_scores(self) -> bool:
+        return self._judges and not (self._label_copies and self.rows >= _FEW_ROWS)
 
 
 def _is_plain_criterion(loss: Any) -> bool:
@@ -177,20 +203,25 @@ def _risks(function: Any, given: dict[str, Any]) -> torch.Tensor:
     return scores if function is functional.binary_cross_entropy else scores.sigmoid()
 
 
-def _has_targets_first(given: dict[str, Any], batch: Any) -> bool:
-    """A symmetric loss also works as mse_loss(y, output), but R² does not."""
-    tensors: list[Any] = []
+def _compares_own_output(origins: Origins, function: Any, given: dict[str, Any]) -> bool:
+    """Returns whether a known loss compares the model's output with targets that all count."""
+    if function not in (*_OF_CLASSES, *_OF_ELEMENTS) or origins.is_from_model(given["target"]):
+        return False
+    if given.get("weight") is not None and not given["weight"].all():  # It is a mask.
+        return False
+    links = origins.links_from_output(given["input"])
+    return links == () or links in _LINKS.get(function, [])
 
-    def collect(one: Any) -> Any:
-        tensors.append(one)
-        return one
 
-    def is_in_batch(values: torch.Tensor) -> bool:
-        return any(torch.is_tensor(one) and one.numel() == values.numel()
-                   and torch.equal(one.to(values).flatten(), values.flatten()) for one in tensors)
-
-    map_tensors(batch, collect)
-    return not is_in_batch(given["target"]) and is_in_batch(given["input"])
+def _hits_in(function: Any, given: dict[str, Any]) -> int | None:
+    """Returns the number of targets that were predicted, or None if they are not classes."""
+    scores, labels = given["input"], given["target"]
+    if _is_binary(function, given):
+        return int(((_risks(function, given) > 0.5) == labels.flatten()).sum())
+    if function not in _OF_CLASSES or labels.is_floating_point():
+        return None
+    hits = scores.argmax(_class_axis(scores)) == labels
+    return int((hits & (labels != given["ignore_index"])).sum())
 
 
 def _predictions_in(function: Any, given: dict[str, Any]) -> torch.Tensor | None:
@@ -236,10 +267,12 @@ def cancels_class_weights(objective: Objective, batch: Any) -> bool:
 
 
 class _Recorder(TorchFunctionMode):  # type: ignore[misc]
-    """Remembers the last call of a loss function of torch.nn.functional."""
+    """Remembers the last call of a loss function of torch.nn.functional, and tells `origins` of
+    all calls."""
 
-    def __init__(self) -> None:
+    def __init__(self, origins: Origins | None = None) -> None:
         super().__init__()
+        self._origins = origins
         self._result: Any = None
         self._call: tuple[Any, dict[str, Any]] = (None, {})
 
@@ -247,6 +280,8 @@ class _Recorder(TorchFunctionMode):  # type: ignore[misc]
                            kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
         result = function(*args, **kwargs)
+        if self._origins is not None and not torch.compiler.is_compiling():
+            self._origins.note_call(getattr(function, "__name__", ""), args, kwargs, result)
         if "reduction" in kwargs and getattr(function, "__module__", "") == functional.__name__:
             # These functions pass on all their other arguments by name, also the defaults.
             given = {**dict(zip(("input", "target"), args)), **kwargs}

@@ -58,21 +58,28 @@ class Objective:
         return next(self.model.parameters()).device
 
     def __call__(self, batch: Any, watch: contextlib.AbstractContextManager[Any],
-                 device: torch.device | None = None) -> torch.Tensor:
-        """Returns the loss, which is computed inside `watch`. `device` is the model's, if known.
-        Raises ValueError if the batch, the model and the loss do not fit together."""
-        device = device or self.device()
+                 on_output: Callable[[Any, Any], None] | None = None) -> torch.Tensor:
+        """Returns the loss, which is computed inside `watch`. `on_output` gets the model's output
+        and inputs. Raises ValueError if the batch, the model and the loss do not fit together."""
+        device = self.device()
         batch = map_tensors(batch, lambda tensor: tensor.to(device))
         if _is_list(batch) and len(batch) == 1:
             batch = batch[0]
         if self.loss is None:
             call = self._with_targets(batch)
             with watch:
-                return _loss_in(self.model(*call.args, **call.keywords))
+                output = self.model(*call.args, **call.keywords)
+                if on_output is not None:
+                    on_output(output, [call.args, call.keywords])
+                return _loss_in(output)
         call = self._split(batch)
         # A model that gets its inputs by name may be given labels, and compute the loss itself.
-        with watch if call.keywords else contextlib.nullcontext():
+        # One that gets the whole batch may use them for its output.
+        gets_all = on_output is not None and any(one is batch for one in call.args)
+        with watch if call.keywords or gets_all else contextlib.nullcontext():
             output = self.model(*call.args, **call.keywords)
+        if on_output is not None:
+            on_output(output, [call.args, call.keywords])
         if self._takes_tensors:
             output = scores_in(output)
         with watch:

@@ -69,14 +69,13 @@ class PrivateRows:
         self._objective = Objective(model, loss)
         self._tried: list[str] = []  # the trainable parameters at the last successful trial
         self._vectorized = self._by_layers = False
-        self._cpu_only = False  # The machine is known to have no other device.
         self._warned = False
 
     def __call__(self, parameters: Parameters, task: Task) -> Mapping[str, Any]:
         assert isinstance(task, UnitTask)
         self._move()
         # A coordinator that knew the dropout masks could tell where a row is in its batch.
-        with seeded(Secret(secrets.randbits(256)), self._streams, cpu_only=self._cpu_only), \
+        with seeded(Secret(secrets.randbits(256)), self._streams, cpu_only=_has_only_cpu()), \
                 self._shared.in_mode(training=task.kind != "evaluate_units"):
             if task.kind == "count_units":
                 return self._count(task)
@@ -124,8 +123,6 @@ class PrivateRows:
         if self._tried != list(self._trainable()) and counts["training_units"]:
             self._try_training(task, counts["training_units"])
             self._tried = list(self._trainable())
-            self._cpu_only = hasattr(torch, "accelerator") and not (
-                torch.accelerator.is_available() or torch.cuda.is_available())
         if task.config.evaluation.held_out:
             counts["held_out_units"] = self._test.count(task)
         if counts["held_out_units"]:
@@ -301,6 +298,10 @@ class PrivateRows:
         if not self._warned:
             self._warned = True
             _log.warning("skipping a row or person, and from now on all others that fail: %s", why)
+
+
+def _has_only_cpu() -> bool:
+    return hasattr(torch, "accelerator") and not torch.accelerator.is_available()
 
 
 def _check_tensors(names: Sequence[str], trainable: Mapping[str, Any]) -> None:

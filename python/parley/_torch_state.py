@@ -18,6 +18,7 @@ import torch
 import xxhash
 
 from . import _proto
+from ._dial import Mismatch
 from ._memory import cold_copy
 from ._run_scope import at_end_of_run, generation
 from ._torch_attributes import Attributes
@@ -179,6 +180,11 @@ class SharedState(Mapping[str, Array]):
         self._survey()
         return in_mode(self._model, training, [*self._resting, *also_resting])
 
+    def trainable(self) -> dict[torch.Tensor, str]:
+        """Returns the trainable parameters, with their names in a run."""
+        tensors = self._tensors()
+        return {tensors.dense[key]: run_name(key) for key in sorted(tensors.trainable())}
+
     def model_params(self) -> dict[str, str]:
         """Returns the fingerprint of the frozen parameters, if there are any."""
         frozen = self._survey().frozen
@@ -186,11 +192,15 @@ class SharedState(Mapping[str, Array]):
         return fingerprint({key: digests[key] for key in frozen})
 
     def announce(self, compared: bool) -> tuple[set[int], str]:
-        """Returns the numbers of elements that travel with and without buffers, which privacy.dp
-        leaves out, and the fingerprint of the frozen tensors that the model uses."""
+        """Returns the numbers of elements that may travel, and the fingerprint of the frozen
+        tensors that the model uses. privacy.dp leaves out the buffers, and Adam adds moments."""
         tensors, survey = self._tensors(), self._survey()
-        sizes = {sum(_real(tensors.dense[key]).numel() for key in keys)
-                 for keys in (survey.travelling.values(), tensors.trainable())}
+        whole, trainable, frozen = (
+            sum(_real(tensors.dense[key]).numel() for key in keys if key in tensors.dense)
+            for keys in (survey.travelling.values(), tensors.trainable(), survey.frozen))
+        sizes = {whole, trainable}
+        if frozen != 2 * trainable:  # A run that sends the frozen tensors would have this size too.
+            sizes.add(whole + 2 * trainable)
         self._announced = (sizes if compared else set(), self.model_params())
         used = in_use({key: self._digests()[key] for key in survey.frozen})
         return sizes, fingerprint(used).get(FINGERPRINT, "")
@@ -212,7 +222,7 @@ class SharedState(Mapping[str, Array]):
                 "sites have the same; add this to model.custom in the run file: "
                 'params { key: "%s" value: "%s" }', staying[0], FINGERPRINT, own)
         elif expected not in (None, own) and (staying or own is None):
-            raise ValueError(
+            raise Mismatch(
                 f"this client's frozen weights differ from the run's: their fingerprint is "
                 f"{own or 'empty'}, but {FINGERPRINT} in model.custom.params is {expected}. Frozen "
                 "weights do not travel, so every site must load the same pretrained weights with "

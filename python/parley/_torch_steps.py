@@ -14,6 +14,7 @@ from typing import Any, Union
 
 import torch
 
+from . import _proto
 from ._job import Task
 from ._torch_batches import Batches, is_stream, length_of, no_batch
 from ._torch_cursor import Cursor
@@ -28,6 +29,7 @@ from ._wire import Parameters
 MakeOptimizer = Union[Callable[..., torch.optim.Optimizer], torch.optim.Optimizer, None]
 
 DEFAULT_STEP_SIZE = 0.1
+_GUESSED_BATCHES = 100
 
 
 def check_batches(local: Any, batch_size: int | None, epochs: int | None) -> None:
@@ -52,6 +54,14 @@ def check_optimizer(model: torch.nn.Module, make: MakeOptimizer) -> None:
     elif make is not None and not callable(make):
         raise TypeError("optimizer must be an optimizer, or a class or function that creates "
                         f"one, not {type(make).__name__}")
+
+
+def class_of(model: torch.nn.Module, make: MakeOptimizer) -> Any:
+    """Returns the class of the argument `optimizer`, if possible without creating one."""
+    function = make.func if isinstance(make, functools.partial) else make
+    if inspect.isclass(function):
+        return function
+    return _kind_of(_optimizer(model, make, _proto.RunConfig()))
 
 
 def check_scaffold(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> None:
@@ -205,6 +215,12 @@ class Plan:
             return labelled * self._size[0] / meter.batches if meter.has_graphs else self._size[1]
         rows = self._rows or (self._cursor.rows() if self._cursor else meter.rows / self._epochs)
         return rows * (labelled / max(1, meter.rows))
+
+    def expected_steps(self) -> int:
+        """Returns the round's steps. For a loader without a length, it is only a guess."""
+        if self.steps is None and self._size is None:
+            return self._epochs * (length_of(self._loader) or _GUESSED_BATCHES)
+        return self.steps or self._epochs * self._batches.count()
 
     def scheduler_steps(self, interval: str) -> Iterator[int]:
         """Yields, for each batch, the steps that a scheduler has taken since the run began.

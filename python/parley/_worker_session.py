@@ -52,7 +52,8 @@ class WorkerSession(NativeSession):
     def close(self) -> None:
         """Releases what the clients hold, such as the processes of a loader."""
         self._runs.clear()
-        self._previous = None
+        self._previous, self._members, self._check = None, (), lambda config: None
+        self._bench = Workbench(None, None, None)
 
     def _answer_task(self, call: Call, run: int) -> None:
         index, bench = self._index_of[run], self._runs[run]

@@ -7,6 +7,7 @@ can be pickled: a notebook's functions, lambdas, closures and data.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import gc
 import logging
 import multiprocessing
@@ -25,6 +26,7 @@ from typing import Any
 _log = logging.getLogger("parley")
 
 _GRACE = 2.0  # seconds
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # glibc's parameters for mallopt
 _NO_FORK = ("; forked workers cannot use CUDA or PyTorch's autograd threads once this process has "
             "started them, so pass simulate=True to parley.run")
 
@@ -121,6 +123,7 @@ def _main(pipe: connection.Connection, work: Callable[[], None], stop: Callable[
     gc.enable()
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # The parent handles it.
     _use_one_thread()
+    _keep_freed_memory()
     _detach_file_positions()
     forward = _Forward(pipe)
     _log.handlers, _log.propagate = [forward], False
@@ -182,6 +185,14 @@ def _detach_file_positions() -> None:
         os.lseek(own, os.lseek(descriptor, 0, os.SEEK_CUR), os.SEEK_SET)
         os.dup2(own, descriptor, os.get_inheritable(descriptor))
         os.close(own)
+
+
+def _keep_freed_memory() -> None:
+    """Each training step frees its gradients and allocates them again. By default, glibc returns
+    that memory to the kernel in between, and the next step pays for its page faults."""
+    if (mallopt := getattr(ctypes.CDLL(None), "mallopt", None)) is not None:
+        mallopt(_M_MMAP_THRESHOLD, 32 << 20)
+        mallopt(_M_TRIM_THRESHOLD, 64 << 20)
 
 
 def _use_one_thread() -> None:

@@ -18,8 +18,10 @@ from sklearn import base, utils
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
 from ._job import Evaluation, Task, Update
+from ._moments import SharedMoments, without_moments
 from ._seeds import derive, numpy_seed
 from ._sklearn_measures import measure
+from ._sklearn_network import forget_steps, is_network, train_network, uses_adam
 from ._sklearn_refusals import unsupported
 from ._wire import Parameters
 
@@ -34,10 +36,11 @@ class _Result(dict[str, Any]):
 
     classes: Any = None
     columns: Any = None
+    multilabel = False
 
 
 def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: float | None = None,
-           epochs: int = 1, **options: Any) -> Client:
+           epochs: int | None = None, **options: Any) -> Client:
     """Create a client that trains a scikit-learn estimator with partial_fit.
 
     The run's seed and a row's values determine whether the row is held out. The seed and the
@@ -46,13 +49,16 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
 
     Args:
         estimator: A linear model or MLP, such as SGDClassifier, SGDRegressor, Perceptron or
-            MLPClassifier. It is cloned, so its settings are used but its fitted state is not.
-        x, y: This client's features and targets. parley.run(client, clients=4) divides the
-            rows among the clients.
-        classes: All class labels of all clients. Default: the labels in y.
+            MLPClassifier. If it has been fitted when a run begins, the run starts from its
+            weights. The estimator itself is not changed.
+        x, y: This client's features and targets. An MLP may have several targets or labels in
+            each row. parley.run(client, clients=4) divides the rows among the clients.
+        classes: All class labels of all clients. Default: those of a fitted estimator, or else
+            the labels in y.
         held_out: Fraction of the rows to use for evaluation instead of training. Default: the
             run file's data.held_out, or else 0.2.
-        epochs: Number of passes over the rows per round.
+        epochs: Number of passes over the rows per round. Default: 1, except that the MLPs of
+            sites with unequal rows take equal steps from the second round on.
         **options: Further arguments for parley.Client, such as name.
 
     Returns:
@@ -64,7 +70,8 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     Example:
         parley.sklearn.client(SGDClassifier(), x, y).run("localhost:7070")
     """
-    check_epochs(epochs)
+    if epochs is not None:
+        check_epochs(epochs)
     if not hasattr(estimator, "partial_fit"):
         raise unsupported(estimator)
     if held_out is not None and not 0 <= held_out < 1:
@@ -72,7 +79,11 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     layout = {"columns": list(map(str, x.columns))} if hasattr(x, "columns") else {}
     # As in scikit-learn, only strings are names of features.
     names = layout["columns"] if layout and list(x.columns) == layout["columns"] else None
-    x, y = utils.check_X_y(x, y, accept_sparse="csr", dtype=None)
+    y = y.toarray() if hasattr(y, "toarray") else y
+    several = np.ndim(y) == 2 and np.shape(y)[1] > 1
+    if several and hasattr(y, "columns"):
+        layout["targets"] = list(map(str, y.columns))
+    x, y = utils.check_X_y(x, y, accept_sparse="csr", dtype=None, multi_output=several)
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Got `batch_size`")  # the template is fitted to one row
         template, salt = _template(estimator, x, y, classes)
@@ -117,11 +128,16 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
         # scikit-learn's own estimators only shuffle, but another may add noise for privacy.
         seed = seed_of(task, public=type(model).__module__.startswith("sklearn."))
         model.random_state = np.random.RandomState(numpy_seed(derive(seed, salt)))
-        _advance(model, (task.round - 1) * epochs * len(own))
-        for _ in range(epochs):
-            task.check()
-            model.partial_fit(x[own], y[own])
-        return Update(read(model), examples=len(own), metrics=measure(model, x[own], y[own]))
+        _advance(model, (task.round - 1) * (epochs or 1) * len(own))
+        moments, steps = SharedMoments(parameters, task.config), 0
+        if is_network(model):
+            steps = train_network(model, x[own], y[own], task, epochs, moments)
+        else:
+            for _ in range(epochs or 1):
+                task.check()
+                model.partial_fit(x[own], y[own])
+        return Update(read(model) | moments.tensors, examples=len(own), local_steps=steps,
+                      metrics=measure(model, x[own], y[own]))
 
     def evaluate(parameters: Parameters, task: Task) -> Evaluation:
         own = rows(task)[1]
@@ -134,12 +150,42 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     def complete(parameters: Parameters, _: object) -> Parameters:
         result = _Result(parameters)
         result.classes, result.columns = getattr(template, "classes_", None), names
+        result.multilabel = several and base.is_classifier(template)
         return result
 
-    start = {name: np.zeros_like(values) if name in ("coef_", "intercept_") else values
-             for name, values in read(template).items()}
-    return Adapter(train, None if held_out == 0 else evaluate, options, parameters=start,
-                   check=check, layout=layout, complete=complete, device="cpu")
+    def start(_: bool) -> Parameters:
+        if hasattr(estimator, "t_"):  # The first steps of a new schedule would undo the fit.
+            template.t_ = estimator.t_
+        return _start(estimator, template, names)
+
+    first = start(False)
+    return Adapter(train, None if held_out == 0 else evaluate, options, parameters=first,
+                   start=start, check=check, layout=layout, complete=complete, device="cpu",
+                   adaptive=lambda: list(first) if uses_adam(template) else [],
+                   chooses_steps=epochs is not None or not is_network(template))
+
+
+def _start(estimator: Any, template: Any, columns: list[str] | None) -> Parameters:
+    """Returns the estimator's weights if it has any, and otherwise new ones. Raises ValueError if
+    it was fitted to other columns or classes than the template."""
+    new = {name: np.zeros_like(values) if name in ("coef_", "intercept_") else values
+           for name, values in read(template).items()}
+    if not (fitted := read(estimator)):
+        return new
+
+    def shapes(parameters: Parameters) -> list[Any]:
+        return [values.shape for values in parameters.values()]
+
+    for what, theirs, ours in (
+            ("classes", getattr(estimator, "classes_", None), getattr(template, "classes_", None)),
+            ("columns", getattr(estimator, "feature_names_in_", None), columns),
+            ("shapes", shapes(fitted), shapes(new))):
+        if theirs is not None and ours is not None and list(theirs) != list(ours):
+            theirs, ours = (np.array(one, object).tolist() for one in (theirs, ours))
+            raise ValueError(f"a run starts from the fitted estimator's weights, but these have "
+                             f"the {what} {theirs}, and this client needs {ours}; to start anew, "
+                             "pass sklearn.base.clone(estimator)")
+    return {name: values.astype(new[name].dtype) for name, values in fitted.items()}
 
 
 def _draws_by_content(x: Any, y: Any, seed: int) -> Any:
@@ -184,8 +230,15 @@ def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:
                 "arguments epochs and rounds instead", name, key)
     model.random_state = settings.get("random_state") or 0
     salt = int(utils.check_random_state(model.random_state).randint(2 ** 31))
+    if settings.get("warm_start"):
+        model.warm_start = False  # Otherwise an MLP demands all classes in each partial_fit.
     if base.is_classifier(model):
-        model.partial_fit(x[:1], y[:1], classes=np.unique(y if classes is None else classes))
+        if classes is None:
+            classes = getattr(estimator, "classes_", y if y.ndim == 1 else range(y.shape[1]))
+        if y.ndim == 2 and (len(classes) != y.shape[1] or not np.isin(y, (0, 1)).all()):
+            raise ValueError(f"y has {y.shape[1]} columns, so each must stand for one class, and "
+                             "hold only 0 and 1")
+        model.partial_fit(x[:1], y[:1], classes=np.unique(classes))
         if unknown := set(np.unique(y).tolist()) - set(model.classes_.tolist()):
             raise ValueError(f"y has the labels {sorted(unknown)}, which are not in classes; "
                              "list every label in the argument classes")
@@ -196,22 +249,11 @@ def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:
     if not read(model):
         raise unsupported(model)
     if hasattr(model, "_optimizer"):
-        _forget_first_step(model)
+        forget_steps(model)
     return model, salt
 
 
-def _forget_first_step(network: Any) -> None:
-    """Otherwise each round would begin with the moments of the template's one row."""
-    optimizer = network._optimizer
-    for name in ("ms", "vs", "velocities"):
-        for values in getattr(optimizer, name, ()):
-            values.fill(0)
-    if hasattr(optimizer, "t"):
-        optimizer.t = 0
-    network.best_loss_ = np.inf
-
-
-def _prepare(model: Any, parameters: Mapping[str, Any], classes: Any) -> None:
+def _prepare(model: Any, parameters: Mapping[str, Any], classes: Any, multilabel: bool) -> None:
     """Gives a new estimator the attributes, besides its weights, that fitting would."""
     layers = sum(name.startswith("coefs_.") for name in parameters)
     if not layers and "coef_" not in parameters:
@@ -234,9 +276,10 @@ def _prepare(model: Any, parameters: Mapping[str, Any], classes: Any) -> None:
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Got `batch_size`")
         if base.is_classifier(model):
-            model.partial_fit(row, classes[:1], classes=classes)
+            model.partial_fit(row, np.zeros((1, outputs), int) if multilabel else classes[:1],
+                              classes=classes)
         else:
-            model.partial_fit(row, np.zeros(1))
+            model.partial_fit(row, np.zeros((1, outputs) if outputs > 1 else 1))
     del model._optimizer  # It has taken a step on that row.
 
 
@@ -260,7 +303,8 @@ def read(model: Any) -> Parameters:
     return parameters
 
 
-def write(model: Any, parameters: Mapping[str, Any], *, classes: Any = None) -> None:
+def write(model: Any, parameters: Mapping[str, Any], *, classes: Any = None,
+          multilabel: bool | None = None) -> None:
     """Load parameters into an estimator, which can then predict.
 
     Args:
@@ -268,6 +312,8 @@ def write(model: Any, parameters: Mapping[str, Any], *, classes: Any = None) -> 
         parameters: Such as run.parameters, or the result of parley.load_parameters.
         classes: The class labels of all clients. Default: those of the run, if `parameters` come
             from the result of parley.run or parley.serve, or else those of a fitted classifier.
+        multilabel: Whether a new MLPClassifier predicts several labels for each row. Default:
+            as in the run, if `parameters` come from its result, or else False.
 
     Raises:
         ValueError: If a classifier's classes are unknown, or do not fit the parameters.
@@ -275,14 +321,16 @@ def write(model: Any, parameters: Mapping[str, Any], *, classes: Any = None) -> 
     if classes is None:
         classes = getattr(parameters, "classes", None)
     classes = None if classes is None else np.unique(classes)
+    if multilabel is None:
+        multilabel = getattr(parameters, "multilabel", False)
     if not read(model):
-        _prepare(model, parameters, classes)
+        _prepare(model, parameters, classes, multilabel)
     elif classes is not None and not np.array_equal(classes, getattr(model, "classes_", classes)):
         raise ValueError(f"the estimator was fitted to the classes {model.classes_.tolist()}, but "
                          f"the parameters are for {classes.tolist()}; pass a new estimator")
     if (columns := getattr(parameters, "columns", None)) is not None:
         model.feature_names_in_ = np.array(columns, object)
-    for name, values in parameters.items():
+    for name, values in without_moments(parameters).items():
         name, _, layer = name.partition(".")
         if layer:
             layers = getattr(model, name)

@@ -17,11 +17,13 @@ from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, ref
 from ._client import Client
 from ._job import Evaluation, Task, Update, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
+from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import Batches, batch_size_of, classes_of, divide, read as read_batches
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
+from ._torch_moments import has_moments, sharing
 from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
@@ -29,7 +31,7 @@ from ._torch_reach import check_loss_parameters
 from ._torch_schedule import Schedule, check_schedulable, check_scheduler
 from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
-                           check_opacus, check_optimizer, check_scaffold, restoring)
+                           check_opacus, check_optimizer, check_scaffold, class_of, restoring)
 from ._torch_units import Units
 from ._wire import Parameters
 
@@ -72,8 +74,9 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         epochs: Number of passes over the rows per round. Default: from the run file's `local`
             section, or else 1.
         optimizer: An optimizer, or a class or function that creates one from
-            model.parameters(). Its state carries over from round to round only if the run file
-            sets local.keep_optimizer_state.
+            model.parameters(). The moments of Adam and its relatives are averaged with the
+            weights. Other state carries over from round to round only if the run file sets
+            local.keep_optimizer_state.
             Default: from `local`, or else SGD with a step size of 0.1.
         scheduler: A learning-rate scheduler, whose optimizer is then the default. The schedule
             continues from round to round.
@@ -125,7 +128,8 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
                    sgd={name: value for name, value in sgd.items() if value is not None},
                    device="cpu" if device is None else str(torch.device(device)),
-                   seeds_itself=True,
+                   seeds_itself=True, adaptive=site.adaptive,
+                   chooses_steps=epochs is not None or site.adds_noise,
                    # Another worker would have to repeat all earlier steps of a scheduler.
                    portable_model=model if _seeks_quickly(loader) and scheduler is None else None)
 
@@ -175,6 +179,11 @@ class _Trainer:
             check_opacus(self._model, self._optimizer, config)
         self.shared.check(config)
 
+    def adaptive(self) -> list[str]:
+        if not has_moments(class_of(self._model, self._optimizer)):
+            return []
+        return list(self.shared.trainable().values())
+
     def move(self) -> None:
         # Moving the model only now lets a forked worker be the first to use the GPU.
         if self._device is not None:
@@ -184,6 +193,7 @@ class _Trainer:
 
     def train(self, parameters: Parameters, task: Task) -> Update:
         self.move()
+        moments, parameters = SharedMoments(parameters, task.config), without_moments(parameters)
         seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self._own_attributes(task, trains=True))
@@ -205,19 +215,22 @@ class _Trainer:
             self.shared.load(parameters, task.config)
             stepper = Stepper(self._model, self._optimizer, task, plan.steps, parameters)
             stack.callback(stepper.clear_gradients)
+            if has_moments(type(stepper.optimizer)):
+                stack.enter_context(sharing(stepper.optimizer, self.shared.trainable(), moments,
+                                            task, plan.expected_steps()))
             with continuing(stepper.optimizer, task):
                 meter = self._take_steps(plan, stepper, task)
             with stepper.full_precision():
                 trained = self.shared.trained(parameters, task.config)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
-        return Update(trained, examples=plan.weight(meter), metrics=metrics,
+        return Update(trained | moments.tensors, examples=plan.weight(meter), metrics=metrics,
                       local_steps=meter.batches, step_size=stepper.step_size)
 
     def evaluate(self, parameters: Parameters, task: Task) -> Evaluation:
         self.move()
         predict = task._predict
         with self._own_attributes(task, trains=False):
-            meter = self._measure(self._test, parameters, task, predicts=predict is not None)
+            meter = self._measure(self._test, parameters, task, judges=True)
         measured = list(meter.metrics())
         if predict is not None and (rows := meter.predictions()) is not None:
             measured += CLASS_MEASURES if rows.shape[1] > 2 else REAL_MEASURES
@@ -253,9 +266,9 @@ class _Trainer:
         return meter
 
     def _measure(self, rows: Iterable[Any] | None, parameters: Parameters, task: Task,
-                 only: Iterable[Any] | None = None, predicts: bool = False) -> Meter:
+                 only: Iterable[Any] | None = None, judges: bool = False) -> Meter:
         self.shared.load(parameters, task.config)
-        meter = Meter(self._objective, accuracy=True, predicts=predicts)
+        meter = Meter(self._objective, accuracy=judges, predicts=task._predict is not None)
         with self.shared.in_mode(training=False), torch.no_grad(), \
                 self._batches(rows, task, "evaluate") as batches:
             for batch in only or batches.epoch(0, 1):
@@ -321,6 +334,7 @@ def write(model: torch.nn.Module, parameters: Mapping[str, Any]) -> None:
     Raises:
         RuntimeError: If `parameters` is empty, or has a name or a shape that the model lacks.
     """
+    parameters = without_moments(parameters)
     if not parameters:
         raise RuntimeError("there are no parameters to load into the model")
     tensors = Tensors(model)

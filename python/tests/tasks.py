@@ -2,6 +2,7 @@
 
 import threading
 
+import numpy as np
 from google.protobuf import text_format
 
 import parley
@@ -25,3 +26,10 @@ def call(client, function, text="", parameters=None, **task):
 def moved(parameters):
     """Other parameters, for a client that only has to change the model."""
     return {name: values + 1 for name, values in parameters.items()}
+
+
+def sites_with_a_rare_class():
+    """Returns x and y of three sites. Only the last and smallest has class 2, and no other."""
+    random = np.random.default_rng(0)
+    labels = [random.integers(2, size=600), random.integers(2, size=300), np.full(100, 2)]
+    return [(2 + 4 * np.eye(3)[y] + random.normal(size=(len(y), 3)), y) for y in labels]

@@ -5,7 +5,7 @@ import pandas
 import pytest
 
 import parley
-from tasks import call
+from tasks import call, sites_with_a_rare_class
 
 linear = pytest.importorskip("sklearn.linear_model", reason="scikit-learn is not installed")
 bayes = pytest.importorskip("sklearn.naive_bayes")
@@ -15,6 +15,11 @@ networks = pytest.importorskip("sklearn.neural_network")
 
 X = np.random.default_rng(0).normal(size=(40, 2))
 Y = (X[:, 0] > 0).astype(int)
+
+
+@pytest.fixture(autouse=True)
+def in_a_new_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
 
 
 @pytest.mark.parametrize("estimator, y, loss", [
@@ -76,29 +81,94 @@ def test_what_cannot_apply_is_refused(estimator, options, why):
         parley.sklearn.client(estimator, X, Y, **options)
 
 
-@pytest.mark.parametrize("solver", ["adam", "sgd"])
-def test_a_network_starts_each_round_with_a_new_optimizer(solver):
-    from sklearn.neural_network import MLPClassifier
-    estimator = MLPClassifier((3,), solver=solver, shuffle=False, random_state=0)
-    client = parley.sklearn.client(estimator, X, Y, held_out=0)
+@pytest.mark.parametrize("solver, rounds", [("adam", 5), ("sgd", 1)])
+def test_one_clients_network_takes_the_steps_of_partial_fit(solver, rounds):
+    estimator = networks.MLPClassifier((3,), solver=solver, shuffle=False, random_state=0)
+    client = parley.sklearn.client(base.clone(estimator), X, Y, held_out=0)
     parley.sklearn.write(estimator, client.parameters, classes=[0, 1])
-    estimator.partial_fit(X, Y)
-    trained = parley.run(client, clients=1, rounds=1, simulate=True).parameters
+    for _ in range(rounds):
+        estimator.partial_fit(X, Y)
+    trained = parley.run(client, clients=1, rounds=rounds, simulate=True).parameters
+    assert list(trained) == list(parley.sklearn.read(estimator))
     np.testing.assert_allclose(trained["coefs_.0"], estimator.coefs_[0], rtol=1e-9)
 
 
-def test_a_site_must_have_the_columns_of_the_client_that_starts_the_run(clients, tmp_path):
+@pytest.mark.parametrize("text", ["", "privacy { secure_sum {} }", "gossip {}"])
+def test_a_default_network_learns_the_class_of_a_small_site(text):
+    sites = sites_with_a_rare_class()
+    estimator = networks.MLPClassifier(random_state=0)
+    run = parley.run([parley.sklearn.client(estimator, x, y, classes=[0, 1, 2], held_out=0)
+                      for x, y in sites], rounds=150, run=text + "\n")
+    parley.sklearn.write(estimator, run.parameters)
+    assert min(estimator.score(x, y) for x, y in sites) > 0.9
+
+
+def test_networks_take_equal_steps_unless_they_have_epochs():
+    def steps(**options):
+        client = parley.sklearn.client(networks.MLPRegressor(batch_size=8), X, X[:, 0], held_out=0,
+                                       **options)
+        return [call(client, "train", "equal_steps: true", values=values).local_steps
+                for values in ({}, {"local_steps": 3}, {"local_steps": 12})]
+
+    assert steps() == [5, 3, 12] and steps(epochs=2) == [10] * 3
+
+
+@pytest.mark.filterwarnings("ignore::sklearn.exceptions.ConvergenceWarning")
+@pytest.mark.parametrize("estimator", [
+    linear.SGDClassifier(shuffle=False), linear.SGDRegressor(shuffle=False),
+    networks.MLPClassifier(3, solver="sgd", momentum=0, shuffle=False, warm_start=True)])
+def test_a_run_continues_from_a_fitted_estimator(estimator):
+    estimator = base.clone(estimator)
+    client = parley.sklearn.client(estimator, X, Y, held_out=0)
+    before = parley.sklearn.read(estimator.fit(X, Y))
+    trained = parley.run(client, clients=1, rounds=1, run="seed: 1\n").parameters
+    np.testing.assert_equal(parley.sklearn.read(estimator), before)
+    order = np.random.default_rng(1).permutation(40)
+    for name, values in parley.sklearn.read(estimator.partial_fit(X[order], Y[order])).items():
+        np.testing.assert_allclose(trained[name], values, err_msg=name)
+
+
+def test_an_estimator_that_was_fitted_to_other_data_is_refused():
+    frame = pandas.DataFrame(X, columns=["a", "b"])
+    fitted = linear.SGDClassifier().fit(frame, Y)
+    assert parley.sklearn.client(fitted, frame, np.ones(40)).layout["classes"] == [0, 1]
+    for x, classes, what in ((frame[["b", "a"]], None, "columns"), (X[:, :1], None, "shapes"),
+                             (frame, [0, 1, 2], "classes")):
+        with pytest.raises(ValueError, match=f"have the {what}.*clone"):
+            parley.sklearn.client(fitted, x, Y, classes=classes)
+
+
+@pytest.mark.parametrize("estimator, y", [(networks.MLPRegressor(), X @ [[1, 2, 0], [0, 1, -1]]),
+                                          (networks.MLPClassifier(), (X > 0).astype(int))])
+def test_a_network_may_have_several_outputs(estimator, y):
+    estimator = base.clone(estimator).set_params(learning_rate_init=0.02, alpha=0)
+    run = parley.run(parley.sklearn.client(estimator, X, y, held_out=0), clients=2, rounds=60)
+    client = parley.sklearn.client(estimator, X, y, held_out=0.99)
+    parley.sklearn.write(estimator, run.parameters)
+    assert estimator.predict(X).shape == y.shape and estimator.score(X, y) > 0.95
+    loss = call(client, "evaluate", parameters=run.parameters).metrics["loss"]
+    own = estimator.partial_fit(X, y).loss_  # For a regressor, it is half the squared error.
+    assert loss == pytest.approx(own if base.is_classifier(estimator) else 2 * own)
+
+
+@pytest.mark.skipif("loss" not in networks.MLPRegressor().get_params(),
+                    reason="PyTorch is not installed, nor the scikit-learn that comes with it")
+def test_a_poisson_network_reports_its_loss():
+    estimator, counts = networks.MLPRegressor(loss="poisson", alpha=0), np.arange(40) % 4
+    client = parley.sklearn.client(estimator, X, counts, held_out=0.99)
+    loss = call(client, "evaluate").metrics["loss"]
+    parley.sklearn.write(estimator, client.parameters)
+    assert loss == pytest.approx(estimator.partial_fit(X, counts).loss_)
+
+
+def test_a_site_must_have_the_columns_of_the_client_that_starts_the_run(both):
     frame = pandas.DataFrame(X, columns=["a", "b"])
     start, other = (parley.sklearn.client(linear.SGDClassifier(), x, Y)
                     for x in (frame, frame[["b", "a"]]))
-
-    def connect(address):
-        clients.start(other, address)
-        assert "columns differ" in str(clients.join())
-        clients.start(start, address)
-
-    assert parley.serve(start=start, clients=1, rounds=1, listen="127.0.0.1:0",
-                        folder=tmp_path / "run", on_listening=connect).rounds == 1
+    with pytest.raises(RuntimeError, match="columns differ"):
+        parley.serve(start=start, clients=1, rounds=1, listen="127.0.0.1:0",
+                     on_listening=lambda address: both.start(other, address))
+    assert "columns differ" in str(both.join())
 
 
 def test_sites_whose_classes_or_columns_differ_are_refused():

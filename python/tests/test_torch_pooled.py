@@ -42,6 +42,17 @@ def test_every_row_counts_once(run):
     assert result.parameters["bias"].item() == pytest.approx(intercept, abs=0.08)
 
 
+@pytest.mark.parametrize("run", ["", "gossip {}"])
+def test_the_run_states_that_clients_with_epochs_take_unequal_steps(run):
+    def train(run, **options):
+        clients = [client_of(nn.Linear(1, 1), x, y, **options) for x, y in unequal_sites()]
+        return parley.run(clients, rounds=2, run=run + "\n", simulate=True)
+
+    assert train(run).config.equal_steps and not train(run, epochs=2).config.equal_steps
+    with pytest.raises(ValueError, match="sets equal_steps, but .* the argument epochs"):
+        train(run + " equal_steps: true", epochs=2)
+
+
 def test_the_loss_without_an_evaluation_is_that_of_the_shared_model():
     sites = unequal_sites()
     clients = [client_of(nn.Linear(1, 1), x, y, step=0.2) for x, y in sites]

@@ -1,6 +1,9 @@
 """parley.torch.client with SCAFFOLD, gossip, remote coordinators and loaders with workers."""
 
+import gc
 import multiprocessing
+import tempfile
+import weakref
 
 import numpy as np
 import pytest
@@ -103,3 +106,25 @@ def test_a_loader_with_workers_gives_the_same_model(count, simulate):
         return result.parameters["weight"]
 
     np.testing.assert_array_equal(run(num_workers=1, persistent_workers=True, timeout=60), run())
+
+
+@pytest.mark.parametrize("simulate", [False, True])
+def test_a_run_leaves_nothing_of_a_loaders_persistent_workers(simulate, tmp_path, monkeypatch):
+    """A process that is forked later would collect a leftover loader, and print errors."""
+    def client():
+        loader = data.DataLoader(ROWS, 8, True, num_workers=1, persistent_workers=True)
+        loaders.add(loader)
+        return parley.torch.client(nn.Linear(4, 3), nn.CrossEntropyLoss(), loader)
+
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    loaders, before = weakref.WeakSet(), set(multiprocessing.active_children())
+    gc.disable()
+    try:
+        clients = [client(), client()]
+        parley.run(clients, rounds=1, simulate=simulate)
+        assert set(multiprocessing.active_children()) <= before
+        del clients
+        assert not loaders
+    finally:
+        gc.enable()
+    assert not list(tmp_path.glob("pymp-*"))  # Workers that are killed leave these folders.

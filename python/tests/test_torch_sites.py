@@ -54,6 +54,18 @@ def test_sites_that_differ_stop_the_run(serve: Any, clients: Any, text: str,
     assert all(clients.join().values())
 
 
+@pytest.mark.parametrize("gossip, native", [(None, True), (None, False), ("ring", True)])
+def test_a_site_that_differs_from_the_starting_client_stops_the_run(
+        clients: Any, gossip: str | None, native: bool) -> None:
+    def connect(address: str) -> None:
+        clients.start(site("south", seed=1), address, native=native)
+        assert "frozen weights differ" in str(clients.join())
+
+    with pytest.raises(RuntimeError, match="south: .*frozen weights differ"):
+        parley.serve(start=site("start"), clients=2, rounds=2, gossip=gossip,
+                     listen="127.0.0.1:0", on_listening=connect)
+
+
 @pytest.mark.parametrize("travel", [False, True])
 def test_frozen_weights_that_are_equal_or_travel_cause_no_warning(
         serve: Any, clients: Any, caplog: Any, travel: bool) -> None:

@@ -81,7 +81,7 @@ def test_the_lora_example(arguments, tmp_path, monkeypatch):
     run, model = names["run"], names["model"].eval()
     assert run.rounds == 5 and run.config.HasField("gossip") == bool(arguments)
     sent = [tensor.name for tensor in run.config.model.custom.spec.tensors]
-    assert len(sent) == 2 and all("lora_" in name for name in sent)
+    assert len(sent) == 6 and all("lora_" in name for name in sent)  # with Adam's moments
     batch = data.default_collate(names["test"].dataset)
     loss = model(**batch).loss.item()
     if not arguments:  # gossip evaluates each peer's own model

@@ -1,6 +1,7 @@
 #include "tools/cli/local/hosted_clients.h"
 
 #include <algorithm>
+#include <cstdint>
 #include <cstdlib>
 #include <functional>
 #include <memory>
@@ -21,6 +22,7 @@
 #include "common/base/log.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
+#include "common/features/client_features.h"
 #include "common/files/file_io.h"
 #include "server/program/local_clients.h"
 #include "server/store/run_store.h"
@@ -49,6 +51,7 @@ class HostedClients final : public LocalClients {
       for (int part = 0; part < parts; ++part)
         described_.add_client()->set_name(ClientNameOf(part, parts));
     }
+    if (!is_built_in() && !MayBeSurveyed()) features_ = NeededFeatures();
     // Most of these threads only wait for a worker. With a few for each, a busy
     // worker seldom holds up the tasks of a free one.
     const int threads = is_built_in() ? UsableCores() : 4 * workers_.size();
@@ -91,12 +94,32 @@ class HostedClients final : public LocalClients {
 
   bool is_built_in() const { return workers_.size() == 0; }
 
+  // A survey changes the run's settings, and with them its required features.
+  bool MayBeSurveyed() const {
+    return host_.config->privacy().has_dp() ||
+           std::ranges::any_of(described_.client(), [](const auto& client) {
+             return !client.data().empty();
+           });
+  }
+
+  // Returns the features of a session that this run requires. The copies of the
+  // full list would be a quarter of each client's memory.
+  std::vector<std::string> NeededFeatures() const {
+    const std::vector<std::string> own = TrainerIndependentFeatureNames();
+    std::vector<std::string> needed;
+    for (const ClientFeature& feature : RequiredFeatures(*host_.config)) {
+      if (std::ranges::count(own, feature.name) > 0)
+        needed.push_back(feature.name);
+    }
+    return needed;
+  }
+
   SessionDriverOptions OptionsOf(int index) {
     const v1::LocalClients::Client& client = described_.client(index);
     SessionDriverOptions options;
     options.servers = {"coordinator"};
     options.name = client.name();
-    options.incarnation = NewIncarnation();
+    options.incarnation = incarnation_;
     options.software = absl::StrCat("parley ", kVersion, " in this process");
     options.state_folder =
         absl::StrCat(host_.folder, "/clients/", client.name());
@@ -110,6 +133,7 @@ class HostedClients final : public LocalClients {
     options.labels.insert(client.labels().begin(), client.labels().end());
     options.trainer_features.emplace(client.features().begin(),
                                      client.features().end());
+    options.only_features = features_;
     options.evaluate_only = !client.trains();
     options.train_only = !client.evaluates();
     options.own_data = client.data();
@@ -126,13 +150,14 @@ class HostedClients final : public LocalClients {
   absl::StatusOr<std::unique_ptr<Trainer>> MakeTrainerOf(
       int index, const v1::RunConfig& config, std::optional<int32_t> part) {
     if (is_built_in()) return MakeConfigTrainer(config, part, /*own_data=*/"");
-    return workers_.MakeTrainer(index, described_.client(index).portable(),
-                                config);
+    return workers_.MakeTrainer(index, described_.client(index), config);
   }
 
   absl::Status AddClient(int index) {
     SessionDriverOptions options = OptionsOf(index);
-    PARLEY_RETURN_IF_ERROR(MakeFolders(options.state_folder));
+    // Creating a folder waits for the disk, and most scripts keep no state.
+    if (is_built_in() || peer_work_)
+      PARLEY_RETURN_IF_ERROR(MakeFolders(options.state_folder));
     Client& client = clients_.emplace_back();
     client.transport = network_->MakeTransport(options.name);
     if (peer_work_) {
@@ -197,7 +222,9 @@ class HostedClients final : public LocalClients {
 
   v1::LocalClients described_;
   WorkerPool workers_;
+  const uint64_t incarnation_ = NewIncarnation();
   Host host_;
+  std::optional<std::vector<std::string>> features_;  // Unset means all.
   std::optional<ThreadPool> session_work_;
   std::optional<ThreadPool> peer_work_;
   std::optional<LocalNetwork> network_;

@@ -9,23 +9,27 @@
 #include "client/program/bridge_trainer.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "google/protobuf/util/message_differencer.h"
 
 namespace parley {
 
 // Begins the run at a worker when that worker first takes one of its tasks.
 class WorkerPool::PooledTrainer final : public Trainer {
  public:
-  PooledTrainer(WorkerPool* pool, int client, bool portable,
-                v1::RunConfig config)
+  PooledTrainer(WorkerPool* pool, int client,
+                const v1::LocalClients::Client& described,
+                std::shared_ptr<const v1::RunConfig> config)
       : pool_(*pool),
         client_(client),
-        portable_(portable),
+        portable_(described.portable()),
+        is_copy_(described.is_copy()),
         config_(std::move(config)),
         trainers_(pool->size()) {}
 
   absl::Status Begin(const TrainerStart& start) override {
     spec_ = &start.spec;
     state_folder_ = start.state_folder;
+    if (is_copy_ && start.initial == nullptr) return absl::OkStatus();
     return BeginAt(home(), start.initial);
   }
 
@@ -46,7 +50,7 @@ class WorkerPool::PooledTrainer final : public Trainer {
 
   absl::Status BeginAt(int worker, ParameterVector* initial) {
     std::unique_ptr<Trainer> trainer = MakeBridgeTrainer(
-        pool_.workers_[worker].bridge.get(), config_, client_);
+        pool_.workers_[worker].bridge.get(), *config_, client_);
     PARLEY_RETURN_IF_ERROR(trainer->Begin({*spec_, state_folder_, initial}));
     trainers_[worker] = std::move(trainer);
     return absl::OkStatus();
@@ -84,7 +88,8 @@ class WorkerPool::PooledTrainer final : public Trainer {
   WorkerPool& pool_;
   const int client_;
   const bool portable_;
-  const v1::RunConfig config_;
+  const bool is_copy_;
+  const std::shared_ptr<const v1::RunConfig> config_;
   const ParameterSpec* spec_ = nullptr;  // The session's, which outlives this.
   std::string state_folder_;
   std::vector<std::unique_ptr<Trainer>> trainers_;  // By worker; may be null.
@@ -96,12 +101,24 @@ WorkerPool::WorkerPool(const v1::LocalClients& clients)
     workers_.push_back({Bridge::ToChild(worker.socket(), worker.process())});
 }
 
-std::unique_ptr<Trainer> WorkerPool::MakeTrainer(int client, bool portable,
-                                                 const v1::RunConfig& config) {
+std::unique_ptr<Trainer> WorkerPool::MakeTrainer(
+    int client, const v1::LocalClients::Client& described,
+    const v1::RunConfig& config) {
   // Such a task makes a call for each step, and those take turns on the bridge.
   if (ProtectsRows(config))
     return MakeBridgeTrainer(BridgeOf(client), config, client);
-  return std::make_unique<PooledTrainer>(this, client, portable, config);
+  return std::make_unique<PooledTrainer>(this, client, described,
+                                         Share(config));
+}
+
+std::shared_ptr<const v1::RunConfig> WorkerPool::Share(
+    const v1::RunConfig& config) {
+  MutexLock lock(mu_);
+  if (config_ == nullptr ||
+      !google::protobuf::util::MessageDifferencer::Equals(*config_, config)) {
+    config_ = std::make_shared<const v1::RunConfig>(config);
+  }
+  return config_;
 }
 
 int WorkerPool::Acquire(std::optional<int> wanted) {

@@ -27,8 +27,9 @@ class WorkerPool {
     return workers_[client % size()].bridge.get();
   }
   // The trainer's calls block until a worker is free. It borrows the pool.
-  std::unique_ptr<Trainer> MakeTrainer(int client, bool portable,
-                                       const v1::RunConfig& config);
+  std::unique_ptr<Trainer> MakeTrainer(
+      int client, const v1::LocalClients::Client& described,
+      const v1::RunConfig& config);
 
  private:
   class PooledTrainer;
@@ -44,11 +45,14 @@ class WorkerPool {
   // index.
   int Acquire(std::optional<int> wanted);
   void Release(int worker);
+  // Returns a copy of `config` that all trainers with equal settings share.
+  std::shared_ptr<const v1::RunConfig> Share(const v1::RunConfig& config);
 
   std::vector<Worker> workers_;
   Mutex mu_;
   CondVar released_;
   std::vector<bool> is_busy_ GUARDED_BY(mu_);
+  std::shared_ptr<const v1::RunConfig> config_ GUARDED_BY(mu_);  // The latest.
 };
 
 }  // namespace parley
