@@ -149,6 +149,13 @@ def echo(message, context=None):
     return {"arrays": message.content["arrays"], "metrics": MetricRecord({"num-examples": 1})}
 
 
+def test_a_shared_client_object_is_refused_before_any_worker_starts(monkeypatch):
+    monkeypatch.setattr(os, "fork", lambda: pytest.fail("a worker was forked"))
+    shared = Drifting(0)
+    with pytest.raises(ValueError, match="cannot share one Flower client object"):
+        parley.run([parley.flower.client(shared) for _ in range(2)], rounds=1)
+
+
 @pytest.mark.parametrize("form", ["NumPyClient", "Client", "client_fn", "ClientApp"])
 def test_each_form_of_client_gives_the_model_of_flowers_fedavg(form):
     wrap = parley.flower.client

@@ -1,12 +1,14 @@
 """parley.run() gives the result of separate client processes, whatever its number of workers."""
 
 import os
+import pathlib
 import threading
 
 import numpy as np
 import pytest
 
 import parley
+from parley import _pool
 
 START = {"w": np.zeros(3)}
 X = np.random.default_rng(1).normal(size=(60, 3))
@@ -18,6 +20,7 @@ def in_a_new_folder(tmp_path, monkeypatch):
 
 
 def use_cores(monkeypatch, cores):
+    monkeypatch.setattr(_pool, "_CPU_QUOTA", pathlib.Path("cpu.max"))
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: range(cores))
 
 
@@ -68,6 +71,18 @@ def test_more_clients_than_may_wait_to_register_share_the_workers(monkeypatch, t
     run = parley.run(train, start=START, clients=1201, rounds=1)
     np.testing.assert_allclose(run.parameters["w"], 600)
     assert len(list(tmp_path.glob("process-*"))) == 2
+
+
+@pytest.mark.parametrize("quota, workers", [("150000", 2), ("900000", 4), ("max", 4)])
+def test_a_containers_cpu_quota_limits_the_workers(monkeypatch, tmp_path, quota, workers):
+    def train(parameters, task):
+        (tmp_path / f"process-{os.getpid()}").touch()
+        return parley.Update({"w": parameters["w"] + task.part}, 1)
+
+    use_cores(monkeypatch, 4)
+    (tmp_path / "cpu.max").write_text(f"{quota} 100000\n")
+    parley.run(train, start=START, clients=8, rounds=1)
+    assert len(list(tmp_path.glob("process-*"))) == workers
 
 
 def test_each_function_of_a_list_keeps_its_own_memory(monkeypatch):

@@ -65,6 +65,14 @@ class RunResumeTest(GuardTest):
     def test_with_state_at_the_clients(self):
         self.check_resumes(RUN + "aggregation { scaffold {} }")
 
+    def test_a_refused_resumption_prints_no_earlier_result(self):
+        self.write("run.textproto", RUN)
+        self.assertIn("finished", self.call("parley run run.textproto --set stop.rounds=2").stdout)
+        done = self.call("parley run --resume runs/run-1 --set stop.rounds=4 --set seed=7")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("seed", done.stdout)
+        self.assertNotIn("finished", done.stdout)
+
     def test_refusals(self):
         self.write("run.textproto", RUN.replace("checkpoints { every: 7 }",
                                                 "gossip { topology { ring {} } }"))
