@@ -42,6 +42,7 @@ class AnalysisSites {
                                  v1::RunConfig config) const;
 
   bool are_files() const { return !files_.empty(); }
+  const std::vector<std::string>& files() const { return files_; }
   bool keeps_result() const { return !are_files() || !folder_.empty(); }
   const AdminTarget& queue() const {
     return queue_;

@@ -14,6 +14,7 @@
 #include "modules/statistics/cli/plan_advice.h"
 #include "modules/statistics/cli/validation_run.h"
 #include "modules/statistics/report/sections.h"
+#include "modules/tables/cli/unlabelled_rows.h"
 #include "modules/tables/survey/provenance.h"
 #include "tools/shared/command.h"
 
@@ -58,6 +59,8 @@ absl::StatusOr<Json> Validate(const std::string& model,
         const SavedModel saved,
         SavedModel::Read(RunPlace::Named(model, sites.queue())));
     PARLEY_RETURN_IF_ERROR(ValidateSavedModel(saved, what.label, config));
+    for (const std::string& file : sites.files())
+      PARLEY_RETURN_IF_ERROR(CheckPredictionInputs(config, {file, ""}));
   }
   sites.factors().AddLevelsOfModels(asked, config);
   PARLEY_ASSIGN_OR_RETURN(const RunPlace place, sites.Run(config));

@@ -114,9 +114,9 @@ absl::StatusOr<Describer> Describer::Create(
         "data.columns"));
   }
   if (options.secure) {
-    // Four counts and SizeSums for each column, one for each decade, and
+    // Five counts and SizeSums for each column, one for each decade, and
     // room for too many classes and groups.
-    question.set_chunks(8 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
+    question.set_chunks(9 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
                         4 * kMaxDescribedClasses *
                             SketchChunks(kMaxLevelBytes));
   }

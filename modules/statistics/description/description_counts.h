@@ -82,6 +82,7 @@ enum class Counted : char {
   kHasDecade = 'E',  // The index is DecadeOf(longest time) + kMaxDecade.
   // With a secure sum. The stratum is the place in SizeSums.
   kHasSize = 'Z',
+  kHasOnlyZeros = 'N',  // With a secure sum.
   // So does the answer to LEVELS.
   kHasLevel = 'L',
   // Counts sites too, beside kHasClass, kHasGroup, kHasLevel and, unless

@@ -88,6 +88,25 @@ Warnings CompareSummedSites(const v1::DescribeQuestion& question,
     SizeSums sizes;
     for (int k = 0; k < std::ssize(sizes); ++k)
       sizes[k] = kinds.Get(Counted::kHasSize, column, k);
+    const std::string shown = Printable(name);
+    const auto sign = [&](const auto&... text) -> Warnings {
+      return {PublicWarning(kSitesDisagree, name, "column ", shown, text...,
+                            HowToConfirm(shown))};
+    };
+    // The second sum counts the sites whose values are all far above 0.
+    if (kinds.Get(Counted::kHasOnlyZeros, column) > 0 && sizes[1] > 0) {
+      return sign(
+          " is 0 in every row at a site, unlike at others; if it was "
+          "not measured, that site can read its file as "
+          "csv:FILE,replace=",
+          shown, ":0=NA");
+    }
+    // A site with dates states no size.
+    if (kinds.Get(Counted::kHasDates, column) > 0 && sizes[0] > 0) {
+      return sign(
+          " has dates at some sites, and what may be their serial "
+          "numbers at others; export all as dates, such as 2026-12-23");
+    }
     return CheckSizes(name, sizes);
   }
   const StringCounts levels = kinds.Texts(Counted::kHasLevel, column);

@@ -96,6 +96,12 @@ SizeSums SizeOfColumn(const SiteColumn& column, int64_t min_rows) {
              : SizeOfMeasurement(count, sum, squares);
 }
 
+bool HasOnlyZeros(const SiteColumn& column, int64_t min_rows) {
+  return std::ranges::count(column.numbers(), 0) >=
+             std::max<int64_t>(min_rows, 20) &&
+         !column.has_texts() && !column.HasMoreValuesThan(1);
+}
+
 // Returns 1 for an event, 0 for a censoring, and another number for an error.
 double EventIn(const SiteColumn& target, int64_t row) {
   if (target.text(row) == nullptr) return target.number(row);
@@ -330,6 +336,8 @@ class SiteDescriber {
           pooled_ ? SizeOfColumn(*column, min_rows_) : SizeSums();
       for (int k = 0; k < std::ssize(sizes); ++k)
         out_.Add(Counted::kHasSize, i, k, sizes[k]);
+      out_.Add(Counted::kHasOnlyZeros, i, 0,
+               pooled_ && HasOnlyZeros(*column, min_rows_));
     }
     NameLevels(Counted::kHasClass, 0, by_);
     if (!options_.by.empty()) {

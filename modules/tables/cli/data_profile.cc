@@ -22,6 +22,7 @@
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/table_summarizer.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "tools/shared/progress.h"
 
 namespace parley {
@@ -47,12 +48,17 @@ void DoubtTexts(const v1::ColumnSummary& column, const std::string& example,
                      ", which count as text because they lack the century; "
                      "export them as 2026-12-23"));
   }
-  if (column.texts() == 0 || column.numbers() < column.texts()) return;
-  doubts.push_back(absl::StrCat(
-      "column ", column.name(), " has ", column.numbers(), " numbers and ",
-      column.texts(), " non-numeric values, such as ", example,
-      "; correct them, or if they are categories, declare the "
-      "column as text in the run file's data.prepare"));
+  int64_t numbers = column.numbers();
+  // Among words, No is a word too.
+  for (const v1::TextCount& value : column.text()) {
+    if (TruthOf(value.text())) numbers -= value.rows();
+  }
+  if (column.texts() == 0 || numbers < column.texts()) return;
+  doubts.push_back(
+      absl::StrCat("column ", column.name(), " has ", numbers, " numbers and ",
+                   column.texts(), " non-numeric values, such as ", example,
+                   "; correct them, or if they are categories, declare the "
+                   "column as text in the run file's data.prepare"));
 }
 
 void CountLabels(const SourceTargets& targets, DataProfile* profile) {
@@ -201,13 +207,18 @@ std::string TableOf(const DataProfile& profile) {
 }
 
 std::string WarningsOf(const std::vector<DataProfile>& profiles) {
+  std::string text;
   std::map<absl::string_view, std::vector<ClientColumn>> columns;
   for (const DataProfile& profile : profiles) {
+    for (const Warning& sign :
+         SignsInWholeTable(profile.source).value_or(Warnings())) {
+      absl::StrAppend(&text, "# warning: ", Shown(profile.source.path), ": ",
+                      sign.text, "\n");
+    }
     for (const v1::ColumnSummary& column : profile.columns) {
       columns[column.name()].push_back({profile.source.path, &column});
     }
   }
-  std::string text;
   for (const auto& [name, files] : columns) {
     v1::PreparedColumn as;
     for (const ClientColumn& file : files) {

@@ -37,8 +37,8 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source);
 // Returns the profile as a table whose lines begin with "#".
 std::string TableOf(const DataProfile& profile);
 
-// Returns the warnings of CheckSites for the files, as lines that begin with
-// "#".
+// Returns the signs of bad data in and between the files, as lines that begin
+// with "#".
 std::string WarningsOf(const std::vector<DataProfile>& profiles);
 
 }  // namespace parley

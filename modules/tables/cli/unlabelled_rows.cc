@@ -20,9 +20,10 @@
 #include "common/setup/sources.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/csv/csv_rows.h"
-#include "modules/tables/prepare/foreign_values.h"
+#include "modules/tables/question/column_model.h"
 #include "modules/tables/question/question.h"
 #include "modules/tables/sources/table_file.h"
+#include "modules/tables/survey/data_warnings.h"
 
 namespace parley {
 namespace {
@@ -67,16 +68,16 @@ std::string InputLine(const CsvRows& rows) {
   return line;
 }
 
-void LogDoubts(const std::string& path, const CsvRows& rows,
-               const ForeignValues& foreign) {
+void LogUnusedEdits(const std::string& path, const CsvRows& rows) {
   for (const Warning& one : rows.UnusedEdits())
     LogWarning(path, ": ", one.text);
-  for (const std::string& one : foreign.Warnings()) LogWarning(path, ": ", one);
 }
 
 template <typename T>
-absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
-                               bool alone, TakeRows<T> take) {
+absl::Status ReadUnlabelledCsv(const v1::RunConfig& run,
+                               const DataToPredict& data, TakeRows<T> take) {
+  PARLEY_ASSIGN_OR_RETURN(CsvOptions csv,
+                          ReadCsvArgument(data.data, data.target));
   PARLEY_RETURN_IF_ERROR(AskEveryRow(run, csv));
   csv.maker = MakerOf(run);
   // Training leaves out a row that lacks a variable of the formula, also with
@@ -103,12 +104,11 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
                                ? csv.maker->features()
                                : static_cast<int64_t>(layout.features.size());
   PARLEY_RETURN_IF_ERROR(CheckFacts(run, features, 0));
+  if (!data.is_unfamiliar) PARLEY_RETURN_IF_ERROR(CheckRowsToPredict(csv, run));
   UnlabelledRows<T> some;
   some.style = StyleOfInput(layout);
-  if (!alone) some.header = InputHeader(csv, layout);
+  if (!data.alone) some.header = InputHeader(csv, layout);
 
-  const bool prepared = !run.data().prepare().prepared().empty();
-  ForeignValues foreign(run.data());
   std::vector<T> dense;
   std::vector<double> row(features + durations);
   const std::vector<T> targets(kRowsAtOnce, T{1});
@@ -125,12 +125,11 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) {
-      LogDoubts(csv.path, rows, foreign);
+      LogUnusedEdits(csv.path, rows);
       return hand_over();
     }
     for (size_t i = 0; i < layout.features.size(); ++i) {
       const TableCell cell = rows.row()[layout.features[i]];
-      if (prepared) foreign.Add(i, cell);
       const auto& maker = cell.WithNone(false).missing() ? strict : csv.maker;
       const char* const wrong =
           maker ? maker->Make(i, cell, row.data()) : cell.ToNumber(row[i]);
@@ -148,7 +147,7 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
       }
     }
     dense.insert(dense.end(), row.begin(), row.end());
-    some.lines.push_back(alone ? "" : InputLine(rows));
+    some.lines.push_back(data.alone ? "" : InputLine(rows));
     if (some.lines.size() == kRowsAtOnce) PARLEY_RETURN_IF_ERROR(hand_over());
   }
 }
@@ -237,22 +236,34 @@ std::optional<ImageFolderOptions> PicturesOf(const std::string& data) {
   return std::nullopt;
 }
 
-absl::Status WritePredictionColumn(
-    const v1::RunConfig& run, const v1::Data& trained,
-    const DataToPredict& data,
-    absl::FunctionRef<absl::Status(absl::string_view)> write) {
+absl::Status CheckPredictionInputs(const v1::RunConfig& run,
+                                   const DataToPredict& data) {
   PARLEY_ASSIGN_OR_RETURN(CsvOptions csv,
                           ReadCsvArgument(data.data, data.target));
-  PARLEY_RETURN_IF_ERROR(AskEveryRow(run, csv));
+  PARLEY_RETURN_IF_ERROR(ApplyQuestion(run, csv));
+  PARLEY_ASSIGN_OR_RETURN(
+      const v1::ColumnModel model,
+      DecodeColumnModel(run.data().derive().rbegin()->model()));
   const auto [prediction, call] = csv.derived.back();
-  csv.columns = {prediction};
-  // The model's inputs become columns too, to be compared with its training
-  // data.
-  for (int i = 0; i < trained.prepare().prepared_size(); ++i) {
+  csv.derived.pop_back();
+  csv.required.clear();
+  csv.without_target = csv.by_name = true;
+  // The model's inputs become the features.
+  for (int i = 0; i < model.run().data().prepare().prepared_size(); ++i) {
     csv.columns.push_back(absl::StrCat(prediction, " input ", i));
     csv.derived.emplace_back(csv.columns.back(), call.args[i]);
   }
-  ForeignValues foreign(trained);
+  return CheckRowsToPredict(csv, model.run());
+}
+
+absl::Status WritePredictionColumn(
+    const v1::RunConfig& run, const DataToPredict& data,
+    absl::FunctionRef<absl::Status(absl::string_view)> write) {
+  PARLEY_RETURN_IF_ERROR(CheckPredictionInputs(run, data));
+  PARLEY_ASSIGN_OR_RETURN(CsvOptions csv,
+                          ReadCsvArgument(data.data, data.target));
+  PARLEY_RETURN_IF_ERROR(AskEveryRow(run, csv));
+  csv.columns = {csv.derived.back().first};
   csv.by_name = true;
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
   const CsvLayout& layout = rows.layout();
@@ -265,8 +276,6 @@ absl::Status WritePredictionColumn(
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
     line = data.alone ? "" : InputLine(rows);
-    for (size_t i = 1; i < layout.features.size(); ++i)
-      foreign.Add(i - 1, rows.row()[layout.features[i]]);
     double value = 0;
     if (rows.row()[layout.features[0]].ToNumber(value)) {
       AddCell(style, "NA", &line);
@@ -275,7 +284,7 @@ absl::Status WritePredictionColumn(
       AddCell(style, value, &line, std::numeric_limits<double>::digits10);
     }
   }
-  LogDoubts(csv.path, rows, foreign);
+  LogUnusedEdits(csv.path, rows);
   if (unknown > 0) {
     LogWarning(csv.path, ": the prediction is NA in ", unknown,
                unknown == 1 ? " row" : " rows",
@@ -292,9 +301,7 @@ absl::Status ReadUnlabelled(const v1::RunConfig& run, const DataToPredict& data,
   }
   const auto form = ReadOwnDataForm(data.data);
   if (!form.ok() || std::holds_alternative<CsvOptions>(*form)) {
-    PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv,
-                            ReadCsvArgument(data.data, data.target));
-    return ReadUnlabelledCsv<T>(run, csv, data.alone, take);
+    return ReadUnlabelledCsv<T>(run, data, take);
   }
   DataSource source;
   source.kind = *form;

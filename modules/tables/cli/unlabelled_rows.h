@@ -29,7 +29,8 @@ std::optional<ImageFolderOptions> PicturesOf(const std::string& data);
 struct DataToPredict {
   std::string data;
   std::string target;
-  bool alone = false;  // omit the input columns from the output
+  bool alone = false;          // omit the input columns from the output
+  bool is_unfamiliar = false;  // It is meant to differ from the model's data.
 };
 
 template <typename T>
@@ -45,18 +46,24 @@ struct UnlabelledRows {
 
 // Calls `take` with up to kRowsAtOnce rows at a time, which are valid only
 // during the call. The last call for a CSV file may have no rows. Returns
-// InvalidArgument if the data does not fit the model, or an error from `take`.
+// InvalidArgument if the data does not fit the model or has a strong sign of
+// bad data, or an error from `take`.
 template <typename T>
 absl::Status ReadUnlabelled(
     const v1::RunConfig& run, const DataToPredict& data,
     absl::FunctionRef<absl::Status(const UnlabelledRows<T>&)> take);
 
-// Passes `write` a CSV header and a line for each row of a table: the input
-// columns, and the number in the last derived column of `run` or NA. That is a
-// call of predict(), whose model has prepared its inputs as in `trained`.
+// In the following two, the last derived column of `run` calls predict().
+
+// Returns InvalidArgument if the model's inputs have a strong sign of bad data
+// in the rows of the table `data` that pass the run's filter.
+absl::Status CheckPredictionInputs(const v1::RunConfig& run,
+                                   const DataToPredict& data);
+
+// Checks the inputs, and passes `write` a CSV header and a line for each row of
+// a table: the input columns, and the prediction or NA.
 absl::Status WritePredictionColumn(
-    const v1::RunConfig& run, const v1::Data& trained,
-    const DataToPredict& data,
+    const v1::RunConfig& run, const DataToPredict& data,
     absl::FunctionRef<absl::Status(absl::string_view)> write);
 
 }  // namespace parley

@@ -356,9 +356,9 @@ void TablesModule::AddTo(SessionHooks& hooks) {
                  : WithCause(Marked(sign, kPublicMark), v1::Cause::NO_ROWS);
     };
     PARLEY_RETURN_IF_ERROR(stops(CheckOwnAgainstPooled(spec, config)));
-    // A site with a budget has not even started with such a table. At others,
-    // the verdict is the same for all private runs, and names nothing in the
-    // table.
+    // A site with a budget has not even started with such a table. Another one
+    // would name the sign in any run that is not private. The verdict is of the
+    // whole table, and a private run has no SQL, so no run can influence it.
     if (const absl::Status sign =
             config.privacy().has_dp() && config.data().has_prepare()
                 ? CheckWholeTable(spec)

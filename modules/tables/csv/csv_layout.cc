@@ -47,6 +47,21 @@ size_t CountNames(const CsvRow& header) {
   return split_wrongly ? 1 : header.fields.size();
 }
 
+// Returns the sample whose likely header has the most names, or null if all are
+// empty.
+const CsvSample* WidestSample(const std::vector<CsvSample>& samples) {
+  const CsvSample* widest = nullptr;
+  size_t most = 0;
+  for (const CsvSample& sample : samples) {
+    if (sample.rows.empty()) continue;
+    const size_t names = CountNames(sample.rows[GuessCsvHeader(sample.rows)]);
+    if (names <= most) continue;
+    widest = &sample;
+    most = names;
+  }
+  return widest;
+}
+
 class Finder {
  public:
   explicit Finder(const CsvOptions& options) : options_(options) {}
@@ -189,7 +204,7 @@ class Finder {
           sample_ = std::move(sample);
         }
       }
-      if (at == sample_.rows.size()) return NoTarget(std::move(samples));
+      if (at == sample_.rows.size()) return NoTarget(samples);
     }
     DropRepeatedHeaders(at);
     const CsvRow& header = sample_.rows[at];
@@ -262,18 +277,10 @@ class Finder {
   // Chooses the separator that yields the most columns, if no name is known.
   absl::StatusOr<size_t> GuessNames() {
     PARLEY_ASSIGN_OR_RETURN(std::vector<CsvSample> samples, ReadSamples());
-    size_t most = 0, at = 0;
-    for (CsvSample& sample : samples) {
-      if (sample.rows.empty()) continue;
-      const size_t header = GuessCsvHeader(sample.rows);
-      const size_t columns = CountNames(sample.rows[header]);
-      if (columns <= most) continue;
-      most = columns;
-      at = header;
-      sample_ = std::move(sample);
-    }
-    if (most == 0) return NoTarget(std::move(samples));
-    return at;
+    const CsvSample* const widest = WidestSample(samples);
+    if (widest == nullptr) return NoTarget(samples);
+    sample_ = *widest;
+    return GuessCsvHeader(sample_.rows);
   }
 
   static std::string First(const CsvRow& row) {
@@ -309,19 +316,11 @@ class Finder {
   }
 
   // Reports a missing target, using the separator that yields the most names.
-  absl::Status NoTarget(std::vector<CsvSample> samples) const {
-    const CsvSample* best = nullptr;
-    size_t at = 0, most = 0;
-    for (const CsvSample& sample : samples) {
-      if (sample.rows.empty()) continue;
-      const size_t header = GuessCsvHeader(sample.rows);
-      if (CountNames(sample.rows[header]) <= most) continue;
-      best = &sample;
-      at = header;
-      most = CountNames(sample.rows[header]);
-    }
+  absl::Status NoTarget(const std::vector<CsvSample>& samples) const {
+    const CsvSample* const best = WidestSample(samples);
+    const size_t at = best == nullptr ? 0 : GuessCsvHeader(best->rows);
     // Quotes look misplaced with any separator but the file's own.
-    if (most <= 1) {
+    if (best == nullptr || CountNames(best->rows[at]) <= 1) {
       for (const CsvSample& sample : samples) {
         PARLEY_RETURN_IF_ERROR(sample.wrong);
       }

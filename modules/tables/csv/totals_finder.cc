@@ -5,6 +5,8 @@
 #include <cmath>
 #include <set>
 
+#include "absl/strings/ascii.h"
+
 namespace parley {
 namespace {
 
@@ -40,11 +42,19 @@ bool TotalsFinder::Equals(double x, Sum sum, bool is_whole,
 bool TotalsFinder::NeedsVerdict(Row row) {
   bool stands_out = watched_.empty() || follows_totals_;
   for (const size_t i : watched_) {
-    const size_t digits = WholeDigits(FieldAt(row, i), decimal_);
-    if (digits >= columns_[i].digits + 2) {
+    Column& column = columns_[i];
+    const absl::string_view field = FieldAt(row, i);
+    const size_t digits = WholeDigits(field, decimal_);
+    // A mean has more decimals than rounded values.
+    const bool is_long =
+        column.length < 10 && field.size() >= column.length + 2;
+    const bool is_gap = column.is_numeric && column.is_complete &&
+                        (field.empty() || !absl::ascii_isdigit(field.back()));
+    if (digits >= column.digits + 2 || is_long || is_gap) {
       stands_out = true;
     } else {
-      columns_[i].digits = std::max(columns_[i].digits, digits);
+      column.digits = std::max(column.digits, digits);
+      column.length = std::max(column.length, field.size());
     }
   }
   return stands_out;
@@ -106,10 +116,50 @@ TotalsFinder::Verdict TotalsFinder::Judge(Row row) const {
   if (near_sums >= 2 && ordinary == 0) return Verdict::kDoubtful;
   if (matches + means == 0 || (matches == 1 && !has_many_terms) ||
       matches + means < ordinary) {
-    return Verdict::kData;
+    // Further figures, such as the maximum, follow the totals.
+    const bool continues = follows_totals_ && has_gap && numbers.size() >= 2;
+    return continues || HasMeansOrCounts(row, has_gap) ? Verdict::kDoubtfulAtEnd
+                                                       : Verdict::kData;
   }
   return has_gap && matches + means >= 2 ? Verdict::kDoubtful
                                          : Verdict::kDoubtfulAtEnd;
+}
+
+bool TotalsFinder::HasMeansOrCounts(Row row, bool has_gap) const {
+  // The probabilities that a row of data would be as close to all of them.
+  double of_means = 1, of_counts = 1;
+  bool has_means = true, has_counts = true;
+  for (size_t i = 0; i < columns_.size() && (has_means || has_counts); ++i) {
+    const Column& column = columns_[i];
+    const absl::string_view field = FieldAt(row, i);
+    double x = 0;
+    if (!column.is_numeric || column.values < kFewestTerms ||
+        IsMissing(field) || ReadNumber(field, decimal_, x) != nullptr) {
+      continue;
+    }
+    const auto values = static_cast<double>(column.values);
+    const double mean = column.all.total / values;
+    const double deviation =
+        std::sqrt(std::max(0.0, column.squares / values - mean * mean));
+    const size_t decimals =
+        field.size() - std::min(WholeDigits(field, decimal_) + 1, field.size());
+    const double step = std::max(std::pow(0.1, decimals), 1e-4 * deviation);
+    // Most values of a flag or of a skewed column are close to its mean.
+    const bool is_fraction = column.is_whole && x != std::floor(x);
+    const double chance =
+        x == 0 ? 1 : std::min(1.0, (is_fraction ? 1e-3 : 1) * step / deviation);
+    has_means &= std::abs(x - mean) <= 0.51 * step;
+    of_means *= chance;
+    has_counts &= x == values;
+    // A running number that begins with 0 equals the count too.
+    if (x > 2 * column.all.largest) {
+      of_counts *= 1e-5;
+    } else if (x != column.all.largest + 1) {
+      of_counts *= chance;
+    }
+  }
+  const double limit = has_gap ? 0.02 : 2e-4;
+  return (has_means && of_means < limit) || (has_counts && of_counts < limit);
 }
 
 void TotalsFinder::Add(Row row) {
@@ -133,6 +183,8 @@ void TotalsFinder::Add(Row row) {
       sum->terms += x != 0;
     }
     ++column.values;
+    column.squares += x * x;
+    column.length = std::max(column.length, field.size());
     column.is_whole &= x == std::floor(x);
     column.digits = std::max(column.digits, WholeDigits(field, decimal_));
   }

@@ -1,5 +1,5 @@
-// Recognizes a row of totals by its sums, since its label may be in any
-// language.
+// Recognizes a row of totals, means or counts by its numbers, since its label
+// may be in any language.
 #ifndef PARLEY_MODULES_TABLES_CSV_TOTALS_FINDER_H_
 #define PARLEY_MODULES_TABLES_CSV_TOTALS_FINDER_H_
 
@@ -29,9 +29,9 @@ class TotalsFinder {
   explicit TotalsFinder(Decimal decimal) : decimal_(decimal) {}
 
   // Reading all numbers of a large table would be slow, and its totals have
-  // more digits than its values. So the caller may skip a row for which this
-  // returns false, provided that it adds the row before it asks for the next
-  // verdict.
+  // more digits than its values, or a gap. So the caller may skip a row for
+  // which this returns false, provided that it adds the row before it asks for
+  // the next verdict.
   bool NeedsVerdict(Row row);
   Verdict Judge(Row row) const;
   // Adds the next row, which is either data or totals.
@@ -55,11 +55,16 @@ class TotalsFinder {
     bool is_numeric = true, is_whole = true, is_complete = true;
     Sum all, group;
     int64_t values = 0;
+    double squares = 0;
     std::array<double, 2> top = {};  // The values of the first two rows.
     size_t digits = 0;               // The most before the decimal separator.
+    size_t length = 0;               // That of the longest field.
   };
 
   static bool Equals(double x, Sum sum, bool is_whole, int64_t fewest_terms);
+  // Returns whether the numbers of a row are the means, or the counts, of the
+  // rows above it.
+  bool HasMeansOrCounts(Row row, bool has_gap) const;
   bool FirstRowStandsOut() const;
   // Returns whether one of the `top` rows has the sums of all later rows so
   // far.

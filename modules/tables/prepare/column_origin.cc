@@ -63,18 +63,20 @@ std::string ColumnOrigins::FileColumn(const std::string& name) const {
   return origin.is_computed ? "" : Printable(origin.columns.front());
 }
 
-std::string ColumnOrigins::Remedy(const std::string& name,
-                                  absl::string_view options) const {
+std::string ColumnOrigins::Advise(const std::string& name, const char* option,
+                                  std::vector<std::string> values) const {
+  const std::string advice = "; if that is a mistake, correct the file";
   const Origin origin = Find(name);
   if (origin.is_computed) {
-    return absl::StrCat("correct the file's values of ",
+    return absl::StrCat(advice, "'s values of ",
                         Printable(absl::StrJoin(origin.columns, " or ")),
                         ", from which it is computed");
   }
-  return takes_options_
-             ? absl::StrCat("correct the file, or read it as csv:FILE,",
-                            options)
-             : "correct the file";
+  if (!takes_options_) return advice;
+  for (std::string& value : values)
+    value = absl::StrCat(option, "=", FileColumn(name), ":", Printable(value));
+  return absl::StrCat(advice, ", or read it as csv:FILE,",
+                      absl::StrJoin(values, ","));
 }
 
 }  // namespace parley

@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/string_view.h"
 #include "common/data/csv/syntax.h"
 #include "parley/v1/run.pb.h"
 
@@ -24,9 +23,10 @@ class ColumnOrigins {
   // such as ward for factor(ward), or "" if they are computed.
   std::string FileColumn(const std::string& name) const;
 
-  // Returns how to correct the values of `name`, as an imperative clause.
-  // `options` are those of csv:FILE that do it for FileColumn(name).
-  std::string Remedy(const std::string& name, absl::string_view options) const;
+  // Returns the end of a message about `name`, which advises the option
+  // `option`=COLUMN:VALUE for each of `values`, or else what to correct.
+  std::string Advise(const std::string& name, const char* option,
+                     std::vector<std::string> values) const;
 
  private:
   struct Origin {

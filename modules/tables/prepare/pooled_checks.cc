@@ -4,11 +4,11 @@
 #include <cmath>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "common/base/printable.h"
-#include "common/data/csv/codes.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/prepare/garbled_text.h"
+#include "modules/tables/prepare/measurements.h"
+#include "modules/tables/prepare/other_words.h"
 #include "modules/tables/prepare/site_checks.h"
 
 namespace parley {
@@ -75,7 +75,6 @@ struct Vocabularies {
 }  // namespace
 
 SizeSums SizeOfMeasurement(double count, double sum, double squares) {
-  constexpr double kFewestNumbers = 20;
   if (count < kFewestNumbers || !(sum > 0) || !std::isfinite(squares))
     return {};
   const double mean = sum / count;
@@ -101,29 +100,25 @@ Warnings CheckSizes(const std::string& column, const SizeSums& sums) {
   // Among many sites, small differences add up to such a distance.
   if (distance < limit || 4 * std::sqrt(scatter / sites) < limit) return {};
   const std::string name = Printable(column);
+  const double factor = std::exp2(distance / 4);
+  const double mean = std::exp2((total / sites - 400) / 4);
+  // These units differ by an offset, which looks like such a factor.
+  const char* other_remedy = "";
+  if (factor < 3.2 && mean > 36 && mean < 100) {
+    other_remedy = ", but °F needs °C = (°F - 32) / 1.8 in the file";
+  } else if (factor < 3.2 && mean > 12'000 && mean < 48'000) {
+    other_remedy = ", but a date's serial numbers must be exported as dates";
+  }
   return {PublicWarning(
       kSitesDisagree, column, "the means of column ", name, " differ about ",
-      std::llround(std::exp2(distance / 4)),
+      std::llround(factor),
       "-fold between sites, so they may use different units; the site with the "
       "other unit can read its file as csv:FILE,scale=",
-      name, ":FACTOR", HowToConfirm(name))};
+      name, ":FACTOR", other_remedy, HowToConfirm(name))};
 }
 
 int64_t MarkOfWord(const std::string& word) {
   return static_cast<int64_t>(Checksum(word) >> 32);
-}
-
-bool MayBeOtherWords(const std::vector<std::string>& categories,
-                     bool share_others) {
-  return std::ranges::all_of(categories, [&](const std::string& category) {
-    if (const auto number = ValueOfCode(category))
-      return std::abs(*number) <= 2;
-    const std::string last_word =
-        category.substr(category.find_last_of(" _") + 1);
-    const bool is_step = std::ranges::any_of(category, absl::ascii_isdigit) ||
-                         last_word.find_first_not_of("IV") == std::string::npos;
-    return !(is_step && share_others);
-  });
 }
 
 Warnings CheckWords(const std::string& column, const PooledWords& words) {
@@ -149,11 +144,11 @@ Warnings CheckWords(const std::string& column, const PooledWords& words) {
     const int64_t some = lists.SitesWithFirst(words);
     const auto& first = lists.parts[Vocabularies::kFirst].words;
     const auto& second = lists.parts[Vocabularies::kSecond].words;
-    const bool share = !lists.parts[Vocabularies::kShared].words.empty();
-    if (some == 0 || !MayBeOtherWords(first, share) ||
-        !MayBeOtherWords(second, share)) {
-      continue;
-    }
+    const TwoLists two = {first, second,
+                          lists.parts[Vocabularies::kShared].words.size()};
+    const auto others = 2 * some < words.sites ? TwoLists::kMostHaveTheirs
+                                               : TwoLists::kHaveEither;
+    if (some == 0 || two.Judge(others) != TwoLists::kOtherWords) continue;
     return sign(
         QuotedTexts(first), " at ", some, " of the sites, but ",
         QuotedTexts(second),

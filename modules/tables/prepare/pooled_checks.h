@@ -28,17 +28,6 @@ Warnings CheckSizes(const std::string& column, const SizeSums& sums);
 // Each site adds this for each category that it reports.
 int64_t MarkOfWord(const std::string& word);
 
-// Longer lists of categories, such as wards or towns, may well differ between
-// sites.
-inline constexpr size_t kFewCategories = 4;
-
-// Returns whether these categories, which some sites lack, may be other words
-// for theirs. Numbers such as years and doses are not, apart from 0, 1 and 2.
-// If the sites share other categories, nor are steps of a scale, such as T2 or
-// III.
-bool MayBeOtherWords(const std::vector<std::string>& categories,
-                     bool share_others);
-
 // A column's categories at all sites together.
 struct PooledWords {
   std::map<std::string, int64_t> rows;

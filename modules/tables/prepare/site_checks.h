@@ -20,14 +20,6 @@ namespace parley {
 inline constexpr char kBadData[] = "bad_data";
 inline constexpr char kSitesDisagree[] = "sites_disagree";
 
-// The usual codes for a missing value, largest first.
-inline constexpr double kMissingCodes[] = {
-    999999, -99999, 99999, -9999, 9999, 8888, -999.9, 999.9, -999,
-    999,    888,    -99.9, 99.9,  -99,  99,   -88,    -9,    9};
-
-// Zero is no value of a measurement whose mean is so many deviations above it.
-inline constexpr double kDeviationsAboveZero = 3.5;
-
 // Returns warnings about the column that `sites` summarize and that is prepared
 // as `as`. Each names the site and how to correct its data. The order of
 // `sites` matters only for ties. A single site is checked by itself.
@@ -45,35 +37,10 @@ Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
 std::optional<double> UnitRatio(const ClientColumn& site,
                                 const ClientColumn& other);
 
-// Returns how much larger a measurement is at `site` than at all sites
-// together, whose mean and deviation `pooled` has. Returns nothing for other
-// columns.
-std::optional<double> UnitRatio(const ClientColumn& site,
-                                const v1::PreparedNumber& pooled);
-
-// Returns a strong sign that `site` records the column differently from the
-// other sites with which it has been prepared as `pooled`, or else an empty
-// string. `only_if_late` leaves out what a surveyed site could show, which the
-// coordinator has judged already.
-std::string CheckAgainstPooled(const ClientColumn& site,
-                               const v1::PreparedColumn& pooled,
-                               bool only_if_late = false);
-
-// Returns whether the site's numbers are close together, and tiny beside the
-// pooled ones.
-bool IsDwarfed(const ClientColumn& site, const v1::PreparedNumber& pooled);
-
-// Returns whether they are many times as large and as spread out as the pooled
-// ones. The survey would have shown that, so the site has come after it.
-bool IsOversized(const ClientColumn& site, const v1::PreparedNumber& pooled);
-
-// Returns whether all of the site's numbers are 0, in a column of measurements
-// that most of the pooled rows have.
-bool HasOnlyZeros(const ClientColumn& site, const v1::PreparedNumber& pooled);
-
-// The part of CheckSites for class labels, whose spelling does not matter.
-Warnings CheckSiteLabels(const std::vector<ClientColumn>& sites,
-                         const ColumnOrigins& origins);
+// The part of CheckSites that finds other words or codes, such as F and Female,
+// or 0/1 and 1/2. It ignores spellings, and so suits class labels.
+Warnings CheckVocabularies(const std::vector<ClientColumn>& sites,
+                           const ColumnOrigins& origins);
 
 // Finds sites that seem to have exchanged the values of an outcome of 0 and 1.
 Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites);
@@ -84,18 +51,15 @@ Warning SiteFinding(const ClientColumn& site, const std::string& text,
                     bool is_strong = false);
 std::string HowToConfirm(const std::string& column);
 
+// Returns whether a site's options confirm=NAME cover the column.
+bool IsConfirmed(const std::vector<std::string>& confirmed,
+                 const std::string& column);
+
 // Returns the texts in quotes, safe to print.
 std::string QuotedTexts(const std::vector<std::string>& texts);
 
 // Returns "column NAME at SITE", safe to print.
 std::string ColumnAtSite(const ClientColumn& site);
-// Returns the end of a warning, which advises `option`=COLUMN:VALUE for each of
-// `values`, or else what to correct.
-std::string SiteRemedy(const ClientColumn& site, const ColumnOrigins& origins,
-                       const char* option, std::vector<std::string> values);
-
-// What a spreadsheet's serial number of a date exceeds its days since 1970 by.
-inline constexpr double kSpreadsheetEpoch = 25569;
 
 }  // namespace parley
 

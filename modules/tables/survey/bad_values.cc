@@ -1,8 +1,10 @@
 #include "modules/tables/survey/bad_values.h"
 
 #include <algorithm>
+#include <array>
 
-#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/config/model_options.h"
@@ -10,29 +12,32 @@
 #include "common/config/survey_needs.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
+#include "modules/tables/prepare/declared.h"
+#include "modules/tables/prepare/measurements.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/survey_result.h"
-#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
 
-constexpr int64_t kFewestValues = 20;
 constexpr size_t kMostWords = 4;
 constexpr int64_t kFewestRowsOfWord = 10;
 // Fewer different numbers are levels, such as doses, of which 0 may be one.
 constexpr size_t kFewestMeasuredValues = 12;
 
-// Several reasons for a missing value get neighbouring codes, such as 98
-// and 99.
-bool IsUsualCode(double x) {
-  // A 9 is too often a real value.
-  if (x > 0 && x < 10) return false;
-  return x == -1 || absl::c_any_of(kMissingCodes, [x](double code) {
-           const double step = code < 0 ? 1 : -1;
-           return x == code || (code == std::floor(code) &&
-                                (x == code + step || x == code + 2 * step));
-         });
+// What spreadsheets and databases write for no date: 1899-12-30 to 1900-01-01,
+// 0001-01-01 and 9999-12-31.
+bool IsPlaceholderDay(double day) {
+  return (day >= -25569 && day <= -25567) || day == -719162 || day == 2932896;
+}
+
+// The same, for those that are no valid dates.
+bool IsPlaceholderText(absl::string_view text) {
+  if (text.size() < 8 || !absl::ascii_isdigit(text[0])) return false;
+  return std::ranges::any_of(
+      std::array{"1900-01-00", "0000-00-00", "00.01.1900", "00/01/1900",
+                 "01/00/1900", "1/0/1900"},
+      [text](const char* date) { return absl::StartsWith(text, date); });
 }
 
 }  // namespace
@@ -51,13 +56,37 @@ void BadValues::Zeros::Add(double x) {
 
 bool BadValues::Zeros::AreApart() const {
   // If most rows have 0, it is the absence of something, such as of a garage.
-  if (zeros_ < kFewestRowsOfWord || zeros_ > others_ ||
-      some_.size() < kFewestMeasuredValues)
+  // A single one may be a person's true value.
+  if (zeros_ < 2 || zeros_ > others_ || others_ < kFewestNumbers ||
+      some_.size() < kFewestMeasuredValues) {
     return false;
-  const double mean = sum_ / others_;
-  const double deviation =
-      std::sqrt(std::max(0.0, squares_ / others_ - mean * mean));
-  return mean > kDeviationsAboveZero * deviation && low_ > mean / 3;
+  }
+  const Measurement rest = Measurement::OfSums(others_, sum_, squares_);
+  // Many zeros beside small amounts are mostly real, as the pack-years of those
+  // who never smoked are.
+  const bool may_be_amount = zeros_ > 0.25 * others_ && rest.mean < 100;
+  const double deviations = may_be_amount ? 6 : kDeviationsAboveZero;
+  return rest.mean > deviations * rest.deviation && low_ > rest.mean / 3;
+}
+
+void BadValues::Thousands::Add(double x, absl::string_view text) {
+  if (has_others_) return;
+  const size_t mark = text.find_first_of(".,");
+  if (x < 0 || x >= 1000) {
+    has_others_ = true;
+  } else if (mark == text.npos) {
+    whole_ += x > 0;
+    whole_sum_ += x;
+  } else {
+    has_others_ = mark + 4 != text.size() || x < 1;
+    ++grouped_;
+    grouped_sum_ += x;
+  }
+}
+
+bool BadValues::Thousands::AreReadAsDecimals() const {
+  return !has_others_ && grouped_ > 0 && whole_ >= 2 &&
+         whole_sum_ / whole_ > 10 * grouped_sum_ / grouped_;
 }
 
 BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
@@ -65,13 +94,23 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
     : names_(read.names), takes_options_(!config.data().has_train()) {
   if (read.filter) FindInputs(*read.filter, /*is_tested=*/true);
   words_.clear();  // A site may well have none of the rows that a run selects.
-  for (const DerivedColumn& column : read.derived)
-    FindInputs(column.expression, column.expression.is_factor);
+  for (const DerivedColumn& column : read.derived) {
+    const Expression& x = column.expression;
+    // As in factor(ward), the column's values become categories unchanged.
+    if (x.is_factor && x.op == Expression::Op::kSame &&
+        x.args[0].op == Expression::Op::kColumn) {
+      numbers_[x.args[0].index].is_category = true;
+    } else {
+      FindInputs(x, x.is_factor);
+    }
+  }
   for (const size_t column : read.features) {
     const auto way = WayOf(config.data().prepare(), names_[column]);
     if (!way || !way->has_text()) {
       numbers_[column].is_model_term = HasModel(config);
       numbers_[column].compares_clocks = true;
+    } else if (!IsDeclared(*way)) {
+      numbers_[column].is_category = true;
     }
     if (way && DeclaresRange(way->number()))
       numbers_[column].declared = {way->number().low(), way->number().high()};
@@ -80,7 +119,8 @@ BadValues::BadValues(const CsvOptions& csv, const CsvLayout& read,
   if (read.target && TargetKindOf(config.model()) == TargetKind::kReal)
     numbers_[*read.target];
   const auto is_exempt = [&](size_t column) {
-    return column >= read.file_columns || IsConfirmed(csv, names_[column]);
+    return column >= read.file_columns ||
+           IsConfirmed(csv.confirmed, names_[column]);
   };
   std::erase_if(numbers_, [&](const auto& column) {
     return is_exempt(column.first) || tested_.contains(column.first);
@@ -115,21 +155,40 @@ std::vector<std::string> BadValues::Columns() const {
   return {names.begin(), names.end()};
 }
 
+void BadValues::AddDate(const TableCell& cell, Numbers& numbers) {
+  const Timestamp time = cell.timestamp();
+  ++numbers.dates;
+  if (IsPlaceholderDay(std::floor(time.days))) {
+    if (numbers.placeholders.size() < kMostWords)
+      numbers.placeholders[std::string(cell.text())] = time.days;
+    return;
+  }
+  if (time.has_time)
+    (time.zone ? numbers.has_zoned_times : numbers.has_local_times) = true;
+  numbers.first_day = std::min(numbers.first_day, time.days);
+  numbers.last_day = std::max(numbers.last_day, time.days);
+}
+
 void BadValues::Add(const TableRow& row) {
   for (auto& [column, numbers] : numbers_) {
     const TableCell cell = row[column];
-    if (cell.content() == TableCell::Kind::kDate && cell.timestamp().has_time)
-      (cell.timestamp().zone ? numbers.has_zoned_times
-                             : numbers.has_local_times) = true;
+    if (cell.content() == TableCell::Kind::kDate) AddDate(cell, numbers);
+    if (cell.content() == TableCell::Kind::kText) {
+      ++numbers.words;
+      if (IsPlaceholderText(cell.text()) && numbers.placeholders.empty())
+        numbers.placeholders[std::string(cell.text())] = -INFINITY;
+    }
     double x = 0;
-    if (cell.is_literal() || cell.ToNumber(x) != nullptr) continue;
+    if (cell.ToNumber(x) != nullptr) continue;
+    numbers.is_category |= cell.is_literal();
     // A number within the range of the others is not apart from them.
-    if ((x < numbers.low || x > numbers.high) && IsUsualCode(x)) {
+    if ((x < numbers.low || x > numbers.high) && IsMissingCode(x)) {
       ++numbers.codes[x];
       continue;
     }
     ++numbers.count;
     numbers.zeros.Add(x);
+    numbers.thousands.Add(x, cell.text());
     numbers.low = std::min(numbers.low, x);
     numbers.high = std::max(numbers.high, x);
     numbers.is_whole &= x == std::floor(x);
@@ -144,17 +203,23 @@ void BadValues::Add(const TableRow& row) {
 bool BadValues::IsApart(const Numbers& numbers, double code, int64_t rows) {
   if (code >= numbers.declared.first && code <= numbers.declared.second)
     return false;
-  const double range = numbers.high - numbers.low;
+  const auto others =
+      static_cast<double>(numbers.count + numbers.words + numbers.dates);
+  if (others < kFewestNumbers) return false;
+  // Beside 0 and 1, -1 is an ordinary value. A 9 is too often a real one.
+  if (code == -1) return numbers.low >= 10 && rows > 1;
+  if (code == 9 && rows < kFewestRowsOfWord) return false;
+  if (numbers.count == 0) return code != 9;  // It stands among words or dates.
+  // One outlier may be 98 or 99 by chance.
+  const bool may_be_chance = rows == 1 && std::abs(code) < 100 && code != -99 &&
+                             code != -9 && numbers.is_whole;
+  if (may_be_chance) return false;
+  if (code < 0 && numbers.low >= 0) return true;
   // Among a few codes, 99 is a category like the others.
+  const double range = numbers.high - numbers.low;
   const bool is_measured =
       numbers.is_model_term || !numbers.is_whole || range >= 10;
-  if (numbers.count < kFewestValues || range == 0 || !is_measured) return false;
-  // Beside 0 and 1, it is an ordinary value.
-  if (code == -1) return numbers.low >= 10 && rows > 1;
-  if (rows == 1 && !absl::c_linear_search(kMissingCodes, code)) return false;
-  if (code < 0 && numbers.low >= 0) return true;
-  // One outlier may be 99 by chance.
-  if (rows == 1 && std::abs(code) < 100 && numbers.is_whole) return false;
+  if (numbers.is_category || !is_measured || range == 0) return false;
   return std::max(code - numbers.high, numbers.low - code) > 3 * range;
 }
 
@@ -181,32 +246,59 @@ std::string BadValues::Remedy(const std::string& name,
                       replacement, HowToConfirm(name));
 }
 
-Warnings BadValues::Finish() const {
+Warnings BadValues::SignsOf(const std::string& column,
+                            const Numbers& numbers) const {
+  const std::string name = Printable(column);
   Warnings found;
-  for (const auto& [column, numbers] : numbers_) {
-    const std::string name = Printable(names_[column]);
-    for (const auto& [code, rows] : numbers.codes) {
-      if (!IsApart(numbers, code, rows)) continue;
-      // In a few rows, it may be a person's true value.
-      const bool is_common = rows >= kFewestRowsOfWord;
-      const std::string value = is_common ? absl::StrCat(code) : "CODE";
-      found.push_back(PublicWarning(
-          kBadData, names_[column], "column ", name,
-          is_common ? " has the value " + value
-                    : " has a value such as 999 or -99, which `parley data "
-                      "FILE` shows,",
-          " apart from its other values, as a code for a missing value is; ",
-          Remedy(name, value + "=NA")));
-    }
-    const bool declares_zero =
-        numbers.declared.first <= 0 && numbers.declared.second >= 0;
-    if (numbers.zeros.AreApart() && !declares_zero) {
-      found.push_back(PublicWarning(kBadData, names_[column], "column ", name,
-                                    " has zeros far below its other values, as "
-                                    "a code for a missing value is; ",
-                                    Remedy(name, "0=NA")));
+  const auto add = [&](const auto&... text) {
+    found.push_back(
+        PublicWarning(kBadData, column, "column ", name, " has ", text...));
+  };
+  const auto add_code = [&](const std::string& what, const std::string& code) {
+    add(what,
+        " apart from its other values, as a code for a missing value is; ",
+        Remedy(name, code + "=NA"));
+  };
+  for (const auto& [code, rows] : numbers.codes) {
+    if (!IsApart(numbers, code, rows)) continue;
+    // In a few rows, it may be a person's true value.
+    if (rows >= kFewestRowsOfWord) {
+      add_code(absl::StrCat("the value ", code), absl::StrCat(code));
+    } else {
+      add_code("a value such as 999 or -99, which `parley data FILE` shows,",
+               "CODE");
     }
   }
+  constexpr double kTenYears = 3652;
+  for (const auto& [text, day] : numbers.placeholders) {
+    if (day > numbers.first_day - kTenYears && day < numbers.last_day) continue;
+    add_code("the date " + Printable(text, 40), Printable(text, 40));
+  }
+  if (numbers.is_category) return found;
+  const bool declares_zero =
+      numbers.declared.first <= 0 && numbers.declared.second >= 0;
+  if (numbers.zeros.AreApart() && !declares_zero) add_code("zeros far", "0");
+  if (numbers.dates > 0 && numbers.low == 0 && numbers.high == 0) {
+    add_code("the value 0", "0");  // A workbook's zero date.
+  } else if (numbers.dates > 0 && numbers.count > 0) {
+    add("both dates and numbers, which may be a spreadsheet's serial numbers; "
+        "export all as dates, such as 2026-12-23",
+        HowToConfirm(name));
+  }
+  if (numbers.thousands.AreReadAsDecimals()) {
+    add("numbers with three decimals among much larger whole ones, so its "
+        "decimal mark seems to separate thousands; remove it in the file, or "
+        "set the option decimal_comma if all columns are written like that",
+        HowToConfirm(name));
+  }
+  return found;
+}
+
+Warnings BadValues::Finish() const {
+  Warnings found;
+  for (const auto& [column, numbers] : numbers_)
+    std::ranges::move(SignsOf(names_[column], numbers),
+                      std::back_inserter(found));
   for (const auto& [column, words] : words_) {
     if (!LacksWantedWords(words)) continue;
     const std::string name = Printable(names_[column]);

@@ -52,9 +52,24 @@ class BadValues {
     double zeros_ = 0, others_ = 0, sum_ = 0, squares_ = 0, low_ = INFINITY;
     std::set<double> some_;  // The first few different ones among the others.
   };
+  // Tells whether 1.234 stands among numbers such as 850, and so means 1234.
+  class Thousands {
+   public:
+    void Add(double x, absl::string_view text);
+    bool AreReadAsDecimals() const;
+
+   private:
+    double grouped_ = 0, grouped_sum_ = 0, whole_ = 0, whole_sum_ = 0;
+    bool has_others_ = false;
+  };
   struct Numbers {
     bool is_model_term = false;  // A model takes these numbers as they are.
-    int64_t count = 0;           // Without codes.
+    bool is_category = false;
+    int64_t count = 0;  // Without codes.
+    int64_t words = 0, dates = 0;
+    double first_day = INFINITY, last_day = -INFINITY;  // Without placeholders.
+    std::map<std::string, double> placeholders;         // Their days, by text.
+    Thousands thousands;
     double low = INFINITY, high = -INFINITY;
     bool is_whole = true;
     std::pair<double, double> declared = {INFINITY,
@@ -71,8 +86,10 @@ class BadValues {
   };
 
   void FindInputs(const Expression& x, bool is_tested);
+  static void AddDate(const TableCell& cell, Numbers& numbers);
   static bool IsApart(const Numbers& numbers, double code, int64_t rows);
   static bool LacksWantedWords(const Words& words);
+  Warnings SignsOf(const std::string& column, const Numbers& numbers) const;
   std::string Remedy(const std::string& name,
                      const std::string& replacement) const;
 

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/data/csv/codes.h"
@@ -17,9 +18,9 @@
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
 #include "modules/tables/csv/csv_rows.h"
-#include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/foreign_values.h"
 #include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/survey/bad_values.h"
 #include "modules/tables/survey/response.h"
 #include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
@@ -129,12 +130,13 @@ std::optional<CsvOptions> PreparedCsv(const std::string& spec,
 
 // Returns what it has found if the file cannot be read to its end.
 ForeignValues FindForeignValues(const CsvOptions& csv, const v1::Data& data,
-                                bool takes_options) {
+                                bool takes_options,
+                                int64_t most_rows = INT64_MAX) {
   ForeignValues foreign(data, takes_options);
   absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
   if (!rows.ok()) return foreign;
   const CsvLayout& layout = rows->layout();
-  while (rows->Next().value_or(false)) {
+  while (most_rows-- > 0 && rows->Next().value_or(false)) {
     for (size_t i = 0; i < layout.features.size(); ++i) {
       foreign.Add(i, rows->row()[layout.features[i]]);
     }
@@ -201,56 +203,65 @@ Warnings TrainWarnings(const v1::RunConfig& config) {
   return warnings;
 }
 
-Warnings ForeignValueWarnings(const std::string& spec,
-                              const v1::RunConfig& config) {
-  const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
-  if (!csv) return {};
-  Warnings warnings;
-  AddEach(
-      FindForeignValues(*csv, config.data(), /*takes_options=*/true).Warnings(),
-      PrivateWarning("foreign_values", ""), warnings);
-  return Shortened(std::move(warnings));
+absl::Status CheckRowsToPredict(const CsvOptions& csv, v1::RunConfig trained) {
+  if (trained.data().prepare().prepared().empty()) return absl::OkStatus();
+  trained.mutable_data()->clear_train();  // This file takes options.
+  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
+  if (!rows.ok()) return absl::OkStatus();
+  CsvLayout layout = rows->layout();
+  if (csv.without_target) layout.target.reset();  // It need not be known yet.
+  ForeignValues foreign(trained.data());
+  BadValues values(csv, layout, trained);
+  while (rows->Next().value_or(false)) {
+    values.Add(rows->row());
+    for (size_t i = 0; i < layout.features.size(); ++i)
+      foreign.Add(i, rows->row()[layout.features[i]]);
+  }
+  Warnings signs =
+      foreign.Signs(ForeignValues::Table::kToPredict, csv.confirmed);
+  for (Warning& sign : values.Finish()) {
+    if (std::ranges::count(signs, sign.subject, &Warning::subject) == 0)
+      signs.push_back(std::move(sign));
+  }
+  if (const absl::Status refusal = RefuseBadData(signs); !refusal.ok()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat(csv.path, ": ", refusal.message()));
+  }
+  for (const std::string& doubt : foreign.Doubts())
+    LogWarning(csv.path, ": ", doubt);
+  return absl::OkStatus();
+}
+
+absl::Status CheckRowsToEvaluate(const std::string& spec,
+                                 const v1::RunConfig& trained) {
+  const std::optional<CsvOptions> csv = PreparedCsv(spec, trained);
+  return csv ? CheckRowsToPredict(*csv, trained) : absl::OkStatus();
 }
 
 absl::Status CheckOwnAgainstPooled(const std::string& spec,
                                    const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
+  const bool is_summed = config.privacy().has_secure_sum();
   // A device has too few rows, and too special ones, for such a comparison.
-  const bool is_device = ChecksIn(config) && !config.privacy().has_secure_sum();
+  const bool is_device = ChecksIn(config) && !is_summed;
   if (!csv || is_device || config.privacy().has_dp()) return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(const auto sites, SummarizeSites(*csv, "", config));
-  if (sites.empty()) return absl::OkStatus();
-  const v1::Prepare& prepare = config.data().prepare();
-  const v1::DataSummary& own = sites.front().summary;
-  std::vector<double> ratios;
-  Warnings signs;
-  for (int i = 0; i < own.column_size(); ++i) {
-    const v1::PreparedColumn& as = prepare.prepared(i);
-    const auto way = WayOf(prepare, as.name()).value_or(v1::PrepareColumn());
-    // Other ways of scaling do not show the pooled mean and deviation.
-    if (IsDeclared(way) || IsConfirmed(*csv, as.name()) ||
-        way.number().scale() > v1::PrepareNumber::STANDARDIZE) {
-      continue;
-    }
-    const ClientColumn column = {"", &own.column(i)};
-    if (const auto ratio = UnitRatio(column, as.number());
-        ratio && as.has_number()) {
-      ratios.push_back(*ratio);
-    }
-    const std::string text = CheckAgainstPooled(
-        column, as, /*only_if_late=*/!config.privacy().has_secure_sum());
-    if (!text.empty())
-      signs.push_back(PublicWarning(kBadData, as.name(), text));
-  }
-  const auto factor = CommonUnitFactor(std::move(ratios));
-  if (!factor || !config.privacy().has_secure_sum() || !ComparesUnits(config))
+  // A run that starts from a model, or has data.train, has not pooled the site.
+  const bool is_pooled = is_summed && !config.data().has_train() &&
+                         !config.start().has_run() &&
+                         !config.start().has_file();
+  const ForeignValues foreign = FindForeignValues(
+      *csv, config.data(), /*takes_options=*/true, kRowsCheckedPerSite);
+  const Warnings signs =
+      foreign.Signs(is_pooled ? ForeignValues::Table::kInSecureSum
+                              : ForeignValues::Table::kOfSite,
+                    csv->confirmed);
+  const auto factor = CommonUnitFactor(foreign.SizeRatios());
+  if (!factor || !is_summed || !ComparesUnits(config))
     return RefuseBadData(signs);
   return absl::FailedPreconditionError(absl::StrCat(
-      "in most columns, this site's numbers are far ",
-      *factor < 1 ? "smaller than those of all sites together, so either "
-                    "it or a site with larger numbers"
-                  : "larger than those of all sites together, so it",
-      " has other units; ", UnitAdvice(/*gossips=*/false)));
+      "the sites have different units in most columns; the secure sum hides "
+      "which is the odd one, so it need not be this site; ",
+      UnitAdvice(/*gossips=*/false)));
 }
 
 Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
@@ -263,10 +274,10 @@ Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
     return DeclaredCodeWarnings(*csv, config.data(), /*takes_options=*/true);
   Warnings warnings =
       CheckFile(*csv, "this site", config, /*takes_options=*/true);
-  for (Warning& warning : ForeignValueWarnings(spec, config)) {
-    warnings.push_back(std::move(warning));
-  }
-  return warnings;
+  AddEach(
+      FindForeignValues(*csv, config.data(), /*takes_options=*/true).Doubts(),
+      PrivateWarning("foreign_values", ""), warnings);
+  return Shortened(std::move(warnings));
 }
 
 }  // namespace parley

@@ -8,6 +8,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/warning.h"
+#include "common/data/csv/csv_options.h"
 #include "modules/tables/survey/survey_result.h"
 #include "parley/v1/run.pb.h"
 
@@ -27,10 +28,14 @@ Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
 // none with privacy.dp, because these warnings go into the report.
 Warnings TrainWarnings(const v1::RunConfig& config);
 
-// Compares the data that `spec` names (own_data_form.h) with the preparation in
-// `config`. The warnings must not leave the site.
-Warnings ForeignValueWarnings(const std::string& spec,
-                              const v1::RunConfig& config);
+// Compares the rows that a model is to predict with the data of `trained`, and
+// logs what is unusual. `csv` must read the model's inputs as its features.
+// Returns InvalidArgument for a strong sign of bad data.
+// A table that cannot be read passes, because reading it reports that.
+absl::Status CheckRowsToPredict(const CsvOptions& csv, v1::RunConfig trained);
+// The same for labelled rows, which `spec` names (own_data_form.h).
+absl::Status CheckRowsToEvaluate(const std::string& spec,
+                                 const v1::RunConfig& trained);
 
 // The coordinator cannot compare a site that joins late, or any site under a
 // secure sum. Returns an error if the pooled preparation shows that this site
@@ -39,8 +44,8 @@ Warnings ForeignValueWarnings(const std::string& spec,
 absl::Status CheckOwnAgainstPooled(const std::string& spec,
                                    const v1::RunConfig& config);
 
-// For a run whose coordinator has no statistics by client, returns those
-// warnings and the ones that the client's data causes by itself.
+// For a run whose coordinator has no statistics by client, returns the
+// warnings about the client's data. They must not leave the site.
 Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config);
 
 }  // namespace parley

@@ -69,7 +69,7 @@ Warnings CheckResponses(const std::vector<ClientSummary>& sites,
   for (const auto& [name, column] : columns) {
     const bool labels =
         name.empty() && TargetKindOf(model) != TargetKind::kReal;
-    for (Warning& warning : labels ? CheckSiteLabels(column, origins)
+    for (Warning& warning : labels ? CheckVocabularies(column, origins)
                                    : CheckSites({}, column, origins)) {
       warnings.push_back(std::move(warning));
     }

@@ -278,28 +278,38 @@ absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
                         const v1::RunConfig& config) {
   if (!ComparesUnits(config)) return absl::OkStatus();
   // Each column has all clients, in their order.
-  const auto largest =
+  size_t usual =
       std::ranges::max_element(clients, {},
                                [](const auto& c) { return c.summary.rows(); }) -
       clients.begin();
-  std::vector<std::string> found;
-  for (size_t i = 0; i < clients.size(); ++i) {
-    std::vector<double> ratios;
-    for (const auto& [name, sites] : columns) {
-      if (const auto ratio = UnitRatio(sites[i], sites[largest]))
-        ratios.push_back(*ratio);
+  const auto find_factors = [&] {
+    std::map<size_t, double> factors;
+    for (size_t i = 0; i < clients.size(); ++i) {
+      std::vector<double> ratios;
+      for (const auto& [name, sites] : columns) {
+        if (const auto ratio = UnitRatio(sites[i], sites[usual]))
+          ratios.push_back(*ratio);
+      }
+      if (const auto factor = CommonUnitFactor(ratios)) factors[i] = *factor;
     }
-    if (const auto factor = CommonUnitFactor(ratios)) {
-      found.push_back(absl::StrFormat("%.3g times as large at %s", *factor,
-                                      Printable(clients[i].client)));
-    }
+    return factors;
+  };
+  std::map<size_t, double> factors = find_factors();
+  // If most sites differ from the largest one, that is the odd one.
+  if (2 * factors.size() > clients.size()) {
+    usual = factors.begin()->first;
+    factors = find_factors();
   }
-  if (found.empty()) return absl::OkStatus();
+  if (factors.empty()) return absl::OkStatus();
+  std::vector<std::string> found;
+  for (const auto& [i, factor] : factors) {
+    found.push_back(absl::StrFormat("%.3g times as large at %s", factor,
+                                    Printable(clients[i].client)));
+  }
   return absl::InvalidArgumentError(absl::StrCat(
       "the sites have different units: in most columns, the numbers are about ",
       absl::StrJoin(found, " and "), " as at ",
-      Printable(clients[largest].client), "; ",
-      UnitAdvice(config.has_gossip())));
+      Printable(clients[usual].client), "; ", UnitAdvice(config.has_gossip())));
 }
 
 // For a run that ComparesColumns. Clients without names are not compared.

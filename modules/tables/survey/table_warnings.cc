@@ -1,7 +1,6 @@
 #include "modules/tables/survey/table_warnings.h"
 
 #include <algorithm>
-#include <set>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_join.h"
@@ -24,7 +23,6 @@ namespace {
 constexpr size_t kMaxTableWarnings = 20;
 constexpr size_t kMaxSignsShown = 5;
 constexpr char kConfirmed[] = "confirmed";
-constexpr absl::string_view kAllColumns = "*";
 
 // The sites that have each kind of times in one column.
 struct SitesByClock {
@@ -97,41 +95,40 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
   return warnings;
 }
 
+absl::StatusOr<Warnings> SignsInWholeTable(const CsvOptions& csv) {
+  const absl::StatusOr<CsvRows> header = OpenColumns(csv);
+  if (!header.ok()) return Warnings();
+  // With the names, it also finds the decimal separator.
+  absl::StatusOr<CsvRows> rows = OpenColumns(csv, header->FeatureColumns());
+  if (!rows.ok()) return Warnings();
+  BadValues values(csv, rows->layout(), {});
+  while (true) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows->Next());
+    if (!more) break;
+    values.Add(rows->row());
+  }
+  Warnings signs = values.Finish();
+  std::erase_if(signs, IsFactAboutTimes);
+  return signs;
+}
+
 absl::Status CheckWholeTable(const std::string& spec) {
   auto form = ReadOwnDataForm(spec);
   auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
   if (csv == nullptr) return absl::OkStatus();
-  const absl::StatusOr<CsvRows> header = OpenColumns(*csv);
-  if (!header.ok()) return absl::OkStatus();
-  // With the names, it also finds the decimal separator.
-  absl::StatusOr<CsvRows> rows = OpenColumns(*csv, header->FeatureColumns());
-  if (!rows.ok()) return absl::OkStatus();
-  BadValues values(*csv, rows->layout(), {});
-  while (true) {
-    PARLEY_ASSIGN_OR_RETURN(const bool more, rows->Next());
-    if (!more) return RefuseBadData(values.Finish());
-    values.Add(rows->row());
-  }
-}
-
-bool IsConfirmed(const CsvOptions& csv, const std::string& column) {
-  return std::ranges::count(csv.confirmed, kAllColumns) > 0 ||
-         std::ranges::count(csv.confirmed, NameKey(column), NameKey) > 0;
+  PARLEY_ASSIGN_OR_RETURN(const Warnings signs, SignsInWholeTable(*csv));
+  return RefuseBadData(signs);
 }
 
 absl::Status RefuseBadData(const Warnings& warnings) {
-  std::set<std::string> confirmed;
-  bool confirms_all = false;
+  std::vector<std::string> confirmed;
   for (const Warning& warning : warnings) {
-    if (warning.code != kConfirmed) continue;
-    confirmed.insert(NameKey(warning.subject));
-    confirms_all |= warning.subject == kAllColumns;
+    if (warning.code == kConfirmed) confirmed.push_back(warning.subject);
   }
   std::vector<std::string> signs;
   for (const Warning& warning : warnings) {
     const bool is_unexplained = warning.code == kSitesDisagree &&
-                                !confirms_all &&
-                                !confirmed.contains(NameKey(warning.subject));
+                                !IsConfirmed(confirmed, warning.subject);
     if (is_unexplained || warning.code == kBadData ||
         warning.code == kDifferentOutcomes) {
       signs.push_back(warning.text);

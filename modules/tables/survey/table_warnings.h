@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "common/base/warning.h"
 #include "common/data/csv/csv_options.h"
 #include "parley/v1/coordinator.pb.h"
@@ -23,13 +23,12 @@ Warnings TableWarnings(const std::string& spec, const v1::RunConfig& config,
 Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
                        const std::vector<std::string>& person_columns);
 
-// Looks at all columns of the table that `spec` names, whatever a run asks.
-// Returns InvalidArgument for a strong sign of bad data or a faulty row. Other
-// data passes, as does a table that cannot be opened, which the run reports.
+// Returns the strong signs of bad data in all columns of the table, whatever a
+// run asks, or InvalidArgument for a faulty row. A table that cannot be opened
+// has none, because the run reports that.
+absl::StatusOr<Warnings> SignsInWholeTable(const CsvOptions& csv);
+// Returns them as an error, if `spec` names a table.
 absl::Status CheckWholeTable(const std::string& spec);
-
-// Returns whether the site has confirmed the values of the column.
-bool IsConfirmed(const CsvOptions& csv, const std::string& column);
 
 // Returns InvalidArgument, with their texts, if any of a run's `warnings` is a
 // strong sign of bad data that no site has explained. Every kind of run passes

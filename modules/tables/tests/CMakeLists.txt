@@ -16,8 +16,8 @@ parley_test(survey_machine_test TSAN MACHINES
   SOURCES survey_machine_test.cc survey_questions_test.cc
   LIBS parley_server_algorithms parley_client_session parley_test_support)
 
-parley_process_tests(data data_doubts datasets expressions headers prepare private_survey provenance
-  queries same_table table_checks typed_table)
+parley_process_tests(bad_data data data_doubts datasets expressions headers prepare private_survey
+  provenance queries same_table table_checks typed_table)
 parley_starts_pypi_python(
   tables.headers.test_evident_and_confirmed_headers_are_offered
   tables.headers.test_no_row_is_offered

@@ -124,7 +124,9 @@ TEST_F(CodesTest, AModelWithoutCodesMatchesByValue) {
   ASSERT_OK_AND_ASSIGN(const v1::RunConfig config, Survey(Load(kTextRun)));
   SetSites('x', {{"0420"}});
   EXPECT_EQ(FeatureOf(config, "0420"), 0);
-  EXPECT_THAT(TextsOf(ForeignValueWarnings(sites_[0], config)),
+  v1::RunConfig continued = config;
+  continued.mutable_start()->set_run("earlier");
+  EXPECT_THAT(TextsOf(OwnDataWarnings(sites_[0], continued)),
               ElementsAre(HasSubstr("'0420'")));
 }
 

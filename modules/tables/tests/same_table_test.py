@@ -178,8 +178,7 @@ class SameTable(QuerySitesCase):
 
     def test_a_site_whose_measurements_are_all_zero_is_stopped(self):
         self.sites(["chol", "y"], lambda site, i: [0 if site == "c" else 180 + i % 97])
-        for command in ("fit y~chol", "fit y~chol --secure-sum", "describe"):
-            said = " ".join(self.parley(f"{command} a.csv b.csv c.csv", 1).split())
+        for said in self.verdicts("y~chol", 1):
             self.assertIn("replace=chol:0=NA", said)
 
     def test_times_have_a_zone_at_all_sites_or_at_none(self):
@@ -228,13 +227,6 @@ class SameTable(QuerySitesCase):
                 local {{ gd {{ steps: 1 }} step_size {{ initial: 0.1 }} }}""")
             said = self.parley(f"simulate r.textproto --dir r{high}", code)
             self.assertEqual("state their range" in said, code != 0, said)
-
-    def test_every_kind_of_prediction_warns_of_far_values(self):
-        self.hospitals(lambda i, x, arm, y: [round(x * 88.4), arm, y])
-        self.parley("fit sbp~creatinine+arm a.csv --dir fit")
-        for flags in ("", "--type response", "--type link"):
-            self.assertIn("300 of 300 values", self.parley(f"predict fit c.csv --alone {flags}"))
-            self.assertNotIn("values", self.parley(f"predict fit b.csv --alone {flags}"))
 
     def test_amounts_with_a_sign_are_no_categories(self):
         self.save("t.csv", [["cost", "y"], *([f"${10 + i % 20}.50", i % 7] for i in range(400))])

@@ -15,9 +15,11 @@ namespace parley {
 namespace {
 
 using ::testing::AllOf;
+using ::testing::Contains;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
+using ::testing::Not;
 
 using Cells = std::function<std::string(int row)>;
 constexpr int kSiteRows = 300;
@@ -90,29 +92,36 @@ TEST(SiteChecksTest, AcceptsDifferentPopulations) {
               IsEmpty());
 }
 
-TEST(SiteChecksTest, FindsCodesForMissingValues) {
+TEST(SiteChecksTest, FahrenheitNeedsMoreThanAFactor) {
+  EXPECT_THAT(Checked({Spread(98.8, 1), Spread(37, 0.6), Spread(37.2, 0.5)}),
+              OneWith("x at a", "(°F - 32) / 1.8", "confirm=x"));
+  EXPECT_THAT(Checked({Spread(8, 4.5), Spread(46.4, 8.1)}),
+              Not(Contains(HasSubstr("°F"))));
+}
+
+TEST(SiteChecksTest, AFewExtremeValuesAreNoOtherUnit) {
   const Cells marker = Spread(1.1, 0.3);
-  // The code must not also pass for another unit.
-  for (const std::string code : {"-99", "999", "9999", "-9"}) {
-    EXPECT_THAT(Checked({marker, Every(20, code + ".00", marker)}),
-                OneWith("x at b", "15 rows", "replace=x:" + code + "=NA"));
-  }
-  EXPECT_THAT(Checked({Every(20, "-99", Spread(40'000, 20'000))}),
-              OneWith("x:-99=NA"));
-  EXPECT_THAT(Checked({marker, Every(100, "-99", marker)}),
+  EXPECT_THAT(Checked({marker, Every(100, "-777", marker)}),
               OneWith("x at b", "x:CODE=NA"));
-  v1::PrepareColumn without_counts;
-  without_counts.mutable_number();
-  EXPECT_THAT(Checked({marker, Every(20, "-99", marker)}, without_counts),
-              OneWith("x:-99=NA"));
+}
+
+TEST(SiteChecksTest, AcceptsOtherCategories) {
+  const Cells towns = InTurn({"Bonn", "Essen", "Hamm"});
+  EXPECT_THAT(Checked({towns, InTurn({"Kiel", "Ulm", "Mainz"}),
+                       InTurn({"Jena", "Gera", "Suhl"})}),
+              IsEmpty());
+  const Cells usual = InTurn({"asthma", "copd", "flu"});
+  EXPECT_THAT(Checked({usual, usual, InTurn({"asthma", "copd", "sepsis"})}),
+              IsEmpty());
+  // With two sites, these could also be the same categories in two languages.
+  EXPECT_THAT(Checked({towns, InTurn({"Kiel", "Ulm", "Mainz"})}),
+              ElementsAre(Not(HasSubstr("confirm="))));
 }
 
 TEST(SiteChecksTest, FindsConstantsInPlaceOfMeasurements) {
   const Cells cholesterol = Spread(240, 50);
   EXPECT_THAT(Checked({InTurn({"0"}), cholesterol}),
               OneWith("x at a", "every row", "x:0=NA"));
-  EXPECT_THAT(Checked({cholesterol, Every(4, "0", cholesterol)}),
-              OneWith("x at b", "75 rows", "x:0=NA"));
 }
 
 TEST(SiteChecksTest, FindsOtherSpellings) {
@@ -137,14 +146,20 @@ TEST(SpellingKeyTest, IgnoresOnlyWhatCarriesNoMeaning) {
   EXPECT_NE(SpellingKey("1.5"), SpellingKey("15"));
 }
 
-std::vector<std::string> Foreign(v1::PreparedColumn as, const Cells& cells) {
+// Returns the strong signs, or else the doubts.
+std::vector<std::string> Foreign(v1::PreparedColumn as, const Cells& cells,
+                                 int rows = kSiteRows) {
   as.set_name("x");
   v1::Data data;
   *data.mutable_prepare()->add_prepared() = as;
   ForeignValues foreign(data);
-  for (int row = 0; row < kSiteRows; ++row)
+  for (int row = 0; row < rows; ++row)
     foreign.Add(0, TableCell::Read(cells(row)));
-  return foreign.Warnings();
+  std::vector<std::string> signs;
+  for (const Warning& sign :
+       foreign.Signs(ForeignValues::Table::kToPredict, {}))
+    signs.push_back(sign.text);
+  return signs.empty() ? foreign.Doubts() : signs;
 }
 
 v1::PreparedColumn Standardized(double mean, double deviation) {
@@ -158,8 +173,12 @@ v1::PreparedColumn Standardized(double mean, double deviation) {
 TEST(ForeignValuesTest, CountsNumbersFarFromTheTrainingData) {
   const v1::PreparedColumn as = Standardized(97, 29);
   EXPECT_THAT(Foreign(as, Every(9, "NA", Spread(120, 35))), IsEmpty());
-  EXPECT_THAT(Foreign(as, Every(100, "9999", Spread(97, 29))),
-              OneWith("3 of 300", "'9999'"));
+  EXPECT_THAT(Foreign(as, Every(50, "5000", Spread(97, 29))),
+              OneWith("6 of 300", "'5000'"));
+  // The training data may have had such a value too.
+  EXPECT_THAT(Foreign(as, Every(300, "900", Spread(97, 29))), IsEmpty());
+  EXPECT_THAT(Foreign(as, InTurn({"-99"}), 1), OneWith("replace=x:-99=NA"));
+  EXPECT_THAT(Foreign(as, InTurn({"9700"}), 1), OneWith("scale=x:"));
   EXPECT_THAT(Foreign(Standardized(20, 15), Spread(2, 1.5)),
               OneWith("mean 1.99", "scale=x:"));
   EXPECT_THAT(
@@ -177,9 +196,13 @@ TEST(ForeignValuesTest, RecognizesSerialNumbersOfDates) {
   const v1::PreparedColumn births = Standardized(0, 5500);
   EXPECT_THAT(Foreign(births, InTurn({"1960-02-03", "1985-11-30"})), IsEmpty());
   EXPECT_THAT(Foreign(births, Spread(25'569, 5500)),
-              OneWith("serial", "300 of"));
-  EXPECT_THAT(Foreign(births, Every(100, "25000", InTurn({"1960-02-03"}))),
-              OneWith("serial", "3 of 300"));
+              OneWith("serial", "confirm=x"));
+  const v1::PreparedColumn visits = Standardized(18'300, 10);
+  EXPECT_THAT(Foreign(visits, InTurn({"2023-05-01", "2023-06-01"})),
+              Not(Contains(HasSubstr("confirm="))));
+  EXPECT_THAT(Foreign(visits, InTurn({"43870"}), 1), OneWith("serial"));
+  EXPECT_THAT(Foreign(Standardized(18'300, 300), Spread(21'950, 300)),
+              OneWith("serial"));
 }
 
 TEST(ForeignValuesTest, CountsUnseenCategories) {

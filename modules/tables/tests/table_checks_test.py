@@ -111,12 +111,12 @@ class TableChecksTest(unittest.TestCase):
 
     def test_with_secure_sums_only_the_site_is_warned(self):
         self.write("a.csv", patients(1))
-        self.write("b.csv", patients(2, marker=lambda row, i: row["marker"] if i % 9 else -99))
+        self.write("b.csv", patients(2, marker=lambda row, i: row["marker"] if i % 60 else -777))
         sites = [f"csv:{name}.csv,target=y,confirm=*" for name in "aab"]
         run = logistic("", 'positive_class: "fine"',
                        rest="cohort { min: 3 } privacy { secure_sum {} }")
         logs = self.serve(run, "run", sites)
-        self.assertEqual(["marker:-99=NA" in log for log in logs], [False, False, False, True])
+        self.assertEqual(["marker:CODE=NA" in log for log in logs], [False, False, False, True])
         self.assertEqual(self.evaluate("run", "a.csv")["positive_class"], "fine")
 
     def test_parts_of_data_train_are_compared(self):
@@ -131,7 +131,7 @@ class TableChecksTest(unittest.TestCase):
         for text in (done.stderr, resumed, (self.folder / "run/report.html").read_text()):
             self.assertIn("column sex at south", text)
 
-    def test_predict_and_evaluate_warn_and_the_options_fix_it(self):
+    def test_predict_and_evaluate_stop_and_the_options_fix_it(self):
         self.write("a.csv", patients(1))
         run = self.simulate(logistic())
         expected = self.parley("predict", run, "a.csv", "--alone")
@@ -140,7 +140,9 @@ class TableChecksTest(unittest.TestCase):
                                      sex=lambda row, _: row["sex"].lower()))
         fixed = "csv:b.csv,scale=marker:0.01,replace=sex:f=F,replace=sex:m=M"
         for command in ("predict", "evaluate"):
-            said = self.parley(command, run, "b.csv").stderr
+            said = self.parley(command, run, "b.csv", fails=True).stderr
+            self.assertRegex(" ".join(said.split()), "scale=marker:.*replace=sex:f=F")
+            said = self.parley(command, run, "csv:b.csv,confirm=*").stderr
             self.assertEqual(said.count("200 of 200 values"), 2, said)
             said = self.parley(command, run, fixed + ",replace=age:-99=NA").stderr
             self.assertRegex(said, r"\A.*column age has no value '-99'\n\Z")

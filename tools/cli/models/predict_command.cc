@@ -69,7 +69,7 @@ absl::Status PredictAsColumn(const AdminTarget& source,
     std::fprintf(stderr, "%s\n", VisibleText(warning).c_str());
   column.set_name(kPredictionColumn);
   *run.mutable_data()->add_derive() = std::move(column);
-  return WritePredictionColumn(run, used.run().data(), data, PrintPredictions);
+  return WritePredictionColumn(run, data, PrintPredictions);
 }
 
 }  // namespace

@@ -104,18 +104,16 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
   return CsvArgumentOf(csv);
 }
 
-// Loads labelled rows, and warns of values that do not fit the model.
+// Loads labelled rows, unless they have a strong sign of bad data.
 template <typename T>
 absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
                                          const v1::RunConfig& run) {
   PARLEY_RETURN_IF_ERROR(CheckEvaluable(run));
+  PARLEY_RETURN_IF_ERROR(CheckRowsToEvaluate(word, run));
   PARLEY_ASSIGN_OR_RETURN(PartData<T> rows, LoadOwn<T>(word, run));
   if (rows.train.rows() == 0) {
     return absl::InvalidArgumentError(absl::StrCat(
         word, ": no row passes the model's filter and has a valid outcome"));
-  }
-  for (const Warning& warning : ForeignValueWarnings(word, run)) {
-    LogWarning(word, ": ", warning.text);
   }
   return rows;
 }
@@ -565,7 +563,8 @@ absl::StatusOr<EvaluatedEnsemble> Evaluate(const SourcedEnsemble& ensemble,
   const SourcedModel& first = ensemble.members[0];
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig run, ModelOf(first));
   PARLEY_ASSIGN_OR_RETURN(const std::string word, WordOf(data, run));
-  const DataToPredict others = {unfamiliar, data.target, /*alone=*/true};
+  const DataToPredict others = {unfamiliar, data.target, /*alone=*/true,
+                                /*is_unfamiliar=*/true};
   return first.parameters.spec.dtype() == DType::kFloat32
              ? EvaluateAs<float>(ensemble, options, run, word, others)
              : EvaluateAs<double>(ensemble, options, run, word, others);

@@ -12,8 +12,8 @@
 #include "common/setup/own_data_form.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/sources/column_types.h"
-#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -66,7 +66,7 @@ std::string FindRecurringPersons(const std::string& spec) {
   std::map<size_t, Values> candidates;
   for (size_t i = 0; i < rows->layout().file_columns; ++i) {
     const std::string& name = rows->layout().names[i];
-    if (!IsConfirmed(csv, name) &&
+    if (!IsConfirmed(csv.confirmed, name) &&
         (IsNameOfIdentifier(name) ||
          LooksLikeIdentifier(name, rows->row()[i]))) {
       candidates[i];
