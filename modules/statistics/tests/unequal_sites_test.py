@@ -310,7 +310,8 @@ class UnequalSites(QuerySitesCase):
             self.assertIn("daily", self.parley(f"validate m{i} a.csv", 1))
             self.assertIn(events, self.result(f"validate m{i} west.csv")["validation"]["measures"])
         self.write("a.csv", self.read("west.csv").replace("new", "novel"))
-        self.result("validate m north.csv a.csv")
+        self.assertIn("confirm=treatment", self.parley("validate m north.csv a.csv", 1))
+        self.result("validate m north.csv csv:a.csv,confirm=treatment")
         self.assertIn("rows at a are not validated", self.warnings)
         for term, advice in (("splines::ns(age,3)", "ns without"), ("poly(age,2)", "I(x^2)")):
             self.assertIn(advice, self.parley(f"fit rate~{term} west.csv", 2))
