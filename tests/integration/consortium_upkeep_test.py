@@ -423,7 +423,7 @@ class ConsortiumUpkeepTest(ConsortiumCase):
     def test_join_says_which_limits_are_not_in_effect(self):
         hub = self.serve(more="-- --at-once 2")
         site = self.site(f"parley join {self.invite('north')} --data csv:north.csv"
-                         " -- --evaluate-only --label a=b")
+                         " -- --evaluate-only --label a=b --label c=d")
         with (self.folder / "north/site.textproto").open("a") as file:
             file.write(f'secure_sum {{ sites {{ name: "a" key: "sha256:{"a" * 64}" }}'
                        f' sites {{ name: "b" key: "sha256:{"b" * 64}" }} }}')
@@ -433,13 +433,16 @@ class ConsortiumUpkeepTest(ConsortiumCase):
         with (self.folder / "limits").open("a") as file:
             file.write(" " + (self.folder / "north/site.textproto").read_text().splitlines()[-1])
         said = self.call(change)
-        self.assertIn("saved ones, and omit --evaluate-only\n", said)
+        self.assertIn("saved ones, and omit --evaluate-only --label=a=b\n", said)
         self.assertIn("site.textproto: max_parameters, max_task_minutes, min_rows, disclosure",
                       said)
         self.assertIn("needs data", self.call("parley join north --data none --no-start", code=2))
         self.assertIn("only after a restart", said)
         self.stop(site)
         self.assertNotRegex(self.call(change), "omit|after a restart")
+        (self.folder / "limits").rename(self.folder / "renamed")
+        self.assertRegex(self.call("parley join north --site-file renamed --no-start"),
+                         r"cannot tell which limits or pins of \S+/limits ")
         self.stop(hub)
         self.serve(more="--")
         self.assertIn("and omit --at-once", self.log.read_text())

@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <set>
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
@@ -120,10 +121,22 @@ void ReplaceSavedFlags(const std::vector<std::string>& passed,
   saved.Assign(passed.begin(), passed.end());
   const ProgramFlags now(saved);
   std::string omitted;
+  std::set<std::string> seen;
   for (const std::string& word : earlier.words()) {
     const std::string flag = word.substr(0, word.find('='));
-    if (flag.starts_with("--") && !now.Has(flag))
+    if (!flag.starts_with("--") || !seen.insert(flag).second) continue;
+    if (!now.Has(flag)) {
       absl::StrAppend(&omitted, " ", flag);
+      continue;
+    }
+    // A single value that has changed was replaced on purpose.
+    const std::vector<std::string> had = earlier.ValuesOf(flag);
+    if (had.size() < 2) continue;
+    const std::vector<std::string> kept = now.ValuesOf(flag);
+    for (const std::string& value : had) {
+      if (std::ranges::count(kept, value) == 0)
+        absl::StrAppend(&omitted, " ", flag, "=", value);
+    }
   }
   if (!omitted.empty()) {
     LogWarning("the flags after -- replace all saved ones, and omit", omitted);

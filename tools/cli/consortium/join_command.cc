@@ -147,7 +147,11 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
 absl::Status CheckOmittedSettings(const std::string& earlier,
                                   const v1::Site& site) {
   absl::StatusOr<v1::Site> before = LoadSite(earlier);
-  if (!before.ok()) return absl::OkStatus();
+  if (!before.ok()) {
+    LogWarning("cannot tell which limits or pins of ", earlier,
+               " the new site file omits: ", before.status().message());
+    return absl::OkStatus();
+  }
   if (!before->secure_sum().sites().empty() &&
       site.secure_sum().sites().empty()) {
     return absl::FailedPreconditionError(
@@ -194,6 +198,7 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   const std::string& folder = request.folder;
   const std::string before = settings.SerializeAsString();
   const std::string earlier_site = SiteFileOf(folder, settings);
+  const bool has_joined = IsPresent(folder + kJoinSettings);
   if (request.data == "none") {
     settings.clear_data();
   } else if (!request.data.empty()) {
@@ -248,7 +253,8 @@ absl::StatusOr<ProgramFlags> ConfigureSite(const JoinRequest& request,
   flags.AddDefault("--data-root", root.empty() ? folder + "/data" : root);
   flags.AddDefault("--max-offline", "inf");
   if (!settings.data().empty()) flags.AddDefault("--data", settings.data());
-  if (site != earlier_site)
+  // Before the first enrolment, a folder has no site file to lose.
+  if (site != earlier_site && (has_joined || IsPresent(earlier_site)))
     PARLEY_RETURN_IF_ERROR(CheckOmittedSettings(earlier_site, limits));
   const std::vector<std::string> offered = flags.ValuesOf("--data");
   if (!limits.dataset().empty() && !offered.empty()) {
