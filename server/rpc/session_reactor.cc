@@ -238,8 +238,12 @@ void SessionReactor::Enqueue(Waiting message) {
         sends_direct_
             ? direct_->Send(message.bytes, message.ahead || message.is_receipt)
             : DirectMessages::Backlog{queue_.size() + 1, queued_bytes_ + bytes};
-    too_slow = too_slow_ = too_slow_ || (backlog.bytes > kMaxQueuedBytes &&
-                                         backlog.messages > kFewMessages);
+    // Otherwise a burst of short messages behind a long one would end the
+    // session of a client that reads at full speed.
+    longest_bytes_ = std::max(longest_bytes_, bytes);
+    too_slow = too_slow_ =
+        too_slow_ || (backlog.bytes > kMaxQueuedBytes + longest_bytes_ &&
+                      backlog.messages > kFewMessages);
     if (!too_slow && !sends_direct_) {
       queued_bytes_ += bytes;
       queue_.push_back(std::move(message));

@@ -28,7 +28,8 @@ namespace parley {
 
 // Lives from Open until gRPC's OnDone and the coordinator's last pointer have
 // both gone. Messages wait in a queue and are written one at a time; a client
-// that lets more than kMaxQueuedBytes wait is cut off. Thread-safe.
+// that lets more than kMaxQueuedBytes wait, besides its longest message, is cut
+// off. Thread-safe.
 class SessionReactor final
     : public grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
       public SessionSink,
@@ -133,6 +134,7 @@ class SessionReactor final
   Mutex mu_;
   std::deque<Waiting> queue_ GUARDED_BY(mu_);
   size_t queued_bytes_ GUARDED_BY(mu_) = 0;
+  size_t longest_bytes_ GUARDED_BY(mu_) = 0;  // Of any message so far.
   std::shared_ptr<DirectMessages> direct_ GUARDED_BY(mu_);
   bool sends_direct_ GUARDED_BY(mu_) = false;
   bool too_slow_ GUARDED_BY(mu_) = false;

@@ -101,11 +101,7 @@ TEST_F(DirectMessagesTest, KeepsTheOrderOnTheWayThereAndBack) {
   Exchange();
   SendTask(kInlineBytes);
   SendTask(kMaxMessageBytes);  // No frame can hold it.
-  // Once this arrives, the large write no longer counts as a backlog, behind
-  // which the next burst would end the session as too slow.
-  SendTask();
-  ASSERT_EQ(listener_.AwaitMessages(tasks_).size(), tasks_);
-  Exchange();
+  Exchange();  // This burst waits behind it, and must not end the session.
 }
 
 TEST_F(DirectMessagesTest, DeliversEverythingBeforeTheGoodbye) {
