@@ -15,6 +15,7 @@
 namespace parley {
 
 struct ObserverOptions;
+struct WrittenRun;
 
 // What these functions return borrows their arguments.
 struct ServerHooks {
@@ -24,6 +25,9 @@ struct ServerHooks {
   // null if the run does not need it.
   std::vector<std::unique_ptr<Inquiry> (*)(const v1::RunConfig&, Outbox*)>
       inquiries;
+  // Changes those defaults of a submitted run that sites with the rules against
+  // disclosure would refuse.
+  Hook<void(WrittenRun&)> suit_site_rules;
   // Returns the observer of the run's diagnostics, or null.
   Hook<std::unique_ptr<RoundObserver>(const v1::RunConfig&, ObserverOptions&&,
                                       ObserverHost*)>

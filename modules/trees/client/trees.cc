@@ -18,7 +18,6 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
-#include "common/data/csv/syntax.h"
 #include "common/measures/model_measures.h"
 #include "modules/tables/answers/declarations.h"
 #include "modules/trees/model/grower.h"
@@ -29,22 +28,6 @@
 
 namespace parley {
 namespace {
-
-// Returns a bound on the weights of all sites' rows, if the run file shows one.
-std::optional<double> LargestWeight(const v1::RunConfig& config) {
-  const std::string& name = config.model().trees().weights();
-  if (name.empty()) return 1;
-  Syntax x;
-  for (const v1::DerivedColumn& column : config.data().derive()) {
-    if (column.name() == name)
-      x = ParseSyntax(column.expression()).value_or(Syntax());
-  }
-  for (size_t i = 0; x.IsCall("pmin") && i < x.args.size(); ++i) {
-    if (x.args[i].kind == Syntax::Kind::kNumber && x.arg_names[i].empty())
-      return x.args[i].number;
-  }
-  return std::nullopt;
-}
 
 // A site cannot keep small cells out of its histograms, so it needs the other
 // sites' rows to cover them. A leaf then has enough rows if fewer could not
@@ -64,22 +47,17 @@ absl::Status AllowsLeaves(const DisclosureRules& rules,
         "list local.class_weights instead",
         "disclosure");
   }
-  const std::optional<double> largest = LargestWeight(config);
+  const std::optional<double> largest =
+      LargestHessian(config, config.model().classes() > 2);
   if (!largest) {
     return RefusedBySite(
         "with unbounded weights, this site cannot bound the rows of a leaf; "
         "let model.trees.weights name a derived column such as pmin(weight, 5)",
         "disclosure");
   }
-  const v1::Trees& trees = config.model().trees();
-  double of_row = trees.loss() == v1::Mlp::SQUARED ? 1
-                  : config.model().classes() > 2   ? 0.5
-                                                   : 0.25;
-  if (const auto& weights = config.local().class_weights(); !weights.empty())
-    of_row *= std::ranges::max(weights);
-  const double needed =
-      of_row * *largest * static_cast<double>(rules.min_persons);
-  if (trees.min_child_weight() >= needed) return absl::OkStatus();
+  const double needed = *largest * static_cast<double>(rules.min_persons);
+  if (config.model().trees().min_child_weight() >= needed)
+    return absl::OkStatus();
   return RefusedBySite(
       absl::StrCat("a leaf may hold ", rules.TooFew(),
                    "; set model.trees.min_child_weight to at least ", needed),

@@ -6,6 +6,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "common/data/csv/syntax.h"
 
 namespace parley {
 namespace {
@@ -56,7 +57,34 @@ absl::StatusOr<std::map<int, int>> MonotoneOf(const v1::RunConfig& config) {
   return monotone;
 }
 
+// Returns a bound on the weights of all sites' rows, if the run file shows one.
+std::optional<double> LargestWeight(const v1::RunConfig& config) {
+  const std::string& name = config.model().trees().weights();
+  if (name.empty()) return 1;
+  Syntax x;
+  for (const v1::DerivedColumn& column : config.data().derive()) {
+    if (column.name() == name)
+      x = ParseSyntax(column.expression()).value_or(Syntax());
+  }
+  for (size_t i = 0; x.IsCall("pmin") && i < x.args.size(); ++i) {
+    if (x.args[i].kind == Syntax::Kind::kNumber && x.arg_names[i].empty())
+      return x.args[i].number;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
+
+std::optional<double> LargestHessian(const v1::RunConfig& config,
+                                     bool has_many_classes) {
+  std::optional<double> largest = LargestWeight(config);
+  if (!largest) return largest;
+  if (config.model().trees().loss() != v1::Mlp::SQUARED)
+    *largest *= has_many_classes ? 0.5 : 0.25;
+  if (const auto& weights = config.local().class_weights(); !weights.empty())
+    *largest *= std::ranges::max(weights);
+  return largest;
+}
 
 TreeSettings TreeSettingsOf(const v1::RunConfig& config,
                             const DataFacts& facts) {

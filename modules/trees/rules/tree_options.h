@@ -2,6 +2,7 @@
 #ifndef PARLEY_MODULES_TREES_RULES_TREE_OPTIONS_H_
 #define PARLEY_MODULES_TREES_RULES_TREE_OPTIONS_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,11 @@ TreeSettings TreeSettingsOf(const v1::RunConfig& config);
 // Returns InvalidArgument if the model states its features, and `increasing` or
 // `decreasing` names something other than a numeric one.
 absl::Status CheckMonotoneColumns(const v1::RunConfig& config);
+
+// Returns a bound on what one row adds to a node's sum of Hessians, or nothing
+// if the run file does not bound its weights. It ignores balanced classes.
+std::optional<double> LargestHessian(const v1::RunConfig& config,
+                                     bool has_many_classes);
 
 struct TreeFeature {
   std::string column;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_text.h"
 #include "modules/trees/model/booster.h"
 #include "modules/trees/report/tree_summary.h"
 #include "modules/trees/rules/tree_options.h"
@@ -96,10 +97,29 @@ class TreesProtocol final : public ModelProtocol, private SumHistory {
   uint32_t sum_bytes_ = 8;  // Of the current question.
 };
 
+// Pinned sites refuse trees whose leaves could have too few rows.
+void DefaultToLargeLeaves(WrittenRun& run) {
+  const v1::RunConfig& config = run.config;
+  if (!GrowsTrees(config) || !config.privacy().has_secure_sum() ||
+      config.privacy().has_dp() ||
+      run.written.model().trees().has_min_child_weight())
+    return;
+  // The survey may still find more than two classes.
+  const v1::Model& model = config.model();
+  const bool has_two_classes =
+      model.classes() == 2 || model.class_names_size() == 2;
+  const double needed = LargestHessian(config, !has_two_classes).value_or(0) *
+                        static_cast<double>(model.trees().min_rows());
+  if (needed <= model.trees().min_child_weight()) return;
+  for (v1::RunConfig* one : {&run.written, &run.config})
+    one->mutable_model()->mutable_trees()->set_min_child_weight(needed);
+}
+
 }  // namespace
 
 void TreesModule::AddTo(ServerHooks& hooks) {
   hooks.programs[kTreesSetting] = MakeSumProgram<TreesProtocol>;
+  hooks.suit_site_rules = DefaultToLargeLeaves;
 }
 
 }  // namespace parley

@@ -20,6 +20,7 @@
 #include "common/setup/load.h"
 #include "common/setup/probe_data.h"
 #include "server/aggregators/script_functions.h"
+#include "server/algorithms/hooks.h"
 #include "server/assembly/installed_app.h"
 #include "server/host/parts/default_secure_sum.h"
 #include "server/round/run_model.h"
@@ -183,6 +184,8 @@ absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
   }
   absl::Status added = submitted.status();
   if (added.ok()) {
+    if (options_->has_certificates)
+      HooksOf<ServerHooks>().suit_site_rules(*submitted);
     ExpectSitesWithDataset(submitted->config);
     added = folder_->Add(&*submitted, request.submitted_by());
   }
