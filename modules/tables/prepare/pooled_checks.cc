@@ -48,10 +48,22 @@ struct Vocabularies {
       if (some * first.marks + (pooled.sites - some) * second.marks +
               pooled.sites * shared.marks ==
           pooled.marks) {
-        return ReplaceEachOther(pooled, some) ? some : 0;
+        return AreWholeLists(pooled, some) && ReplaceEachOther(pooled, some)
+                   ? some
+                   : 0;
       }
     }
     return 0;
+  }
+
+  bool AreWholeLists(const PooledWords& pooled, int64_t some) const {
+    const auto squares = [this](int part, uint64_t sites) {
+      const uint64_t marks = parts[part].marks + parts[kShared].marks;
+      return sites * marks * marks;
+    };
+    return !pooled.squared_marks ||
+           *pooled.squared_marks ==
+               squares(kFirst, some) + squares(kSecond, pooled.sites - some);
   }
 
   // Sites may also lack rare categories by chance, or withhold them.

@@ -7,6 +7,7 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,9 @@ struct PooledWords {
   int64_t withheld = 0;  // Rows with another category.
   int64_t marks = 0;     // The sum of the sites' MarkOfWord.
   int64_t sites = 0;
+  // The sum of the squares of each site's marks, modulo 2^64. It tells two
+  // lists from words that some sites have together and others lack.
+  std::optional<uint64_t> squared_marks = {};
 };
 
 // Returns a warning if the sites have two lists of categories, which differ in

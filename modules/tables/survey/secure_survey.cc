@@ -145,6 +145,9 @@ Tally TallyValues(const v1::SurveyQuestion& question,
   tally.SetCounts("sketch", MakeSetSketch(strings, question.values().chunks()));
   tally.SetCounts("others", others);
   tally.SetCounts("marks", marks);
+  for (int64_t& mark : marks)
+    mark = static_cast<int64_t>(static_cast<uint64_t>(mark) * mark);
+  tally.SetCounts("squared_marks", marks);
   return tally;
 }
 
@@ -182,11 +185,14 @@ class SecureQuestionnaire final : public Questionnaire {
     const v1::SurveyQuestion asked = *std::exchange(question_, std::nullopt);
 
     const std::vector<int64_t> marks = sum.Counts("marks");
+    const std::vector<int64_t> squared_marks = sum.Counts("squared_marks");
     for (int i = 0;
          std::ssize(marks) == asked.columns_size() && i < asked.columns_size();
          ++i) {
       words_[asked.columns(i)].marks = marks[i];
       words_[asked.columns(i)].sites = clients;
+      if (squared_marks.size() == marks.size())
+        words_[asked.columns(i)].squared_marks = squared_marks[i];
     }
     return asked.has_totals() ? TakeTotals(sum, clients)
                               : TakeValues(asked, sum);
