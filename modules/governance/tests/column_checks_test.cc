@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include <cmath>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -226,6 +227,42 @@ TEST_F(ColumnChecksTest, RefusesAModelThatWouldLackMuchOfItsFeatures) {
       Refusal("model { linear_regression {} } local { newton { ridge: 1 "
               "} } data { outcome: 'sbp' prepare { auto {} } }"),
       HasSubstr("max_leverage"));
+}
+
+// The columns a and b differ in one patient, and c is unrelated to both. The
+// site can compare 120 columns with another model's, but not 270.
+TEST_F(ColumnChecksTest, WideModelsThatDifferInOnePersonAreNotBothAnswered) {
+  for (const int width : {120, 270}) {
+    SCOPED_TRACE(width);
+    Rng rng(1, "wide", 0, "test");
+    const std::string outcome = absl::StrCat("y", width);
+    std::string text = outcome + ",a,b,c", columns;
+    for (int j = 0; j < width; ++j) {
+      absl::StrAppend(&text, ",x", j);
+      absl::StrAppend(&columns, ", 'x", j, "'");
+    }
+    for (int i = 0; i < 1500; ++i) {
+      absl::StrAppend(&text, "\n", rng.Below(100), ",", i % 2, ",",
+                      i == 0 ? 1 : i % 2, ",", rng.Below(2));
+      for (int j = 0; j < width; ++j) absl::StrAppend(&text, ",", rng.Below(9));
+    }
+    WriteAll(file_, text + "\n");
+    std::destroy_at(&gate_);
+    std::construct_at(&gate_, nullptr);
+    const auto refusal = [&](const char* first) {
+      return Refusal(
+          absl::StrCat("name: '", first,
+                       "' model { linear_regression {} } local { newton {} } "
+                       "data { outcome: '",
+                       outcome, "' columns: ['", first, "'", columns,
+                       "] prepare { auto {} } }"),
+          "similar_rows: REFUSE");
+    };
+    EXPECT_EQ(refusal("a"), "");
+    EXPECT_THAT(refusal("b"), HasSubstr("similar_rows"));
+    EXPECT_EQ(refusal("a"), "");
+    EXPECT_EQ(refusal("c").empty(), width == 120);
+  }
 }
 
 TEST_F(ColumnChecksTest, ARepeatedOfferLeavesOutTheSamePersons) {

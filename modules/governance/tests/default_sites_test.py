@@ -18,6 +18,7 @@ SiteCase.bin = pathlib.Path(sys.argv.pop(1)).resolve()
 SITES = ("north", "south", "west")
 WARDS = "cd4 ~ factor(ward, levels = c('A', 'B', 'burns')) - 1"
 NEWTON = "model { linear_regression {} } local { newton {} } cohort { min: 3 } "
+BY_WARD = NEWTON + 'data { columns: "ward" prepare { auto {} } }'
 
 
 class DefaultSitesTest(SiteCase):
@@ -66,6 +67,14 @@ class DefaultSitesTest(SiteCase):
         self.parley("approve", "--dir", site, request["run"], "--yes")
         self.assertEqual(asker.wait(100), 0)
 
+    def assert_held_by_all(self, *words):
+        asker = self.start(self.bin / "parley", *words, self.address, *self.credentials)
+        for site in SITES:
+            (request,) = wait_until(lambda s=site: self.objects("approve", s), logs=self.folder)
+            self.assertIsNone(asker.poll())
+            self.parley("approve", "--dir", site, request["run"], "--yes")
+        self.assertEqual(asker.wait(100), 0)
+
     def test_no_estimate_describes_two_persons_whatever_a_site_file_omits(self):
         self.write("own", "max_megabits_per_second: 200")
         self.table("west", burns=2)
@@ -111,6 +120,32 @@ class DefaultSitesTest(SiteCase):
         self.assertEqual((fit["rows"], fit["provenance"]["flow"]["incomplete"]), (590, 10))
         self.assertIn("rare_rows", str(fit["provenance"]["warnings"]))
 
+    def test_a_site_does_not_hold_a_run_for_its_own_omissions(self):
+        # Each outcome has another dominant patient, with the same nine companions.
+        self.write("north.csv", "age,cd4,cost,exported\n" + "".join(
+            f"{i % 67},{10 ** 6 if i == 0 else i},{10 ** 6 if i == 1 else i * i % 97},x\n"
+            for i in range(500)))
+        self.connect(sites=["north"])
+        for outcome, rows in (("cd4", 490), ("cost", 480)):
+            run = self.submit("r", NEWTON.replace("min: 3", "min: 1") + """
+                data { outcome: "%s" columns: "age" prepare { auto {} } }""" % outcome)
+            self.finish(run)
+            fit = json.loads(self.parley("summary", f"runs/{run}", "--json"))
+            self.assertEqual(fit["rows"], rows)
+
+    def test_a_site_with_few_rows_for_its_columns_holds_none_out(self):
+        draw = random.Random(1)
+        self.write("north.csv", "".join(f"x{j}," for j in range(30)) + "cd4,exported\n" + "".join(
+            "".join(f"{draw.random():.3f}," for _ in range(31)) + "x\n" for _ in range(70)))
+        self.connect(sites=["north"])
+        run = self.submit("r", """
+            model { linear_regression {} } local { gd {} step_size { initial: 0.1 } }
+            data { prepare { auto {} } held_out: 0.5 } stop { rounds: 2 } cohort { min: 1 }""")
+        self.finish(run)
+        flow = json.loads((self.folder / f"runs/{run}/provenance.json").read_text())["flow"]
+        self.assertEqual(flow["used"], 70)
+        self.assertIn("not_evaluated", self.warnings(run))
+
     def test_a_run_ends_if_a_site_cannot_leave_out_its_rare_rows(self):
         self.table("west", rows=20, burns=1)
         self.table("north", burns=30)
@@ -127,6 +162,17 @@ class DefaultSitesTest(SiteCase):
         self.finish(run)
         self.assertEqual(json.loads(self.parley("summary", f"runs/{run}", "--json"))["rows"], 420)
         self.assertIn("categories_merged", self.warnings(run))
+
+    def test_a_predictive_model_keeps_the_rows_of_many_rare_categories(self):
+        # West's wards A, B and (other) together isolate its only patient with burns.
+        self.table("north", burns=30)
+        self.table("west", burns=1)
+        with open(self.folder / "west.csv", "a") as file:
+            file.writelines(f"{200 + i},50,room{i // 3},{790 + i},x\n" for i in range(12))
+        self.connect()
+        run = self.submit("r", BY_WARD.replace("newton {}", "newton { ridge: 1e-5 }"))
+        self.finish(run)
+        self.assertEqual(json.loads(self.parley("summary", f"runs/{run}", "--json"))["rows"], 612)
 
     def test_one_rare_patient_does_not_change_a_common_category(self):
         # The wards A and B together isolate the patient, so one of them was withheld.
@@ -186,6 +232,14 @@ class DefaultSitesTest(SiteCase):
                   if "secure_sum {" in file.read_text()}
         self.assertEqual(secure, {"fit-1", "describe-1", "r-1"})
 
+    def test_a_secure_sum_does_not_take_uncommon_categories_for_other_words(self):
+        # One site has icu and two have B, as if north had renamed B. But it has both.
+        for site, wards in zip(SITES, (("A", "B", "icu"), ("A", "B"), ("A",))):
+            self.write(f"{site}.csv", "ward,cd4,exported\n" + "".join(
+                f"{wards[i % len(wards)]},{700 + i},x\n" for i in range(120)))
+        self.connect()
+        self.finish(self.submit("r", BY_WARD))
+
     def connect_pinned(self, sites):
         for site in sites:
             keys = {name: re.search(r"sha256:\w+", self.parley(
@@ -211,6 +265,71 @@ class DefaultSitesTest(SiteCase):
         self.write("r", NEWTON + 'data { columns: "ward" prepare { auto {} } }')
         self.assert_held("west", "submit", "--watch", "r")
 
+    def assert_fits_all_rows(self, run, rows):
+        """The mean of a ward that only one patient of west is in must count that patient."""
+        fit = json.loads(self.parley("summary", f"runs/{run}", "--json"))
+        self.assertEqual(fit["rows"], rows)
+        self.assertNotIn("rare_rows", str(fit["provenance"].get("warnings")))
+        burns = [float(line.split(",")[3]) for site in SITES
+                 for line in (self.folder / f"{site}.csv").read_text().split() if "burns" in line]
+        self.write("wards.csv", "ward\nburns\n")
+        predicted = re.search(r"(?m)^burns,([\d.]+)",
+                              self.parley("predict", f"runs/{run}", "wards.csv"))
+        self.assertAlmostEqual(float(predicted[1]), sum(burns) / len(burns), places=2)
+
+    def test_a_small_pinned_site_trains_on_all_its_rows(self):
+        self.table("north", burns=30)
+        self.table("west", rows=20, burns=1)
+        self.connect_pinned(SITES)
+        for _ in range(2):  # A repeat is not held.
+            run = self.submit("r", BY_WARD)
+            self.finish(run)
+            self.assert_fits_all_rows(run, 420)
+        self.assert_held_by_all("describe", "--column", "age")
+
+    def test_pinned_sites_keep_their_rows_rather_than_lose_a_twentieth(self):
+        for site, burns in zip(SITES, (15, 0, 1)):
+            self.table(site, rows=60, burns=burns)
+        self.connect_pinned(SITES)
+        self.ask("fit", "cd4 ~ age")
+        self.write("r", BY_WARD)
+        self.assert_held_by_all("submit", "--watch", "r")
+        self.assert_fits_all_rows("r-1", 180)
+
+    def test_unpinned_sites_fail_rather_than_lose_a_twentieth(self):
+        for site, burns in zip(SITES, (15, 0, 1)):
+            self.table(site, rows=60, burns=burns)
+        self.connect()
+        said = self.ask("watch", "--run", self.submit("r", BY_WARD), code=1)
+        self.assertRegex(said, r"(?s)lack 10 of 180 rows.*parley\s+pin")
+
+    def test_among_pinned_sites_a_class_needs_three_persons_of_all(self):
+        draw = random.Random(1)
+        for site in SITES:
+            lines = [f"{draw.gauss(50, 9):.2f},{'abcdef'[i % 6]},{'abcdef'[i % 6]},x\n"
+                     for i in range(42)]
+            lines.append(f"50,thrice,{'a' if site == 'north' else 'twice'},x\n")
+            self.write(f"{site}.csv", "age,cd4,other,exported\n" + "".join(lines))
+        self.connect_pinned(SITES)
+        training = """
+            model { softmax {} } local { gd {} step_size { initial: 0.1 } } stop { rounds: 2 }
+            data { outcome: "%s" columns: "age" prepare { auto {} } } cohort { min: 3 }"""
+        self.finish(self.submit("r", training % "cd4"))
+        self.assertIn("thrice", (self.folder / "runs/r-1/run.textproto").read_text())
+        run = self.submit("r", training % "other")
+        for site in SITES:
+            wait_until(lambda s=site: self.objects("approve", s), logs=self.folder)
+            self.parley("approve", "--dir", site, run, "--yes")
+        said = self.ask("watch", "--run", run, code=1)
+        self.assertRegex(said, r"even\s+at\s+all\s+sites\s+together")
+        self.assertNotIn("twice", said + (self.folder / f"runs/{run}/run.textproto").read_text())
+
+    def test_pinned_sites_grow_trees_with_the_default_settings(self):
+        self.connect_pinned(SITES)
+        self.ask("fit", "cd4 ~ age", "--trees", "2")
+        self.assertIn("min_child_weight: 10\n",
+                      (self.folder / "runs/trees-1/run.textproto").read_text())
+
     def test_pinned_sites_give_no_estimate_for_two_persons_of_all(self):
         for site, count in zip(SITES, (1, 0, 1)):
             table = self.folder / f"{site}.csv"
@@ -226,13 +345,8 @@ class DefaultSitesTest(SiteCase):
         self.connect_pinned([*SITES, "east"])
         self.ask("describe", "--column", "ward")
         self.ask("fit", "cd4 ~ age")
-        asker = self.start(self.bin / "parley", "describe", "--column", "ward", self.address,
-                           *(f"--site={site}" for site in SITES), *self.credentials)
-        for site in SITES:
-            (request,) = wait_until(lambda s=site: self.objects("approve", s), logs=self.folder)
-            self.assertIsNone(asker.poll())
-            self.parley("approve", "--dir", site, request["run"], "--yes")
-        self.assertEqual(asker.wait(100), 0)
+        self.assert_held_by_all("describe", "--column", "ward",
+                                *(f"--site={site}" for site in SITES))
 
     def test_a_description_waits_for_a_site_that_holds_it_midway(self):
         self.parley("certs", "add", "east")

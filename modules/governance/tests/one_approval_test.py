@@ -4,9 +4,11 @@
 usage: one_approval_test.py BIN_DIR
 """
 
+import collections
 import json
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -68,9 +70,22 @@ HEART_STUDY = [
     "fit 'thalach ~ age + oldpeak' --folds 3"]
 
 
+def without_plan(command, plan):
+    """Spells out the plan's filters and derived columns in a command."""
+    for kind, name, expression in re.findall(r'(\w+) { name: "(\w+)" expression: "(.*?)"', plan):
+        if kind == "filter":
+            command = command.replace(f"--where {name}", f'--where "{expression}"')
+        elif re.search(rf"\b{name}\b(?!=)", command) and f"{name}=" not in command:
+            verb, rest = command.split(" ", 1)
+            derive = f'--derive "{name}={expression}"'
+            command = f"{command} {derive}" if name == "w" else f"{verb} {derive} {rest}"
+    return command
+
+
 class OneApprovalTest(ConsortiumCase):
     def begin(self, sites, plan, choice, pins=False):
         self.sites, self.choice, self.plans, self.holds = sites, choice, [], []
+        self.decisions = collections.Counter()
         (self.folder / "plan").write_text(
             f'name: "study" purpose: "A test." analysts: "alice" sites: {json.dumps(sites)} '
             f'end_date: "2099-12-31" {plan} '
@@ -82,7 +97,7 @@ class OneApprovalTest(ConsortiumCase):
             options = ",confirm=chol" if site in ("switzerland", "va") else ""
             self.call(f"parley join {self.invite(site)} --data csv:{site}.csv{options} --no-start")
             with open(self.folder / site / "site.textproto", "a") as file:
-                file.write("approval {}\n")
+                file.write("approval {}\n" if choice else "")
         for site in sites:
             if pins:
                 digest = self.call(f"parley pin {site}").split("digest ")[1].split()[0]
@@ -103,10 +118,12 @@ class OneApprovalTest(ConsortiumCase):
                 choice = f"--differences {self.choice}" if run == "study" else ""
                 text = self.call(f"parley approve --dir {site} {run} --yes {choice}")
                 (self.plans if choice else self.holds).append(" ".join(text.split()))
+                self.decisions[site] += 1
 
     def ask(self, command, code=0):
         with open(self.folder / "answer", "w+") as answer:
-            process = subprocess.Popen(self.words(f"parley {command} --study plan"), env=self.env,
+            study = "--study plan" if self.choice else ""
+            process = subprocess.Popen(self.words(f"parley {command} {study}"), env=self.env,
                                        cwd=self.folder, stdout=answer, stderr=answer)
             self.addCleanup(process.kill)
             wait_until(lambda: self.approve() or process.poll() is not None, command,
@@ -122,13 +139,34 @@ class OneApprovalTest(ConsortiumCase):
                 self.holds.clear()
                 self.ask(command)
                 self.assertEqual(self.holds, [])
-        self.assertEqual(len(self.plans), len(self.sites))
+        self.assertEqual(self.decisions, dict.fromkeys(self.sites, 1))
 
     def test_colon(self):
         subprocess.run(["Rscript", "-e", COLON], cwd=self.folder, check=True)
         self.begin(["north", "south", "west"], COLON_PLAN, "accept")
         self.assertEqual(len(COLON_STUDY), 30)
         self.run_study(COLON_STUDY)
+
+    def count_decisions(self, commands, plan):
+        """Without a plan, a site decides about each new difference of a few patients.
+
+        Missing values cause them. One decision cannot cover all, since any filter is allowed, and
+        could narrow such a difference to a chosen patient.
+        """
+        for command in commands:
+            self.ask(without_plan(command, plan))
+        return dict(self.decisions)
+
+    def test_colon_without_a_plan(self):
+        subprocess.run(["Rscript", "-e", COLON], cwd=self.folder, check=True)
+        self.begin(["north", "south", "west"], "", choice=None)
+        self.assertEqual(self.count_decisions(COLON_STUDY, COLON_PLAN),
+                         {"north": 7, "south": 8, "west": 7})
+
+    def test_heart_without_a_plan(self):
+        self.begin_heart(["cleveland", "hungarian", "switzerland", "va"], choice=None)
+        self.assertEqual(self.count_decisions(HEART_STUDY, HEART_PLAN),
+                         {"hungarian": 2, "switzerland": 5, "va": 8})
 
     def test_pinned_sites_validate_subgroups_and_hold_out_rows(self):
         subprocess.run(["Rscript", "-e", COLON], cwd=self.folder, check=True)
@@ -139,7 +177,7 @@ class OneApprovalTest(ConsortiumCase):
             *("validate fit-1 --horizon 1825" + where
               for where in ("", " --where older", " --where men")),
             "fit 'status ~ age + nodes' --family binomial --trees 3 --folds 3 "
-            "--set stop.patience=1 --set model.trees.min_child_weight=3"])
+            "--set stop.patience=1"])
 
     def test_heart(self):
         self.begin_heart(["cleveland", "hungarian", "switzerland", "va"], "accept")

@@ -13,8 +13,15 @@
 namespace parley {
 namespace {
 
-// With more columns, buckets would have a high leverage by chance.
-constexpr size_t kMaxSketchedColumns = 100;
+// A comparison cannot see the persons of a bucket that one sketch isolates by
+// itself. That happens by chance if there are many columns for the buckets.
+bool IsTooWide(const ColumnSpace& sketch) {
+  constexpr size_t kFewColumns = 100, kMostColumns = kRowBuckets / 2;
+  const size_t columns = sketch.basis().size() / kRowBuckets;
+  return columns > kMostColumns ||
+         (columns > kFewColumns &&
+          std::ranges::max(sketch.leverages()) > 1 - 1e-6);
+}
 
 bool AreMeasurements(absl::Span<const double> values) {
   return std::ranges::any_of(
@@ -206,17 +213,20 @@ Permit Declarations::PooledSums(const std::string& column,
 void Declarations::AddSketch(const std::vector<std::string>& columns,
                              const Sketch& sketch) {
   const std::vector<double>& basis = sketch.first.basis();
-  if (columns.empty() || basis.empty() ||
-      basis.size() > kMaxSketchedColumns * kRowBuckets)
-    return;
+  if (columns.empty() || basis.empty()) return;
   std::set<std::string> sources;
   for (const std::string& column : columns)
     sources.merge(OriginOf(column).sources);
   v1::ColumnSketch entry;
   for (const std::string& name : sources) entry.add_sources(Printable(name));
   entry.mutable_basis()->Assign(basis.begin(), basis.end());
-  entry.mutable_second_basis()->Assign(sketch.second.basis().begin(),
-                                       sketch.second.basis().end());
+  if (IsTooWide(sketch.first)) {
+    entry.set_too_wide(Checksum(entry.SerializeAsString()));
+    entry.clear_basis();
+  } else {
+    entry.mutable_second_basis()->Assign(sketch.second.basis().begin(),
+                                         sketch.second.basis().end());
+  }
   if (seen_.insert(Checksum(entry.SerializeAsString())).second)
     *pending_.add_sketches() = std::move(entry);
 }

@@ -35,13 +35,12 @@
 #include "modules/governance/client/gate/site_gap.h"
 #include "modules/governance/client/gate/withheld_features.h"
 #include "modules/tables/csv/csv_columns.h"
+#include "modules/tables/survey/pooled_design.h"
 
 namespace parley {
 namespace {
 
-// A site leaves out at most one of so many persons, and otherwise refuses. The
-// coordinator has a stricter limit for all sites together.
-constexpr int64_t kPersonsPerRarePerson = 3;
+constexpr int64_t kPersonsPerPooledClass = 3;  // On average, at this site.
 
 absl::Status RefusedRows(absl::string_view why) {
   return Marked(absl::FailedPreconditionError(why), kOverLimitMark);
@@ -185,7 +184,12 @@ absl::Status Gate::CheckGroups() const {
                      " at this site apart from all others (the site's "
                      "min_rows); choose larger groups, or leave the site out"));
   }
-  if (!census_.has_rare_label) return absl::OkStatus();
+  // The labels go into a secure sum before their counts are known, so they must
+  // be classes, and not identifiers.
+  const bool pools_labels =
+      pools_design_ && TargetKindOf(config_.model()) == TargetKind::kClass &&
+      kPersonsPerPooledClass * census_.labels <= persons;
+  if (!census_.has_rare_label || pools_labels) return absl::OkStatus();
   const std::string& outcome = config_.data().outcome();
   return RefusedRows(absl::StrCat(
       "the model treats each value of the outcome", outcome.empty() ? "" : " ",
@@ -254,61 +258,16 @@ absl::Status Gate::ApplyChoice(RowReader reader) {
   return LeaveOut(std::move(persons), reader);
 }
 
-absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
-  const bool searches = checks_rows_ && LeavesOutRarePersons(rules_, config_) &&
-                        AllowsSettings(data_.site, config_).ok();
-  if (std::exchange(has_left_out_rare_, false)) census_.key.clear();
-  if (persons.empty() && !searches) return absl::OkStatus();
-  const TableSnapshot::Scope scope(snapshot_);
-  PARLEY_ASSIGN_OR_RETURN(PersonHasher hash_of,
-                          PersonHasher::Create(data_.spec, rules_.unit_column));
-  const auto leave_out = [&](const std::set<uint64_t>& some) {
-    snapshot_.LeaveOut([some, hash_of](const CsvRows& rows) mutable {
-      return some.contains(hash_of(rows));
-    });
-  };
-  if (!persons.empty()) leave_out(persons);
-  if (!searches) return absl::OkStatus();
-  // Whomever only rare terms isolate stays in a predictive model, and the site
-  // withholds those features instead.
-  const RareSearch search = OnlyPredicts(config_) ? RareSearch::kCommonTerms
-                                                  : RareSearch::kAllColumns;
-  std::set<uint64_t> all = persons;
-  std::optional<int64_t> most;
-  // Without some persons, others may be held out than before. CheckRows
-  // reports any error of these readings.
-  while (UpdateCensus(data_.spec, config_, reader, rules_, census_).ok()) {
-    if (!most) most = census_.PersonsIn(census_.used) / kPersonsPerRarePerson;
-    absl::StatusOr<std::set<uint64_t>> rare =
-        FindRarePersons(data_.spec, config_, rules_, census_, search, *most);
-    if (!rare.ok() || rare->empty()) break;
-    const int64_t lacking = rules_.min_persons - std::ssize(*rare);
-    all.merge(*rare);
-    if (!has_left_out_rare_ && lacking > 0) {
-      leave_out(all);
-      PARLEY_ASSIGN_OR_RETURN(
-          std::set<uint64_t> companions,
-          FindCompanions(data_.spec, config_, rules_, lacking));
-      all.merge(companions);
-    }
-    has_left_out_rare_ =
-        std::cmp_less_equal(all.size() - persons.size(), *most);
-    leave_out(has_left_out_rare_ ? all : persons);
-    census_.key.clear();
-    if (!has_left_out_rare_) break;
-  }
-  return absl::OkStatus();
-}
-
 void Gate::MakeTable() {
   Declarations::Options options = {
       .threshold = threshold_,
       .rule = {threshold_.min_rows > 0 && checks_rows_ ? rules_.min_persons
                                                        : threshold_.min_rows},
-      .max_leverage = rules_.max_leverage,
+      .max_leverage = pools_design_ ? 1 : rules_.max_leverage,
       .complete = rules_.apply,
       .pools = rules_.pools,
-      .pools_terms = rules_.pools_terms,
+      .pools_terms = rules_.pools_terms && !pools_design_,
+      .pools_design = pools_design_,
       .refuse = RefusedBySite};
   if (LeavesOutRarePersons(rules_, config_))
     options.refuse = RefusedForRareValues;
@@ -365,6 +324,9 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   const TableSnapshot::Scope scope(snapshot_);
   PARLEY_RETURN_IF_ERROR(ApplyChoice(reader));
   PARLEY_RETURN_IF_ERROR(CheckRows(reader));
+  if (pools_design_ && !config_.data().prepare().prepared().empty() &&
+      CheckedRows() != DigestOfRows())
+    return ForLackOfRows(RowsChangedError());
   PARLEY_RETURN_IF_ERROR(CheckOtherFolds(reader));
   MakeTable();
   key_ = std::move(key);
@@ -386,8 +348,7 @@ absl::Status Gate::CheckRows(RowReader reader) {
   }
   // A run that the site refuses anyway must learn nothing about its rows.
   PARLEY_RETURN_IF_ERROR(AllowsSettings(data_.site, config_));
-  const absl::Status read =
-      UpdateCensus(data_.spec, config_, reader, rules_, census_).status();
+  const absl::Status read = TakeCensus(reader);
   if (IsNoSuchColumn(read)) return SuggestLacking(read, data_.spec, config_);
   PARLEY_RETURN_IF_ERROR(read);
   PARLEY_RETURN_IF_ERROR(CheckUnit());
@@ -480,8 +441,12 @@ absl::StatusOr<std::unique_ptr<Trainer>> Gate::GuardEdited(
       trains && (sums == nullptr || WorkloadOf(config_).is_exact_analysis);
   if (checks && TargetKindOf(config_.model()) == TargetKind::kReal &&
       (!has_design || config_.data().held_out() > 0)) {
+    // A pooled design does not cover the held-out rows.
+    Declarations::Options own = table_->options();
+    own.max_leverage = rules_.max_leverage;
+    Declarations unpooled(std::move(own));
     PARLEY_RETURN_IF_ERROR(
-        DeclareEvaluation(data_.spec, config_, census_, *table_));
+        DeclareEvaluation(data_.spec, config_, census_, unpooled));
   }
   if (trains && sums != nullptr) {
     PARLEY_RETURN_IF_ERROR(sums->Declare(*table_));

@@ -49,6 +49,10 @@ class Gate {
 
   void SetDecisions(SiteDecisions decisions);
 
+  // Says that the survey of this run, if any, will check the model's columns
+  // against the rows of all sites. A pinned site then keeps its rare persons.
+  void AskToPoolDesign(const std::string& run);
+
   // Checks the run's rows, and then does what Commit does.
   absl::StatusOr<Holds> Admit(const RunData& data, const v1::RunConfig& config,
                               RowReader reader,
@@ -99,6 +103,19 @@ class Gate {
   absl::Status ApplyChoice(RowReader reader);
   // Leaves out these persons, and the few for whom it would refuse the run.
   absl::Status LeaveOut(std::set<uint64_t> persons, RowReader reader);
+  // Leaves out the rare ones of the `used` persons too. Returns false, and
+  // keeps them, if they are more than `most`.
+  absl::StatusOr<bool> LeaveOutRare(const std::set<uint64_t>& persons,
+                                    const PersonHasher& hash_of,
+                                    RowReader reader, int64_t used,
+                                    int64_t most);
+  void Omit(const std::set<uint64_t>& persons, PersonHasher hash_of);
+  absl::Status TakeCensus(RowReader reader);
+  bool IsNearEarlierRows() const;
+  bool MayPoolDesign() const;
+  // Returns the rows for which this site has passed the run's pooled design.
+  std::optional<uint64_t> CheckedRows() const;
+  uint64_t DigestOfRows() const;
   void MakeTable();
   // The trainer must have `edits_`.
   absl::StatusOr<std::unique_ptr<Trainer>> GuardEdited(
@@ -142,6 +159,9 @@ class Gate {
   std::optional<Holds> committed_;
   bool is_held_ = false;
   bool has_left_out_rare_ = false;
+  bool may_split_ = true;      // Otherwise the site holds out no rows.
+  std::string asked_to_pool_;  // The name of a run.
+  bool pools_design_ = false;
   // FindRecurringPersons of the snapshot's file, once it has been called.
   std::optional<std::string> person_column_;
   bool has_trainer_ = false;  // It has the rows that were checked.

@@ -236,7 +236,7 @@ CsvOptions ReaderOptions(const std::string& spec, const v1::RunConfig& config,
 absl::StatusOr<bool> UpdateCensus(const std::string& spec,
                                   const v1::RunConfig& config, RowReader reader,
                                   const DisclosureRules& rules,
-                                  RowCensus& census) {
+                                  RowCensus& census, bool may_split) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   const CsvOptions csv = ReaderOptions(spec, config, reader);
   PARLEY_ASSIGN_OR_RETURN(const std::string state, StateOfFile(csv.path));
@@ -259,8 +259,8 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
       config.data().held_out() > 0 && HasModel(config) && !ProtectsRows(config);
   RowCensus taken = {
       .key = absl::StrCat(
-          state, ";", rules.TooFew(), rules.apply, splits, ";", rare.Key(), ";",
-          weights ? absl::StrCat(*weights) : "", ";",
+          state, ";", rules.TooFew(), rules.apply, splits, may_split, ";",
+          rare.Key(), ";", weights ? absl::StrCat(*weights) : "", ";",
           absl::StrJoin(layout.required, ","), ";",
           static_cast<int>(layout.decimal), ";", spec, ";",
           csv.lenient ? config.SerializeAsString() : QuestionKey(config)),
@@ -301,7 +301,8 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   }
   const int64_t persons = taken.PersonsIn(taken.used);
   taken.trains = taken.used;
-  if (splits && rules.apply && persons >= rules.min_persons)
+  taken.trains_on_all = splits && !may_split;
+  if (splits && may_split && rules.apply && persons >= rules.min_persons)
     PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, rules.min_persons, taken));
   taken.left_out =
       unit ? DifferenceRule{.by_person = true}.Apart(all, taken.sets[0])
@@ -314,6 +315,7 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   if (const auto column = rare.Find())
     taken.rare_column = layout.names[*column];
   taken.has_rare_label = rare.HasRareLabel();
+  taken.labels = rare.Labels();
   const uint64_t first_row = HashOfFirstRow(spec, hash_of);
   for (v1::RowSet& set : taken.sets) {
     set.set_first_row(first_row);

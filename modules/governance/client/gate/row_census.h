@@ -47,6 +47,7 @@ struct RowCensus {
   // A derived column that sets too few persons apart, or "".
   std::string rare_column = {};
   bool has_rare_label = false;
+  int64_t labels = 0;  // The different values of a classifier's outcome.
   // The run holds out rows, but either side would have too few persons.
   bool trains_on_all = false;
 };
@@ -76,10 +77,11 @@ CsvOptions ReaderOptions(const std::string& spec, const v1::RunConfig& config,
 
 // Brings `census` up to date, and returns whether that took a pass over the
 // file. Fails like CheckRun and CsvRows, or if the file can be read only once.
+// Without `may_split`, the site trains on all its rows.
 absl::StatusOr<bool> UpdateCensus(const std::string& spec,
                                   const v1::RunConfig& config, RowReader reader,
                                   const DisclosureRules& rules,
-                                  RowCensus& census);
+                                  RowCensus& census, bool may_split = true);
 
 }  // namespace parley
 

@@ -31,6 +31,9 @@ class RunComparison {
   // Tells the workload of a run on these rows which groups to keep away from.
   void Prepare(const v1::RowSet& rows, Declarations::Options& options) const;
 
+  // Returns whether a run on these rows would be held for a small difference.
+  bool IsNearAny(const v1::RowSet& rows) const;
+
   // Adds a run's sets, groups and sketches to the history unless they are
   // there, and compares them with the entries before them. Later runs do not
   // count, so the result is the same if a run is resumed. `left_out` is the
@@ -53,6 +56,7 @@ class RunComparison {
   void CompareSizes(int own);
   void ComparePartners(int own);
   void ComparePooledTerms(int own, bool has_pooled_terms);
+  void ComparePooledDesigns(int own);
   void CompareGroups(const v1::GroupSketch& sketch);
   void CompareSums(const v1::ColumnSketch& sketch);
   bool IsolatesAccepted(const v1::ColumnSketch& a, const v1::ColumnSketch& b,

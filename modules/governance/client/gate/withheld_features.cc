@@ -10,7 +10,6 @@
 #include "absl/types/span.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
-#include "common/config/workload.h"
 #include "modules/governance/client/gate/rare_persons.h"
 #include "modules/governance/client/gate/row_census.h"
 
@@ -65,6 +64,18 @@ void AddOutcome(const v1::Model& model, const std::vector<double>& targets,
   }
 }
 
+// Returns the features that stand for all categories without one of their own.
+std::set<int64_t> FeaturesOfOtherCategories(const v1::Prepare& prepare) {
+  std::set<int64_t> others;
+  int64_t features = 0;
+  for (const v1::PreparedColumn& column : prepare.prepared()) {
+    if (column.has_number()) features += column.number().indicator() ? 2 : 1;
+    features += column.text().text_size();
+    if (column.text().others()) others.insert(features++);
+  }
+  return others;
+}
+
 double MedianOf(std::vector<double> column) {
   const auto middle = column.begin() + std::ssize(column) / 2;
   std::nth_element(column.begin(), middle, column.end());
@@ -72,12 +83,6 @@ double MedianOf(std::vector<double> column) {
 }
 
 }  // namespace
-
-bool OnlyPredicts(const v1::RunConfig& config) {
-  return DurationColumnOf(config.model()).empty() &&
-         (!WorkloadOf(config).is_exact_analysis ||
-          config.local().newton().ridge() > 0);
-}
 
 absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
     const std::string& spec, const v1::RunConfig& config,
@@ -107,11 +112,17 @@ absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
   for (int64_t j = 0; j < features; ++j)
     candidates.push_back(Assess(j, column_of(j), kept));
   std::ranges::stable_sort(candidates, std::greater(), &Candidate::priority);
+  // The other categories are each rare, even if together they are not.
+  const std::set<int64_t> others =
+      FeaturesOfOtherCategories(config.data().prepare());
+  const auto is_rare = [&](int64_t feature) {
+    return IsRareTerm(column_of(feature), site.rule.min_persons) ||
+           (others.contains(feature) && MedianOf(column_of(feature)) == 0);
+  };
   // Only rare features may be withheld, so the others must be taken first.
   std::stable_partition(
-      candidates.begin(), candidates.end(), [&](const Candidate& one) {
-        return !IsRareTerm(column_of(one.feature), site.rule.min_persons);
-      });
+      candidates.begin(), candidates.end(),
+      [&](const Candidate& one) { return !is_rare(one.feature); });
   AddOutcome(config.model(), rows.target, kept);
   for (const Candidate& candidate : candidates) {
     const int64_t feature = candidate.feature;
@@ -121,7 +132,7 @@ absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
                         site.rule.min_persons)
             .empty()) {
       kept = std::move(wider);
-    } else if (IsRareTerm(column_of(feature), site.rule.min_persons)) {
+    } else if (is_rare(feature)) {
       constants[feature] = MedianOf(column_of(feature));
     } else {
       return std::map<int64_t, double>();

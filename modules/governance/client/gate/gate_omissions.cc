@@ -1,0 +1,134 @@
+// The part of the gate that lets a site take part in spite of rare persons.
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "client/session/site.h"
+#include "common/base/status_macros.h"
+#include "modules/governance/client/gate/gate.h"
+#include "modules/governance/client/gate/rare_persons.h"
+#include "modules/tables/survey/pooled_design.h"
+
+namespace parley {
+namespace {
+
+// A site leaves out at most one of so many persons, and otherwise refuses. The
+// coordinator has a stricter limit for all sites together.
+constexpr int64_t kPersonsPerRarePerson = 3;
+// Rather than lose more than one of so many, it holds out none.
+constexpr int64_t kPersonsPerRarePersonOfSplit = 10;
+// To avoid a hold, it stays within the coordinator's limit.
+constexpr int64_t kPersonsPerCompanion = 20;
+
+}  // namespace
+
+void Gate::AskToPoolDesign(const std::string& run) {
+  if (std::exchange(asked_to_pool_, run) != run) key_.clear();
+}
+
+// An administrator's approval or own limit must not come to rest on partners.
+bool Gate::MayPoolDesign() const {
+  return rules_.pools && rules_.required_partners > 0 &&
+         !data_.site.has_approval() && rules_.unit_column.empty() &&
+         rules_.max_leverage >= kDefaultMaxLeverage && CanPoolDesign(config_);
+}
+
+absl::Status Gate::TakeCensus(RowReader reader) {
+  return UpdateCensus(data_.spec, config_, reader, rules_, census_, may_split_)
+      .status();
+}
+
+void Gate::Omit(const std::set<uint64_t>& persons, PersonHasher hash_of) {
+  snapshot_.LeaveOut([persons, hash_of](const CsvRows& rows) mutable {
+    return persons.contains(hash_of(rows));
+  });
+}
+
+bool Gate::IsNearEarlierRows() const {
+  v1::RowHistory history = history_->Read().value_or(v1::RowHistory());
+  const RunComparison comparison(rules_, accepted_, history);
+  return std::ranges::any_of(census_.sets, [&](const v1::RowSet& rows) {
+    return comparison.IsNearAny(rows);
+  });
+}
+
+absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
+  bool searches = checks_rows_ && LeavesOutRarePersons(rules_, config_) &&
+                  AllowsSettings(data_.site, config_).ok();
+  const bool may_pool = searches && MayPoolDesign();
+  const bool is_surveyed = !config_.data().prepare().prepared().empty();
+  pools_design_ = may_pool && (is_surveyed ? CheckedRows().has_value()
+                                           : asked_to_pool_ == config_.name());
+  if (pools_design_) searches = false;
+  may_split_ = true;
+  if (std::exchange(has_left_out_rare_, false)) census_.key.clear();
+  if (persons.empty() && !searches) return absl::OkStatus();
+  const TableSnapshot::Scope scope(snapshot_);
+  PARLEY_ASSIGN_OR_RETURN(const PersonHasher hash_of,
+                          PersonHasher::Create(data_.spec, rules_.unit_column));
+  if (!persons.empty()) Omit(persons, hash_of);
+  // CheckRows reports any error of these readings.
+  if (!searches || !TakeCensus(reader).ok()) return absl::OkStatus();
+  const int64_t used = census_.PersonsIn(census_.used);
+  const int64_t most = used / kPersonsPerRarePerson;
+  // Among fewer training rows, a wide model isolates more persons.
+  if (census_.trains != census_.used) {
+    const int64_t few =
+        std::max(2 * rules_.min_persons, used / kPersonsPerRarePersonOfSplit);
+    PARLEY_ASSIGN_OR_RETURN(
+        may_split_,
+        LeaveOutRare(persons, hash_of, reader, used, std::min(most, few)));
+    if (may_split_) return absl::OkStatus();
+  }
+  PARLEY_ASSIGN_OR_RETURN(const bool suffices,
+                          LeaveOutRare(persons, hash_of, reader, used, most));
+  if (suffices) return absl::OkStatus();
+  may_split_ = true;
+  pools_design_ = may_pool && !is_surveyed;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> Gate::LeaveOutRare(const std::set<uint64_t>& persons,
+                                        const PersonHasher& hash_of,
+                                        RowReader reader, int64_t used,
+                                        int64_t most) {
+  // Whomever only rare terms isolate stays in a predictive model, and the site
+  // withholds those features instead.
+  const RareSearch search = OnlyPredicts(config_) ? RareSearch::kCommonTerms
+                                                  : RareSearch::kAllColumns;
+  std::set<uint64_t> all = persons;
+  // Without some persons, others may be held out than before.
+  while (TakeCensus(reader).ok()) {
+    absl::StatusOr<std::set<uint64_t>> rare =
+        FindRarePersons(data_.spec, config_, rules_, census_, search, most);
+    if (!rare.ok()) break;
+    int64_t lacking =
+        has_left_out_rare_ ? 0 : rules_.min_persons - std::ssize(*rare);
+    if (rare->empty()) {
+      // The site's own omissions should not make the run similar to another.
+      lacking = rules_.min_persons;
+      const int64_t omitted = std::ssize(all) - std::ssize(persons);
+      if (!has_left_out_rare_ ||
+          omitted + lacking > used / kPersonsPerCompanion ||
+          !IsNearEarlierRows())
+        break;
+    }
+    all.merge(*rare);
+    if (lacking > 0) {
+      Omit(all, hash_of);
+      PARLEY_ASSIGN_OR_RETURN(
+          std::set<uint64_t> companions,
+          FindCompanions(data_.spec, config_, rules_, lacking));
+      all.merge(companions);
+    }
+    has_left_out_rare_ = std::cmp_less_equal(all.size() - persons.size(), most);
+    Omit(has_left_out_rare_ ? all : persons, hash_of);
+    census_.key.clear();
+    if (!has_left_out_rare_) return false;
+  }
+  return true;
+}
+
+}  // namespace parley
