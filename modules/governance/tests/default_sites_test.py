@@ -324,6 +324,19 @@ class DefaultSitesTest(SiteCase):
         self.assertRegex(said, r"even\s+at\s+all\s+sites\s+together")
         self.assertNotIn("twice", said + (self.folder / f"runs/{run}/run.textproto").read_text())
 
+    def test_three_pinned_sites_evaluate_for_a_fourth_that_only_trains(self):
+        self.parley("certs", "add", "east")
+        self.table("east", rows=30)
+        self.connect_pinned([*SITES, "east"])
+        run = self.submit("r", """
+            model { linear_regression {} } local { gd {} step_size { initial: 0.5 } }
+            data { columns: "age" prepare { auto {} } held_out: 0.2 }
+            stop { rounds: 3 } cohort { min: 4 }""")
+        self.finish(run)
+        for site in SITES:
+            self.assertNotIn("this site requires", (self.folder / f"{site}.log").read_text())
+        self.assertIn("not_evaluated", self.warnings(run))
+
     def test_pinned_sites_grow_trees_with_the_default_settings(self):
         self.connect_pinned(SITES)
         self.ask("fit", "cd4 ~ age", "--trees", "2")
