@@ -168,6 +168,7 @@ class SessionDriver::Impl final : private Oversight::Session {
     kResults,
     kOwed,
     kPersonal,
+    kWarnings,
     kFleetModel,
     kFinalModel
   };
@@ -320,7 +321,7 @@ class SessionDriver::Impl final : private Oversight::Session {
         });
   }
   void Perform(session_effect::NoteWarnings& e) {
-    RunWork(Kind::kResults, [this, json = std::move(e.json)]() -> Closure {
+    RunWork(Kind::kWarnings, [this, json = std::move(e.json)]() -> Closure {
       seams_.peer->NoteWarnings(json);
       return [this] { FinishIfQuiet(); };
     });
@@ -356,7 +357,8 @@ class SessionDriver::Impl final : private Oversight::Session {
     }
     std::erase_if(backlog_, [](const WorkItem& item) {
       return item.kind != Kind::kResults && item.kind != Kind::kOwed &&
-             item.kind != Kind::kFleetModel && item.kind != Kind::kPersonal;
+             item.kind != Kind::kFleetModel && item.kind != Kind::kPersonal &&
+             item.kind != Kind::kWarnings;
     });
     if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
     if (!served_ && !fetches_model_) return connection_.reset();

@@ -150,6 +150,11 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
     if (config->checkpoints().ByteSizeLong() == 0) config->clear_checkpoints();
   }
   if (!config->has_gossip()) return;
+  if (stored.gossip().has_d_sgd() && config->gossip().has_exact_average() &&
+      !now.gossip().has_exact_average()) {
+    *config->mutable_gossip()->mutable_d_sgd() = stored.gossip().d_sgd();
+    *config->mutable_gossip()->mutable_topology() = stored.gossip().topology();
+  }
   if (!stored.gossip().has_leave_out_outliers() &&
       !now.gossip().has_leave_out_outliers()) {
     config->mutable_gossip()->clear_leave_out_outliers();

@@ -14,8 +14,8 @@ import numpy as np
 
 from ._bridge import Call, describe
 from ._job import Evaluation
-from ._seeds import derive
 from ._moments import without_moments
+from ._seeds import derive
 from ._shared_memory import Loan, store
 from ._strategy_state import read_state, write_state
 from ._types import cast, types_of

@@ -43,6 +43,7 @@ void Misfits::Add(const std::string& client, const v1::Leave& leave) {
 void Misfits::Hold(const std::string& client, const v1::Leave& leave) {
   holders_[client] = leave.cause().code();
   exhausted_.erase(client);
+  without_rows_.erase(client);
   unasked_.erase(client);
   refusals_[client] = Printable(leave.reason());
   reasons_.erase(client);

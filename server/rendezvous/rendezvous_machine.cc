@@ -107,9 +107,8 @@ void RendezvousMachine::Impl::Reconcile() {
   if (status_.NobodyFits() && state_.now() >= misfits.gives_up_at())
     state_.end = {v1::FAILED, misfits.Text()};
   if (!state_.end && !state_.peers.begun()) {
-    const int expected = state_.config().cohort().expected();
-    if (auto why = misfits.WhyTooFew(state_.registry.size(),
-                                     state_.peers.peers(), expected))
+    const int peers = state_.peers.peers();
+    if (auto why = misfits.WhyTooFew(state_.registry.size(), peers, peers))
       state_.end = {v1::FAILED, *std::move(why)};
   }
   keeper_.BeginIfReady();

@@ -29,6 +29,8 @@ absl::Status MakePeersOf(int32_t sites, v1::RunConfig* config) {
       config->has_loop() || sites <= config->data().partition().parts()) {
     return absl::OkStatus();
   }
+  if (config->cohort().min() == config->data().partition().parts())
+    config->mutable_cohort()->set_min(sites);  // The run still needs them all.
   config->mutable_data()->mutable_partition()->set_parts(sites);
   const absl::Status fits = CheckRun(*config);
   return fits.ok() ? fits : TakesAllSitesError(fits, sites);
