@@ -13,6 +13,7 @@
 #include "client/gossip/gossip_driver.h"
 #include "client/gossip/gossip_run.h"
 #include "client/gossip/peer_report.h"
+#include "client/program/loss_explosion.h"
 #include "client/program/peer_evaluator.h"
 #include "client/program/peer_results.h"
 #include "client/program/peer_watcher.h"
@@ -20,6 +21,7 @@
 #include "client/program/unreachable_text.h"
 #include "client/session/site.h"
 #include "common/base/log.h"
+#include "common/base/map_lookup.h"
 #include "common/base/mutex.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
@@ -29,6 +31,7 @@
 #include "common/measures/model_measures.h"
 #include "common/report/measured_peers.h"
 #include "common/topology/schedule.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -390,6 +393,12 @@ class RendezvousPeer final : public PeerHost {
   // On the node's sequence.
   void Tell(const GossipRound& round, const PeerState& state,
             v1::PeerReport report, const OnReport& on_report) {
+    if (const auto loss = FindValue(round.trained.metrics, "loss");
+        loss && explosion_.Add(*loss) && !stopped_) {
+      refusal_ =
+          DivergedError("its loss has exploded; try a smaller step size");
+      Stop(std::string(refusal_.message()));
+    }
     if (!round.measured.empty()) {
       *report.mutable_average_direction() = ToMessage(round.measured);
     }
@@ -432,13 +441,13 @@ class RendezvousPeer final : public PeerHost {
     finishes_ = true;
     absl::StatusOr<v1::PeerDone> done =
         status.ok() ? Finish() : absl::StatusOr<v1::PeerDone>(status);
+    if (stopped_ && !refusal_.ok()) done = refusal_;
     if (options_.at_work != nullptr) --*options_.at_work;
     std::move(on_done_)(std::move(done));
   }
 
   absl::StatusOr<v1::PeerDone> Finish() {
     if (stopped_) {
-      PARLEY_RETURN_IF_ERROR(refusal_);
       return absl::CancelledError(
           "this client was stopped before the gossip run ended");
     }
@@ -538,7 +547,8 @@ class RendezvousPeer final : public PeerHost {
   // With gossip.send_result; set before `on_done_`, and read only after it.
   std::shared_ptr<const ParameterVector> sent_average_, sent_best_;
 
-  absl::Status refusal_;  // It is set before `stopped_`.
+  LossExplosion explosion_;  // Of the node's sequence.
+  absl::Status refusal_;     // It is set before `stopped_`.
   std::atomic<bool> stopped_ = false;
   std::atomic<bool> has_saved_ = false;  // The final average.
   std::atomic<bool> finishes_ = false;   // It saves and evaluates the result.

@@ -62,7 +62,10 @@ void KeepLatest(double value, size_t most, std::deque<double>& values) {
 }  // namespace
 
 DivergenceWatch::DivergenceWatch(const v1::RunConfig& config)
-    : gossips_(config.has_gossip()), advice_(DivergenceAdvice(config)) {}
+    // After an exact average, the peers' distance is only a rounding error.
+    : gossips_(config.has_gossip() && (!config.gossip().has_exact_average() ||
+                                       config.gossip().has_outer())),
+      advice_(DivergenceAdvice(config)) {}
 
 std::optional<std::string> DivergenceWatch::Add(const RoundReport& report) {
   // A further client's data may have a higher loss than the others'.

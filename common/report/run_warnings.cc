@@ -235,8 +235,11 @@ std::string RunWarnings::JudgeNoised() const {
 }
 
 void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
-  // A best round is from before the divergence.
-  if (has_faults_ || chosen() != nullptr) return;
+  // A best round is from before the divergence, unless it has learned nothing.
+  const bool has_good_round =
+      chosen() != nullptr &&
+      (CompareWithConstant().empty() || !divergence_.HasDiverged());
+  if (has_faults_ || has_good_round) return;
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.
     if (divergence_.HasDiverged())

@@ -116,9 +116,11 @@ std::optional<EpochKeeper::Next> EpochKeeper::Decide(int64_t latest,
         "reconnect";
     return std::nullopt;
   }
-  // Those that wait for a lost one do so in the round after the latest.
+  // Those that wait for a lost one do so in the round after the latest. So do
+  // those that are too few, because a stop has dropped a member.
+  const bool stand_still = peers_.lost() > 0 || staying < minimum;
   const int64_t first_round =
-      std::min(latest + (peers_.lost() > 0 ? 1 : 2), rounds_ + 1);
+      std::min(latest + (stand_still ? 1 : 2), rounds_ + 1);
   const bool may_resume =
       absl::c_any_of(peers_.entries(), [](const PeerEntry& entry) {
         return entry.lost && entry.keeps_checkpoints();

@@ -22,9 +22,10 @@ v1::Goodbye FarewellOf(v1::RunState state, v1::Cause::Code cause,
   v1::Goodbye goodbye;
   goodbye.set_reason(ReasonForSites(state, resumes));
   goodbye.set_run_over(state == v1::FINISHED);
-  if (state == v1::FAILED && cause == v1::Cause::DIVERGED) {
-    goodbye.set_reason("the run has failed, because training has diverged");
-    goodbye.set_final_model(v1::Goodbye::WITHHELD);
+  if (cause == v1::Cause::DIVERGED) {
+    if (state == v1::FAILED)
+      goodbye.set_reason("the run has failed, because training has diverged");
+    if (state != v1::FINISHED) goodbye.set_final_model(v1::Goodbye::WITHHELD);
   }
   if (resumes && state == v1::STOPPED) {
     goodbye.set_retry(true);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
@@ -179,9 +180,12 @@ absl::Status AnnotateModels(const v1::RunConfig& config,
   FileNotes notes;
   if (const std::string json = ModelWarnings(config, status); !json.empty())
     notes[kWarningsNote] = json;
+  const bool has_learned = absl::c_none_of(
+      status.warnings(),
+      [](const auto& warning) { return warning.code() == "not_learned"; });
   for (const absl::string_view file : {kBestFile, kModelFile}) {
     if (const std::string why = WhyNoResult(config, status);
-        file == kModelFile && !why.empty()) {
+        !why.empty() && (file == kModelFile || !has_learned)) {
       notes[kUnfinishedNote] = why;
     }
     if (notes.empty()) continue;

@@ -192,7 +192,7 @@ class OwnDataTest(PeersTest):
 
     def test_no_peer_keeps_a_diverged_average(self):
         run, folder = self.write_run("gossip", "")
-        run.write_text("model { linear_regression {} } cohort { min: 3 } stop { rounds: 12 } "
+        run.write_text("model { linear_regression {} } cohort { min: 3 } stop { rounds: 8 } "
                        "local { gd {} step_size { initial: 2 } } gossip {}")
         with self.serve(run, folder) as server:
             for site in self.start_sites(server):
@@ -200,6 +200,27 @@ class OwnDataTest(PeersTest):
         self.assertIn("saved the model", self.log(0))
         self.assertIn("training has diverged", self.log(0))
         self.assertEqual(list(self.folder.glob("*.safetensors")), [])
+
+    def test_peers_notice_an_exploding_loss_by_themselves(self):
+        run, folder = self.write_run("gossip", "")
+        run.write_text("model { linear_regression {} } cohort { min: 3 } stop { rounds: 30 } "
+                       "local { gd {} step_size { initial: 2 } } precision: FLOAT64 "
+                       "gossip { leave_out_outliers: false }")
+        with self.serve(run, folder) as server:
+            self.start_sites(server)
+            self.wait_until(lambda: (folder / "status.json").exists())
+            self.assertEqual(server.wait(), 1)
+        self.assertIn("its loss has exploded", status_of(folder)["reason"])
+        self.assertNotIn("saved the model", "".join(map(self.log, range(3))))
+
+    def test_a_best_round_that_has_diverged_is_no_result(self):
+        run, folder = self.write_run("best", "")
+        run.write_text("model { linear_regression {} } cohort { min: 3 } data { held_out: 0.2 } "
+                       "local { gd {} step_size { initial: 3 } } stop { rounds: 99 patience: 5 }")
+        with self.serve(run, folder) as server:
+            self.start_sites(server)
+            self.assertEqual(server.wait(), 1)
+        self.assertIn("diverged", self.parley("predict", "best", "0.csv", code=1))
 
     def test_a_site_can_keep_a_gossip_result_from_the_coordinator(self):
         (self.folder / "site.textproto").write_text("gossip { keep_result: true }")

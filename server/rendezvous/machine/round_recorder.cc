@@ -11,6 +11,7 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/run_gossip.h"
 #include "common/report/gossip_facts.h"
+#include "common/report/gossip_watch.h"
 #include "common/topology/topology.h"
 #include "common/wire/failure.h"
 #include "server/rendezvous/gossip_end.h"
@@ -166,12 +167,17 @@ void RoundRecorder::Annotate(RoundReport& report) {
   const bool had_all =
       state_.Settings().minimum_peers() >= state_.peers.peers() &&
       !state_.has_pairs() && FindValue(report.metrics, kLostEdges) == 0;
-  for (const PeerEntry& entry : state_.peers.entries()) {
-    if (had_all && entry.has_model() &&
-        state_.peers.FirstRoundOf(entry) <= report.round &&
-        !absl::c_linear_search(report.counted, entry.name)) {
-      report.counted.push_back(entry.name);
-    }
+  for (const std::string& name : report.asked) {
+    const PeerEntry* const entry = state_.peers.Find(name);
+    const bool is_joining = entry != nullptr && !entry->has_model() &&
+                            !entry->resumes_from &&
+                            state_.peers.FirstRoundOf(*entry) <= report.round;
+    if (!had_all || is_joining || absl::c_linear_search(report.counted, name))
+      continue;
+    report.counted.push_back(name);
+    // These would describe only the peers whose reports have arrived.
+    report.metrics.erase(kPeerRows);
+    report.metrics.erase(kRowsRatio);
   }
   for (const std::string& name : report.asked) {
     if (absl::c_linear_search(report.counted, name)) continue;
