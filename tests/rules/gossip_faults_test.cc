@@ -211,7 +211,10 @@ void ExpectUndisturbed(const Outcome& outcome, const Reference& expected,
   EXPECT_TRUE(outcome.saved == expected.saved);
   for (const RoundReport& line : outcome.rounds) {
     // A peer's latest reports die with it.
-    if (line.counted.size() < kPeers.size()) continue;
+    if (line.counted.size() < kPeers.size() ||
+        line.metrics.contains("lost_reports")) {
+      continue;
+    }
     ASSERT_EQ(line.train_loss, expected.rounds.at(line.round - 1).train_loss)
         << "in round " << line.round;
   }

@@ -175,6 +175,7 @@ void RoundRecorder::Annotate(RoundReport& report) {
     if (!had_all || is_joining || absl::c_linear_search(report.counted, name))
       continue;
     report.counted.push_back(name);
+    ++report.metrics["lost_reports"];
     // These would describe only the peers whose reports have arrived.
     report.metrics.erase(kPeerRows);
     report.metrics.erase(kRowsRatio);
