@@ -84,7 +84,10 @@ TwoLists::Verdict TwoLists::Judge(Others others) const {
   if (shared == 0 && has_numbers != std::ranges::all_of(theirs, IsNumber))
     return kOtherWords;
   if (others == kHaveOwnLists) return kOtherCategories;
-  if (has_numbers) return all(IsSmallCode) ? kOtherWords : kOtherCategories;
+  if (has_numbers && all(IsSmallCode)) return kOtherWords;
+  // A number does not show whether it is another code for the same category.
+  if (has_numbers)
+    return shared > 0 && own.size() == 1 ? kUnclear : kOtherCategories;
   if (shared > 0) {
     // Beside several shared categories, a site may well have its own diagnosis.
     return size == 2 && !all(IsStep) ? kOtherWords : kOtherCategories;
