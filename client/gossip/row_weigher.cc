@@ -50,7 +50,13 @@ std::optional<v1::PeerMessage> RowWeigher::OnTrained(
   latest_ = trained.size;
   model_norm_ = trained.model_norm;
   ++trainings_;
-  if (weights_ == RowWeights::kNone || !(latest_.rows > 0)) return std::nullopt;
+  if (weights_ == RowWeights::kNone) return std::nullopt;
+  // A peer that joins may get its model only from this round's mixing, so the
+  // others must not wait for its rows.
+  if (!(latest_.rows > 0)) {
+    if (is_shared_ || !without_rows_.insert(self_).second) return std::nullopt;
+    return MessageOf({{self_, {}}});
+  }
   deadline_ = std::min(deadline_, now + patience_);
   PeerSize first = latest_;
   // A resumed peer reports no shares, but a peer that begins anew needs some.
@@ -61,7 +67,10 @@ std::optional<v1::PeerMessage> RowWeigher::OnTrained(
 }
 
 std::optional<v1::PeerMessage> RowWeigher::All() const {
-  return is_shared_ ? std::nullopt : MessageOf(*rows_);
+  if (is_shared_) return std::nullopt;
+  PeerSizes all = *rows_;
+  for (const int peer : without_rows_) all.try_emplace(peer);
+  return MessageOf(all);
 }
 
 std::optional<v1::PeerMessage> RowWeigher::Merge(const v1::PeerRows& received) {
@@ -73,8 +82,10 @@ std::optional<v1::PeerMessage> RowWeigher::Merge(const v1::PeerRows& received) {
         told.steps(),
         told.norm(),
         {told.class_shares().begin(), told.class_shares().end()}};
-    if (peer >= 0 && peer < peers_ && peer != self_ && IsValid(size) &&
-        rows_->emplace(peer, size).second) {
+    if (peer < 0 || peer >= peers_ || peer == self_) continue;
+    if (size.rows == 0) {
+      if (without_rows_.insert(peer).second) news.try_emplace(peer);
+    } else if (IsValid(size) && rows_->emplace(peer, size).second) {
       news[peer] = size;
     }
   }
@@ -83,6 +94,7 @@ std::optional<v1::PeerMessage> RowWeigher::Merge(const v1::PeerRows& received) {
 
 void RowWeigher::Renumber(const gossip_effect::ChangeEpoch& change) {
   is_shared_ = false;
+  without_rows_.clear();
   const auto before = std::exchange(rows_, std::make_shared<PeerSizes>());
   for (const auto& [peer, rows] : *before) {
     const int index = change.index[peer];
@@ -93,7 +105,9 @@ void RowWeigher::Renumber(const gossip_effect::ChangeEpoch& change) {
 }
 
 bool RowWeigher::IsReady(absl::Time now) const {
-  return !rows_->contains(self_) || std::ssize(*rows_) == peers_ ||
+  const auto excused = std::ranges::count_if(
+      without_rows_, [this](int peer) { return !rows_->contains(peer); });
+  return !rows_->contains(self_) || std::ssize(*rows_) + excused == peers_ ||
          now >= deadline_;
 }
 

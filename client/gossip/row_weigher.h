@@ -4,6 +4,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -50,6 +51,7 @@ class RowWeigher {
   const double saved_rows_;  // From the checkpoint, or 0.
   bool is_shared_;           // As GossipMachineOptions::shared_sizes.
   std::shared_ptr<PeerSizes> rows_;
+  std::set<int> without_rows_;  // The peers that have had nothing to train.
   const std::string name_;
   PeerSize latest_;        // Of this peer's latest training.
   double model_norm_ = 0;  // Likewise.

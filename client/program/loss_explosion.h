@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 namespace parley {
 
@@ -22,17 +23,17 @@ class LossExplosion {
     }
     if (++rounds_ <= kEarlyRounds) early_ = std::max(early_, loss);
     ++rising_rounds_;
-    const bool grows_fast = loss > kLeastGrowth * latest_;
-    latest_ = loss;
-    return rising_rounds_ > kLeastRounds && grows_fast &&
-           loss > kFactor * std::max({early_, before_rise_, 1.0});
+    const double growth = loss / std::exchange(latest_, loss);
+    const double factor = loss / std::max({early_, before_rise_, 1.0});
+    // A site whose loss starts at 0 sees it grow with the square of the round.
+    // That is never both so fast and so far.
+    return rising_rounds_ > kLeastRounds &&
+           ((growth > 1.15 && factor > 100) || (growth > 1.02 && factor > 1e4));
   }
 
  private:
   static constexpr int kEarlyRounds = 3;
   static constexpr int kLeastRounds = 10;
-  static constexpr double kLeastGrowth = 1.02;  // In the latest round.
-  static constexpr double kFactor = 1e4;
 
   int64_t rounds_ = 0;
   int64_t rising_rounds_ = 0;

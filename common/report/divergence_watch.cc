@@ -26,6 +26,8 @@ constexpr Rise kRises[] = {{kStretch, 2}, {3, 5}, {1, 100}};
 // A short run has no level yet. Its training loss diverges if it has risen in
 // each of so many rounds, by this factor in all, to above its first value.
 constexpr Rise kSteadyRise = {5, 4};
+// This factor is enough if the loss ends at over twice its first value.
+constexpr double kSlowRise = 1.2;
 
 // Changes below this share of the first loss do not matter.
 constexpr double kNegligibleShare = 1e-3;
@@ -124,8 +126,17 @@ bool DivergenceWatch::RisesSteadily() const {
   if (loss.negative || std::ssize(loss.latest) <= kSteadyRise.length)
     return false;
   const auto start = loss.latest.end() - kSteadyRise.length - 1;
-  return std::is_sorted(start, loss.latest.end()) &&
-         loss.latest.back() > std::max(loss.first, kSteadyRise.factor * *start);
+  const double last = loss.latest.back();
+  const bool is_fast = last > std::max(loss.first, kSteadyRise.factor * *start);
+  const bool is_high = last > std::max(2 * loss.first, kSlowRise * *start);
+  return std::is_sorted(start, loss.latest.end()) && (is_fast || is_high);
+}
+
+bool DivergenceWatch::HasDoubled() const {
+  return std::ranges::any_of(losses_, [](const auto& named) {
+    const Loss& loss = named.second;
+    return loss.latest.back() > loss.first + std::abs(loss.first);
+  });
 }
 
 void DivergenceWatch::AddLoss(const std::string& name,

@@ -33,6 +33,9 @@ class DivergenceWatch {
   // cannot do.
   bool HasDiverged() const;
 
+  // Returns whether any loss has ended at over twice its first value.
+  bool HasDoubled() const;
+
  private:
   struct Loss {
     double first = 0;

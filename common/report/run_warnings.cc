@@ -236,13 +236,12 @@ std::string RunWarnings::JudgeNoised() const {
 
 void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   // A best round is from before the divergence, unless it has learned nothing.
-  const bool has_good_round =
-      chosen() != nullptr &&
-      (CompareWithConstant().empty() || !divergence_.HasDiverged());
-  if (has_faults_ || has_good_round) return;
+  const bool is_best_bad = chosen() != nullptr && divergence_.HasDoubled() &&
+                           !CompareWithConstant().empty();
+  if (has_faults_ || (chosen() != nullptr && !is_best_bad)) return;
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.
-    if (divergence_.HasDiverged())
+    if (divergence_.HasDiverged() || is_best_bad)
       status.mutable_cause()->set_code(v1::Cause::DIVERGED);
     return;
   }
@@ -252,6 +251,11 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
                        train_loss_.value_or(0) > kHugeLoss * guess;
   if (divergence_.HasDiverged()) {
     status.set_detail(divergence_.Verdict().value_or(""));
+  } else if (is_best_bad) {
+    status.set_detail(
+        "training has diverged: its loss has more than doubled, and even its "
+        "best round is worse than a constant predictor; try a smaller step "
+        "size");
   } else if (is_huge) {
     status.set_detail(absl::StrFormat(
         "training has diverged: its loss is %.4g, but equal class "

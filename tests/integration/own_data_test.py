@@ -216,7 +216,7 @@ class OwnDataTest(PeersTest):
     def test_a_best_round_that_has_diverged_is_no_result(self):
         run, folder = self.write_run("best", "")
         run.write_text("model { linear_regression {} } cohort { min: 3 } data { held_out: 0.2 } "
-                       "local { gd {} step_size { initial: 3 } } stop { rounds: 99 patience: 5 }")
+                       "local { gd {} step_size { initial: 3 } } stop { rounds: 99 patience: 1 }")
         with self.serve(run, folder) as server:
             self.start_sites(server)
             self.assertEqual(server.wait(), 1)

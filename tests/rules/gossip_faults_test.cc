@@ -640,24 +640,27 @@ TEST(GossipResume, StoppedRunResumes) {
 }
 
 TEST(GossipResume, PeerThatAStopHasDroppedReturns) {
-  const auto run = Launch(kLong);
-  ASSERT_TRUE(RunToRound(*run, 8));
-  run->CrashSite("west", Crash::kKill);
-  run->RunFor(absl::Seconds(30));
-  ASSERT_OK(run->StopRun());
-  ASSERT_EQ(run->RunToEnd().state(), v1::STOPPED);
-  for (const std::string& peer : kPeers) {
-    if (peer != "west") run->CrashSite(peer, Crash::kKill);
+  for (const char* gossip : {kRing, "d_sgd {}", "exact_average {}"}) {
+    SCOPED_TRACE(gossip);
+    const auto run = Launch({"dropped", gossip, kLong.rest, kLong.latency});
+    ASSERT_TRUE(RunToRound(*run, 8));
+    run->CrashSite("west", Crash::kKill);
+    run->RunFor(absl::Seconds(30));
+    ASSERT_OK(run->StopRun());
+    ASSERT_EQ(run->RunToEnd().state(), v1::STOPPED);
+    for (const std::string& peer : kPeers) {
+      if (peer != "west") run->CrashSite(peer, Crash::kKill);
+    }
+    run->CrashCoordinator();
+    ASSERT_OK(run->StartCoordinator());
+    for (const std::string& peer : kPeers) {
+      if (peer != "west") StartPeer(*run, peer);
+    }
+    run->RunFor(absl::Seconds(10));
+    StartPeer(*run, "west");
+    const v1::RunStatus status = run->RunToEnd();
+    EXPECT_EQ(status.state(), v1::FINISHED) << status.detail();
   }
-  run->CrashCoordinator();
-  ASSERT_OK(run->StartCoordinator());
-  for (const std::string& peer : kPeers) {
-    if (peer != "west") StartPeer(*run, peer);
-  }
-  run->RunFor(absl::Seconds(10));
-  StartPeer(*run, "west");
-  const v1::RunStatus status = run->RunToEnd();
-  EXPECT_EQ(status.state(), v1::FINISHED) << status.detail();
 }
 
 TEST(GossipResume, RunKilledWhileStoppingResumes) {

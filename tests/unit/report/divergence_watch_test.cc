@@ -74,6 +74,8 @@ TEST(DivergenceWatchTest, FindsASteadyRiseInAShortRun) {
   };
   EXPECT_EQ(WatchLoss(8, loss).verdict, "");
   EXPECT_THAT(WatchLoss(9, loss).verdict, HasSubstr("each of the last 5"));
+  const Curve slow = [](double t) { return 10 * std::pow(1.1, t - 1); };
+  EXPECT_THAT(WatchLoss(9, slow).verdict, HasSubstr("each of the last 5"));
 }
 
 TEST(DivergenceWatchTest, FindsAnExplosionInAShortRun) {
