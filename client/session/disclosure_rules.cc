@@ -31,13 +31,7 @@ void AddPartners(const v1::RunConfig& config, const v1::SiteSecureSum& pins,
                        (cohort.max() > 0 && cohort.max() <= std::ssize(names));
   if (!samples &&
       std::max(cohort.min(), cohort.expected()) > std::ssize(names)) {
-    // Such training may come to rely on the rows of all partners. But among
-    // four or more sites, an evaluation may lack one that holds out no rows.
-    const bool may_lack_site = config.data().held_out() > 0 && names.size() > 2;
-    const bool may_pool_design =
-        !may_lack_site && config.data().has_prepare() &&
-        NeedsItsSites(config) && cohort.min() > std::ssize(names);
-    if (rules.is_pooled || may_pool_design)
+    if (rules.is_pooled)
       rules.required_partners = static_cast<int32_t>(names.size());
   } else {
     // No other run is known to have the same ones.

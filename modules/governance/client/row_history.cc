@@ -42,19 +42,14 @@ void DropRepeats(v1::RowHistory& history) {
     if (sketch.rows() == 0) named.insert(sketch.run());
   }
   auto& sets = *history.mutable_sets();
-  // Only a pooled design makes it matter which questions have been asked.
-  const bool keeps_questions =
-      std::ranges::any_of(sets, &v1::RowSet::pooled_design);
-  std::set<std::tuple<uint64_t, std::string, uint64_t, bool, std::string, bool,
-                      uint64_t, bool>>
+  std::set<std::tuple<uint64_t, std::string, uint64_t, bool, std::string, bool>>
       seen;
   int kept = 0;
   for (int i = 0; i < sets.size(); ++i) {
     const v1::RowSet& set = sets[i];
     const bool is_new =
         seen.emplace(DigestOf(set), set.dataset(), set.first_row(),
-                     set.accepted(), set.partners(), set.pooled(),
-                     keeps_questions ? set.question() : 0, set.pooled_design())
+                     set.accepted(), set.partners(), set.pooled())
             .second;
     // The position of an approved set says which sets the approval covers.
     const bool is_needed =
@@ -79,8 +74,6 @@ void TrimRowHistory(v1::RowHistory& history) {
   };
   keep_latest(*history.mutable_sketches(), kMaxSketchBytes);
   keep_latest(*history.mutable_groups(), kMaxGroupBytes);
-  history.mutable_checked()->DeleteSubrange(
-      0, std::max(0, history.checked_size() - RowHistory::kMaxEntries));
   history.mutable_similar()->DeleteSubrange(
       0, std::max(0, history.similar_size() - RowHistory::kMaxEntries));
 }

@@ -19,7 +19,6 @@
 #include "modules/tables/client/run_query.h"
 #include "modules/tables/client/survey_job.h"
 #include "modules/tables/survey/fit_gaps.h"
-#include "modules/tables/survey/pooled_design.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/table_warnings.h"
 #include "tools/modules/table.h"
@@ -174,11 +173,6 @@ class SiteOversight final : public Oversight {
       const v1::RunConfig& config = survey.config();
       PARLEY_ASSIGN_OR_RETURN(const SessionDriverOptions options,
                               OptionsForRun(site_.options_, config));
-      // The other steps of a secure sum belong to its question.
-      if (v1::SurveyQuestion asked;
-          survey.task().kind() != v1::SECURE_SUM &&
-          asked.ParseFromString(survey.task().question()))
-        site_.gate_.AskToPoolDesign(asked.pooled() ? config.name() : "");
       PARLEY_ASSIGN_OR_RETURN(holds_, Admit(options, config, RowReader::kSurvey,
                                             survey.submitted_by()));
       site_.has_sent_warnings_ = true;
@@ -198,15 +192,6 @@ class SiteOversight final : public Oversight {
                 "left out a few rows with rare values, which the model could "
                 "have revealed; they count as incomplete")},
             answer.mutable_summary()->mutable_warnings());
-      }
-      if (answer.has_summary() && site_.gate_.table().options().pools_design) {
-        auto& warnings = *answer.mutable_summary()->mutable_warnings();
-        AddPublicWarnings({PublicWarning(kPooledDesign, "",
-                                         "has too many rare values to leave "
-                                         "out, and needs its partners' rows")},
-                          &warnings);
-        // The coordinator reads only the first few.
-        warnings.SwapElements(0, warnings.size() - 1);
       }
       if (!IsInPooledFit(gap))
         ApplyGap(gap, config.data(), *answer.mutable_summary());

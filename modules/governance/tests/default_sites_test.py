@@ -265,64 +265,12 @@ class DefaultSitesTest(SiteCase):
         self.write("r", NEWTON + 'data { columns: "ward" prepare { auto {} } }')
         self.assert_held("west", "submit", "--watch", "r")
 
-    def assert_fits_all_rows(self, run, rows):
-        """The mean of a ward that only one patient of west is in must count that patient."""
-        fit = json.loads(self.parley("summary", f"runs/{run}", "--json"))
-        self.assertEqual(fit["rows"], rows)
-        self.assertNotIn("rare_rows", str(fit["provenance"].get("warnings")))
-        burns = [float(line.split(",")[3]) for site in SITES
-                 for line in (self.folder / f"{site}.csv").read_text().split() if "burns" in line]
-        self.write("wards.csv", "ward\nburns\n")
-        predicted = re.search(r"(?m)^burns,([\d.]+)",
-                              self.parley("predict", f"runs/{run}", "wards.csv"))
-        self.assertAlmostEqual(float(predicted[1]), sum(burns) / len(burns), places=2)
-
-    def test_a_small_pinned_site_trains_on_all_its_rows(self):
-        self.table("north", burns=30)
-        self.table("west", rows=20, burns=1)
-        self.connect_pinned(SITES)
-        for _ in range(2):  # A repeat is not held.
-            run = self.submit("r", BY_WARD)
-            self.finish(run)
-            self.assert_fits_all_rows(run, 420)
-        self.assert_held_by_all("describe", "--column", "age")
-
-    def test_pinned_sites_keep_their_rows_rather_than_lose_a_twentieth(self):
-        for site, burns in zip(SITES, (15, 0, 1)):
-            self.table(site, rows=60, burns=burns)
-        self.connect_pinned(SITES)
-        self.ask("fit", "cd4 ~ age")
-        self.write("r", BY_WARD)
-        self.assert_held_by_all("submit", "--watch", "r")
-        self.assert_fits_all_rows("r-1", 180)
-
-    def test_unpinned_sites_fail_rather_than_lose_a_twentieth(self):
+    def test_a_run_fails_rather_than_lose_a_twentieth(self):
         for site, burns in zip(SITES, (15, 0, 1)):
             self.table(site, rows=60, burns=burns)
         self.connect()
         said = self.ask("watch", "--run", self.submit("r", BY_WARD), code=1)
-        self.assertRegex(said, r"(?s)lack 10 of 180 rows.*parley\s+pin")
-
-    def test_among_pinned_sites_a_class_needs_three_persons_of_all(self):
-        draw = random.Random(1)
-        for site in SITES:
-            lines = [f"{draw.gauss(50, 9):.2f},{'abcdef'[i % 6]},{'abcdef'[i % 6]},x\n"
-                     for i in range(42)]
-            lines.append(f"50,thrice,{'a' if site == 'north' else 'twice'},x\n")
-            self.write(f"{site}.csv", "age,cd4,other,exported\n" + "".join(lines))
-        self.connect_pinned(SITES)
-        training = """
-            model { softmax {} } local { gd {} step_size { initial: 0.1 } } stop { rounds: 2 }
-            data { outcome: "%s" columns: "age" prepare { auto {} } } cohort { min: 3 }"""
-        self.finish(self.submit("r", training % "cd4"))
-        self.assertIn("thrice", (self.folder / "runs/r-1/run.textproto").read_text())
-        run = self.submit("r", training % "other")
-        for site in SITES:
-            wait_until(lambda s=site: self.objects("approve", s), logs=self.folder)
-            self.parley("approve", "--dir", site, run, "--yes")
-        said = self.ask("watch", "--run", run, code=1)
-        self.assertRegex(said, r"even\s+at\s+all\s+sites\s+together")
-        self.assertNotIn("twice", said + (self.folder / f"runs/{run}/run.textproto").read_text())
+        self.assertIn("lack 10 of 180 rows", said)
 
     def test_three_pinned_sites_evaluate_for_a_fourth_that_only_trains(self):
         self.parley("certs", "add", "east")

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import bisect
-import csv
 import pathlib
 import random
 import re
 import sys
 import unittest
-from collections.abc import Callable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
 from site_case import SiteCase  # noqa: E402
@@ -20,7 +18,6 @@ ROWS = 200
 # The values have so many digits that sums do not match by chance.
 SECRET = 171.3141592
 PRECISE_NUMBER = re.compile(rb"\d+\.\d{7,}")
-RIDGE = "local { newton { ridge: 1e-12 } }"
 # The patient is the oldest, and west's only one in the ward icu.
 COMMANDS = [
     ("fit", "sbp ~ 1"), ("fit", "sbp ~ 1", "--where", "age < 96"),
@@ -31,35 +28,6 @@ COMMANDS = [
     ("describe", "--column", "sbp", "--table-by", "ward", "--by-site"),
     ("describe", "--column", "sbp", "--where", "age < 96")]
 
-Table = Callable[[str, random.Random], list[str]]
-
-
-def usual_table(site: str, draw: random.Random) -> list[str]:
-    lines = [f"{draw.randrange(20, 90)},{draw.choice('AB')},{draw.gauss(140, 15):.7f}"
-             for _ in range(ROWS)]
-    if site == "west":
-        lines[0] = f"97,icu,{SECRET}"
-    return ["age,ward,sbp", *lines]
-
-
-def table_with_twins(site: str, draw: random.Random) -> list[str]:
-    """West is too small to leave anybody out. Each column has many persons of each kind.
-
-    But only the patient has smoked without being a smoker, has another dose than that of the
-    arm, and has a total that is slightly more than its parts. The patient also shares a gene
-    with one of south, so that neither site sees the pair.
-    """
-    lines = []
-    for i in range(20 if site == "west" else ROWS):
-        smoker, arm = draw.choice(["never", "daily"]), draw.choice(["drug", "placebo"])
-        left, right = draw.randrange(100), draw.randrange(100)
-        lines.append(f"{smoker},{smoker},{arm},{50 * (arm == 'drug')},{left},{right},"
-                     f"{left + right},{'icu' if i < 30 and site == 'north' else 'A'},"
-                     f"{int(i == 0 and site == 'south')},{draw.gauss(140, 5):.7f}")
-    if site == "west":
-        lines[0] = f"never,daily,drug,120,50,50,100.0001,icu,1,{SECRET}"
-    return ["smoker,smoked,arm,dose,left,right,total,ward,gene,sbp", *lines]
-
 
 class PlantedCommandsTest(SiteCase):
     def tls(self, name: str) -> tuple[str, ...]:
@@ -67,14 +35,7 @@ class PlantedCommandsTest(SiteCase):
         return (f"--tls-ca={files}/ca.pem", f"--tls-cert={files}/{name}.pem",
                 f"--tls-key={files}/{name}.key")
 
-    def pin(self, site: str) -> None:
-        keys = {name: re.findall(r"sha256:\w+", self.parley(
-            "certs", "fingerprint", f"certs/{name}.pem"))[0] for name in SITES if name != site}
-        (self.folder / site).mkdir()
-        self.write(f"{site}/pins.textproto", "secure_sum {%s}" % "".join(
-            f'sites {{ name: "{name}" key: "{key}" }}' for name, key in keys.items()))
-
-    def connect(self, *flags: str, table: Table = usual_table, pins: bool = False) -> None:
+    def connect(self, *flags: str) -> None:
         self.parley("certs", "init")
         self.parley("certs", "add", "localhost", "--role", "coordinator")
         self.parley("certs", "add", "ann", "--role", "analyst")
@@ -84,9 +45,11 @@ class PlantedCommandsTest(SiteCase):
         self.credentials = self.tls("ann")
         draw = random.Random(1)
         for site in SITES:
-            self.write(f"{site}.csv", "\n".join([*table(site, draw), ""]))
-            if pins:
-                self.pin(site)
+            lines = [f"{draw.randrange(20, 90)},{draw.choice('AB')},{draw.gauss(140, 15):.7f}"
+                     for _ in range(ROWS)]
+            if site == "west":
+                lines[0] = f"97,icu,{SECRET}"
+            self.write(f"{site}.csv", "\n".join(["age,ward,sbp", *lines, ""]))
             self.client(site, *self.tls(site), *flags, "--data", f"csv:{site}.csv",
                         own_data=False)
         wait_until(lambda: self.parley("sites", self.address, *self.credentials).count(" idle ")
@@ -131,54 +94,6 @@ class PlantedCommandsTest(SiteCase):
         self.write("own", "disclosure { off: true }")
         self.connect("--site-file", "own")
         self.assertEqual(self.folders_that_reveal(), {"runs", *SITES})
-
-    def training(self, *columns: str, method: str = RIDGE) -> tuple[str, ...]:
-        """Returns a command for whose columns west needs the other sites' rows."""
-        self.write("r", """
-            model { linear_regression {} } %s cohort { min: 3 }
-            data { outcome: "sbp" columns: %s prepare { auto {} } }"""
-                   % (method, ["left", "right", "total", *columns]))
-        return ("submit", "--watch", "r")
-
-    def is_held(self, command: tuple[str, ...]) -> bool:
-        before = len(self.objects("approve", "west"))
-        asker = self.start(self.bin / "parley", *command, self.address, *self.credentials)
-        wait_until(lambda: asker.poll() is not None
-                   or len(self.objects("approve", "west")) > before, logs=self.folder)
-        return asker.poll() is None
-
-    def test_pinned_sites_train_no_model_that_fits_the_patient(self) -> None:
-        self.connect(table=table_with_twins, pins=True)
-        self.assertTrue(self.ask(self.training("smoked", "smoker", "arm", "dose", "ward")))
-        # A model with a feature for the patient would predict the secret.
-        patient = next(csv.DictReader(
-            self.parley("predict", "runs/r-1", "west.csv").splitlines()[:2]))
-        self.assertLess(float(patient["prediction"]), 145)
-        self.assertIn("lacks features of dose, smoker, total",
-                      (self.folder / "runs/r-1/provenance.json").read_text())
-
-    def test_pinned_sites_train_no_model_that_fits_two_patients_of_two_sites(self) -> None:
-        self.connect(table=table_with_twins, pins=True)
-        said = self.parley(*self.training("gene"), self.address, *self.credentials, code=1)
-        self.assertRegex(said, r"gene,\s+total\s+would\s+reveal")
-
-    def test_pinned_sites_give_no_second_weighting_of_the_sites(self) -> None:
-        """Two weightings of the ward's sums at north and west would give west's patient."""
-        self.connect(table=table_with_twins, pins=True)
-        step = "local { %s step_size { initial: 0.1 } } stop { rounds: 1 } aggregation { %s {} }"
-        for method in (step % ("gd {}", "uniform"), step % ("gd { steps: 50 }", "fed_avg")):
-            self.assertFalse(self.ask(self.training("ward", method=method)))
-        for site in SITES:  # The refused runs would otherwise cause a hold.
-            (self.folder / site / "row-history").unlink()
-        self.assertTrue(self.ask(self.training("ward", method=step % ("gd {}", "fed_avg"))))
-        self.assertTrue(self.is_held(self.training("ward", method=step % ("sgd {}", "pooled"))))
-
-    def test_pinned_sites_hold_what_could_be_subtracted_from_their_model(self) -> None:
-        self.connect(table=table_with_twins, pins=True)
-        self.assertTrue(self.ask(self.training("smoker")))
-        self.assertTrue(self.is_held(self.training("smoked")))
-        self.assertTrue(self.is_held(("describe", "--column", "sbp", "--table-by", "smoked")))
-        self.assertTrue(self.is_held(("fit", "sbp ~ smoked")))
 
 
 if __name__ == "__main__":

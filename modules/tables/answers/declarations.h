@@ -82,8 +82,6 @@ class Declarations {
     bool complete = false;
     bool pools = false;
     bool pools_terms = false;
-    // The site checks the model's columns against the rows of all sites.
-    bool pools_design = false;
     // Each has an entry for each row, or is empty. Without `persons`, each row
     // is a person. Without `hashes`, no differences are checked.
     std::vector<int64_t> persons = {};

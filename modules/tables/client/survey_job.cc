@@ -19,7 +19,6 @@
 #include "common/wire/failure.h"
 #include "common/wire/warnings.h"
 #include "modules/tables/survey/dp_counts.h"
-#include "modules/tables/survey/pooled_design.h"
 #include "modules/tables/survey/rare_categories.h"
 #include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/survey.h"
@@ -85,10 +84,6 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
   }
   if (dp == nullptr) {
     if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
-    if (question.has_design() && options.table != nullptr) {
-      PARLEY_ASSIGN_OR_RETURN(const std::string spec, options.table(config));
-      return TallyDesign(question.design(), config, spec, table);
-    }
     // Without columns, nothing is withheld, so the cached summary serves too.
     const bool pools = question.rare() != v1::SurveyQuestion::WITHHOLD ||
                        (question.columns().empty() && PoolsCategories(config));

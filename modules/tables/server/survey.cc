@@ -2,7 +2,6 @@
 #include "modules/tables/survey/survey.h"
 
 #include <algorithm>
-#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -23,7 +22,6 @@
 #include "common/wire/warnings.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "modules/tables/survey/fit_gaps.h"
-#include "modules/tables/survey/pooled_design.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/questionnaire.h"
 #include "modules/tables/survey/survey_provenance.h"
@@ -63,6 +61,9 @@ absl::Status AddLackingColumns(const v1::Data& data,
   return CheckAnyIsPooled(gaps, std::ssize(summaries));
 }
 
+// The summaries are kept by client, because an error has to name those that
+// disagree. A run with `privacy` has only column names in them, and asks for
+// the statistics as sums.
 // Sites count the rows that they have left out for their rarity as incomplete.
 absl::Status CheckRareRows(const Warnings& warnings, const v1::RowFlow& flow) {
   const auto rare = std::ranges::find(warnings, kRareRows, &Warning::code);
@@ -71,13 +72,10 @@ absl::Status CheckRareRows(const Warnings& warnings, const v1::RowFlow& flow) {
   return absl::FailedPreconditionError(absl::StrCat(
       "the model would lack ", flow.incomplete(), " of ", flow.offered(),
       " rows, which is more than a twentieth (", rare->text,
-      "); let the sites pin each other with parley pin, so that they can check "
-      "their rows together, or list fewer columns in data.columns"));
+      "); list fewer columns in data.columns, or let the sites merge rare "
+      "categories and classes with replace="));
 }
 
-// The summaries are kept by client, because an error has to name those that
-// disagree. A run with `privacy` has only column names in them, and asks for
-// the statistics as sums.
 class Survey final : public Inquiry {
  public:
   Survey(const v1::RunConfig& config, Outbox* out)
@@ -138,10 +136,6 @@ class Survey final : public Inquiry {
           WarningsOfSite(summaries_.back().summary.warnings());
     }
     answered_ = 0;
-    design_.reset();
-    pools_design_ = absl::c_any_of(site_warnings_, [](const auto& site) {
-      return std::ranges::count(site.second, kPooledDesign, &Warning::code) > 0;
-    });
     if (config_.local().newton().lacking() != 0) {
       PARLEY_RETURN_IF_ERROR(AddLackingColumns(config_.data(), summaries_));
     }
@@ -150,12 +144,12 @@ class Survey final : public Inquiry {
     return absl::OkStatus();
   }
 
-  bool done() const override { return !questions_ || !OpenQuestion(); }
+  bool done() const override { return !questions_ || !questions_->Question(); }
 
   SumQuestion Question() const override {
-    v1::SurveyQuestion question = OpenQuestion().value_or(v1::SurveyQuestion());
-    question.set_pooled(pools_design_);
-    return {question.SerializeAsString(),
+    return {questions_->Question()
+                .value_or(v1::SurveyQuestion())
+                .SerializeAsString(),
             "survey" + std::string(1, static_cast<char>('a' + answered_))};
   }
 
@@ -170,19 +164,14 @@ class Survey final : public Inquiry {
 
   absl::Status Take(SiteSum sum) override {
     ++answered_;
-    if (design_) return design_->Take(sum.tally);
-    PARLEY_RETURN_IF_ERROR(
-        questions_->Take(sum.tally, static_cast<int32_t>(sum.sites.size())));
-    return PlanDesignCheck();
+    return questions_->Take(sum.tally, static_cast<int32_t>(sum.sites.size()));
   }
 
   absl::Status Finish(const std::vector<std::string>& sites,
                       const RollCall::Absences& absent,
                       v1::RunConfig& config) override {
-    PARLEY_ASSIGN_OR_RETURN(
-        const SurveyNotes notes,
-        design_ ? TakeCheckedDesign(config)
-                : ApplySurvey(summaries_, &config, questions_.get()));
+    PARLEY_ASSIGN_OR_RETURN(const SurveyNotes notes,
+                            ApplySurvey(summaries_, &config, questions_.get()));
     if (config_.model().has_custom()) {  // The survey has only counted rows.
       out_.Say(absl::StrCat(
           "starting the run: the noisy count gives privacy.dp.rows ",
@@ -203,45 +192,6 @@ class Survey final : public Inquiry {
   }
 
  private:
-  std::optional<v1::SurveyQuestion> OpenQuestion() const {
-    return design_ ? design_->Question() : questions_->Question();
-  }
-
-  // If the sites have left out too many rows, the questions begin again, and
-  // pinned sites keep those rows. The check follows the last question.
-  absl::Status PlanDesignCheck() {
-    const v1::RowFlow* const flow = questions_->Flow();
-    if (!pools_design_ && CanPoolDesign(config_) && flow != nullptr &&
-        config_.data().prepare().prepared().empty() &&
-        !CheckRareRows(WarningsOfSites(site_warnings_), *flow).ok()) {
-      pools_design_ = true;
-      PARLEY_ASSIGN_OR_RETURN(questions_,
-                              MakeQuestionnaire(summaries_, config_));
-    }
-    if (!pools_design_ || questions_->Question()) return absl::OkStatus();
-    v1::RunConfig surveyed = config_;
-    PARLEY_ASSIGN_OR_RETURN(
-        SurveyNotes notes,
-        ApplySurvey(summaries_, &surveyed, questions_.get()));
-    PARLEY_ASSIGN_OR_RETURN(
-        design_, DesignCheck::Create(std::move(surveyed), std::move(notes)));
-    return absl::OkStatus();
-  }
-
-  SurveyNotes TakeCheckedDesign(v1::RunConfig& config) {
-    config = design_->config();
-    const v1::RowFlow* const flow = questions_->Flow();
-    const bool has_all_rows =
-        flow != nullptr && flow->used() == design_->rows();
-    for (auto& [site, warnings] : site_warnings_) {
-      std::erase_if(warnings, [&](const Warning& warning) {
-        return warning.code == kPooledDesign ||
-               (has_all_rows && warning.code == kRareRows);
-      });
-    }
-    return design_->Notes();
-  }
-
   // Logs what the survey has found, and writes it to the run's folder. Fails
   // instead if that is a strong sign of bad data.
   absl::Status Record(const RollCall::Absences& absent,
@@ -303,8 +253,6 @@ class Survey final : public Inquiry {
   std::vector<ClientSummary> summaries_;
   std::unique_ptr<Questionnaire> questions_;  // It may be null.
   int answered_ = 0;
-  bool pools_design_ = false;
-  std::optional<DesignCheck> design_;
 };
 
 std::unique_ptr<Inquiry> MakeSurvey(const v1::RunConfig& config, Outbox* out) {

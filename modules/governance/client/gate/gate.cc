@@ -35,12 +35,9 @@
 #include "modules/governance/client/gate/site_gap.h"
 #include "modules/governance/client/gate/withheld_features.h"
 #include "modules/tables/csv/csv_columns.h"
-#include "modules/tables/survey/pooled_design.h"
 
 namespace parley {
 namespace {
-
-constexpr int64_t kPersonsPerPooledClass = 3;  // On average, at this site.
 
 absl::Status RefusedRows(absl::string_view why) {
   return Marked(absl::FailedPreconditionError(why), kOverLimitMark);
@@ -184,12 +181,7 @@ absl::Status Gate::CheckGroups() const {
                      " at this site apart from all others (the site's "
                      "min_rows); choose larger groups, or leave the site out"));
   }
-  // The labels go into a secure sum before their counts are known, so they must
-  // be classes, and not identifiers.
-  const bool pools_labels =
-      pools_design_ && TargetKindOf(config_.model()) == TargetKind::kClass &&
-      kPersonsPerPooledClass * census_.labels <= persons;
-  if (!census_.has_rare_label || pools_labels) return absl::OkStatus();
+  if (!census_.has_rare_label) return absl::OkStatus();
   const std::string& outcome = config_.data().outcome();
   return RefusedRows(absl::StrCat(
       "the model treats each value of the outcome", outcome.empty() ? "" : " ",
@@ -263,11 +255,10 @@ void Gate::MakeTable() {
       .threshold = threshold_,
       .rule = {threshold_.min_rows > 0 && checks_rows_ ? rules_.min_persons
                                                        : threshold_.min_rows},
-      .max_leverage = pools_design_ ? 1 : rules_.max_leverage,
+      .max_leverage = rules_.max_leverage,
       .complete = rules_.apply,
       .pools = rules_.pools,
-      .pools_terms = rules_.pools_terms && !pools_design_,
-      .pools_design = pools_design_,
+      .pools_terms = rules_.pools_terms,
       .refuse = RefusedBySite};
   if (LeavesOutRarePersons(rules_, config_))
     options.refuse = RefusedForRareValues;
@@ -324,9 +315,6 @@ absl::Status Gate::Check(const RunData& data, const v1::RunConfig& config,
   const TableSnapshot::Scope scope(snapshot_);
   PARLEY_RETURN_IF_ERROR(ApplyChoice(reader));
   PARLEY_RETURN_IF_ERROR(CheckRows(reader));
-  if (pools_design_ && !config_.data().prepare().prepared().empty() &&
-      CheckedRows() != DigestOfRows())
-    return ForLackOfRows(RowsChangedError());
   PARLEY_RETURN_IF_ERROR(CheckOtherFolds(reader));
   MakeTable();
   key_ = std::move(key);
@@ -441,12 +429,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> Gate::GuardEdited(
       trains && (sums == nullptr || WorkloadOf(config_).is_exact_analysis);
   if (checks && TargetKindOf(config_.model()) == TargetKind::kReal &&
       (!has_design || config_.data().held_out() > 0)) {
-    // A pooled design does not cover the held-out rows.
-    Declarations::Options own = table_->options();
-    own.max_leverage = rules_.max_leverage;
-    Declarations unpooled(std::move(own));
     PARLEY_RETURN_IF_ERROR(
-        DeclareEvaluation(data_.spec, config_, census_, unpooled));
+        DeclareEvaluation(data_.spec, config_, census_, *table_));
   }
   if (trains && sums != nullptr) {
     PARLEY_RETURN_IF_ERROR(sums->Declare(*table_));

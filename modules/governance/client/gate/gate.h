@@ -49,10 +49,6 @@ class Gate {
 
   void SetDecisions(SiteDecisions decisions);
 
-  // Says that the survey of this run, if any, will check the model's columns
-  // against the rows of all sites. A pinned site then keeps its rare persons.
-  void AskToPoolDesign(const std::string& run);
-
   // Checks the run's rows, and then does what Commit does.
   absl::StatusOr<Holds> Admit(const RunData& data, const v1::RunConfig& config,
                               RowReader reader,
@@ -112,10 +108,6 @@ class Gate {
   void Omit(const std::set<uint64_t>& persons, PersonHasher hash_of);
   absl::Status TakeCensus(RowReader reader);
   bool IsNearEarlierRows() const;
-  bool MayPoolDesign() const;
-  // Returns the rows for which this site has passed the run's pooled design.
-  std::optional<uint64_t> CheckedRows() const;
-  uint64_t DigestOfRows() const;
   void MakeTable();
   // The trainer must have `edits_`.
   absl::StatusOr<std::unique_ptr<Trainer>> GuardEdited(
@@ -159,9 +151,7 @@ class Gate {
   std::optional<Holds> committed_;
   bool is_held_ = false;
   bool has_left_out_rare_ = false;
-  bool may_split_ = true;      // Otherwise the site holds out no rows.
-  std::string asked_to_pool_;  // The name of a run.
-  bool pools_design_ = false;
+  bool may_split_ = true;  // Otherwise the site holds out no rows.
   // FindRecurringPersons of the snapshot's file, once it has been called.
   std::optional<std::string> person_column_;
   bool has_trainer_ = false;  // It has the rows that were checked.

@@ -11,45 +11,10 @@
 #include "common/base/printable.h"
 #include "common/config/workload.h"
 #include "common/files/file_io.h"
-#include "common/wire/checksum.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/gated_trainer.h"
-#include "modules/tables/survey/pooled_design.h"
 
 namespace parley {
-namespace {
-
-// Runs that share this give the same answers on the same rows. Any setting of
-// the training counts, since one that weights the sites differently would let
-// an analyst solve for a single site's sums.
-uint64_t DigestOfQuestion(v1::RunConfig config, const DisclosureRules& rules) {
-  config.clear_name();
-  config.clear_tags();
-  config.clear_limits();
-  config.clear_checkpoints();
-  config.clear_cohort();
-  return Checksum(config.SerializeAsString() + rules.partners);
-}
-
-}  // namespace
-
-uint64_t Gate::DigestOfRows() const {
-  std::string digests = rules_.partners;
-  for (const v1::RowSet& set : census_.sets)
-    absl::StrAppend(&digests, ",", DigestOf(set));
-  return Checksum(digests);
-}
-
-std::optional<uint64_t> Gate::CheckedRows() const {
-  const uint64_t design = DigestOfDesign(config_);
-  const v1::RowHistory history = history_->Read().value_or(v1::RowHistory());
-  std::optional<uint64_t> rows;
-  for (const v1::CheckedDesign& checked : history.checked()) {
-    if (checked.run() == config_.name() && checked.design() == design)
-      rows = checked.rows();
-  }
-  return rows;
-}
 
 v1::RowHistory Gate::Entries() const {
   v1::RowHistory run = table_->pending();
@@ -63,18 +28,6 @@ v1::RowHistory Gate::Entries() const {
   run.mutable_sets(0)->set_partners(rules_.partners);
   run.mutable_sets(0)->set_pooled(rules_.is_pooled);
   run.mutable_sets(0)->set_pooled_terms(table_->has_pooled_terms());
-  const bool is_checked =
-      pools_design_ && !config_.data().prepare().prepared().empty();
-  const uint64_t question =
-      rules_.pools && !is_checked ? DigestOfQuestion(config_, rules_) : 0;
-  for (v1::RowSet& set : *run.mutable_sets()) {
-    set.set_question(question);
-    set.set_pooled_design(pools_design_);
-  }
-  for (v1::CheckedDesign& checked : *run.mutable_checked()) {
-    checked.set_run(config_.name());
-    checked.set_rows(DigestOfRows());
-  }
   const auto label = [&rows = census_.sets[0]](auto& entry) {
     entry.set_run(rows.run());
     entry.set_rows(DigestOf(rows));

@@ -9,7 +9,7 @@
 #include "common/base/status_macros.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/rare_persons.h"
-#include "modules/tables/survey/pooled_design.h"
+#include "modules/governance/client/gate/withheld_features.h"
 
 namespace parley {
 namespace {
@@ -23,17 +23,6 @@ constexpr int64_t kPersonsPerRarePersonOfSplit = 10;
 constexpr int64_t kPersonsPerCompanion = 20;
 
 }  // namespace
-
-void Gate::AskToPoolDesign(const std::string& run) {
-  if (std::exchange(asked_to_pool_, run) != run) key_.clear();
-}
-
-// An administrator's approval or own limit must not come to rest on partners.
-bool Gate::MayPoolDesign() const {
-  return rules_.pools && rules_.required_partners > 0 &&
-         !data_.site.has_approval() && rules_.unit_column.empty() &&
-         rules_.max_leverage >= kDefaultMaxLeverage && CanPoolDesign(config_);
-}
 
 absl::Status Gate::TakeCensus(RowReader reader) {
   return UpdateCensus(data_.spec, config_, reader, rules_, census_, may_split_)
@@ -55,13 +44,8 @@ bool Gate::IsNearEarlierRows() const {
 }
 
 absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
-  bool searches = checks_rows_ && LeavesOutRarePersons(rules_, config_) &&
-                  AllowsSettings(data_.site, config_).ok();
-  const bool may_pool = searches && MayPoolDesign();
-  const bool is_surveyed = !config_.data().prepare().prepared().empty();
-  pools_design_ = may_pool && (is_surveyed ? CheckedRows().has_value()
-                                           : asked_to_pool_ == config_.name());
-  if (pools_design_) searches = false;
+  const bool searches = checks_rows_ && LeavesOutRarePersons(rules_, config_) &&
+                        AllowsSettings(data_.site, config_).ok();
   may_split_ = true;
   if (std::exchange(has_left_out_rare_, false)) census_.key.clear();
   if (persons.empty() && !searches) return absl::OkStatus();
@@ -84,9 +68,7 @@ absl::Status Gate::LeaveOut(std::set<uint64_t> persons, RowReader reader) {
   }
   PARLEY_ASSIGN_OR_RETURN(const bool suffices,
                           LeaveOutRare(persons, hash_of, reader, used, most));
-  if (suffices) return absl::OkStatus();
-  may_split_ = true;
-  pools_design_ = may_pool && !is_surveyed;
+  if (!suffices) may_split_ = true;  // CheckRows refuses the run as it is.
   return absl::OkStatus();
 }
 

@@ -40,9 +40,6 @@ class RareValues {
   // which has a rare level.
   std::optional<size_t> Find() const;
   bool HasRareLabel() const;
-  int64_t Labels() const {
-    return labels_ ? std::ssize(columns_.at(*labels_).values) : 0;
-  }
 
  private:
   struct Value {

@@ -315,7 +315,6 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   if (const auto column = rare.Find())
     taken.rare_column = layout.names[*column];
   taken.has_rare_label = rare.HasRareLabel();
-  taken.labels = rare.Labels();
   const uint64_t first_row = HashOfFirstRow(spec, hash_of);
   for (v1::RowSet& set : taken.sets) {
     set.set_first_row(first_row);

@@ -47,7 +47,6 @@ struct RowCensus {
   // A derived column that sets too few persons apart, or "".
   std::string rare_column = {};
   bool has_rare_label = false;
-  int64_t labels = 0;  // The different values of a classifier's outcome.
   // The run holds out rows, but either side would have too few persons.
   bool trains_on_all = false;
 };

@@ -58,9 +58,7 @@ std::vector<int> IsolatedTogether(absl::Span<const double> a,
 }
 
 bool IsSameEntry(const v1::RowSet& a, const v1::RowSet& b) {
-  return a.run() == b.run() && a.question() == b.question() &&
-         a.pooled_design() == b.pooled_design() &&
-         std::ranges::equal(a.counts(), b.counts());
+  return a.run() == b.run() && std::ranges::equal(a.counts(), b.counts());
 }
 
 // Sketches are large, so runs share them.
@@ -163,21 +161,11 @@ bool RunComparison::IsNearAny(const v1::RowSet& rows) const {
 
 Holds RunComparison::Add(const v1::RowHistory& run, int64_t left_out) {
   if (rules_.has_plan || rules_.is_automatic) left_out = 0;
-  // Such a run is held for any other, so closer comparisons would add nothing.
-  if (!run.sets().empty() && run.sets(0).pooled_design()) {
-    for (const v1::RowSet& rows : run.sets())
-      own_sets_.push_back(FindOrAppend(*history_.mutable_sets(), rows));
-    if (rule_.IsSmall(left_out)) Note(left_out, "the whole data set");
-    ComparePooledDesigns(own_sets_.front());
-    history_.mutable_checked()->MergeFrom(run.checked());
-    return holds_;
-  }
   for (const v1::RowSet& rows : run.sets())
     CompareRows(rows, std::exchange(left_out, 0));
   if (!own_sets_.empty()) {
     ComparePartners(own_sets_.front());
     ComparePooledTerms(own_sets_.front(), run.sets(0).pooled_terms());
-    ComparePooledDesigns(own_sets_.front());
   }
   for (const v1::GroupSketch& sketch : run.groups()) CompareGroups(sketch);
   for (const v1::ColumnSketch& sketch : run.sketches()) CompareSums(sketch);
@@ -295,35 +283,6 @@ void RunComparison::ComparePooledTerms(int own, bool has_pooled_terms) {
   Hold(absl::StrCat("Its rows differ from those of run ", other->run(),
                     ", and one of the two has a term for only one or two "
                     "persons of this site. The difference could show them."),
-       /*for_rows=*/false);
-}
-
-// Such a design may isolate persons at this site, so its sketch would show
-// nothing. Only the other sites' rows cover them, and any other run may differ
-// from it in just those persons.
-void RunComparison::ComparePooledDesigns(int own) {
-  const v1::RowSet& rows = history_.sets(own);
-  // The rounds of such a run were compared with its survey.
-  if (rows.pooled_design() && rows.question() == 0) return;
-  const v1::RowSet* other = nullptr;
-  for (int i = 0; i < own; ++i) {
-    const v1::RowSet& set = history_.sets(i);
-    if (set.dataset() != rows.dataset()) continue;
-    if (rows.question() != 0 && set.question() == rows.question()) {
-      if (set.pooled_design() == rows.pooled_design() &&
-          DigestOf(set) == DigestOf(rows))
-        return;
-      // This run has begun its survey without the rare persons.
-      if (set.run() == rows.run() && !set.pooled_design()) continue;
-    }
-    if (other == nullptr && (set.pooled_design() || rows.pooled_design()))
-      other = &set;
-  }
-  if (other == nullptr) return;
-  Hold(absl::StrCat("It differs from run ", other->run(),
-                    ", and in one of the two, only the other sites' rows hide "
-                    "some persons of this site. The difference could show "
-                    "them."),
        /*for_rows=*/false);
 }
 

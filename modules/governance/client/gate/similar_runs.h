@@ -56,7 +56,6 @@ class RunComparison {
   void CompareSizes(int own);
   void ComparePartners(int own);
   void ComparePooledTerms(int own, bool has_pooled_terms);
-  void ComparePooledDesigns(int own);
   void CompareGroups(const v1::GroupSketch& sketch);
   void CompareSums(const v1::ColumnSketch& sketch);
   bool IsolatesAccepted(const v1::ColumnSketch& a, const v1::ColumnSketch& b,

@@ -10,6 +10,7 @@
 #include "absl/types/span.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
+#include "common/config/workload.h"
 #include "modules/governance/client/gate/rare_persons.h"
 #include "modules/governance/client/gate/row_census.h"
 
@@ -83,6 +84,12 @@ double MedianOf(std::vector<double> column) {
 }
 
 }  // namespace
+
+bool OnlyPredicts(const v1::RunConfig& config) {
+  return DurationColumnOf(config.model()).empty() &&
+         (!WorkloadOf(config).is_exact_analysis ||
+          config.local().newton().ridge() > 0);
+}
 
 absl::StatusOr<std::map<int64_t, double>> FindWithheldFeatures(
     const std::string& spec, const v1::RunConfig& config,

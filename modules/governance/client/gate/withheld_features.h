@@ -13,6 +13,10 @@
 
 namespace parley {
 
+// Returns whether the run's model serves to predict, so that a site may
+// withhold features from it. That would bias the estimates of an exact fit.
+bool OnlyPredicts(const v1::RunConfig& config);
+
 // Returns RowEdits::constants with which the training rows of the CSV data
 // `spec` pass the rules on leverage. The result is empty if no few features
 // suffice for that.
