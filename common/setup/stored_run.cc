@@ -186,6 +186,11 @@ void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
       now.data().partition().parts() == written.data().partition().parts()) {
     *config->mutable_data()->mutable_partition() = filled.data().partition();
   }
+  // It then also needs them all, unless the user now asks for another number.
+  if (filled.has_gossip() && now.cohort().min() == written.cohort().min() &&
+      filled.cohort().min() > config->cohort().min()) {
+    config->mutable_cohort()->set_min(filled.cohort().min());
+  }
   // The run began without the target's scale, or its survey could not find it.
   if (MeasuresTarget(config->privacy().dp())) {
     config->mutable_privacy()->mutable_dp()->clear_target();

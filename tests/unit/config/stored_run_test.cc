@@ -61,6 +61,30 @@ TEST(EarlierDefaultsTest, WhatNobodyWroteStaysAsItWasFilledIn) {
   }
 }
 
+constexpr char kGossip[] =
+    "model { logistic {} } local { gd {} step_size { initial: 0.1 } } "
+    "stop { rounds: 3 } cohort { min: 2 } ";
+
+TEST(EarlierDefaultsTest, GossipStillNeedsAllSitesThatItsSurveyFound) {
+  const std::string text = absl::StrCat(kGossip, "gossip {}");
+  WrittenRun began = Load(text);
+  began.config.mutable_cohort()->set_min(3);
+  began.config.mutable_data()->mutable_partition()->set_parts(3);
+  EXPECT_EQ(Resumed(began, text), PrintRun(began.config));
+}
+
+TEST(EarlierDefaultsTest, GossipKeepsTheAlgorithmThatItWasStoredWith) {
+  const std::string text = absl::StrCat(kGossip, "gossip {}");
+  WrittenRun run = Load(text);
+  ASSERT_TRUE(run.config.gossip().has_exact_average());
+  WrittenRun stored = run;
+  stored.config = Load(absl::StrCat(kGossip, "gossip { d_sgd {} }")).config;
+  EXPECT_EQ(Resumed(stored, text), PrintRun(stored.config));
+  // This is all that happens to a run that has not begun.
+  DropNewDefaults(stored.config, run.written, &run.config);
+  EXPECT_EQ(PrintRun(run.config), PrintRun(stored.config));
+}
+
 TEST(EarlierDefaultsTest, WhatSomebodyWritesHolds) {
   constexpr char kOthers[] =
       "seed: 7 aggregation { adam { beta1: 0.5 beta2: 0.6 } } limits { "

@@ -5,6 +5,7 @@
 #include "common/wire/failure.h"
 #include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
+#include "server/run/farewell.h"
 #include "tests/support/warning_texts.h"
 #include "tests/unit/rendezvous/rendezvous_world.h"
 
@@ -330,6 +331,14 @@ TEST(RendezvousMachineTest, APeerWhoseReportIsLostStillCounts) {
   for (const char* name : {"a", "b"}) world.Done(name);
   ASSERT_EQ(world.reports.size(), 3U);
   EXPECT_THAT(world.reports[1].counted, testing::ElementsAre("a", "b"));
+}
+
+TEST(RendezvousMachineTest, PeersDiscardADivergedModelAlsoAfterAStop) {
+  const auto model = [](v1::Cause::Code cause) {
+    return FarewellOf(v1::STOPPED, cause, /*resumes=*/false).final_model();
+  };
+  EXPECT_EQ(model(v1::Cause::DIVERGED), v1::Goodbye::WITHHELD);
+  EXPECT_NE(model(v1::Cause::OTHER), v1::Goodbye::WITHHELD);
 }
 
 TEST(RendezvousMachineTest, ASiteThatComesTooLateIsNamedInTheLastRound) {
