@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/defaults.h"
 #include "common/config/run_text.h"
@@ -23,7 +24,9 @@ constexpr char kRun[] =
     "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 5 } ";
 
 WrittenRun Load(const std::string& text) {
-  auto run = LoadWrittenText(absl::StrCat(kRest, text), "x.textproto");
+  // A text with a model of its own is a whole run file.
+  const char* rest = absl::StartsWith(text, "model") ? "" : kRest;
+  auto run = LoadWrittenText(absl::StrCat(rest, text), "x.textproto");
   EXPECT_OK(run);
   return run.ok() ? *std::move(run) : WrittenRun();
 }
