@@ -401,6 +401,7 @@ std::string PeerDialer<Neighbour>::Waiting() const {
     ++required;
     if (!n.up && !n.left) missing.push_back((*options_.names)[peer]);
   }
+  if (missing.empty()) return "waiting for the other peers to begin";
   const size_t named = std::min(missing.size(), kMostNamed);
   return absl::StrCat(
       "waiting for ", missing.size(), " of ", required, " neighbours: ",

@@ -399,6 +399,10 @@ class RendezvousPeer final : public PeerHost {
           DivergedError("its loss has exploded; try a smaller step size");
       Stop(std::string(refusal_.message()));
     }
+    if (const auto loss = report.scalars().find("loss");
+        loss != report.scalars().end() && checkpoints_ != nullptr) {
+      checkpoints_->NoteLoss(loss->second, report.examples());
+    }
     if (!round.measured.empty()) {
       *report.mutable_average_direction() = ToMessage(round.measured);
     }

@@ -29,6 +29,10 @@ constexpr Rise kSteadyRise = {5, 4};
 // This factor is enough if the loss ends at over twice its first value.
 constexpr double kSlowRise = 1.2;
 
+// Training has made the model worse if so many losses exceed the first one by
+// this factor.
+constexpr Rise kWorsening = {3, 1.1};
+
 // Changes below this share of the first loss do not matter.
 constexpr double kNegligibleShare = 1e-3;
 
@@ -137,6 +141,18 @@ bool DivergenceWatch::HasDoubled() const {
     const Loss& loss = named.second;
     return loss.latest.back() > loss.first + std::abs(loss.first);
   });
+}
+
+bool DivergenceWatch::HasWorsened() const {
+  const auto training = losses_.find(kTrainingLoss);
+  if (training == losses_.end()) return false;
+  const Loss& loss = training->second;
+  // A very short run has fewer values, and its first one does not count.
+  const auto count =
+      std::min<ptrdiff_t>(kWorsening.length, std::ssize(loss.latest) - 1);
+  if (loss.negative || count == 0) return false;
+  return *std::min_element(loss.latest.end() - count, loss.latest.end()) >
+         kWorsening.factor * loss.first;
 }
 
 void DivergenceWatch::AddLoss(const std::string& name,

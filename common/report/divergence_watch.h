@@ -36,6 +36,10 @@ class DivergenceWatch {
   // Returns whether any loss has ended at over twice its first value.
   bool HasDoubled() const;
 
+  // Returns whether the training loss has stayed clearly above its first value
+  // in the latest rounds, so that training has only made the model worse.
+  bool HasWorsened() const;
+
  private:
   struct Loss {
     double first = 0;

@@ -235,13 +235,15 @@ std::string RunWarnings::JudgeNoised() const {
 }
 
 void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
-  // A best round is from before the divergence, unless it has learned nothing.
-  const bool is_best_bad = chosen() != nullptr && divergence_.HasDoubled() &&
-                           !CompareWithConstant().empty();
-  if (has_faults_ || (chosen() != nullptr && !is_best_bad)) return;
+  // A smaller rise is enough if the result has learned nothing. Otherwise, a
+  // best round is from before the divergence.
+  const bool has_risen = divergence_.HasWorsened() ||
+                         (chosen() != nullptr && divergence_.HasDoubled());
+  const bool is_ruined = has_risen && !CompareWithConstant().empty();
+  if (has_faults_ || (chosen() != nullptr && !is_ruined)) return;
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.
-    if (divergence_.HasDiverged() || is_best_bad)
+    if (divergence_.HasDiverged() || is_ruined)
       status.mutable_cause()->set_code(v1::Cause::DIVERGED);
     return;
   }
@@ -251,17 +253,17 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
                        train_loss_.value_or(0) > kHugeLoss * guess;
   if (divergence_.HasDiverged()) {
     status.set_detail(divergence_.Verdict().value_or(""));
-  } else if (is_best_bad) {
-    status.set_detail(
-        "training has diverged: its loss has more than doubled, and even its "
-        "best round is worse than a constant predictor; try a smaller step "
-        "size");
   } else if (is_huge) {
     status.set_detail(absl::StrFormat(
         "training has diverged: its loss is %.4g, but equal class "
         "probabilities give %.4g; try a smaller step size, and check the scale "
         "of each site's data",
         *train_loss_, guess));
+  } else if (is_ruined) {
+    status.set_detail(absl::StrCat(
+        "training has diverged: its loss has risen, and the model is worse "
+        "than a constant predictor: ",
+        CompareWithConstant(), "; try a smaller step size"));
   } else {
     return;
   }

@@ -15,6 +15,9 @@ namespace parley {
 // A peer that keeps crashing takes the others back to one cut only so often.
 inline constexpr int kMaxRollbacks = 2;
 
+// The most entries of PeerCheckpoint.losses.
+inline constexpr int kMaxCheckpointLosses = 11;
+
 // The largest epoch, round or ballot number that a peer may state.
 inline constexpr int64_t kMaxPeerCounter = int64_t{1} << 40;
 inline bool IsPeerCounter(int64_t n) { return n >= 0 && n <= kMaxPeerCounter; }

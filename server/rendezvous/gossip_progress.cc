@@ -3,12 +3,14 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "server/rendezvous/gossip_end.h"
 
 namespace parley {
 namespace {
 
 constexpr int kMaxClients = 200;  // of a status
+constexpr size_t kMaxListed = 16;
 
 }  // namespace
 
@@ -36,8 +38,7 @@ v1::RunStatus GossipProgress::Status(const std::optional<RunEnd>& end,
   } else {
     status.set_state(v1::RUNNING);
     status.set_phase("gossip");
-    status.set_detail(problems_.empty() ? figures_.caption()
-                                           : FirstProblem());
+    status.set_detail(problems_.empty() ? figures_.caption() : FirstProblem());
     status.set_round(std::min(ledger_.told() + 1, rounds_));
     int32_t done = 0;
     for (const PeerEntry& entry : peers_.entries()) {
@@ -98,11 +99,16 @@ std::string GossipProgress::FirstProblem() const {
 
 std::string GossipProgress::WaitsFor(size_t registered) const {
   if (!peers_.begun()) {
-    const int missing = peers_.peers() - peers_.ready();
-    return absl::StrCat("waiting for ", missing, " more peer",
-                        missing == 1 ? "" : "s", wanted_, " (", registered,
-                        " of ", peers_.peers(), " registered, ", peers_.ready(),
-                        " ready)");
+    // Those that have registered only need a moment to get ready.
+    const int absent = peers_.peers() - static_cast<int>(registered);
+    const int missing = absent > 0 ? absent : peers_.peers() - peers_.ready();
+    // The run need not know who is missing, but its user can tell from these.
+    const std::vector<std::string> ready = peers_.ReadyNames();
+    const bool lists = !ready.empty() && ready.size() <= kMaxListed;
+    return absl::StrCat(
+        "waiting for ", missing, " more peer", missing == 1 ? "" : "s", wanted_,
+        " (", registered, " of ", peers_.peers(), " registered, ", ready.size(),
+        " ready)", lists ? "; ready: " + absl::StrJoin(ready, ", ") : "");
   }
   std::string names;
   int more = 0;

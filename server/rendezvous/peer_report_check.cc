@@ -193,7 +193,8 @@ absl::Status CheckPeerStatus(const v1::PeerStatus& status) {
   const auto is_valid = [](const v1::PeerCheckpoint& held) {
     return IsPeerCounter(held.epoch()) && IsPeerCounter(held.round()) &&
            IsPeerCounter(held.graph_epoch()) && held.index() >= 0 &&
-           held.index() < held.peers();
+           held.index() < held.peers() &&
+           held.losses_size() <= kMaxCheckpointLosses;
   };
   if (status.checkpoint_size() <= kMaxPeerCheckpoints &&
       IsPeerCounter(status.running_epoch()) &&

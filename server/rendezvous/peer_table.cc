@@ -329,6 +329,14 @@ bool PeerTable::Counts(const std::string& name,
   return report.epoch() >= entry.since || report.round() < FirstRoundOf(entry);
 }
 
+std::vector<std::string> PeerTable::ReadyNames() const {
+  std::vector<std::string> names;
+  for (const auto& [name, peer] : gathering_) {
+    if (!peer.address.empty()) names.push_back(name);
+  }
+  return names;
+}
+
 int PeerTable::ready() const {
   return static_cast<int>(std::count_if(
       gathering_.begin(), gathering_.end(),

@@ -129,6 +129,7 @@ class PeerTable {
 
   // Peers that listen and can train.
   int ready() const;
+  std::vector<std::string> ReadyNames() const;
   int done() const;
   int lost() const;  // and not done
   // Whether any that is not lost has the model.

@@ -126,9 +126,10 @@ void RendezvousMachine::Impl::Reconcile() {
             });
   if (trains_) recorder_.ShortenIfOutOfTime();
   recorder_.WriteRounds();
-  if (!keeper_.will_repeat()) end_watch_.EndIfDone(recorder_.judged());
-  if (!state_.end) end_watch_.EndIfModelIsGone();
   if (!state_.end) end_watch_.EndIfDiverged();
+  if (!state_.end && !keeper_.will_repeat())
+    end_watch_.EndIfDone(recorder_.judged());
+  if (!state_.end) end_watch_.EndIfModelIsGone();
   if (!state_.end) WatchProgress();
 }
 

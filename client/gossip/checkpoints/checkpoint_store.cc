@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/wire/checksum.h"
+#include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -144,12 +145,26 @@ std::vector<v1::PeerCheckpoint> CheckpointStore::List() const {
   return heads_;
 }
 
+void CheckpointStore::NoteLoss(double loss, double rows) {
+  MutexLock lock(mu_);
+  auto& losses = *noted_.mutable_losses();
+  losses.Add(loss);
+  if (losses.size() > kMaxCheckpointLosses) losses.erase(losses.begin() + 1);
+  noted_.set_rows(rows);
+}
+
 absl::StatusOr<std::unique_ptr<FileReplacer>> CheckpointStore::Write(
     const v1::PeerCheckpoint& head, Visit visit) const {
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder_));
   PARLEY_ASSIGN_OR_RETURN(auto file, FileReplacer::Create(PathOf(head)));
   StateWriter writer(file.get());
-  const std::string bytes = head.SerializeAsString();
+  v1::PeerCheckpoint full = head;
+  if (head.round() > 0) {
+    MutexLock lock(mu_);
+    *full.mutable_losses() = noted_.losses();
+    full.set_rows(noted_.rows());
+  }
+  const std::string bytes = full.SerializeAsString();
   auto size = static_cast<int64_t>(bytes.size());
   writer.Add(kMagic);
   writer.Number(&size);
@@ -179,8 +194,13 @@ absl::Status CheckpointStore::Load(const v1::PeerCheckpoint& head,
                                    Visit visit) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(PathOf(head)));
   StateReader reader(file.get());
-  if (reader.Head().round() > 0) visit(reader);
+  const v1::PeerCheckpoint stored = reader.Head();
+  if (stored.round() > 0) visit(reader);
   PARLEY_RETURN_IF_ERROR(reader.Finish());
+  {
+    MutexLock lock(mu_);
+    noted_ = stored;
+  }
   // Earlier ones stay, because the other peers may lack this one.
   RemoveIf([&](const auto& h) { return IsOlder(head, h); });
   return SyncFolder(folder_);

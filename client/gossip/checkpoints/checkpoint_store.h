@@ -34,6 +34,10 @@ class CheckpointStore {
   // Returns the checkpoints that are on the disk, oldest first.
   std::vector<v1::PeerCheckpoint> List() const;
 
+  // Notes the loss that the peer has reported for its latest round. The heads
+  // of later files have it, for a process that finds them after a restart.
+  void NoteLoss(double loss, double rows);
+
   // Writes a file without waiting for the disk. It is a checkpoint only after
   // Commit, which does wait. The state may change during Commit.
   absl::StatusOr<std::unique_ptr<FileReplacer>> Write(
@@ -63,6 +67,7 @@ class CheckpointStore {
   const OnChange on_change_;
   mutable Mutex mu_;
   std::vector<v1::PeerCheckpoint> heads_ GUARDED_BY(mu_);
+  v1::PeerCheckpoint noted_ GUARDED_BY(mu_);  // Only its losses and rows.
 };
 
 inline bool SameCut(const v1::PeerCheckpoint& a, const v1::PeerCheckpoint& b) {

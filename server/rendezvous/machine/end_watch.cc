@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
 #include "common/features/gossip_algorithm.h"
+#include "common/features/run_gossip.h"
 #include "server/rendezvous/gossip_end.h"
 
 namespace parley::rendezvous_parts {
@@ -47,9 +48,14 @@ void EndWatch::EndIfDiverged() {
   const auto is_member = [this](const std::string& name) {
     return state_.peers.IndexOf(name) >= 0;
   };
-  if (state_.pause.empty() || state_.peers.done() > 0 ||
-      absl::c_none_of(state_.diverged, is_member))
-    return;
+  const bool waits_for_them = !state_.pause.empty() &&
+                              state_.peers.done() == 0 &&
+                              absl::c_any_of(state_.diverged, is_member);
+  // A run that is being stopped never pauses, and would average the models of
+  // the peers that have yet to notice.
+  const bool stops_without_them =
+      state_.peers.notes().stopped() && !state_.diverged.empty();
+  if (!waits_for_them && !stops_without_them) return;
   // A run that may go on without a few sites lets them correct their data.
   const v1::Data& data = state_.config().data();
   if (!data.has_train() && !NeedsItsSites(state_.config()) &&
@@ -61,7 +67,9 @@ void EndWatch::EndIfDiverged() {
       absl::c_count_if(state_.peers.entries(), [this](const PeerEntry& entry) {
         return entry.has_model() && !state_.diverged.contains(entry.name);
       });
-  if (usable >= state_.Settings().minimum_peers()) return;
+  const v1::PeerSettings unless_stopped =
+      PeerSettingsOf(state_.config(), data.partition().parts());
+  if (usable >= unless_stopped.minimum_peers()) return;
   state_.end = {v1::FAILED,
                 absl::StrCat("too few peers remain: ", SayLost(state_.peers))};
 }

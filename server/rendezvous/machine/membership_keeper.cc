@@ -7,9 +7,42 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/report/divergence_watch.h"
 #include "server/rendezvous/gossip_end.h"
+#include "server/rendezvous/peer_evaluations.h"
 
 namespace parley::rendezvous_parts {
+namespace {
+
+// Returns why the losses in the members' checkpoints show that training has
+// diverged, if they do.
+std::optional<std::string> FindDivergence(const v1::RunConfig& config,
+                                          const ResumePlanner::Plan& plan) {
+  const int count = plan.cut.losses_size();
+  std::vector<double> sums(count);
+  double total = 0;
+  for (const PeerEntry& member : plan.members) {
+    // A peer that has kept running lists none, because it still has its
+    // reports.
+    if (!member.resumes_from || member.resumes_from->losses_size() != count)
+      return std::nullopt;
+    const v1::PeerCheckpoint& held = *member.resumes_from;
+    const double weight =
+        WeightOfMetric("loss", config.gossip().weights(), held.rows());
+    for (int i = 0; i < count; ++i) sums[i] += weight * held.losses(i);
+    total += weight;
+  }
+  DivergenceWatch watch(config);
+  for (int i = 0; i < count; ++i) {
+    RoundReport report;
+    report.round = i == 0 ? 1 : plan.cut.round() + 1 + i - count;
+    report.train_loss = sums[i] / total;
+    watch.Add(report);
+  }
+  return watch.HasDiverged() ? watch.Verdict() : std::nullopt;
+}
+
+}  // namespace
 
 void MembershipKeeper::BeginIfReady() {
   if (!state_.peers.begun() && state_.peers.ready() == state_.peers.peers()) {
@@ -34,6 +67,7 @@ void MembershipKeeper::BeginIfReady() {
 
 void MembershipKeeper::Reconcile() {
   ResumeIfDue();
+  if (state_.end) return;
   UpdatePause();
   ChangeEpochIfDue();
   UpdatePause();
@@ -87,6 +121,18 @@ void MembershipKeeper::Resume(ResumePlanner::Plan plan) {
   const int64_t reported = state_.LatestRound();
   constexpr int64_t kFewRounds = 20;
   const bool has_gap = round - reported > std::max(round / 10, kFewRounds);
+  // The remaining reports show a divergence only if there are enough of them,
+  // and if there is a first loss to compare them with.
+  const bool is_judged_later =
+      reported > 0 && state_.LastRound() - round > kFewRounds;
+  if (round > reported && !is_judged_later && !state_.config().has_faults()) {
+    if (auto why = FindDivergence(state_.config(), plan)) {
+      for (const PeerEntry& member : plan.members)
+        state_.diverged.insert(member.name);
+      state_.end = {v1::FAILED, *std::move(why)};
+      return;
+    }
+  }
   // The last round is written together with the final average.
   const int64_t kept = std::min(round, state_.LastRound() - 1);
   state_.ledger.EndAfter(kept + 1);

@@ -57,6 +57,21 @@ TEST_F(CheckpointStoreTest, LoadsOneAndDeletesLaterOnes) {
   EXPECT_THAT(Rounds(), ElementsAre(5, 10));
 }
 
+TEST_F(CheckpointStoreTest, KeepsTheFirstAndLatestLossesAcrossRestarts) {
+  for (int round = 1; round <= 14; ++round) store_->NoteLoss(round, 50);
+  const v1::PeerCheckpoint head = Save(0, 14);
+  Reopen();
+  ParameterVector x(DType::kFloat64, 2);
+  EXPECT_OK(store_->Load(head, [&](StateVisitor& v) { v.Vector(&x); }));
+  store_->NoteLoss(15, 50);
+  Save(0, 15);
+  Reopen();
+  const v1::PeerCheckpoint found = store_->List().back();
+  EXPECT_THAT(found.losses(),
+              ElementsAre(1, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15));
+  EXPECT_EQ(found.rows(), 50);
+}
+
 TEST_F(CheckpointStoreTest, PrunesOnlyIfStableOneIsHere) {
   Save(0, 10);
   Save(1, 20);

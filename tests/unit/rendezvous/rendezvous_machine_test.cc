@@ -45,6 +45,7 @@ TEST(RendezvousMachineTest, PeersAreNumberedByPartOnceAllListen) {
   EXPECT_EQ(world.status->state(), v1::WAITING);
   EXPECT_THAT(world.status->detail(), HasSubstr("waiting for 1 more peer (3 "
                                                 "of 3 registered, 2 ready)"));
+  EXPECT_THAT(world.status->detail(), HasSubstr("; ready: a, c"));
   world.Join("b", "h:2");
   for (const char* name : {"a", "b", "c"}) {
     ASSERT_EQ(world.peer(name).memberships.size(), 1u) << name;
@@ -205,6 +206,43 @@ void ResumeTwoOfThree(RendezvousWorld& world,
         CheckpointHead(0, 0, 10, cut, index);
     world.Join(cut[index], hello);
   }
+}
+
+TEST(RendezvousMachineTest, JudgesRoundsWhoseReportsARestartHasLost) {
+  for (const double growth : {0.8, 1.5}) {
+    RendezvousWorld world(GossipRun(2, 8));
+    const std::vector<std::string> names = {"a", "b"};
+    for (const std::string& name : names) world.Join(name, name + ":1");
+    world.Resume(0);
+    for (const int index : {0, 1}) {
+      v1::Register hello = world.Hello(names[index]);
+      hello.set_incarnation(2);
+      hello.set_peer_address(names[index] + ":1");
+      hello.mutable_peer_status()->set_keeps_checkpoints(true);
+      v1::PeerCheckpoint& head = *hello.mutable_peer_status()->add_checkpoint();
+      head = CheckpointHead(0, 0, 8, names, index);
+      for (int i = 0; i < 8; ++i) head.add_losses(std::pow(growth, i));
+      world.Join(names[index], hello);
+    }
+    ASSERT_EQ(world.end.has_value(), growth > 1);
+    EXPECT_EQ(world.Said("resuming after round 8"), growth < 1);
+    if (growth < 1) continue;
+    EXPECT_EQ(world.end->state, v1::FAILED);
+    EXPECT_EQ(world.end->cause, v1::Cause::DIVERGED);
+  }
+}
+
+TEST(RendezvousMachineTest, AStopDoesNotHideThatANeededPeerHasDiverged) {
+  v1::RunConfig config = GossipRun(3, 50);
+  config.mutable_cohort()->set_min_to_continue(3);
+  RendezvousWorld world(config);
+  for (const std::string name : {"a", "b", "c"}) world.Join(name, name + ":1");
+  world.Step(event::StopRequested{"stopped", v1::STOPPED});
+  ASSERT_FALSE(world.end);
+  world.Leave("a", "its loss has exploded", v1::Cause::DIVERGED);
+  ASSERT_TRUE(world.end);
+  EXPECT_EQ(world.end->state, v1::FAILED);
+  EXPECT_EQ(world.end->cause, v1::Cause::DIVERGED);
 }
 
 // A site of a stopped run joins again first, and lists its checkpoints later.

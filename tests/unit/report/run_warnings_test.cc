@@ -40,6 +40,29 @@ TEST(RunWarningsTest, ComparesRegressionWithTheMean) {
               testing::HasSubstr("constant predictor: its R² is -2"));
 }
 
+TEST(RunWarningsTest, FailsIfTrainingHasMadeTheModelWorseThanAConstant) {
+  const auto state_after = [](double later_loss, double r2) {
+    v1::RunConfig config;
+    config.mutable_model()->mutable_linear_regression();
+    RunWarnings warnings(config);
+    RoundReport report;
+    report.held_out = {.loss = 1, .measures = {{"r2", r2}}};
+    for (report.round = 1; report.round <= 6; ++report.round) {
+      report.train_loss = report.round == 1 ? 1 : later_loss;
+      warnings.Add(report);
+    }
+    v1::RunStatus status;
+    status.set_state(v1::FINISHED);
+    warnings.FailIfDiverged(status);
+    return status.state();
+  };
+  EXPECT_EQ(state_after(1.4, -0.4), v1::FAILED);
+  // A good start model has become a little worse.
+  EXPECT_EQ(state_after(1.4, 0.8), v1::FINISHED);
+  // The features tell nothing, which is a finding about the data.
+  EXPECT_EQ(state_after(0.95, -0.01), v1::FINISHED);
+}
+
 TEST(RunWarningsTest, ComparesClassifierWithClassFrequencies) {
   // Always predicting 0.1 gives (90 · 0.1² + 10 · 0.9²) / 100 = 0.09.
   const std::string run = "model { logistic {} }";
