@@ -414,7 +414,7 @@ TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
   EXPECT_FALSE(world.status->no_client_fits());
   EXPECT_EQ(world.status->detail(),
             "waiting for 1 more peer named north-* (1 of 2 registered, 1 "
-            "ready)");
+            "ready); ready: north-1");
   // Released peers would refuse it.
   EXPECT_FALSE(world.peer("north-1").welcome->config().has_cohort());
   world.Join("north-2", "h:2");
