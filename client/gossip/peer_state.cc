@@ -38,7 +38,7 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
     : scratch_folder_(std::move(scratch_folder)),
       algorithm_(MakeAlgorithm(options, self, start.dtype(), start.elements())),
       traits_(TraitsOf(options)),
-      fused_(HoldsAverage(options) && !options.weighs_rows),
+      fused_(HoldsAverage(options) && !options.weighs_rows && !options.lbfgs),
       holds_average_(HoldsAverage(options)),
       measures_norms_(options.leaves_out_outliers),
       learned_(options.statistics.empty()
@@ -50,6 +50,7 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
       x_(std::move(start)),
       delta_(x_.dtype(), x_.elements()) {
   if (options.equal_steps) equal_steps_ = 0;
+  if (options.lbfgs) lbfgs_.emplace(*options.lbfgs, x_.elements());
   class_shares_.resize(options.pooled_classes);
   added_ = balance();
   if (joins) TakeNothing();
@@ -284,7 +285,10 @@ void PeerState::Settle(const gossip_effect::Settle& settle) {
 
 absl::Status PeerState::Mix() {
   summary_.reset();
-  if (std::exchange(mean_due_, false)) {
+  const bool has_total = std::exchange(mean_due_, false);
+  if (lbfgs_ && !plain_) {
+    StepByLbfgs(has_total);
+  } else if (has_total) {
     MixMean();
   } else {
     MixChange();
@@ -306,6 +310,29 @@ void PeerState::MixMean() {
   const double change = MeanOmega() - omega_;
   added_.omega += change;
   omega_ += change;
+}
+
+// All peers compute the same gradient from the same total, and so the same
+// step. L-BFGS would amplify any difference between them, even a rounding
+// error.
+void PeerState::StepByLbfgs(bool has_total) {
+  if (!has_total) return;
+  const double omega = MeanOmega();
+  ParameterVector& mean = Mixed();
+  ScaleBy(1 / (peers_ * omega), &mean);
+  added_.sum -= SumOf(x_);
+  if (omega == 1) {
+    // Each peer has sent x minus its weighted gradient.
+    ScaleBy(-1, &mean);
+    AddScaled(1, x_, &mean);
+    lbfgs_->Step(mean.As<double>(), x_.As<double>());
+  } else {
+    // A peer has joined without the model, and gets it in this round.
+    CopyInto(mean, &x_);
+    lbfgs_->Reset();
+    added_.omega += 1 - std::exchange(omega_, 1);
+  }
+  added_.sum += SumOf(x_);
 }
 
 void PeerState::MixChange() {
@@ -389,6 +416,7 @@ void PeerState::ChangeEpoch(const gossip_effect::ChangeEpoch& change) {
   doubts_ = std::move(doubts);
   added_.sum -= algorithm_->SumBesideX();
   algorithm_->BeginEpoch(self_, change.round);
+  if (lbfgs_) lbfgs_->Reset();
   added_.sum += algorithm_->SumBesideX();
 }
 
@@ -445,6 +473,7 @@ void PeerState::Visit(StateVisitor& visitor) {
   visitor.Number(&best_round_);
   visitor.Vector(&x_);
   algorithm_->Visit(visitor);
+  if (lbfgs_) visitor.Vector(&lbfgs_->state());
   if (best_round_ == 0) return;
   if (best_ == nullptr) {
     best_ = std::make_shared<ParameterVector>(x_.dtype(), x_.elements());
@@ -454,6 +483,7 @@ void PeerState::Visit(StateVisitor& visitor) {
 
 void PeerState::OnLoaded(int64_t next_round, bool same) {
   if (!same) algorithm_->BeginEpoch(self_, next_round);
+  if (!same && lbfgs_) lbfgs_->Reset();
   added_ = balance();
 }
 
@@ -543,7 +573,7 @@ double PeerState::MeanOmega() const {
 
 void PeerState::CloseAverage(bool applied) {
   if (applied && !plain_) {
-    mean_due_ = trained_sum_.has_value();
+    mean_due_ = trained_sum_.has_value() || lbfgs_.has_value();
     if (mean_due_) return;
     added_.sum += TakeMean(&Mixed(), &mixed_omega_);
     added_.omega += mixed_omega_;

@@ -174,6 +174,8 @@ class PeerState {
   // The two cases of Mix: mixed_ holds the peers' total, or a change of sent_.
   void MixMean();
   void MixChange();
+  // Takes their place with local.lbfgs.
+  void StepByLbfgs(bool has_total);
   void AverageStatistics();
   // Whether delta_ is shared with a trainer in another process.
   bool TrainerMapsDelta() const { return delta_.descriptor() >= 0; }
@@ -194,6 +196,7 @@ class PeerState {
   int self_;
   int peers_;
 
+  std::optional<Lbfgs> lbfgs_;
   ParameterVector x_;
   double omega_ = 1;
   ParameterVector delta_;

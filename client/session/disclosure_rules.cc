@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/config/workload.h"
 
 namespace parley {
@@ -104,11 +105,16 @@ DisclosureRules RulesFor(const v1::Site& site, const v1::RunConfig& config) {
   if (has_partners) {
     // A plan's fits pool no terms.
     rules.is_pooled = (fits && !rules.has_plan) ||
-                      analysis == v1::StudyPlan::TREES || Describes(config);
+                      analysis == v1::StudyPlan::TREES || Describes(config) ||
+                      PoolsModel(config);
     AddPartners(config, site.secure_sum(), rules);
   }
-  rules.pools_terms = rules.pools && fits && !site.has_approval() &&
-                      unit.empty() && rules.max_leverage >= kDefaultMaxLeverage;
+  const bool trusts_totals = rules.pools && !site.has_approval() &&
+                             unit.empty() &&
+                             rules.max_leverage >= kDefaultMaxLeverage;
+  rules.pools_terms = trusts_totals && fits;
+  rules.pools_model = trusts_totals && PoolsModel(config) &&
+                      config.data().prepare().min_rows() >= rules.min_persons;
   return rules;
 }
 

@@ -28,6 +28,9 @@ struct DisclosureRules {
   bool pools = false;
   // The coordinator checks those terms of an exact fit that are rare here.
   bool pools_terms = false;
+  // The run PoolsModel, and this site leaves its rare categories and classes to
+  // the totals.
+  bool pools_model = false;
   // The run's sums may have any site's small counts. Another run with different
   // `partners` would show them by subtraction.
   bool is_pooled = false;

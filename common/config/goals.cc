@@ -102,6 +102,8 @@ bool EvaluatesCentrally(const v1::RunConfig& config) {
 }
 
 void HideCoordinatorSettings(v1::RunConfig* config) {
+  config->clear_site_files();
+  if (config->has_choice()) config->mutable_choice()->clear_findings();
   if (config->has_loop()) config->mutable_loop()->clear_stall_seconds();
   if (config->data().has_train()) config->clear_describe();
   if (config->has_data() && !config->data().held_out_by_content()) {

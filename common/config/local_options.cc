@@ -35,6 +35,13 @@ LocalSolverOptions SolverOptionsOf(const v1::LocalAlgorithm& local) {
   return options;
 }
 
+LbfgsOptions LbfgsOptionsOf(const v1::RunConfig& config) {
+  const v1::Model& model = config.model();
+  const int64_t outputs = model.has_softmax() ? model.classes() : 1;
+  return {.ridge = config.local().lbfgs().ridge(),
+          .weights = outputs * model.features()};
+}
+
 bool HasClassWeights(const v1::LocalAlgorithm& local) {
   return local.class_weight() != v1::LocalAlgorithm::CLASS_WEIGHT_UNSPECIFIED ||
          local.class_weights_size() > 0;

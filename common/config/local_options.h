@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/model/lbfgs.h"
 #include "common/model/local_solver.h"
 #include "parley/v1/run.pb.h"
 
@@ -16,6 +17,9 @@ namespace parley {
 
 // Returns the options of the gradient steps. exact_prox and newton take none.
 LocalSolverOptions SolverOptionsOf(const v1::LocalAlgorithm& local);
+
+// Requires local.lbfgs, and a model whose features and classes are stated.
+LbfgsOptions LbfgsOptionsOf(const v1::RunConfig& config);
 
 bool HasClassWeights(const v1::LocalAlgorithm& local);
 

@@ -7,6 +7,7 @@
 #include "common/config/dp_target.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/weights_column.h"
 #include "common/config/workload.h"
 
 namespace parley {
@@ -116,7 +117,20 @@ int64_t RowsToNameCategory(const v1::RunConfig& config) {
       std::max(config.cohort().min(), config.cohort().expected()));
 }
 
+bool PoolsModel(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  const bool has_plain_columns =
+      data.has_prepare() && data.prepare().column().empty() &&
+      data.formula().empty() && data.where().empty() && data.derive().empty() &&
+      WeightsColumnOf(config).empty();
+  return config.has_choice() && has_plain_columns &&
+         (config.local().has_lbfgs() || config.model().has_trees()) &&
+         config.privacy().has_secure_sum() && !config.privacy().has_dp() &&
+         config.start().has_zeros() && !config.evaluation().only();
+}
+
 bool PoolsCategories(const v1::RunConfig& config) {
+  if (PoolsModel(config)) return true;
   const auto pools = WorkloadOf(config).pools_categories;
   return pools != nullptr && pools(config);
 }

@@ -43,7 +43,12 @@ double DefaultSurveyShare(const v1::RunConfig& config);
 // with privacy.dp, and so can measure the target as well.
 bool CanMeasureTarget(const v1::RunConfig& config);
 
-// Returns the result of Workload::pools_categories.
+// Returns whether the run trains a model for `choice` in such a way that the
+// totals of all sites decide on its categories and classes. The analyst can
+// choose only its columns, and all statistics and gradients enter a secure sum.
+bool PoolsModel(const v1::RunConfig& config);
+
+// Returns whether the run PoolsModel, or else Workload::pools_categories.
 bool PoolsCategories(const v1::RunConfig& config);
 
 // Returns whether clients use their own data in a run that knows its model size

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/config/default_macros.h"
+#include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
@@ -118,6 +119,30 @@ bool ShouldAverageExactly(const v1::RunConfig& config) {
          gossip.weights() != v1::Gossip::EQUAL;
 }
 
+// One step of size 1 makes a client's update its negative gradient.
+void OverrideForLbfgs(v1::RunConfig* config) {
+  v1::LocalAlgorithm* const local = config->mutable_local();
+  if (local->kind_case() == v1::LocalAlgorithm::KIND_NOT_SET)
+    local->mutable_gd();
+  DEFAULT(local->mutable_step_size(), initial, 1);
+  DEFAULT_ENUM(config, precision, v1::FLOAT64);
+  if (config->evaluation().only()) return;
+  DEFAULT(config->mutable_stop(), rounds, 2000);
+  if (!config->stop().has_patience() && !ChoosesBest(*config) &&
+      GoalsOf(config->stop()).empty()) {
+    DEFAULT(config->mutable_evaluation(), every, 0);
+  }
+  DefaultToZeros(config->mutable_start());
+  if (!config->has_gossip()) return;
+  v1::Gossip* const gossip = config->mutable_gossip();
+  DEFAULT_ENUM(gossip, weights, v1::Gossip::ROWS);
+  if (gossip->algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET &&
+      gossip->topology().kind_case() == v1::Topology::KIND_NOT_SET) {
+    gossip->mutable_exact_average();
+    gossip->clear_topology();
+  }
+}
+
 void OverrideForGossip(v1::RunConfig* config) {
   const bool has_own_data = !config->data().has_train();
   if (config->cohort().min() > 0 && (has_own_data || config->has_loop())) {
@@ -146,6 +171,7 @@ void OverrideForGossip(v1::RunConfig* config) {
 }  // namespace
 
 void OverrideForTraining(v1::RunConfig* config) {
+  if (config->local().has_lbfgs()) OverrideForLbfgs(config);
   if (config->has_gossip()) return OverrideForGossip(config);
   const Workload& workload = WorkloadOf(*config);
   if (workload.answers == Workload::Answers::kUpdates && workload.has_model &&

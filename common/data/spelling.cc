@@ -64,6 +64,11 @@ std::string ComposedText(absl::string_view text) {
   return MapUnicode(text, UTF8PROC_COMPOSE);
 }
 
+std::string CaseKey(absl::string_view text) {
+  return absl::AsciiStrToLower(
+      MapUnicode(text, UTF8PROC_COMPOSE | UTF8PROC_CASEFOLD));
+}
+
 std::string NameKey(absl::string_view name) {
   return absl::AsciiStrToLower(ComposedText(name));
 }

@@ -17,6 +17,10 @@ std::string ComposedText(absl::string_view text);
 // differ only in ASCII case or Unicode form.
 std::string NameKey(absl::string_view name);
 
+// Returns a key that is equal for UTF-8 texts that differ only in letter case
+// or Unicode form.
+std::string CaseKey(absl::string_view text);
+
 // Returns a key that is equal for UTF-8 texts that differ only in case, spaces,
 // accents, full-width forms or the punctuation between or after words, and for
 // spellings of one number, such as 007, 7 and 7.0. yes, y, true and 1 share a

@@ -101,6 +101,7 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
     case v1::Gossip::kExactAverage:
       break;  // without numbers
   }
+  if (config.local().has_lbfgs()) options.lbfgs = LbfgsOptionsOf(config);
   if (gossip.has_outer() &&
       (gossip.has_d_sgd() || gossip.has_exact_average())) {
     options.outer = {.step_size = gossip.outer().step_size(),
@@ -193,7 +194,7 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
               .symmetric = false,
               .fixed = false,
               .averages = true,
-              .states = 0};
+              .states = options.lbfgs ? Lbfgs::kVectors : 0};
     case v1::Gossip::kClippedGossip:
       return {.trains_first = true,
               .symmetric = true,

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "common/model/lbfgs.h"
 #include "common/wire/codec.h"
 #include "parley/v1/run.pb.h"
 
@@ -40,6 +41,7 @@ struct AlgorithmOptions {
   double ratio = 0;
   std::vector<TensorSpec> tensors = {};
   std::optional<OuterStepOptions> outer = {};  // d_sgd, exact_average
+  std::optional<LbfgsOptions> lbfgs = {};      // exact_average
   bool weighs_rows = false;                    // gossip.weights: ROWS
   bool weighs_steps = false;  // Those weights correct for unequal steps.
   bool equal_steps = false;

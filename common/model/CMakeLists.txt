@@ -3,6 +3,7 @@ add_library(parley_model STATIC
   clipped_sum.cc
   clipping.cc
   direction.cc
+  lbfgs.cc
   local_solver.cc
   model.cc
   models/cnn.cc

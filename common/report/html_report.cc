@@ -69,6 +69,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"classes\":", Json::Array(run.classes).ToString(),
         ",\"labels\":", LabelsOf(run).ToString(),
         ",\"direction\":", Json::Array(run.direction).ToString(),
+        ",\"findings\":", Json::Array(run.findings).ToString(),
         ",\"privacy\":", Json::Array(run.privacy).ToString(),
         ",\"warnings\":", WarningsToJson(run.warnings).ToString(),
         ",\"loop\":", run.loop.ToString(),

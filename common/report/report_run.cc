@@ -84,6 +84,8 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
     absl::StatusOr<GossipFacts> facts = GossipFactsOf(config);
     run.gossip = facts.ok() ? *std::move(facts) : GossipFacts();
   }
+  run.findings.assign(config.choice().findings().begin(),
+                      config.choice().findings().end());
   run.privacy = PrivacySentences(config);
   if (config.privacy().has_dp()) {
     if (const absl::StatusOr<DpPlan> plan = PlanDp(config); plan.ok()) {

@@ -30,7 +30,8 @@ struct ReportRun {
   RunHistory history;
   // What diagnostics.direction_gap knew before the first round, in sentences.
   std::vector<std::string> direction;
-  std::vector<std::string> privacy;  // PrivacySentences
+  std::vector<std::string> findings;  // Those of the run's `choice`.
+  std::vector<std::string> privacy;   // PrivacySentences
   Warnings warnings;
   std::optional<GossipFacts> gossip;  // of a gossip run
   Json loop;                          // LoopFigures::ToJson, or null

@@ -37,6 +37,11 @@ std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
   return HooksOf<SetupHooks>().tables.make_features(config);
 }
 
+void ReadAsNewRows(v1::RunConfig& trained) {
+  if (trained.data().has_prepare())
+    trained.mutable_data()->mutable_prepare()->set_for_new_rows(true);
+}
+
 const std::string& IdColumnOf(const v1::RunConfig& config) {
   const std::string& unit = config.privacy().dp().unit_column();
   return unit.empty() ? config.data().held_out_by_column() : unit;

@@ -21,6 +21,9 @@ std::optional<char> SeparatorOf(v1::Csv::Separator separator);
 // missing, because an error would reveal it.
 std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config);
 
+// Sets data.prepare.for_new_rows, if the run prepares its columns.
+void ReadAsNewRows(v1::RunConfig& trained);
+
 // Returns the column that groups rows and is no feature, or an empty string.
 const std::string& IdColumnOf(const v1::RunConfig& config);
 

@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/map_lookup.h"
 #include "common/config/run_queries.h"
 #include "common/features/client_state.h"
 #include "common/features/rules/strategy_rules.h"
@@ -209,6 +210,11 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
         NoBudgetFor(round.number + 1, privacy_->budget().plan().updates);
   }
   if (round.skipped) return step::Commit{};
+  if (config_.local().has_lbfgs() &&
+      convergence_.Add(
+          FindValue(WeightedMeans(round.record, v1::TRAIN), "loss"))) {
+    round.finished = kHasConverged;
+  }
   const v1::Aggregation& aggregation = config_.aggregation();
   if (outcome.answered < MinUpdates(aggregation)) {  // In a damaged journal.
     return step::End{v1::FAILED, absl::StrCat("round ", round.number,

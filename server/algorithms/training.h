@@ -8,6 +8,7 @@
 #include <string>
 
 #include "common/features/outliers.h"
+#include "common/report/convergence_watch.h"
 #include "server/algorithms/client_states.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/evaluation.h"
@@ -63,6 +64,7 @@ class TrainingProgram : public RoundProgram {
   NextValues next_values_;
   std::map<std::string, OutlierRounds> outliers_;
   double largest_norm_ = context_.options.checkpoint.largest_norm();
+  ConvergenceWatch convergence_{config_};
   bool evaluating_ = false;
   bool asynchronous_ = false;
   size_t replayed_ = 0;

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/local_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workload.h"
@@ -154,7 +155,10 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
     }
   }
 
-  pipeline.optimizer = MakeServerOptimizer(aggregation, model.start);
+  pipeline.optimizer =
+      config.local().has_lbfgs()
+          ? MakeLbfgsOptimizer(LbfgsOptionsOf(config), model.start.elements())
+          : MakeServerOptimizer(aggregation, model.start);
   pipeline.travels_rounded = config.wire().up() == v1::ENCODING_BFLOAT16 ||
                              config.wire().down() == v1::ENCODING_BFLOAT16;
   if (config.privacy().has_dp()) {

@@ -11,9 +11,11 @@ GossipJudge::GossipJudge(const v1::RunConfig& config, bool of_average)
     : stop_(config.stop()),
       of_average_(of_average),
       watch_(config),
-      ranking_(config) {}
+      ranking_(config),
+      convergence_(config) {}
 
 std::string GossipJudge::Add(const RoundReport& report) {
+  if (convergence_.Add(report.train_loss)) return kHasConverged;
   if (!of_average_) {
     if (report.mean_evaluation().empty()) return "";
     own_models_.Add(report);

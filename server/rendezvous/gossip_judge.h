@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 
+#include "common/report/convergence_watch.h"
 #include "common/report/round_ranking.h"
 #include "common/report/round_report.h"
 #include "common/report/same_sites.h"
@@ -31,6 +32,7 @@ class GossipJudge {
   SameSites own_models_;
   MetricWatch watch_;
   RoundRanking ranking_;
+  ConvergenceWatch convergence_;
 };
 
 }  // namespace parley

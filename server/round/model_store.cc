@@ -145,7 +145,8 @@ absl::Status ModelStore::UpdateModel(int64_t round,
   Aggregator& aggregator = *pipeline_.aggregators.at(kModelPayload);
   PARLEY_RETURN_IF_ERROR(
       aggregator.Report({round, model_.get(), factors, &warning_}, apply));
-  whole_ = finite;
+  whole_ = pipeline_.optimizer->FinishRound(*model_) ? model_->AllFinite()
+                                                     : finite.load();
   return absl::OkStatus();
 }
 

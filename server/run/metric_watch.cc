@@ -22,6 +22,7 @@ MetricWatch::MetricWatch(const v1::RunConfig& config)
       held_out_(PrefersHeldOut(config)),
       central_(EvaluatesCentrally(config) && !held_out_),
       patience_(config.stop().patience()),
+      min_improvement_(config.stop().min_improvement()),
       has_goals_(!GoalsOf(config.stop()).empty()),
       sites_(config) {}
 
@@ -54,7 +55,7 @@ void MetricWatch::Add(const RoundReport& report) {
     then = FindValue(comparison.shared->second, metric_).value_or(NAN);
   }
   if (best_round_ == 0 || comparison.kind == SameSites::Comparison::kRestart ||
-      (lower_ ? now < then : now > then)) {
+      (lower_ ? then - now : now - then) > min_improvement_ * std::abs(then)) {
     best_round_ = report.round;
     best_ = found->second;
     unimproved_ = 0;

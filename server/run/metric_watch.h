@@ -47,6 +47,7 @@ class MetricWatch {
   bool held_out_ = false;  // As PrefersHeldOut.
   bool central_ = false;
   int64_t patience_ = 0;  // 0 if there is no limit.
+  double min_improvement_ = 0;
   bool has_goals_ = false;
 
   SameSites sites_;

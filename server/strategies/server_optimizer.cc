@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <utility>
 
 #include "common/base/log.h"
@@ -153,6 +154,29 @@ class Anchored final : public ServerOptimizer {
   ParameterVector anchor_;  // x₀
 };
 
+// Collects the whole gradient, because each element of a step depends on it.
+class LbfgsOptimizer final : public ServerOptimizer {
+ public:
+  LbfgsOptimizer(const LbfgsOptions& options, int64_t elements)
+      : lbfgs_(options, elements), gradient_(elements) {}
+
+  void Step(int64_t, int64_t begin, absl::Span<const double> d,
+            ParameterVector&) override {
+    std::ranges::transform(d, gradient_.begin() + begin, std::negate());
+  }
+  bool FinishRound(ParameterVector& model) override {
+    lbfgs_.Step(absl::MakeSpan(gradient_), model.As<double>());
+    return true;
+  }
+  std::vector<NamedArray> state() override {
+    return {{"lbfgs", &lbfgs_.state()}};
+  }
+
+ private:
+  Lbfgs lbfgs_;
+  std::vector<double> gradient_;
+};
+
 template <typename T>
 std::unique_ptr<ServerOptimizer> MakeOptimizerOf(const v1::Aggregation& config,
                                                  const ParameterVector& start) {
@@ -188,6 +212,11 @@ std::unique_ptr<ServerOptimizer> MakeServerOptimizer(
   return start.dtype() == DType::kFloat32
              ? MakeOptimizerOf<float>(config, start)
              : MakeOptimizerOf<double>(config, start);
+}
+
+std::unique_ptr<ServerOptimizer> MakeLbfgsOptimizer(const LbfgsOptions& options,
+                                                    int64_t elements) {
+  return std::make_unique<LbfgsOptimizer>(options, elements);
 }
 
 }  // namespace parley

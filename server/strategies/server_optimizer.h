@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/types/span.h"
+#include "common/model/lbfgs.h"
 #include "common/model/parameters.h"
 #include "parley/v1/run.pb.h"
 
@@ -37,6 +38,10 @@ class ServerOptimizer {
                     absl::Span<const double> change,
                     ParameterVector& model) = 0;
 
+  // Follows the steps of all ranges, on one thread. Returns whether it has
+  // moved the model.
+  virtual bool FinishRound(ParameterVector&) { return false; }
+
   // All that later steps depend on, to write to and to read from checkpoints;
   // none where the model is all.
   virtual std::vector<NamedArray> state() = 0;
@@ -46,6 +51,10 @@ class ServerOptimizer {
 // model.
 std::unique_ptr<ServerOptimizer> MakeServerOptimizer(
     const v1::Aggregation& config, const ParameterVector& start);
+
+// The optimizer of local.lbfgs, whose changes are negative gradients.
+std::unique_ptr<ServerOptimizer> MakeLbfgsOptimizer(const LbfgsOptions& options,
+                                                    int64_t elements);
 
 }  // namespace parley
 

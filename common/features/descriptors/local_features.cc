@@ -4,6 +4,7 @@
 #include "common/config/workload.h"
 #include "common/features/client_state.h"
 #include "common/features/descriptors/tables.h"
+#include "common/model/lbfgs.h"
 #include "common/wire/protocol.h"
 
 namespace parley::features {
@@ -68,6 +69,8 @@ std::vector<Feature> LocalFeatures() {
   static constexpr char kOwnLoss[] = "it needs each client's own loss";
   static constexpr char kOtherSchedule[] =
       "use another schedule, such as over_steps";
+  static constexpr char kExactGradients[] =
+      "it needs the exact gradient of all rows in each round";
   static constexpr char kPlainDescent[] =
       "it is defined only for plain gradient descent";
   return {
@@ -102,6 +105,26 @@ std::vector<Feature> LocalFeatures() {
            {kFullGradient, kPlainDescent, "", WithoutNewton},
            {kEqualRows, "it is defined only for the unweighted loss", "",
             WithoutNewton}}),
+
+      {.setting = {"local.lbfgs", [](Run r) { return r.local().has_lbfgs(); }},
+       .needs = Claims{{kGradientSteps, kExactGradients},
+                       {kPlainSteps, kExactGradients},
+                       {kFullGradient, kExactGradients},
+                       {kWholeModel, kExactGradients},
+                       {kNoiselessReports, kExactGradients},
+                       {kExactNumbers, kExactGradients},
+                       {kAllSelected, kExactGradients},
+                       {kAllAnswers, kExactGradients},
+                       {kSynchronousRounds, kExactGradients},
+                       {kCurrentModel, kNeedsPreviousRound}},
+       .removes = Claims{{kAdjustableSteps, "L-BFGS chooses its own steps"},
+                         {kDownloadEncoding, "L-BFGS needs the exact model"}},
+       .capability = Capability{By::kProgram},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = Cost{.coordinator_vectors = Lbfgs::kVectors + 1},
+       .excludes = {{"personal", "its step size suits only the shared model"},
+                    {"faults", "one wrong gradient spoils all later steps"}}},
 
       {.setting = {"local.momentum",
                    [](Run r) { return r.local().momentum() != 0; }},

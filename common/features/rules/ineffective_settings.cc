@@ -179,6 +179,8 @@ class SettingWarnings {
                (stop.patience() + 1) * evaluation.every() >= stop.rounds(),
            "stop.patience",
            "because the run has too few evaluations to use it up");
+    WarnIf(stop.min_improvement() > 0 && !stop.has_patience(),
+           "stop.min_improvement", "without stop.patience");
     if (evaluation.every() < stop.rounds()) return;
     constexpr char kWhy[] = "because only the last round is evaluated";
     for (const MeasureKind* const goal : GoalsOf(stop)) {

@@ -35,6 +35,38 @@ void CheckExactProx(const v1::RunConfig& config, Complaints& complaints) {
   }
 }
 
+void CheckLbfgs(const v1::RunConfig& config, Complaints& complaints) {
+  const auto require = [&complaints](bool holds, absl::string_view what) {
+    if (!holds)
+      complaints.Conflict("local.lbfgs", absl::StrCat("requires ", what));
+  };
+  const v1::Model& model = config.model();
+  const v1::LocalAlgorithm& local = config.local();
+  require(model.has_linear_regression() || model.has_logistic() ||
+              model.has_softmax(),
+          "the model linear_regression, logistic or softmax");
+  require(config.precision() == v1::FLOAT64, "precision: FLOAT64");
+  require(!config.has_diagnostics(),
+          "a run without `diagnostics`, which are about gradient descent");
+  const v1::StepSize& step_size = local.step_size();
+  require(local.gd().steps() <= 1 && step_size.initial() == 1 &&
+              step_size.has_constant() && step_size.warmup_rounds() == 0,
+          "one gradient in each round; remove local.gd and local.step_size");
+  if (!config.has_gossip()) {
+    const v1::Aggregation& aggregation = config.aggregation();
+    require((aggregation.has_fed_avg() || aggregation.has_pooled() ||
+             aggregation.has_uniform()) &&
+                !aggregation.has_max_update_norm(),
+            "the plain mean of the gradients; remove `aggregation`");
+    return;
+  }
+  const v1::Gossip& gossip = config.gossip();
+  require(gossip.has_exact_average() && !gossip.has_outer() &&
+              gossip.average_every() == 0 &&
+              !config.start().random().per_peer(),
+          "that all peers have the same model; write gossip {}");
+}
+
 void CheckClassWeights(const v1::RunConfig& config, Complaints& complaints) {
   const v1::LocalAlgorithm& local = config.local();
   const bool listed = local.class_weights_size() > 0;
@@ -110,6 +142,7 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   }
   const v1::LocalAlgorithm& local = config.local();
   if (local.has_newton()) return;  // Its module has the rules.
+  if (local.has_lbfgs()) CheckLbfgs(config, complaints);
   CheckClassWeights(config, complaints);
   if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
     complaints.MissingKind("local", *v1::LocalAlgorithm::descriptor());

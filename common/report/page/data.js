@@ -25,6 +25,7 @@
 //   privacy: sentences on the run's guarantees (PrivacySentences);
 //   loop: {table, advice} of a run with `loop` (LoopFigures), or null;
 //   warnings: what is wrong with the result, as in WARNINGS.md;
+//   findings: the lines in which `--target` compares its models;
 //   direction: sentences on what diagnostics.direction_gap measures against;
 //   measured: {round, elapsed, bytes_up, bytes_down, numbers: columns by name (of
 //     RoundReport::direction)}, of the rounds at which it measured; of
@@ -72,7 +73,7 @@ function append(run, update) {
       const names = new Set([...Object.keys(run[name]), ...Object.keys(value)]);
       run[name] = Object.fromEntries(
           [...names].map((key) => [key, joined(own(run[name], key), own(value, key))]));
-    } else if (Array.isArray(value) && !["clients", "refusals", "direction", "traffic", "warnings"].includes(name)) {
+    } else if (Array.isArray(value) && !["clients", "refusals", "direction", "findings", "traffic", "warnings"].includes(name)) {
       run[name] = joined(run[name], value);
     } else {
       run[name] = value;

@@ -396,6 +396,10 @@ function showTexts(data, run) {
       (warning) => element("p", {textContent: `${data.runs.length > 1 ? one.name : "Warning"}: ${warning.text ?? warning}`}))));
   byId("privacy").replaceChildren(...data.runs.filter((one) => one.privacy.length > 0).map((one) =>
       element("p", {textContent: (data.runs.length > 1 ? `${one.name}: ` : "") + one.privacy.join(" ")})));
+  // The scores are indented below the sentence that introduces them.
+  byId("findings").replaceChildren(...data.runs.length > 1 || !run.findings?.length ? [] : [
+    element("article", {className: "card"}, element("h2", {textContent: "The choice of the model"}),
+        ...run.findings.map((line) => element(line.startsWith(" ") ? "li" : "p", {textContent: line})))]);
   byId("notes").textContent = notesOf(data.runs);
   showDirection(data.runs);
   showDisagreement(data.runs);

@@ -93,6 +93,14 @@ absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request,
         "data.prepare.prepared cannot be set in a study, where the survey "
         "fills it in; remove it");
   }
+  // Pinned sites rely on the survey to keep rare values out of such a model.
+  if (run.config.has_choice() &&
+      !(run.written.data().prepare().prepared().empty() &&
+        run.written.model().class_names().empty())) {
+    return absl::InvalidArgumentError(
+        "with --target or `choice`, the survey fills in data.prepare.prepared "
+        "and model.class_names; remove them");
+  }
   for (v1::RunConfig* config : {&run.written, &run.config}) {
     config->mutable_tags()->MergeFrom(request.tags());
   }

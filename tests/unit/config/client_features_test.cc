@@ -199,7 +199,13 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
   std::vector<std::string> covered = {
       // Only the coordinator acts on these.
       "aggregation", "cohort", "checkpoints", "limits", "evaluation.custom",
-      "stop.patience", "no_secure_sum",
+      "stop.patience", "stop.min_improvement", "no_secure_sum", "site_files",
+      // Only predictions use these.
+      "data.prepare.for_new_rows", "data.prepare.prepared[0].text.shares",
+      "data.prepare.prepared[0].text.learned_missing",
+      "data.prepare.prepared[0].text.learned_others",
+      // Only runs with `choice` have this.
+      "data.prepare.prepared[0].text.averages_rare",
       // Only simulated runs have this.
       "faults",
       // The coordinator passes these on under their names of 0.1.

@@ -54,6 +54,18 @@ TEST(MetricWatchTest, CountsEvaluationsWithoutStrictImprovement) {
   EXPECT_EQ(watch.Missing(), std::nullopt);
 }
 
+TEST(MetricWatchTest, SmallGainsCountOnlyOnceTheyAddUp) {
+  MetricWatch watch(
+      *WatchedRun("stop { rounds: 99 patience: 2 min_improvement: 0.1 }"));
+  int round = 0;
+  for (const double loss : {100, 94, 88, 85}) {
+    watch.Add(HeldOutRound(++round, {{"loss", loss}}));
+    EXPECT_EQ(watch.OutOfPatience(), std::nullopt);
+  }
+  watch.Add(HeldOutRound(5, {{"loss", 80}}));
+  EXPECT_THAT(watch.OutOfPatience(), Optional(HasSubstr("round 3")));
+}
+
 TEST(MetricWatchTest, FollowsTheRankingMeasureAndItsDirection) {
   for (const auto& [checkpoints, name, stops] :
        {std::tuple("best_by: F1", "f1", false),
