@@ -345,6 +345,7 @@ bool ProductSums::Add(std::vector<double> column) {
         return weights_.empty() ? column[i] : weights_[i] * column[i];
       },
       sketch_);
+  if (site_.options_.pools_model) return true;
   for (size_t i = 0; i < weights_.size(); ++i)
     column[i] *= std::sqrt(std::abs(weights_[i]));
   space_.Add(column);

@@ -82,6 +82,7 @@ class Declarations {
     bool complete = false;
     bool pools = false;
     bool pools_terms = false;
+    bool pools_model = false;
     // Each has an entry for each row, or is empty. Without `persons`, each row
     // is a person. Without `hashes`, no differences are checked.
     std::vector<int64_t> persons = {};

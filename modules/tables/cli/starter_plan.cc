@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/spelling.h"
@@ -283,16 +284,36 @@ absl::Status ChooseMethod(StarterPlan& plan) {
   return absl::OkStatus();
 }
 
-}  // namespace
-
-absl::StatusOr<StarterPlan> PlanStarter(std::vector<DataProfile> profiles) {
-  for (const DataProfile& file : profiles) {
-    PARLEY_RETURN_IF_ERROR(
-        CheckNotPipe(file.source.path, "the suggested run file"));
-  }
+// `user` names what will read the files again.
+absl::StatusOr<StarterPlan> BeginPlan(std::vector<DataProfile> profiles,
+                                      const char* user) {
+  for (const DataProfile& file : profiles)
+    PARLEY_RETURN_IF_ERROR(CheckNotPipe(file.source.path, user));
   StarterPlan plan;
   plan.files = std::move(profiles);
   PARLEY_RETURN_IF_ERROR(ChooseColumns(plan));
+  return plan;
+}
+
+}  // namespace
+
+absl::StatusOr<StarterPlan> PlanColumns(std::vector<DataProfile> profiles) {
+  for (DataProfile& file : profiles) file.lacking_targets = 0;
+  PARLEY_ASSIGN_OR_RETURN(StarterPlan plan,
+                          BeginPlan(std::move(profiles), "--target"));
+  PARLEY_RETURN_IF_ERROR(ChooseModel(plan));
+  return plan;
+}
+
+double RidgeFor(int64_t rows) {
+  const double ridge = 1 / static_cast<double>(std::max<int64_t>(rows, 1));
+  return std::stod(absl::StrFormat("%.2g", ridge));
+}
+
+absl::StatusOr<StarterPlan> PlanStarter(std::vector<DataProfile> profiles) {
+  PARLEY_ASSIGN_OR_RETURN(
+      StarterPlan plan,
+      BeginPlan(std::move(profiles), "the suggested run file"));
   PARLEY_RETURN_IF_ERROR(SkipRowsWithoutTarget(plan));
   PARLEY_RETURN_IF_ERROR(ChooseModel(plan));
   PARLEY_RETURN_IF_ERROR(ChooseMethod(plan));

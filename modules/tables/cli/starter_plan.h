@@ -14,7 +14,7 @@ namespace parley {
 
 struct StarterPlan {
   enum class Kind { kLinear, kPoisson, kLogistic, kSoftmax };
-  enum class Method { kGradient, kExact, kRidge };
+  enum class Method { kLbfgs, kExact, kRidge };
 
   // The files as the run reads them, and the features that all of them have.
   std::vector<DataProfile> files;
@@ -25,7 +25,7 @@ struct StarterPlan {
   bool few_rows = false;              // Whether min_rows must be 1.
 
   Kind kind = Kind::kLinear;
-  Method method = Method::kGradient;
+  Method method = Method::kLbfgs;
   std::vector<std::string> classes;  // in no particular order
   std::vector<std::string> notes;    // for the user
 };
@@ -33,6 +33,13 @@ struct StarterPlan {
 // The profiles must have a target. Returns InvalidArgument, with the cause, if
 // no run can use them.
 absl::StatusOr<StarterPlan> PlanStarter(std::vector<DataProfile> profiles);
+
+// The same for a run that leaves out the rows without a target by itself. It
+// chooses only the columns and the kind.
+absl::StatusOr<StarterPlan> PlanColumns(std::vector<DataProfile> profiles);
+
+// Returns local.lbfgs.ridge for so many rows, to two digits.
+double RidgeFor(int64_t rows);
 
 }  // namespace parley
 

@@ -1,7 +1,6 @@
 #include "modules/tables/cli/starter_run.h"
 
 #include <algorithm>
-#include <cmath>
 #include <filesystem>
 #include <system_error>
 #include <utility>
@@ -10,10 +9,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/setup/sources.h"
@@ -61,60 +58,8 @@ std::string CsvFields(const CsvOptions& csv) {
   return text;
 }
 
-// One full-batch step a round, averaged by rows, is gradient descent on the
-// pooled rows, however the sites differ. With the server's momentum it is the
-// heavy-ball method. From zeros, every iterate is proportional to the target,
-// so its unit does not matter.
-//
-// Along an eigenvector of the Hessian with eigenvalue λ, the error follows
-// e' = (1 + β − ηλ)·e − β·e_before. With β = (1 − s)², both roots have the
-// modulus 1 − s for all s² <= ηλ <= (2 − s)².
-std::string LeastSquaresSettings(absl::Span<const DataProfile> profiles) {
-  constexpr double kMostRounds = 2000;
-  // Features that are more collinear than this converge only in part.
-  constexpr double kSmallestEigenvalue = 0.005;
-  double offset = 1;  // the target's mean, in standard deviations
-  double rows = 0;
-  bool has_text = false;
-  for (const DataProfile& profile : profiles) {
-    if (profile.deviation > 0) {
-      offset = std::max(offset, std::fabs(profile.mean) / profile.deviation);
-    }
-    rows += static_cast<double>(profile.rows);
-    for (const v1::ColumnSummary& column : profile.columns) {
-      has_text = has_text || column.texts() > 0;
-    }
-  }
-  // Each prepared column and the bias add 1 at most to the Hessian's trace,
-  // which bounds λ.
-  const double step = 1.5 / static_cast<double>(profiles[0].columns.size() + 1);
-  double smallest = kSmallestEigenvalue;
-  if (has_text) {
-    // A category with the share λ of the rows adds up to λ·mean² to the error.
-    smallest = std::min(smallest, std::max(0.01 / offset / offset, 0.5 / rows));
-  }
-  const double decay = std::log(offset) + 7;  // the error is to fall by e^decay
-  const double rate = std::max(std::sqrt(step * smallest), decay / kMostRounds);
-  return absl::StrFormat(
-      "# Gradient descent with momentum, towards the least-squares fit.\n"
-      "precision: FLOAT64\n"
-      "start { zeros {} }\n"
-      "local { gd { steps: 1 } step_size { initial: %.3g } }\n"
-      "aggregation { momentum { momentum: %.4f } }\n"
-      "evaluation { every: 10 }\n"
-      "stop { rounds: %.0f }\n",
-      step, (1 - rate) * (1 - rate), 10 * std::round(decay / rate / 10));
-}
-
 std::string CommentLine(const std::string& text) {
   return absl::StrCat("# ", VisibleText(text), "\n");
-}
-
-// Quotes a word for a shell, on one line.
-std::string PastableWord(const std::string& word) {
-  return VisibleText(word) == word
-             ? ShellWord(word)
-             : absl::StrCat("$'", absl::CEscape(word), "'");
 }
 
 bool NameHasWord(const std::string& name, absl::Span<const char* const> words) {
@@ -160,19 +105,10 @@ std::string SurvivalHint(const StarterPlan& plan) {
   return "";
 }
 
-// Trees seldom beat a linear model on a small table.
-std::string TreesHint(const StarterPlan& plan) {
-  constexpr int64_t kFewRows = 1000;
+int64_t RowsOfAll(const StarterPlan& plan) {
   int64_t rows = 0;
   for (const DataProfile& file : plan.files) rows += file.rows;
-  if (rows < kFewRows) return "";
-  return absl::StrCat(
-      "# With this many rows, boosted trees often predict better. To try "
-      "them,\n"
-      "# keep only `data` and any `cohort` below, and add\n"
-      "#   model { trees {",
-      plan.files[0].real ? " loss: SQUARED " : "",
-      "} } stop { rounds: 100 }\n");
+  return rows;
 }
 
 std::string ModelSettings(const StarterPlan& plan) {
@@ -224,13 +160,8 @@ std::string DataSettings(const StarterPlan& plan, bool clients) {
                     " text {} }");
   }
   text += " }  # scales numbers, one-hot encodes text\n";
-  if (plan.method != StarterPlan::Method::kGradient) {
-    text +=
-        "  # held_out: 0.2  # evaluates on these rows instead of fitting "
-        "them\n";
-  } else if (rows >= 10) {
-    text += "  held_out: 0.2\n";
-  }
+  text +=
+      "  # held_out: 0.2  # evaluates on these rows instead of fitting them\n";
   return text + "}\n";
 }
 
@@ -248,12 +179,13 @@ std::string LocalSettings(const StarterPlan& plan) {
           "# The model can predict, but has no estimates for those columns.\n"
           "local { newton { ridge: ",
           linear ? "1e-5" : "0.001", " } }\n");
-    case StarterPlan::Method::kGradient:
+    case StarterPlan::Method::kLbfgs:
       break;
   }
-  return linear ? LeastSquaresSettings(plan.files)
-                : "local { sgd { epochs: 1 } step_size { initial: 0.1 } }\n"
-                  "stop { rounds: 20 }\n";
+  return absl::StrCat(
+      "# It trains to the optimum, with scikit-learn's default penalty.\n"
+      "local { lbfgs { ridge: ",
+      RidgeFor(RowsOfAll(plan)), " } }\n");
 }
 
 }  // namespace
@@ -271,16 +203,24 @@ absl::StatusOr<std::string> RunFileFor(std::vector<DataProfile> profiles) {
   for (const std::string& note : plan.notes) text += CommentLine(note);
   text += "\n";
   if (clients) {
-    text += "# Start one client per file, on the machine that has the file:\n";
-    for (size_t i = 0; i < plan.files.size(); ++i) {
-      absl::StrAppend(
-          &text, "#   parley-client --server HOST:PORT --name site-", i + 1,
-          " --data ", PastableWord(CsvArgumentOf(plan.files[i].source)), "\n");
+    text +=
+        "# `parley run` starts one client for each of these files. At real "
+        "sites, each\n# gives its own to --data.\n";
+    for (const DataProfile& file : plan.files) {
+      CsvOptions csv = file.source;
+      std::error_code error;
+      const std::string path = std::filesystem::absolute(csv.path, error);
+      if (!error) csv.path = path;
+      absl::StrAppend(&text, "site_files: ", StringLiteral(CsvArgumentOf(csv)),
+                      "\n");
     }
     text += "\n";
   }
-  absl::StrAppend(&text, SurvivalHint(plan), TreesHint(plan),
-                  ModelSettings(plan), DataSettings(plan, clients));
+  absl::StrAppend(
+      &text, SurvivalHint(plan),
+      "# To predict, `parley run FILE... --target COLUMN` finds the "
+      "best model.\n",
+      ModelSettings(plan), DataSettings(plan, clients));
   if (clients) {
     absl::StrAppend(&text, "cohort { min: ", plan.files.size(), " }\n");
   }

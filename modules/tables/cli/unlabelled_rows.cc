@@ -253,7 +253,9 @@ absl::Status CheckPredictionInputs(const v1::RunConfig& run,
     csv.columns.push_back(absl::StrCat(prediction, " input ", i));
     csv.derived.emplace_back(csv.columns.back(), call.args[i]);
   }
-  return CheckRowsToPredict(csv, model.run());
+  v1::RunConfig trained = model.run();
+  ReadAsNewRows(trained);
+  return CheckRowsToPredict(csv, trained);
 }
 
 absl::Status WritePredictionColumn(

@@ -29,9 +29,11 @@ CsvRows::CsvRows(const CsvOptions& options, CsvLayout layout,
       records_(std::move(records)),
       edits_(std::move(edits)),
       left_out_(TableSnapshot::LeftOut(options.path)),
+      cell_edits_(TableSnapshot::Edits(options.path)),
       lenient_(options.lenient),
       outcome_(options.outcome),
-      copies_(!edits_.empty() || !layout_.derived.empty() || lenient_) {
+      copies_(!edits_.empty() || !layout_.derived.empty() || lenient_ ||
+              cell_edits_) {
   if (layout_.filter || !layout_.derived.empty()) {
     evaluator_.emplace(layout_, options);
   }
@@ -59,6 +61,7 @@ absl::StatusOr<bool> CsvRows::Next() {
     PARLEY_ASSIGN_OR_RETURN(const bool more, NextOffered());
     if (!more) break;
     ++counts_.offered;
+    if (cell_edits_) EditCells();
     if (evaluator_) {
       if (fold_key_) evaluator_->set_row_key(fold_key_(*this));
       const absl::StatusOr<bool> keeps = evaluator_->Keeps(row());
@@ -81,6 +84,12 @@ absl::StatusOr<bool> CsvRows::Next() {
     warnings_ = *std::move(warnings);
   }
   return false;
+}
+
+void CsvRows::EditCells() {
+  const auto edits = cell_edits_->find(counts_.offered);
+  if (edits == cell_edits_->end()) return;
+  for (const auto& [column, text] : edits->second) replaced_[column] = text;
 }
 
 bool CsvRows::IsComplete() {

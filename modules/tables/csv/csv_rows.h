@@ -17,6 +17,7 @@
 #include "modules/tables/csv/csv_layout.h"
 #include "modules/tables/csv/data_records.h"
 #include "modules/tables/csv/table_cell.h"
+#include "modules/tables/csv/table_snapshot.h"
 
 namespace parley {
 
@@ -65,6 +66,7 @@ class CsvRows {
           CsvEdits edits);
 
   absl::StatusOr<bool> NextOffered();
+  void EditCells();
   bool IsComplete();
   bool SuitsTraining();
   bool SuitsAsTarget(absl::string_view& field);
@@ -73,8 +75,9 @@ class CsvRows {
   DataRecords records_;
   CsvEdits edits_;
   std::optional<CsvEvaluator> evaluator_;
-  std::function<uint64_t(const CsvRows&)> fold_key_;  // May be null.
-  std::function<bool(const CsvRows&)> left_out_;      // May be null.
+  std::function<uint64_t(const CsvRows&)> fold_key_;            // May be null.
+  std::function<bool(const CsvRows&)> left_out_;                // May be null.
+  std::shared_ptr<const TableSnapshot::CellEdits> cell_edits_;  // May be null.
   std::optional<CsvLeniency> lenient_;
   CsvOptions::Outcome outcome_;
   bool copies_;  // Whether the fields are in `replaced_`.

@@ -55,6 +55,12 @@ absl::StatusOr<std::unique_ptr<InputFile>> TableSnapshot::Open(
   return InputFile::FromMemory(path, snapshot->bytes_);
 }
 
+std::shared_ptr<const TableSnapshot::CellEdits> TableSnapshot::Edits(
+    const std::string& path) {
+  return Current() != nullptr && Current()->IsOf(path) ? Current()->edits_
+                                                       : nullptr;
+}
+
 TableSnapshot::RowTest TableSnapshot::LeftOut(const std::string& path) {
   return Current() != nullptr && Current()->IsOf(path) ? Current()->left_out_
                                                        : nullptr;

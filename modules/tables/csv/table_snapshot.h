@@ -3,7 +3,9 @@
 #ifndef PARLEY_MODULES_TABLES_CSV_TABLE_SNAPSHOT_H_
 #define PARLEY_MODULES_TABLES_CSV_TABLE_SNAPSHOT_H_
 
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -20,6 +22,9 @@ class CsvRows;
 class TableSnapshot {
  public:
   using RowTest = std::function<bool(const CsvRows&)>;
+
+  // The new texts of cells, by RowCounts::offered at their row and by column.
+  using CellEdits = std::map<int64_t, std::map<size_t, std::string>>;
 
   // While it exists, this thread's CsvRecords and CsvRows use the snapshot.
   class Scope {
@@ -40,6 +45,11 @@ class TableSnapshot {
   std::string Follow(const std::string& path, const TableLocation& table);
   // The rows that pass the test will count as incomplete. It may be null.
   void LeaveOut(RowTest test) { left_out_ = std::move(test); }
+  // CsvRows::row will have these texts. It may be null.
+  void Edit(std::shared_ptr<const CellEdits> edits) {
+    edits_ = std::move(edits);
+  }
+  bool has_edits() const { return edits_ != nullptr; }
   void FreeMemory() {
     bytes_.reset();
     version_.clear();
@@ -49,6 +59,7 @@ class TableSnapshot {
   static absl::StatusOr<std::unique_ptr<InputFile>> Open(
       const std::string& path, const TableLocation& table);
   static RowTest LeftOut(const std::string& path);
+  static std::shared_ptr<const CellEdits> Edits(const std::string& path);
 
  private:
   static TableSnapshot*& Current();
@@ -58,6 +69,7 @@ class TableSnapshot {
   TableLocation table_;
   std::shared_ptr<const std::string> bytes_;
   RowTest left_out_;
+  std::shared_ptr<const CellEdits> edits_;
 };
 
 }  // namespace parley

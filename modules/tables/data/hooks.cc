@@ -37,7 +37,8 @@ std::shared_ptr<const FeatureMaker> MakePreparedFeatures(
     return design.ok() ? *design : NoFeatures();
   }
   return std::make_shared<Preparer>(data.prepare().prepared(),
-                                    config.privacy().has_dp());
+                                    config.privacy().has_dp(),
+                                    data.prepare().for_new_rows());
 }
 
 void ApplyWholeQuestion(const v1::RunConfig& config, CsvOptions& csv) {

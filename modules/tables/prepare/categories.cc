@@ -1,5 +1,7 @@
 #include "modules/tables/prepare/categories.h"
 
+#include <numeric>
+
 #include "absl/strings/match.h"
 #include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
@@ -12,7 +14,7 @@ std::string ShownCategory(const std::string& category) {
   return has_exponent ? CodeText(category) : category;
 }
 
-Categories::Categories(const v1::PreparedText& as)
+Categories::Categories(const v1::PreparedText& as, bool for_new_rows)
     : as_written_(as.as_written()) {
   const std::optional<bool> truth = TruthOf(as.reference());
   if (truth && !as.others() && as.text_size() == 1 &&
@@ -27,9 +29,48 @@ Categories::Categories(const v1::PreparedText& as)
     if (!as.reference().empty()) add(as.reference(), kReference);
     for (int i = 0; i < as.text_size(); ++i) add(as.text(i), i);
   }
+  if (for_new_rows) IgnoreCase();
+  if (for_new_rows || as.averages_rare()) AverageRareValues(as);
+}
+
+void Categories::IgnoreCase() {
+  for (const auto& [text, index] : indices_) {
+    const auto [known, is_new] = in_any_case_.emplace(CaseKey(text), index);
+    if (!is_new && known->second != index) known->second.reset();
+  }
+}
+
+void Categories::AverageRareValues(const v1::PreparedText& as) {
+  const bool has_shares = as.shares_size() == as.text_size();
+  const bool has_reference = !as.reference().empty();
+  if (has_shares) {
+    shares_.assign(as.shares().begin(), as.shares().end());
+  } else {
+    // The categories were declared, or the model is from before Parley 0.7.
+    shares_.assign(as.text_size(), 1.0 / (as.text_size() + has_reference));
+  }
+  // What the rounded shares lack of 1 would be a feature of the rare rows.
+  if (as.averages_rare()) {
+    const double total = std::accumulate(shares_.begin(), shares_.end(), 0.0);
+    for (double& share : shares_) share = total > 0 ? share / total : 0;
+  }
+  // Without shares, it is not known what the model has been trained on.
+  averages_missing_ = has_reference || (has_shares && !as.learned_missing());
+  averages_unknown_ = !as.others() || (has_shares && !as.learned_others());
 }
 
 std::optional<int> Categories::Find(const TableCell& cell) const {
+  const std::optional<int> index = FindExactly(cell);
+  if (index || in_any_case_.empty()) return index;
+  const auto found = in_any_case_.find(CaseKey(cell.Category()));
+  return found == in_any_case_.end() ? std::nullopt : found->second;
+}
+
+bool Categories::IsRespelled(const TableCell& cell) const {
+  return !in_any_case_.empty() && !FindExactly(cell) && Find(cell);
+}
+
+std::optional<int> Categories::FindExactly(const TableCell& cell) const {
   const std::string text =
       as_written_ ? cell.Category() : cell.CategoryByValue();
   auto found = indices_.find(text);

@@ -4,9 +4,11 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 #include "modules/tables/csv/table_cell.h"
 #include "parley/v1/run.pb.h"
 
@@ -21,7 +23,9 @@ class Categories {
  public:
   static constexpr int kReference = -1;
 
-  explicit Categories(const v1::PreparedText& as = {});
+  // `for_new_rows` is as in Prepare.
+  explicit Categories(const v1::PreparedText& as = {},
+                      bool for_new_rows = false);
 
   // Returns the index of the value's category in as.text(), or kReference, or
   // nullopt if it has none.
@@ -31,10 +35,33 @@ class Categories {
   // false and true, it takes all such words in any case, and 0 and 1.
   std::optional<int> FindLevel(const TableCell& cell) const;
 
+  // Returns whether Find takes the value only because it ignores letter case.
+  bool IsRespelled(const TableCell& cell) const;
+
+  // These return the share of each entry of as.text() if such a
+  // value gets the average effect. Otherwise the list is empty.
+  absl::Span<const double> SharesIfMissing() const {
+    return averages_missing_ ? absl::MakeConstSpan(shares_)
+                             : absl::Span<const double>();
+  }
+  absl::Span<const double> SharesIfUnknown() const {
+    return averages_unknown_ ? absl::MakeConstSpan(shares_)
+                             : absl::Span<const double>();
+  }
+
  private:
+  std::optional<int> FindExactly(const TableCell& cell) const;
+  void IgnoreCase();
+  void AverageRareValues(const v1::PreparedText& as);
+
   bool as_written_;
   std::optional<bool> reference_truth_;  // Only of such a logical factor.
   absl::flat_hash_map<std::string, int> indices_;
+  // By CaseKey. Several categories with one key have no index.
+  absl::flat_hash_map<std::string, std::optional<int>> in_any_case_;
+  std::vector<double> shares_;
+  bool averages_missing_ = false;
+  bool averages_unknown_ = false;
 };
 
 }  // namespace parley

@@ -27,6 +27,9 @@ using Number = v1::PrepareNumber;
 // No client has more rows, and a sum over a million clients cannot overflow.
 constexpr int64_t kMaxReportedRows = int64_t{1} << 40;
 
+// With fewer rows, the average is a better guess than a category's own effect.
+constexpr int64_t kRowsToLearn = 10;
+
 absl::Status CheckRows(const ClientColumn& column) {
   const v1::ColumnSummary& reported = *column.summary;
   int64_t sum = 0;
@@ -229,16 +232,17 @@ FittedColumn FitText(const v1::PrepareColumn& as,
                      const std::vector<ClientColumn>& reports) {
   FittedColumn fitted = {.is_text = true};
   std::map<std::string, int64_t> rows;
-  int64_t others = 0;
+  int64_t others = 0, missing = 0;
   const bool as_written = std::ranges::any_of(
       reports, &v1::ColumnSummary::as_written, &ClientColumn::summary);
   for (const ClientColumn& column : reports) {
     others += column.summary->other_texts();
-    fitted.has_missing = fitted.has_missing || column.summary->missing() > 0;
+    missing += column.summary->missing();
     for (const v1::TextCount& text : column.summary->text()) {
       rows[TextOf(text, as_written)] += text.rows();
     }
   }
+  fitted.has_missing = missing > 0;
   std::vector<std::pair<int64_t, std::string>> order;
   for (const auto& [text, count] : rows) order.emplace_back(-count, text);
   std::sort(order.begin(), order.end());
@@ -256,6 +260,9 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   for (auto& [count, text] : order) out.add_text(std::move(text));
   std::sort(out.mutable_text()->begin(), out.mutable_text()->end());
   out.set_others(others > 0);
+  out.set_learned_others(others >= kRowsToLearn);
+  out.set_learned_missing(missing >= kRowsToLearn);
+  fitted.category_rows = std::move(rows);
   out.set_as_written(as_written);
   fitted.note = DoubtCodes(as.name(), reports, as_written);
   return fitted;
@@ -290,6 +297,21 @@ bool MixesBooleans(const std::vector<ClientColumn>& reports) {
 }
 
 }  // namespace
+
+void FittedColumn::SetShares() {
+  if (!prepared.has_text()) return;
+  v1::PreparedText& as = *prepared.mutable_text();
+  const auto rows_of = [this](const std::string& category) {
+    const auto found = category_rows.find(category);
+    return found == category_rows.end() ? 0.0
+                                        : static_cast<double>(found->second);
+  };
+  double total = as.reference().empty() ? 0 : rows_of(as.reference());
+  for (const std::string& category : as.text()) total += rows_of(category);
+  if (total == 0) return;
+  for (const std::string& category : as.text())
+    as.add_shares(std::round(1000 * rows_of(category) / total) / 1000);
+}
 
 void FittedColumn::SortAsDeclared(std::vector<std::string>& levels) {
   const std::string doubt = order.Sort("column " + prepared.name(), levels);

@@ -2,6 +2,8 @@
 #ifndef PARLEY_MODULES_TABLES_PREPARE_FIT_H_
 #define PARLEY_MODULES_TABLES_PREPARE_FIT_H_
 
+#include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -31,6 +33,7 @@ struct FittedColumn {
   // Set only for a text column that was measured.
   std::string most_frequent = {};
   bool has_missing = false;
+  std::map<std::string, int64_t> category_rows = {};
   bool is_text = false;  // Even if it is dropped.
   // Of a numeric column that was measured: its trimmed range and histogram, if
   // the clients report them, and one of its words if it has only yes and no, or
@@ -45,6 +48,8 @@ struct FittedColumn {
     dropped = reason;
     note = "column " + column + " is dropped: " + reason;
   }
+  // Sets the shares of a text column, once its categories have their order.
+  void SetShares();
   // Sorts `levels` by `order`, and adds any warning to `note`.
   void SortAsDeclared(std::vector<std::string>& levels);
 };

@@ -11,6 +11,7 @@
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/other_words.h"
+#include "modules/tables/prepare/reference.h"
 #include "modules/tables/prepare/site_checks.h"
 
 namespace parley {
@@ -57,7 +58,7 @@ ForeignValues::ForeignValues(const v1::Data& data, bool takes_options)
     column.has_scale = scale != v1::PrepareNumber::NONE;
     column.standardized =
         scale <= v1::PrepareNumber::STANDARDIZE && !IsDeclared(way);
-    column.categories = Categories(as.text());
+    column.categories = Categories(as.text(), prepare.for_new_rows());
     for (const std::string& text : way.text().categories())
       column.declared.insert(CodeText(text));
     std::vector<std::string>& known = column.known;
@@ -71,8 +72,13 @@ ForeignValues::ForeignValues(const v1::Data& data, bool takes_options)
 }
 
 void ForeignValues::Add(size_t column, const TableCell& cell) {
-  if (cell.missing() || (cell.is_none() && !has_formula_)) return;
   Column& at = columns_[column];
+  if (cell.missing() || (cell.is_none() && !has_formula_)) {
+    at.averaged_missing +=
+        !has_formula_ && !at.categories.SharesIfMissing().empty() &&
+        !at.categories.Find(TableCell::Text(kMissingCategory));
+    return;
+  }
   at.as.has_number() ? AddNumber(at, cell) : AddCategory(at, cell);
 }
 
@@ -114,6 +120,7 @@ void ForeignValues::AddCategory(Column& column, const TableCell& cell) const {
     ++column.rows[text];
   if (has_formula_ ? column.categories.FindLevel(cell)
                    : column.categories.Find(cell)) {
+    column.other_case += column.categories.IsRespelled(cell);
     if (!column.as.text().as_written() && column.guessed.empty() &&
         IsCode(text) && !column.declared.contains(text)) {
       column.guessed = text;
@@ -363,12 +370,15 @@ std::string ForeignValues::CategoryWarning(const Column& column) const {
         "must have both as categories");
   }
   // With a feature for other categories, the training data had rare ones too.
-  const int64_t expected = column.as.text().others() ? column.values / 4 : 0;
+  const bool averages = !column.categories.SharesIfUnknown().empty();
+  const int64_t expected =
+      column.as.text().others() && !averages ? column.values / 4 : 0;
   if (column.foreign <= expected) return "";
   return absl::StrCat(
       "column ", name, ": ", column.foreign, " of ", column.values,
       " values are not categories of the model, such as ",
       QuoteValue(Printable(column.example, 40)),
+      averages ? ", and get the average effect" : "",
       origins_.Advise(column.as.name(), "replace", {"OLD=NEW"}));
 }
 
@@ -383,6 +393,15 @@ std::vector<std::string> ForeignValues::Doubts() const {
           "column for numbers and ",
           column.first_unreadable,
           "; categories must be declared in data.prepare.column"));
+    }
+    for (const auto& [count, what] :
+         {std::pair(column.other_case,
+                    " values match a category in another letter case"),
+          std::pair(column.averaged_missing,
+                    " empty values get the average effect")}) {
+      if (count == 0) continue;
+      warnings.push_back(absl::StrCat("column ", Printable(column.as.name()),
+                                      ": ", count, what));
     }
     warnings.push_back(column.as.has_number() ? NumberWarning(column)
                                               : CategoryWarning(column));

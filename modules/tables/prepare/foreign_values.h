@@ -42,7 +42,7 @@ class ForeignValues {
   // Returns how much larger each measurement is than that of the model.
   std::vector<double> SizeRatios() const;
 
-  // Returns at most two warnings for each column. They quote values, so they
+  // Returns a few warnings for each column. They quote values, so they
   // must not leave the site.
   std::vector<std::string> Doubts() const;
   // Returns only those about codes, such as 0420 where the category is 420.
@@ -80,6 +80,8 @@ class ForeignValues {
     // The categories of the model by their SpellingKey.
     absl::flat_hash_map<std::string, std::string> spellings;
     std::string respelled_example;
+    int64_t other_case = 0;  // The values that match in another letter case.
+    int64_t averaged_missing = 0;
   };
 
   static void AddNumber(Column& column, const TableCell& cell);

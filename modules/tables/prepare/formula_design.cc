@@ -4,6 +4,7 @@
 #include <array>
 #include <cmath>
 #include <functional>
+#include <numeric>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -83,8 +84,8 @@ absl::StatusOr<std::shared_ptr<const FormulaDesign>> FormulaDesign::Create(
   }
   FormulaDesign design(lenient);
   for (int i = 0; i < prepared.size(); ++i) {
-    PARLEY_RETURN_IF_ERROR(
-        design.AddVariable(formula.variables[i], prepared[i]));
+    PARLEY_RETURN_IF_ERROR(design.AddVariable(formula.variables[i], prepared[i],
+                                              data.prepare().for_new_rows()));
   }
   // Without an intercept, all levels of the first factor take its place.
   bool has_constant = formula.intercept;
@@ -103,10 +104,11 @@ absl::StatusOr<std::shared_ptr<const FormulaDesign>> FormulaDesign::Create(
 }
 
 absl::Status FormulaDesign::AddVariable(const FormulaVariable& variable,
-                                        const v1::PreparedColumn& as) {
+                                        const v1::PreparedColumn& as,
+                                        bool for_new_rows) {
   names_.push_back(as.name());
-  Variable& added =
-      variables_.emplace_back(Variable{as, Categories(as.text())});
+  Variable& added = variables_.emplace_back(
+      Variable{as, Categories(as.text(), for_new_rows)});
   const v1::PreparedNumber& number = as.number();
   bool matches = as.has_number() && !number.log() && !number.indicator() &&
                  number.scale() > 0 &&
@@ -229,6 +231,17 @@ const char* FormulaDesign::Make(size_t column, const TableCell& cell,
     // The model knows whether a word such as None is one of its levels.
     const bool is_level = cell.is_none() && variable.categories.Find(cell);
     if (!lenient_ && cell.missing() && !is_level) return kMissing;
+    if (const auto shares = variable.categories.SharesIfUnknown();
+        !shares.empty() && !variable.categories.FindLevel(cell)) {
+      // The reference comes first, and any other levels last.
+      const double rest = 1 - std::reduce(shares.begin(), shares.end());
+      multiply([&](int part) {
+        return part == 0                    ? rest
+               : part <= std::ssize(shares) ? shares[part - 1]
+                                            : 0;
+      });
+      return nullptr;
+    }
     const int level = FindLevel(variable, cell).value_or(0);
     multiply([level](int part) { return part == level ? 1.0 : 0.0; });
     return nullptr;

@@ -69,7 +69,7 @@ class FormulaDesign final : public FeatureMaker {
   explicit FormulaDesign(bool lenient) : lenient_(lenient) {}
 
   absl::Status AddVariable(const FormulaVariable& variable,
-                           const v1::PreparedColumn& as);
+                           const v1::PreparedColumn& as, bool for_new_rows);
   // `first_parts` has 1 for a factor that is coded by contrasts, and else 0.
   absl::Status AddTerm(const Formula& formula, const FormulaTerm& term,
                        const std::vector<int>& first_parts);

@@ -20,10 +20,10 @@ double Scaled(const v1::PreparedNumber& as, double x) {
 
 Preparer::Preparer(
     const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
-    bool lenient)
+    bool lenient, bool for_new_rows)
     : lenient_(lenient) {
   for (const v1::PreparedColumn& as : columns) {
-    columns_.push_back({as, features_, Categories(as.text())});
+    columns_.push_back({as, features_, Categories(as.text(), for_new_rows)});
     names_.push_back(as.name());
     if (as.has_number()) {
       features_ += as.number().indicator() ? 2 : 1;
@@ -56,12 +56,19 @@ const char* Preparer::Make(size_t column, const TableCell& cell,
   const size_t width = as.text().size() + (as.others() ? 1 : 0);
   std::fill(out, out + width, 0.0);
   const bool missing = cell.WithNone(false).missing();
-  if (missing && as.reference().empty()) return nullptr;
-  const std::optional<int> index =
-      at.categories.Find(missing ? TableCell::Text(kMissingCategory) : cell);
+  std::optional<int> index;
+  if (!missing || !as.reference().empty()) {
+    index =
+        at.categories.Find(missing ? TableCell::Text(kMissingCategory) : cell);
+  }
+  const absl::Span<const double> shares = missing
+                                              ? at.categories.SharesIfMissing()
+                                              : at.categories.SharesIfUnknown();
   if (index) {
     if (*index != Categories::kReference) out[*index] = 1;
-  } else if (as.others()) {
+  } else if (!shares.empty()) {
+    std::ranges::copy(shares, out);
+  } else if (as.others() && (!missing || !as.reference().empty())) {
     out[width - 1] = 1;
   }
   return nullptr;

@@ -18,7 +18,7 @@ class Preparer final : public FeatureMaker {
   // If `lenient` is set, a numeric column's unreadable values count as missing.
   explicit Preparer(
       const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
-      bool lenient = false);
+      bool lenient = false, bool for_new_rows = false);
 
   const std::vector<std::string>& columns() const override { return names_; }
   int64_t features() const override { return static_cast<int64_t>(features_); }

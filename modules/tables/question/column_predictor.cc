@@ -158,6 +158,7 @@ absl::StatusOr<std::shared_ptr<const RowModel>> MakeColumnPredictor(
   v1::RunConfig& run = *source.mutable_run() = {};
   *run.mutable_model() = kind;
   *run.mutable_data() = model.run().data();
+  ReadAsNewRows(run);
   std::vector<Problem> problems;
   CheckRanges(kind, "model.", &problems);
   if (!problems.empty() || model.parameters().empty() ||

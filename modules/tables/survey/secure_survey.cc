@@ -42,8 +42,13 @@ constexpr char kTextLabelTag[] = "text";
 constexpr char kWrittenLabelTag[] = "writ";
 constexpr char kClassesTag[] = "clas";      // DataSummary.classes, in decimal.
 constexpr char kPlacedLabelTag[] = "plac";  // One of DataSummary.label_levels.
+constexpr char kLabelRowsTag[] = "rows";    // A key of DataSummary.label_rows.
 // Is followed by a column's tag, and one of its ColumnSummary.levels.
 constexpr char kPlacedLevelTag[] = "levl";
+
+// A model of fewer rows in all could reveal them, whatever their categories.
+constexpr int64_t kFewestPooledRows = 50;
+constexpr int64_t kPooledRowsPerColumn = 3;
 
 void AddValues(const v1::ColumnSummary& column, int place, StringCounts& out) {
   for (const v1::TextCount& value : column.text()) {
@@ -71,6 +76,8 @@ void AddLabels(const v1::DataSummary& summary, StringCounts& out) {
   for (const std::string& placed : summary.label_levels()) {
     out[kPlacedLabelTag + placed] = 1;
   }
+  for (const auto& [label, rows] : summary.label_rows())
+    out[kLabelRowsTag + label] = rows;
   if (summary.classes() > 0) {
     out[absl::StrCat(kClassesTag, summary.classes())] = 1;
   }
@@ -112,6 +119,7 @@ absl::StatusOr<Tally> TallyTotals(
   AddLabels(summary, labels);
   Tally tally;
   tally.SetCounts("rows", {summary.rows()});
+  tally.SetCounts("relying", {summary.relies_on_pool() ? 1 : 0});
   tally.SetCounts("counts", counts);
   tally.SetReals("sums", sums);
   std::vector<int64_t> sizes;
@@ -240,6 +248,21 @@ class SecureQuestionnaire final : public Questionnaire {
     DeclaredOrder order;
   };
 
+  absl::Status CheckSizeOfPool(const Tally& sum) {
+    const std::vector<int64_t> relying = sum.Counts("relying");
+    const std::vector<int64_t> rows = sum.Counts("rows");
+    if (relying.size() != 1 || rows.size() != 1) return MalformedSurveySum();
+    sites_rely_on_pool_ = relying[0] != 0;
+    const int64_t fewest = std::max<int64_t>(
+        kFewestPooledRows, kPooledRowsPerColumn * std::ssize(ways_));
+    if (!sites_rely_on_pool_ || rows[0] >= fewest) return absl::OkStatus();
+    return absl::FailedPreconditionError(absl::StrCat(
+        "all sites together have fewer than ", fewest,
+        " training rows, so a model of ", ways_.size(),
+        " columns could reveal them; add sites, or select fewer columns with "
+        "data.columns"));
+  }
+
   absl::Status TakeTotals(const Tally& sum, int32_t clients) {
     const std::vector<int64_t> counts = sum.Counts("counts");
     const std::vector<ExactSum> sums = sum.Reals("sums");
@@ -258,6 +281,7 @@ class SecureQuestionnaire final : public Questionnaire {
       flow_->set_held_out(flow[3]);
       flow_->set_used(flow[4]);
     }
+    PARLEY_RETURN_IF_ERROR(CheckSizeOfPool(sum));
     sizes_ = sum.Counts("sizes");
     v1::SurveyQuestion next;
     next.set_flow(true);
@@ -322,6 +346,13 @@ class SecureQuestionnaire final : public Questionnaire {
       columns_[asked.columns(i)].rest.set_other_texts(others[i]);
     }
     for (const auto& [text, count] : *strings) {
+      if (text.starts_with(kLabelRowsTag)) {
+        if (!sites_rely_on_pool_ || count >= kFewestOfClass) continue;
+        return absl::FailedPreconditionError(
+            "a class of the outcome has only one or two training rows at all "
+            "sites together, and the model would reveal them; ask the sites to "
+            "merge or remove their rarest classes");
+      }
       if (text.size() < kTagBytes || !TakeString(asked, text, count)) {
         return MalformedSurveySum();
       }
@@ -396,6 +427,7 @@ class SecureQuestionnaire final : public Questionnaire {
   std::map<std::string, Pooled> columns_;
   std::map<std::string, PooledWords> words_;  // By column.
 
+  bool sites_rely_on_pool_ = false;  // For DataSummary.relies_on_pool of any.
   std::vector<int64_t> sizes_;
   v1::DataSummary labels_;
   DeclaredOrder label_order_;

@@ -32,6 +32,7 @@
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/response.h"
+#include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
 
@@ -165,6 +166,13 @@ void PlaceLevels(const CsvOptions& csv, const CsvLayout& layout,
   }
 }
 
+// Is equal for the spellings of a class that MergeClientLabels takes for one.
+std::string ClassKey(const TableCell& label) {
+  double number = 0;
+  return label.ToNumber(number) == nullptr ? UsualDigits(number)
+                                           : NameKey(label.Category());
+}
+
 // Summarizes the `training` rows for data.prepare, or all if that is empty.
 absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
                                               const v1::RunConfig& config,
@@ -178,16 +186,26 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
        .response = ResponseColumns(config, layout),
        .keeps_values = site != nullptr &&
                        (site->compares() || site->options().max_leverage < 1)});
+  const bool counts_classes = PoolsModel(config) && layout.target &&
+                              TargetKindOf(config.model()) != TargetKind::kReal;
+  std::map<std::string, int64_t> label_rows;
+  const auto add_row = [&](const TableRow& row) {
+    table.Add(row);
+    if (counts_classes) ++label_rows[ClassKey(row[*layout.target])];
+  };
   PARLEY_ASSIGN_OR_RETURN(
       const SourceTargets targets,
       VisitCsvRows(csv, rows,
                    training.empty() ? RowFilter() : RowFilter(training),
-                   [&table](const TableRow& row) { table.Add(row); }));
+                   add_row));
   if (site != nullptr)
     PARLEY_RETURN_IF_ERROR(site->CheckRows(std::ssize(targets.values)));
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, table.Finish());
   if (site != nullptr)
     PARLEY_RETURN_IF_ERROR(DeclareSummary(table, training, *site, summary));
+  for (const auto& [label, count] : label_rows)
+    (*summary.mutable_label_rows())[label] = std::min(count, kFewestOfClass);
+  summary.set_relies_on_pool(site != nullptr && site->options().pools_model);
   std::sort(summary.mutable_column()->pointer_begin(),
             summary.mutable_column()->pointer_end(),
             [](const auto* a, const auto* b) { return a->name() < b->name(); });

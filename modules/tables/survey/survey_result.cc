@@ -145,7 +145,8 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   if (model->has_exported() && all.labels.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(const std::string doubt,
                           CheckNumericOutcome(*model, all));
-  if (!doubt.empty())
+  // A choice has decided that they are classes, and its result says so.
+  if (!doubt.empty() && !config->has_choice())
     notes.push_back(PublicWarning("outcome_values", "", doubt));
   std::vector<std::string> names = ClassNamesOf(*model);
   if (names.empty()) {
@@ -431,6 +432,11 @@ absl::StatusOr<SurveyNotes> StateColumns(
     if (fitted.prepared.kind_case() == v1::PreparedColumn::KIND_NOT_SET) {
       continue;
     }
+    fitted.SetShares();
+    // Trees have a least number of rows in each leaf instead.
+    if (PoolsModel(*config) && config->local().has_lbfgs() &&
+        fitted.prepared.has_text())
+      fitted.prepared.mutable_text()->set_averages_rare(true);
     data->add_columns(way.name());
     *data->mutable_prepare()->add_prepared() = std::move(fitted.prepared);
   }

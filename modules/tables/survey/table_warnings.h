@@ -15,6 +15,9 @@
 
 namespace parley {
 
+// The code of a warning whose subject is the column that identifies persons.
+inline constexpr char kRepeatedPersons[] = "repeated_persons";
+
 // Reads the table that `spec` names (own_data_form.h). The warnings do not
 // depend on the run's filter. The first of `person_columns` that the table has
 // identifies its persons.

@@ -113,6 +113,24 @@ absl::Status Forest::Check() const {
                      "the model is damaged: its parameters are not trees");
 }
 
+float Forest::ValueBelow(int64_t round, int output, int index,
+                         const float* features) const {
+  TreeNode at = node(round, output, index);
+  for (; IsSplit(at, index); at = node(round, output, index)) {
+    const auto feature = static_cast<size_t>(at.feature);
+    const float x = features[feature];
+    if (feature < settings_.is_category.size() &&
+        settings_.is_category[feature] && x > 0 && x < 1) {
+      return (1 - x) * ValueBelow(round, output, 2 * index + 1, features) +
+             x * ValueBelow(round, output, 2 * index + 2, features);
+    }
+    const bool left =
+        std::isnan(x) ? at.kind == TreeNode::kMissingLeft : x < at.value;
+    index = 2 * index + (left ? 1 : 2);
+  }
+  return at.kind == TreeNode::kLeaf ? at.value : NAN;
+}
+
 absl::Status Forest::AddMargins(int64_t first, const Batch<float>& batch,
                                 std::vector<float>& margins) const {
   const int outputs = settings_.outputs();
@@ -125,15 +143,9 @@ absl::Status Forest::AddMargins(int64_t first, const Batch<float>& batch,
       float& margin = margins[row * outputs + output];
       if (first == 0) margin = base(output);
       for (int64_t round = first; round < end; ++round) {
-        TreeNode at = node(round, output, 0);
-        for (int i = 0; IsSplit(at, i); at = node(round, output, i)) {
-          const float x = features[static_cast<int>(at.feature)];
-          const bool left =
-              std::isnan(x) ? at.kind == TreeNode::kMissingLeft : x < at.value;
-          i = 2 * i + (left ? 1 : 2);
-        }
-        valid &= at.kind == TreeNode::kLeaf;
-        margin += at.value;
+        const float value = ValueBelow(round, output, 0, features);
+        valid &= !std::isnan(value);
+        margin += value;
       }
     }
   });

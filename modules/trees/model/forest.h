@@ -57,6 +57,10 @@ class Forest {
 
  private:
   bool IsSplit(const TreeNode& node, int index) const;
+  // Returns the value that a row gets below node `index`, or NaN if that is
+  // damaged. If the row's category is uncertain, it is the expected value.
+  float ValueBelow(int64_t round, int output, int index,
+                   const float* features) const;
 
   const TreeSettings& settings_;
   const absl::Span<const float> numbers_;

@@ -54,6 +54,9 @@ struct TreeSettings {
   bool weighted = false;  // A positive weight follows the features of each row.
   // The features with which the margin may only rise (1) or only fall (−1).
   std::map<int, int> monotone = {};
+  // For new rows: which features stand for a category. A value between 0 and 1
+  // is then the chance that the row has it.
+  std::vector<bool> is_category = {};
 
   // Returns the number of trees in a round.
   int outputs() const { return classes > 2 ? classes : 1; }

@@ -186,6 +186,8 @@ int EvaluateCommand(int argc, const char* const* argv) {
   if (json) {
     Json object = Json::Object();
     object.Set("rows", evaluated->rows);
+    if (evaluated->unknown_rows > 0)
+      object.Set("unknown_class_rows", evaluated->unknown_rows);
     if (!positive.empty()) object.Set("positive_class", positive);
     for (const auto& [name, number] : numbers) object.Set(name, number);
     absl::PrintF("%s\n", object.ToString());

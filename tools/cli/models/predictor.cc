@@ -24,11 +24,13 @@
 #include "common/setup/hooks.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/own_data.h"
+#include "common/setup/sources.h"
 #include "modules/statistics/fit/fit_options.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/expressions/formula.h"
 #include "modules/tables/survey/data_warnings.h"
 #include "tools/cli/models/batch_prediction.h"
+#include "tools/cli/models/known_classes.h"
 
 namespace parley {
 namespace {
@@ -59,6 +61,7 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
       LogWarning(Printable(warning.text, 2000));
   }
   v1::RunConfig run = *model.model;
+  ReadAsNewRows(run);
   // Training with privacy.dp takes unreadable values for missing ones, and the
   // model's columns are read in the same way ever after.
   if (model.privacy.contains(kEpsilonNote) && run.data().has_prepare()) {
@@ -104,6 +107,12 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
   return CsvArgumentOf(csv);
 }
 
+absl::Status CheckHasRows(const std::string& word, int64_t rows) {
+  if (rows > 0) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      word, ": no row passes the model's filter and has a valid outcome"));
+}
+
 // Loads labelled rows, unless they have a strong sign of bad data.
 template <typename T>
 absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
@@ -111,10 +120,7 @@ absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
   PARLEY_RETURN_IF_ERROR(CheckEvaluable(run));
   PARLEY_RETURN_IF_ERROR(CheckRowsToEvaluate(word, run));
   PARLEY_ASSIGN_OR_RETURN(PartData<T> rows, LoadOwn<T>(word, run));
-  if (rows.train.rows() == 0) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        word, ": no row passes the model's filter and has a valid outcome"));
-  }
+  PARLEY_RETURN_IF_ERROR(CheckHasRows(word, rows.train.rows()));
   return rows;
 }
 
@@ -139,7 +145,12 @@ class Sayings {
            std::string* line) const {
     const double answer = said.said[row];
     if (kind_ == TargetKind::kReal) {
-      return AddCell(style, answer, line, digits_);
+      // An amount such as 1234567 is written without an exponent.
+      const double whole_digits = std::floor(std::log10(std::abs(answer))) + 2;
+      const int digits = whole_digits > digits_ && whole_digits < 22
+                             ? static_cast<int>(whole_digits)
+                             : digits_;
+      return AddCell(style, answer, line, digits);
     }
     AddCell(style, Name(static_cast<int64_t>(answer)), line);
     for (int64_t i = 0; i < said.width; ++i) {
@@ -345,21 +356,36 @@ absl::StatusOr<Evaluated> EvaluateAs(const SourcedModel& source,
                                      const v1::RunConfig& run,
                                      const std::string& word) {
   PARLEY_ASSIGN_OR_RETURN(const auto model, Prepare<T>(source, run));
-  PARLEY_ASSIGN_OR_RETURN(const PartData<T> rows, LoadLabelled<T>(word, run));
-  PARLEY_RETURN_IF_ERROR(model->CheckInputs(rows.train.All()));
-  if (!model->HasLoss(rows.train.All())) {
+  PARLEY_RETURN_IF_ERROR(CheckEvaluable(run));
+  PARLEY_RETURN_IF_ERROR(CheckRowsToEvaluate(word, run));
+  PARLEY_ASSIGN_OR_RETURN(const KnownClasses<T> known,
+                          LoadKnownClasses<T>(word, run));
+  PARLEY_RETURN_IF_ERROR(CheckHasRows(word, known.rows.rows()));
+  const Batch<T> rows = known.All();
+  PARLEY_RETURN_IF_ERROR(model->CheckInputs(rows));
+  if (!model->HasLoss(rows)) {
     return absl::InvalidArgumentError(
         "cannot evaluate the model: every label in the data is one that its "
         "loss function ignores (such as PyTorch's ignore_index)");
   }
   Workspace<T> workspace;
   MeasureSink<T> sink;
-  const EvalSums sums = model->Evaluate(source.parameters.values.As<T>(),
-                                        rows.train.All(), workspace, &sink);
+  const EvalSums sums =
+      model->Evaluate(source.parameters.values.As<T>(), rows, workspace, &sink);
   PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
-  Evaluated result = {rows.train.rows(),
-                      LossAndAccuracy(sums, model->target_kind())};
+  Evaluated result = {rows.rows + known.unknown_rows,
+                      LossAndAccuracy(sums, model->target_kind()),
+                      known.unknown_rows};
   if (sums.measurable) result.numbers.merge(sink.measures.Numbers());
+  if (known.unknown_rows > 0) {
+    result.numbers["accuracy"] *=
+        static_cast<double>(rows.rows) / static_cast<double>(result.rows);
+    LogWarning(known.unknown_rows, " of ", result.rows,
+               " rows have a class that the model does not know, such as ",
+               QuoteValue(Printable(known.example, 40)),
+               ". They count as wrong in the accuracy, and the other measures "
+               "leave them out");
+  }
   return result;
 }
 

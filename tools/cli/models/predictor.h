@@ -47,6 +47,9 @@ absl::Status WriteFeatures(
 struct Evaluated {
   int64_t rows = 0;
   std::map<std::string, double> numbers;  // the loss and the other measures
+  // Those of `rows` whose class the model lacks. They count as wrong in the
+  // accuracy, and not at all in the other numbers.
+  int64_t unknown_rows = 0;
 };
 // Evaluates the model on labelled rows. Fails as Predict does.
 absl::StatusOr<Evaluated> Evaluate(const SourcedModel& model,
