@@ -32,6 +32,7 @@
 #include "modules/governance/client/request_summary.h"
 #include "modules/governance/client/requested_files.h"
 #include "modules/governance/client/run_recorder.h"
+#include "modules/governance/rules/model_choice.h"
 #include "modules/governance/rules/study_plan.h"
 #include "modules/tables/client/datasets.h"
 
@@ -256,6 +257,15 @@ OfferReview::OfferReview(const SessionDriverOptions& options,
   folder_ = ApprovalFolder(
       holds_all_ ? site.approval().folder()
                  : absl::StrCat(options.state_folder, "/", kApprovalsFolder));
+  // A description would be a decision of its own about a privacy budget.
+  if (auto whole = WholeChoiceOf(offer.config());
+      whole && holds_all_ && !request_.outside_budget()) {
+    v1::Registered choice;
+    choice.set_run_id(offer.config().choice().id());
+    choice.set_submitted_by(offer.submitted_by());
+    *choice.mutable_config() = *std::move(whole);
+    request_ = RequestFor(options, choice);
+  }
   allowed_ = AllowsOffer(site, options.max_model_bytes, offer, request_);
   // The coordinator checks this too, but the site must not depend on that.
   if (WorkloadOf(offer.config()).has_app &&

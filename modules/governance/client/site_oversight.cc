@@ -193,6 +193,13 @@ class SiteOversight final : public Oversight {
                 "have revealed; they count as incomplete")},
             answer.mutable_summary()->mutable_warnings());
       }
+      if (answer.has_summary() && site_.gate_.has_replaced_extreme_values()) {
+        AddPublicWarnings(
+            {PublicWarning(kRareRows, "",
+                           "replaced a few extreme values, which the model "
+                           "could have revealed, by their columns' medians")},
+            answer.mutable_summary()->mutable_warnings());
+      }
       if (!IsInPooledFit(gap))
         ApplyGap(gap, config.data(), *answer.mutable_summary());
       return answer;

@@ -50,8 +50,9 @@ void NoteMissingRecord(const ClientSettings& settings) {
       "--state");
 }
 
-// A site that is already set up starts anyway, and refuses each run.
-absl::Status CheckPersonsAreNamed(const ClientSettings& settings) {
+// The gate refuses each run until then. The checks only say so, because they
+// run while `parley join` sets up the site file that needs the line.
+absl::Status AskForColumnOfPersons(const ClientSettings& settings) {
   const v1::Site& site = settings.session.site;
   const auto form = ReadOwnDataForm(settings.own_data);
   const auto* const csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
@@ -62,11 +63,12 @@ absl::Status CheckPersonsAreNamed(const ClientSettings& settings) {
   }
   const std::string column = Printable(FindRecurringPersons(settings.own_data));
   if (column.empty()) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      csv->path,
-      " seems to have several rows for each person; add unit_column: \"",
-      column, "\" to the site file, or confirm=", column,
-      " to --data if that column is no person's"));
+  LogWarning(csv->path,
+             " seems to have several rows for each person, so this site "
+             "refuses every run; add unit_column: \"",
+             column, "\" to the site file, or confirm=", column,
+             " to --data if that column is no person's");
+  return absl::OkStatus();
 }
 
 absl::Status PrepareRecord(const ClientSettings& settings) {
@@ -168,7 +170,7 @@ absl::Status OverseePeer(const ClientSettings& settings, const RunData& data,
 }  // namespace
 
 void GovernanceModule::AddTo(ProgramHooks& hooks) {
-  hooks.configure.push_back(CheckPersonsAreNamed);
+  hooks.configure.push_back(AskForColumnOfPersons);
   hooks.start = StartServices;
   hooks.oversee_peer = OverseePeer;
 }

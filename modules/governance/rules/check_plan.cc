@@ -99,8 +99,12 @@ class PlanCheck {
   }
 
   bool Allows(const ColumnUse& use) const {
-    if (use.value.kind == Syntax::Kind::kName)
-      return HasRole(plan_, use.value.text, use.role);
+    if (use.value.kind == Syntax::Kind::kName) {
+      // Fits are clustered by this column without being asked to.
+      const bool is_person = use.role == ColumnUse::kIdentifier &&
+                             use.value.text == at_.unit_column;
+      return is_person || HasRole(plan_, use.value.text, use.role);
+    }
     return absl::c_any_of(plan_.derive(), [&](const v1::DerivedColumn& column) {
       return HasRole(plan_, column.name(), use.role) &&
              Deparse(ParseOrName(column.expression())) == Deparse(use.value);

@@ -23,12 +23,13 @@ namespace pb = google::protobuf;
 // The longest path that contains a field gives its class.
 constexpr std::pair<FieldClass, const char*> kFieldClasses[] = {
     {{FieldClass::kHidden, true},
-     "limits checkpoints tags wire.inline_bytes data.by_name cohort.too_few"},
+     "limits checkpoints tags site_files wire.inline_bytes data.by_name "
+     "cohort.too_few"},
     // A plan has no models; each run supplies its own.
     {{FieldClass::kHidden, true}, "study.derive.model study.filter.model"},
     {{FieldClass::kHidden, false}, "model.exported.path model.custom.spec"},
     {{FieldClass::kStated, true},
-     "name purpose no_secure_sum study checkpoints.withhold_final_model "
+     "name purpose no_secure_sum study choice checkpoints.withhold_final_model "
      "data.dataset "
      "data.columns data.outcome data.where data.derive data.formula "
      "describe.by describe.survival.time describe.survival.by cohort.clients "

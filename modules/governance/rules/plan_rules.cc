@@ -202,7 +202,21 @@ void CheckPlanRules(const v1::RunConfig& config, Complaints& complaints) {
 namespace features {
 namespace {
 
+std::string RunsOfChoice(const Request&) {
+  return "This request is for all runs with which the analyst chooses a model. "
+         "They count the outcome's values, and train a linear model and "
+         "boosted "
+         "trees, with a fifth of the rows held out and then on all rows. For "
+         "trees, the site sends histograms of its columns, if its rules allow "
+         "that.";
+}
+
 void AddPlanFeatures(std::vector<Feature>& all) {
+  Feature choice =
+      ClientOption({"choice", [](Run r) { return r.has_choice(); }},
+                   {.by = By::kProgram, .advice = kNativeClient});
+  choice.sends = Disclosures{{Topic::kAfterFit, RunsOfChoice}};
+  all.push_back(std::move(choice));
   InsertBefore(
       "data.prepare.knots",
       {ClientOption({"study", [](Run r) { return r.has_study(); }},

@@ -10,7 +10,7 @@ parley_test(disclosure_test TSAN
 target_compile_definitions(disclosure_test PRIVATE
   PARLEY_FIELD_CLASSES="${CMAKE_CURRENT_SOURCE_DIR}/field_classes.txt")
 
-parley_process_tests(approval default_sites one_approval plan_request planted_commands record)
+parley_process_tests(approval default_sites joined_choice one_approval plan_request planted_commands record)
 set(python_site governance.record.test_a_python_client)
 set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${python_site} APPEND PROPERTY

@@ -181,7 +181,7 @@ absl::Status Gate::CheckGroups() const {
                      " at this site apart from all others (the site's "
                      "min_rows); choose larger groups, or leave the site out"));
   }
-  if (!census_.has_rare_label) return absl::OkStatus();
+  if (!census_.has_rare_label || rules_.pools_model) return absl::OkStatus();
   const std::string& outcome = config_.data().outcome();
   return RefusedRows(absl::StrCat(
       "the model treats each value of the outcome", outcome.empty() ? "" : " ",
@@ -225,6 +225,7 @@ void Gate::SetDecisions(SiteDecisions decisions) {
 absl::Status Gate::ApplyChoice(RowReader reader) {
   accepted_.clear();
   snapshot_.LeaveOut(nullptr);
+  snapshot_.Edit(nullptr);
   SmallDifferences found = decisions_.differences;
   std::erase_if(found, [this](const v1::SmallDifference& one) {
     return one.dataset() != config_.data().dataset();
@@ -259,6 +260,7 @@ void Gate::MakeTable() {
       .complete = rules_.apply,
       .pools = rules_.pools,
       .pools_terms = rules_.pools_terms,
+      .pools_model = rules_.pools_model,
       .refuse = RefusedBySite};
   if (LeavesOutRarePersons(rules_, config_))
     options.refuse = RefusedForRareValues;
@@ -428,7 +430,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> Gate::GuardEdited(
   const bool has_design =
       trains && (sums == nullptr || WorkloadOf(config_).is_exact_analysis);
   if (checks && TargetKindOf(config_.model()) == TargetKind::kReal &&
-      (!has_design || config_.data().held_out() > 0)) {
+      !rules_.pools_model && (!has_design || config_.data().held_out() > 0)) {
     PARLEY_RETURN_IF_ERROR(
         DeclareEvaluation(data_.spec, config_, census_, *table_));
   }

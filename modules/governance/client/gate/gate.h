@@ -68,6 +68,7 @@ class Gate {
   // With local.newton.lacking, what the site lacks. If it is left out, nothing
   // may be computed from its rows.
   const v1::SiteGap& gap() const { return gap_; }
+  bool has_replaced_extreme_values() const { return snapshot_.has_edits(); }
   bool has_left_out_rare_persons() const { return has_left_out_rare_; }
   // Declares the trainer's sums. Returns one that sends no others, withholds
   // the results of too few rows, and reports the gap.
@@ -99,6 +100,10 @@ class Gate {
   absl::Status ApplyChoice(RowReader reader);
   // Leaves out these persons, and the few for whom it would refuse the run.
   absl::Status LeaveOut(std::set<uint64_t> persons, RowReader reader);
+  absl::Status LeaveOutForRun(const std::set<uint64_t>& persons,
+                              RowReader reader);
+  absl::Status ReplaceExtremeValues(RowReader reader);
+  absl::StatusOr<std::set<uint64_t>> FindRare(int64_t most) const;
   // Leaves out the rare ones of the `used` persons too. Returns false, and
   // keeps them, if they are more than `most`.
   absl::StatusOr<bool> LeaveOutRare(const std::set<uint64_t>& persons,

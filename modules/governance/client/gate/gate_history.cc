@@ -1,5 +1,6 @@
 // The part of the gate that compares a run with the site's history.
 #include <algorithm>
+#include <optional>
 #include <string>
 
 #include "absl/strings/match.h"
@@ -11,10 +12,34 @@
 #include "common/base/printable.h"
 #include "common/config/workload.h"
 #include "common/files/file_io.h"
+#include "common/wire/checksum.h"
 #include "modules/governance/client/gate/gate.h"
 #include "modules/governance/client/gate/gated_trainer.h"
+#include "modules/governance/rules/model_choice.h"
 
 namespace parley {
+namespace {
+
+std::optional<v1::RunOfChoice> PlaceInChoice(const v1::RunConfig& config) {
+  std::optional<v1::RunConfig> whole = WholeChoiceOf(config);
+  if (!whole) return std::nullopt;
+  // The other settings determine the rows, and which of them are held out.
+  v1::Data& data = *whole->mutable_data();
+  data.clear_columns();
+  data.clear_prepare();
+  data.clear_by_name();
+  v1::RunOfChoice place;
+  place.set_settings(
+      Checksum(absl::StrCat(config.choice().id(), " ", config.seed(), " ",
+                            data.SerializeAsString())));
+  if (!Describes(config)) {
+    place.set_step(config.data().held_out() > 0 ? v1::RunOfChoice::TRIAL
+                                                : v1::RunOfChoice::RESULT);
+  }
+  return place;
+}
+
+}  // namespace
 
 v1::RowHistory Gate::Entries() const {
   v1::RowHistory run = table_->pending();
@@ -28,9 +53,11 @@ v1::RowHistory Gate::Entries() const {
   run.mutable_sets(0)->set_partners(rules_.partners);
   run.mutable_sets(0)->set_pooled(rules_.is_pooled);
   run.mutable_sets(0)->set_pooled_terms(table_->has_pooled_terms());
-  const auto label = [&rows = census_.sets[0]](auto& entry) {
+  const std::optional<v1::RunOfChoice> choice = PlaceInChoice(config_);
+  const auto label = [&, &rows = census_.sets[0]](auto& entry) {
     entry.set_run(rows.run());
     entry.set_rows(DigestOf(rows));
+    if (choice) *entry.mutable_choice() = *choice;
   };
   std::ranges::for_each(*run.mutable_groups(), label);
   std::ranges::for_each(*run.mutable_sketches(), label);

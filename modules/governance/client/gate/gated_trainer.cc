@@ -58,7 +58,8 @@ class GatedTrainer final : public ForwardingTrainer, private SumTrainer {
 
   absl::StatusOr<TrainResult> Checked(absl::StatusOr<TrainResult> result,
                                       const char* what) const {
-    if (!rules_.apply || !result.ok() || result->examples == 0 ||
+    if (!rules_.apply || rules_.pools_model || !result.ok() ||
+        result->examples == 0 ||
         result->examples >= static_cast<double>(rules_.min_persons))
       return result;
     return RefusedBySite(

@@ -23,6 +23,19 @@ constexpr int64_t kFewestPersons = 10;
 // Codes of diagnoses and procedures have fewer digits.
 constexpr int kFewestDigitsOfId = 5;
 
+bool LooksLikeIdentifier(absl::string_view name, const TableCell& cell) {
+  if (absl::StartsWithIgnoreCase(name, "zip") ||
+      absl::StartsWithIgnoreCase(name, "post"))
+    return false;
+  const absl::string_view field = cell.text();
+  return !field.empty() && absl::ascii_isalpha(field[0]) &&
+         std::search_n(field.begin(), field.end(), kFewestDigitsOfId, true,
+                       [](char c, bool) { return absl::ascii_isdigit(c); }) !=
+             field.end();
+}
+
+}  // namespace
+
 bool IsNameOfIdentifier(std::string name) {
   std::erase_if(name, [](char c) { return !absl::ascii_isalnum(c); });
   absl::AsciiStrToLower(&name);
@@ -40,19 +53,6 @@ bool IsNameOfIdentifier(std::string name) {
                   absl::c_linear_search(kEndings, rest);
          });
 }
-
-bool LooksLikeIdentifier(absl::string_view name, const TableCell& cell) {
-  if (absl::StartsWithIgnoreCase(name, "zip") ||
-      absl::StartsWithIgnoreCase(name, "post"))
-    return false;
-  const absl::string_view field = cell.text();
-  return !field.empty() && absl::ascii_isalpha(field[0]) &&
-         std::search_n(field.begin(), field.end(), kFewestDigitsOfId, true,
-                       [](char c, bool) { return absl::ascii_isdigit(c); }) !=
-             field.end();
-}
-
-}  // namespace
 
 std::string FindRecurringPersons(const std::string& spec) {
   const CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));

@@ -121,12 +121,10 @@ bool LeavesOutRarePersons(const DisclosureRules& rules,
          data.derive().empty() && WeightsColumnOf(config).empty();
 }
 
-absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
-                                                   const v1::RunConfig& config,
-                                                   const DisclosureRules& rules,
-                                                   const RowCensus& census,
-                                                   RareSearch search,
-                                                   int64_t most) {
+absl::StatusOr<std::set<uint64_t>> FindRarePersons(
+    const std::string& spec, const v1::RunConfig& config,
+    const DisclosureRules& rules, const RowCensus& census,
+    const std::vector<bool>& searched, RareSearch search, int64_t most) {
   PARLEY_ASSIGN_OR_RETURN(
       CsvRows reader,
       CsvRows::Open(ReaderOptions(spec, config, RowReader::kSurvey)));
@@ -134,9 +132,9 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
                           PersonHasher::Create(spec, rules.unit_column));
   const CsvLayout& layout = reader.layout();
   std::set<uint64_t> found;
-  if (!layout.target || layout.features.size() > kMostSearchedTerms)
-    return found;
-  std::vector<SiteColumn> columns(layout.features.size());
+  std::vector<SiteColumn> columns(
+      search == RareSearch::kNoColumns ? 0 : layout.features.size());
+  if (!layout.target || columns.size() > kMostSearchedTerms) return found;
   SiteColumn outcome;
   std::vector<uint64_t> hashes;
   while (true) {
@@ -169,9 +167,9 @@ absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
   AddTerms(outcome, has_classes, 1, terms);
 
   std::set<int64_t> rare;
-  if (has_classes)
+  if (has_classes && !rules.pools_model)
     rare = PersonsOfRareClasses(outcome, census, rules.min_persons);
-  RowList rows = RowCensus::ListOf(census.trains);
+  RowList rows = RowCensus::ListOf(searched);
   // Without an isolated person, the next most extreme one may be isolated.
   while (std::ssize(rare) <= most) {
     std::erase_if(

@@ -24,6 +24,7 @@ enum class RareSearch {
   // All terms but the rare ones together. Measurements that are mostly 0 are
   // also checked alone.
   kCommonTerms,
+  kNoColumns,
 };
 
 // Returns whether fewer than `min_persons` rows differ from the term's median.
@@ -43,14 +44,12 @@ bool LeavesOutRarePersons(const DisclosureRules& rules,
                           const v1::RunConfig& config);
 
 // Returns the hashes of PersonHasher for the persons of `census` who have a
-// rare class, or whom the run's columns isolate among the training rows. Stops
-// once it has found more than `most`.
-absl::StatusOr<std::set<uint64_t>> FindRarePersons(const std::string& spec,
-                                                   const v1::RunConfig& config,
-                                                   const DisclosureRules& rules,
-                                                   const RowCensus& census,
-                                                   RareSearch search,
-                                                   int64_t most);
+// rare class, or whom the run's columns isolate among the `searched` rows.
+// Stops once it has found more than `most`.
+absl::StatusOr<std::set<uint64_t>> FindRarePersons(
+    const std::string& spec, const v1::RunConfig& config,
+    const DisclosureRules& rules, const RowCensus& census,
+    const std::vector<bool>& searched, RareSearch search, int64_t most);
 
 // Returns the hashes of `count` persons, which no run can choose. If a few rare
 // persons were left out alone, the difference from another run would show their

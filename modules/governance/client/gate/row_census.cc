@@ -73,7 +73,7 @@ std::string QuestionKey(const v1::RunConfig& config) {
 // Takes the held-out rows out of census.trains, and adds both sets of rows,
 // unless one would be too small.
 absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
-                         int64_t min_persons, RowCensus& census) {
+                         const DisclosureRules& rules, RowCensus& census) {
   PARLEY_ASSIGN_OR_RETURN(const DataSource source,
                           SurveyedSource(spec, config));
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
@@ -82,7 +82,9 @@ absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
                           SplitOwn(config.data(), targets, config.seed()));
   for (const int64_t row : split.second) census.trains[row] = false;
   if (std::min(census.PersonsIn(census.trains),
-               census.PersonsIn(census.HeldOut())) < min_persons) {
+               census.PersonsIn(census.HeldOut())) < rules.min_persons) {
+    // Its few held-out rows only enter a sum with those of all partners.
+    if (rules.pools_model) return absl::OkStatus();
     census.trains = census.used;
     census.trains_on_all = true;
     return absl::OkStatus();
@@ -259,8 +261,9 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
       config.data().held_out() > 0 && HasModel(config) && !ProtectsRows(config);
   RowCensus taken = {
       .key = absl::StrCat(
-          state, ";", rules.TooFew(), rules.apply, splits, may_split, ";",
-          rare.Key(), ";", weights ? absl::StrCat(*weights) : "", ";",
+          state, ";", rules.TooFew(), rules.apply, rules.pools_model, splits,
+          may_split, ";", rare.Key(), ";",
+          weights ? absl::StrCat(*weights) : "", ";",
           absl::StrJoin(layout.required, ","), ";",
           static_cast<int>(layout.decimal), ";", spec, ";",
           csv.lenient ? config.SerializeAsString() : QuestionKey(config)),
@@ -303,7 +306,7 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   taken.trains = taken.used;
   taken.trains_on_all = splits && !may_split;
   if (splits && may_split && rules.apply && persons >= rules.min_persons)
-    PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, rules.min_persons, taken));
+    PARLEY_RETURN_IF_ERROR(SplitCensus(spec, config, rules, taken));
   taken.left_out =
       unit ? DifferenceRule{.by_person = true}.Apart(all, taken.sets[0])
            : rows.counts().offered - persons;

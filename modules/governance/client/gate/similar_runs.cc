@@ -77,6 +77,15 @@ int FindOrAppend(google::protobuf::RepeatedPtrField<T>& list, const T& entry) {
   return index;
 }
 
+// These count as one run. A trial lacks the held-out rows, which are drawn at
+// random like a batch of SGD, and the first step only counts the outcome.
+template <typename Entry>
+bool AreStepsOfOneChoice(const Entry& a, const Entry& b) {
+  return a.has_choice() && b.has_choice() &&
+         a.choice().settings() == b.choice().settings() &&
+         a.choice().step() != b.choice().step();
+}
+
 template <typename Entry>
 std::string CombinedWith(const Entry& own, const Entry& other) {
   return "Its sums, combined with " + (other.run() == own.run()
@@ -316,6 +325,7 @@ void RunComparison::CompareGroups(const v1::GroupSketch& sketch) {
     std::vector<const v1::GroupSketch*> known;
     for (const v1::GroupSketch& other : all) {
       if (std::ranges::count(other.columns(), column) > 0 &&
+          !AreStepsOfOneChoice(sketch, other) &&
           (other.rows() == sketch.rows() ||
            !(other.terms() || sketch.terms() ||
              (accepts_ && other.predicted()))) &&
@@ -374,7 +384,7 @@ void RunComparison::CompareSums(const v1::ColumnSketch& sketch) {
     // Only sums over the same column can be subtracted.
     if (std::ranges::find_first_of(sketch.sources(), other.sources()) ==
             sketch.sources().end() ||
-        !NeedsComparing(rows, other_rows))
+        AreStepsOfOneChoice(sketch, other) || !NeedsComparing(rows, other_rows))
       continue;
     if (sketch.too_wide() != 0 || other.too_wide() != 0) {
       // The run's own survey has summed the same rows and columns.
