@@ -6,6 +6,7 @@
     parley.connect("host:port").watch()                        monitor a run
     parley.load_run("runs/mine-1").metrics.plot()              plot a run's metrics
     parley.fit("y ~ age + sex", ["a.csv", "b.csv"])            fit a regression across sites
+    parley.train("y", ["a.csv", "b.csv"])                      choose and train a model of a table
     parley.trees("y ~ age + sex", ["a.csv", "b.csv"])          grow boosted trees across sites
     parley.describe(["a.csv", "b.csv"], by="sex")              get Table 1 and survival curves
     parley.validate(model, ["c.csv"]).plot()                   validate a model at other sites
@@ -30,8 +31,8 @@ from ._client import Client
 from ._command import RunWarning
 from ._describe import Description, Validation, describe, validate
 from ._dial import Refused, Tls, Unreachable
-from ._fit import fit, trees
-from ._fitted import Fit, Forest
+from ._fit import fit, train, trees
+from ._fitted import Chosen, Fit, Forest
 from ._job import Cancelled, Evaluation, Task, Update
 from ._local import run
 from ._metrics import Metrics
@@ -53,11 +54,12 @@ if TYPE_CHECKING:
     from ._coordinator import ClientStatus, Coordinator, RunStatus, connect
     from .export import export_model as export_model  # noqa: F401
 
-__all__ = ["Cancelled", "Client", "ClientStatus", "ClientUpdate", "Coordinator", "Description",
-           "Evaluation", "Fit", "Forest", "Metrics", "Model", "Parameters", "Refused", "Round",
-           "Run", "RunState", "RunStatus", "RunWarning", "Summary", "Task", "Tls", "Unreachable",
-           "Update", "Validation", "__version__", "config", "connect", "describe", "fit", "load",
-           "load_parameters", "load_run", "run", "serve", "trees", "validate"]
+__all__ = ["Cancelled", "Chosen", "Client", "ClientStatus", "ClientUpdate", "Coordinator",
+           "Description", "Evaluation", "Fit", "Forest", "Metrics", "Model", "Parameters",
+           "Refused", "Round", "Run", "RunState", "RunStatus", "RunWarning", "Summary", "Task",
+           "Tls", "Unreachable", "Update", "Validation", "__version__", "config", "connect",
+           "describe", "fit", "load",
+           "load_parameters", "load_run", "run", "serve", "train", "trees", "validate"]
 
 # ONNX Runtime reads this when it is imported. Without it, it stores a device id and
 # sends usage data to its vendor. None of the modules above imports it.

@@ -7,7 +7,7 @@ from typing import Any, NoReturn
 
 from ._command import as_list
 from ._dial import Path, Tls
-from ._fitted import Fit, Forest
+from ._fitted import Chosen, Fit, Forest
 from ._question import Derived, Question, Sites
 
 
@@ -105,6 +105,28 @@ def trees(formula: str, sites: Sites = None, *, family: str | None = None, trees
     return Forest(*Question(sites, sets={**given, **(sets or {})}, **options).fit(formula, {
         "family": family, "trees": trees, "weights": weights, "cluster": cluster, "folds": folds,
         "tune": _grid(grid)}))
+
+
+def train(target: str, sites: Sites = None, *, family: str | None = None, gossip: bool = False,
+          **options: Any) -> Chosen:
+    """Train a model that predicts one column of several sites' tables from the others.
+
+        model = parley.train("ill", {"north": north, "south": south})
+        model.predict(new_rows)
+
+    It compares a linear model with boosted trees on held-out rows, and trains the better one on
+    all rows.
+
+    Args:
+        target: The column to predict.
+        family: "gaussian" for a quantity, or "binomial" for two or more classes. Default: classes
+            if the target has text, or at most 20 whole numbers.
+        gossip: Train the linear model by gossip between the sites.
+
+    The other arguments and the errors are those of fit(), except for a regression's own.
+    """
+    return Chosen(*Question(sites, **options).fit(
+        None, {"target": target, "family": family, "gossip": bool(gossip)}))
 
 
 def _grid(tune: Mapping[str, Iterable[object]]) -> list[str]:

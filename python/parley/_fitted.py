@@ -1,4 +1,4 @@
-"""The models that fit() and trees() return."""
+"""The models that fit(), trees() and train() return."""
 
 from __future__ import annotations
 
@@ -126,6 +126,24 @@ class Printed:
 
     def _repr_html_(self) -> str:
         return f"<pre>{html.escape(self._text)}</pre>"
+
+
+class Chosen(Printed, FittedModel):
+    """The model that train() has chosen.
+
+    Attributes:
+        kind: "linear" or "trees".
+        classes: The labels of the classes. With two, predict() gives the second's probability.
+        scores: The measures on held-out rows, of each candidate and of each site alone.
+    """
+
+    def __init__(self, result: dict[str, Any], saved: SavedModel) -> None:
+        super().__init__(result, result["text"].rstrip())
+        self.saved = saved
+        self.kind: str = result["model"]
+        self.classes: list[str] = result["classes"] or []
+        self._classes = len(self.classes)
+        self.scores: dict[str, dict[str, float]] = result["scores"]
 
 
 class Forest(Printed, FittedModel):

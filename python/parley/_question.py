@@ -50,12 +50,14 @@ class Question:
         self._flags = {"dataset": dataset, "secure-sum": bool(secure_sum), "site": as_list(only),
                        "min-sites": clients, "study": study, "set": as_sets(sets)}
 
-    def fit(self, formula: str, flags: Mapping[str, object]) -> tuple[dict[str, Any], SavedModel]:
+    def fit(self, formula: str | None,
+            flags: Mapping[str, object]) -> tuple[dict[str, Any], SavedModel]:
         """Run `parley fit`, and return its JSON and its model."""
         with tempfile.TemporaryDirectory(prefix="parley-") as temporary:
             scratch = pathlib.Path(temporary)
             folder = self._folder or (scratch / "run" if self._has_files() else None)
-            output, run = self._ask("fit", from_patsy(formula), {**flags, "dir": folder}, scratch)
+            output, run = self._ask("fit", formula and from_patsy(formula),
+                                    {**flags, "dir": folder}, scratch)
             source = [*self._connection, "--run", run, *self._places] if run else [str(folder)]
             return json.loads(output.read_bytes()), SavedModel(source, run, output)
 

@@ -71,6 +71,7 @@ QUICK_TESTS = """
     integration.versions.test_a_site_is_refused_and_listed_until_it_is_upgraded
     onnx.exported.test_a_client_gets_the_file_once_and_says_what_it_lacks
     papers.compare.test_tunes_on_held_out_rows_and_pairs_seeds
+    statistics.choice.test_trees_win_if_columns_interact_and_each_site_alone_is_worse
     statistics.newton.test_fits_equal_the_pooled_ones
     statistics.validation.test_a_logistic_model
     tables.private_survey.test_one_run_with_its_survey_may_use_a_whole_budget

@@ -50,6 +50,7 @@ add_library(parley_cli STATIC
   queue/dataset_differences.cc
   queue/logs_command.cc
   queue/ls_command.cc
+  models/known_classes.cc
   models/model_command.cc
   models/posterior.cc
   models/predict_command.cc

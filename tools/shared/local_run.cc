@@ -207,7 +207,11 @@ absl::Status LocalRun::ChooseClients() {
   absl::StatusOr<v1::RunConfig> config =
       LoadRunFile(options_.run_file, options_.sets);
   if (!config.ok()) config = v1::RunConfig();  // the coordinator says why
-  PARLEY_ASSIGN_OR_RETURN(asked_, AskedHere(*config, options_.clients));
+  if (options_.sites.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(asked_, AskedHere(*config, options_.clients));
+  } else {
+    for (int i = 0; i < options_.clients; ++i) asked_.push_back(i);
+  }
   expects_all_ = ShouldExpect(*config, static_cast<int64_t>(asked_.size()));
   if (asked_.size() < static_cast<size_t>(options_.clients)) {
     printer_->Say(
@@ -229,10 +233,12 @@ absl::Status LocalRun::StartClients() {
 absl::Status LocalRun::StartClient(size_t client) {
   const std::string name = NameOf(client);
   std::vector<std::string> argv = options_.client;
+  std::string data = options_.parts
+                         ? absl::StrCat("part:", client)
+                         : absl::StrCat(client, "/", options_.clients);
+  if (!options_.sites.empty()) data = options_.sites[client].second;
   argv.insert(argv.end(),
-              {"--server", address_, "--name", name, "--data",
-               options_.parts ? absl::StrCat("part:", client)
-                              : absl::StrCat(client, "/", options_.clients)});
+              {"--server", address_, "--name", name, "--data", data});
   if (options_.client_state) {
     argv.insert(argv.end(),
                 {"--state", absl::StrCat(options_.folder, "/clients/", name),
@@ -439,6 +445,7 @@ void LocalRun::WaitForClients() {
 }
 
 std::string LocalRun::NameOf(size_t client) const {
+  if (!options_.sites.empty()) return options_.sites[client].first;
   return ClientNameOf(static_cast<int>(client), options_.clients);
 }
 

@@ -8,6 +8,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -38,6 +39,8 @@ class LocalRun {
     bool parts = true;    // clients get part:I, I from 0; else I/N of N clients
     bool gossip = false;  // clients are peers; the first writes the model
     bool scripts = false;  // The clients are those of a run with `loop`.
+    // If it is not empty, the name and the --data of each client.
+    std::vector<std::pair<std::string, std::string>> sites;
     std::string run_file;
     std::vector<std::string> sets;  // field=value
     std::string folder;             // of the run; exists

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <filesystem>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -16,7 +18,9 @@
 #include "modules/statistics/cli/ask_sites.h"
 #include "modules/statistics/cli/file_sites.h"
 #include "modules/tables/cli/csv_argument.h"
+#include "server/host/run_names.h"
 #include "tools/shared/coordinator_connection.h"
+#include "tools/shared/run_folder.h"
 
 namespace parley {
 
@@ -41,14 +45,15 @@ void AnalysisSites::AddTo(Flags& flags) {
   AddSecurityFlags(flags, &security_);
 }
 
-absl::Status AnalysisSites::Open(const Flags& flags, v1::RunConfig& config) {
+absl::Status AnalysisSites::Open(const Flags& flags, v1::RunConfig& config,
+                                 bool has_model) {
   PARLEY_RETURN_IF_ERROR(flags.CheckNotEmpty({"dir"}));
   PARLEY_RETURN_IF_ERROR(question_.study.Apply(flags, sets_));
   if (!question_.study.path.empty())
     PARLEY_RETURN_IF_ERROR(ApplyOverride(sets_[0], &config).status());
   PARLEY_RETURN_IF_ERROR(question_.Apply(flags, config));
-  PARLEY_RETURN_IF_ERROR(
-      question_.factors.Declare(flags.arguments()[0], events_, config));
+  PARLEY_RETURN_IF_ERROR(question_.factors.Declare(
+      has_model ? flags.arguments()[0] : "", events_, config));
   if (secure_sum_) config.mutable_privacy()->mutable_secure_sum();
   v1::Cohort& cohort = *config.mutable_cohort();
   // By default, the first round would go on without a site that is lost.
@@ -62,7 +67,7 @@ absl::Status AnalysisSites::Open(const Flags& flags, v1::RunConfig& config) {
     cohort.set_min(static_cast<int32_t>(*clients_));
   }
 
-  const std::vector<std::string> places(flags.arguments().begin() + 1,
+  const std::vector<std::string> places(flags.arguments().begin() + has_model,
                                         flags.arguments().end());
   if (places.size() > 1 || (places.size() == 1 && !NamesQueue(places[0]))) {
     if (!question_.dataset.empty() || !names_.empty() || clients_ ||
@@ -80,6 +85,12 @@ absl::Status AnalysisSites::Open(const Flags& flags, v1::RunConfig& config) {
       queue_, TargetOrKit(places.empty() ? "" : places[0], security_, events_));
   if (queue_.name.empty())
     return absl::InvalidArgumentError("missing argument: FILE... or HOST:PORT");
+  return absl::OkStatus();
+}
+
+absl::Status AnalysisSites::MakeFolder(const std::string& name) {
+  if (!folder_.empty()) return MakeEmptyFolder(folder_);
+  PARLEY_ASSIGN_OR_RETURN(folder_, MakeNextRunFolder(kRunsFolder, name));
   return absl::OkStatus();
 }
 
@@ -127,6 +138,16 @@ absl::StatusOr<RunPlace> AnalysisSites::Run(v1::RunConfig config) const {
   PARLEY_ASSIGN_OR_RETURN(const std::string run,
                           AskSites(queue_, std::move(config), sets_, events_));
   return RunPlace{queue_, run};
+}
+
+absl::Status AnalysisSites::DiscardResult() const {
+  if (folder_.empty()) return absl::OkStatus();
+  std::error_code error;
+  for (const auto& entry :
+       std::filesystem::directory_iterator(folder_, error)) {
+    if (!error) std::filesystem::remove_all(entry, error);
+  }
+  return absl::ErrnoToStatus(error.value(), "cannot empty " + folder_);
 }
 
 absl::StatusOr<RunPlace> AnalysisSites::RunAt(

@@ -24,9 +24,14 @@ class AnalysisSites {
   // Adds the flags for rows, sites and TLS. This object must outlive `flags`.
   void AddTo(Flags& flags);
 
-  // Takes the sites from the arguments after the first, and applies all flags
-  // but --set to `config`. All errors are usage errors.
-  absl::Status Open(const Flags& flags, v1::RunConfig& config);
+  // Takes the sites from the arguments, of which the first is a model if
+  // `has_model`, and applies all flags but --set to `config`. All errors are
+  // usage errors.
+  absl::Status Open(const Flags& flags, v1::RunConfig& config,
+                    bool has_model = true);
+
+  // Makes the folder for the result of files: --dir, or else runs/NAME-N.
+  absl::Status MakeFolder(const std::string& name);
 
   // Applies --set to `config` now. Otherwise, each run does so.
   absl::Status ApplySets(v1::RunConfig& config);
@@ -40,6 +45,9 @@ class AnalysisSites {
   // The same for a run on the way to that result, at some of the sites.
   absl::StatusOr<RunPlace> RunAt(const std::vector<std::string>& names,
                                  v1::RunConfig config) const;
+
+  // Empties the folder that Run has filled, so that it can be called again.
+  absl::Status DiscardResult() const;
 
   bool are_files() const { return !files_.empty(); }
   const std::vector<std::string>& files() const { return files_; }

@@ -7,6 +7,10 @@
 namespace parley {
 
 int DescribeCommand(int argc, const char* const* argv);
+// Returns whether the command line has --target, and no run file. `program` is
+// the command that then hands over to ChooseCommand.
+bool AsksForChoice(int argc, const char* const* argv);
+int ChooseCommand(const char* program, int argc, const char* const* argv);
 int FitCommand(int argc, const char* const* argv);
 int SummaryCommand(int argc, const char* const* argv);
 int ValidateCommand(int argc, const char* const* argv);

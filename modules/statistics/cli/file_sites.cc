@@ -113,10 +113,11 @@ class FileFederation {
       if (event.kind != Supervisor::Event::kTimeout) return FailureOf(event);
     }
     for (const auto& [name, data] : sites) {
-      PARLEY_RETURN_IF_ERROR(Start("site " + name, "parley-client",
-                                   {"--server", address_, "--name", name,
-                                    "--data", data, "--public-intercepts"},
-                                   descriptors_.at(name)));
+      PARLEY_RETURN_IF_ERROR(
+          Start("site " + name, "parley-client",
+                {"--server", address_, "--name", name, "--data", data,
+                 "--public-intercepts", "--peer-listen", "127.0.0.1:0"},
+                descriptors_.at(name)));
     }
     return Supervise(std::ssize(sites));
   }
@@ -224,13 +225,30 @@ absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
   return sites;
 }
 
+absl::StatusOr<std::vector<std::string>> AbsoluteSiteFiles(
+    const std::vector<std::string>& files, const std::string& target,
+    const std::string& folder) {
+  std::vector<std::string> absolute;
+  for (const std::string& file : files) {
+    PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(file, target));
+    std::error_code error;
+    csv.path = std::filesystem::absolute(
+                   std::filesystem::path(folder) / csv.path, error)
+                   .lexically_normal();
+    if (error) return absl::ErrnoToStatus(error.value(), "cannot find " + file);
+    absolute.push_back(CsvArgumentOf(csv));
+  }
+  return absolute;
+}
+
 absl::StatusOr<RunPlace> RunOnFiles(const FileRunOptions& options,
                                     const std::string& name,
                                     v1::RunConfig config) {
   PARLEY_ASSIGN_OR_RETURN(FileSites sites,
                           NameFileSites(options.files, options.target));
   config.mutable_cohort()->set_min(static_cast<int32_t>(sites.size()));
-  config.mutable_cohort()->set_expected(config.cohort().min());
+  if (!config.has_gossip())
+    config.mutable_cohort()->set_expected(config.cohort().min());
   PARLEY_ASSIGN_OR_RETURN(
       const WrittenRun run,
       LoadWrittenText(PrintRun(config), "/" + name, options.sets));

@@ -27,6 +27,12 @@ using FileSites = std::map<std::string, std::string>;
 absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
                                         const std::string& target = "");
 
+// Returns the arguments in the form of --data, with absolute paths. Relative
+// ones are taken to be in `folder`, or else in the current one.
+absl::StatusOr<std::vector<std::string>> AbsoluteSiteFiles(
+    const std::vector<std::string>& files, const std::string& target = "",
+    const std::string& folder = "");
+
 struct FileRunOptions {
   std::vector<std::string> files;  // As for NameFileSites.
   std::string target;

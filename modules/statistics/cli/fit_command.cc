@@ -1,4 +1,5 @@
 #include <optional>
+#include <set>
 #include <string>
 
 #include "absl/algorithm/container.h"
@@ -17,6 +18,7 @@
 #include "modules/statistics/cli/fit_flags.h"
 #include "modules/statistics/cli/fit_output.h"
 #include "modules/statistics/cli/saved_model.h"
+#include "modules/statistics/fit/fit_notes.h"
 #include "tools/shared/command.h"
 
 namespace parley {
@@ -35,7 +37,9 @@ absl::StatusOr<v1::RunConfig> ReadRunToFit(const std::string& path,
     return absl::InvalidArgumentError(
         path + " must have a model, and neither gossip nor data.train");
   }
-  return run.written;
+  v1::RunConfig config = run.written;
+  config.clear_site_files();  // The arguments name the sites.
+  return config;
 }
 
 // Returns the run file that the command line stands for.
@@ -84,6 +88,24 @@ absl::StatusOr<v1::RunConfig> FittingRun(const Flags& flags,
   return config;
 }
 
+// Only a fit shows that its weights are not frequencies, or that the sites have
+// several rows for one person. Returns whether it has changed `config` to the
+// standard errors that such a fit needs.
+bool AskForValidErrors(const AnsweredFit& answered, v1::RunConfig& config) {
+  const v1::Fit& fit = answered.fit;
+  if (fit.ridge() > 0 || fit.imputed_rows() > 0) return false;
+  v1::Newton& newton = *config.mutable_local()->mutable_newton();
+  const std::set<std::string> persons =
+      UnclusteredPersons(fit, answered.provenance);
+  if (persons.size() == 1 && config.data().held_out() == 0) {
+    newton.set_cluster(*persons.begin());
+    return true;
+  }
+  if (!fit.sampling_weights() || fit.robust()) return false;
+  newton.set_robust(true);
+  return true;
+}
+
 absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
                          const CrossValidationOptions& folds,
                          const FitOutput& output) {
@@ -97,8 +119,22 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
           ? sites.Run(config)
           : CrossValidate(folds, sites, config, cross_validation));
   if (WorkloadOf(config).is_exact_analysis) {
-    PARLEY_ASSIGN_OR_RETURN(const AnsweredFit fit,
-                            FindFit(place.target, place.run));
+    PARLEY_ASSIGN_OR_RETURN(AnsweredFit fit, FindFit(place.target, place.run));
+    if (folds.grid.empty() && AskForValidErrors(fit, config)) {
+      sites.events().Progress("fitting again, with robust standard errors");
+      PARLEY_RETURN_IF_ERROR(sites.DiscardResult());
+      const absl::StatusOr<RunPlace> again = sites.Run(config);
+      if (again.ok()) {
+        PARLEY_ASSIGN_OR_RETURN(fit, FindFit(again->target, again->run));
+      } else if (sites.are_files() || absl::IsCancelled(again.status())) {
+        return again.status();
+      } else {
+        // The coefficients of the first fit remain valid.
+        sites.events().Warn(PublicWarning(
+            "intervals", "",
+            "the fit with robust errors failed: ", again.status().message()));
+      }
+    }
     PrintFit(fit, output, cross_validation);
   } else {
     PARLEY_RETURN_IF_ERROR(PrintTrainedModel(place, output, cross_validation));
@@ -112,6 +148,7 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
 }  // namespace
 
 int FitCommand(int argc, const char* const* argv) {
+  if (AsksForChoice(argc, argv)) return ChooseCommand("parley fit", argc, argv);
   FitFlags what;
   CrossValidationOptions folds;
   AnalysisSites sites;

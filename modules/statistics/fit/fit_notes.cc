@@ -12,6 +12,7 @@
 #include "modules/statistics/fit/result_notes.h"
 #include "modules/tables/survey/fit_gaps.h"
 #include "modules/tables/survey/provenance.h"
+#include "modules/tables/survey/table_warnings.h"
 
 namespace parley {
 namespace {
@@ -79,12 +80,6 @@ void AddInferenceCautions(const v1::Fit& fit, ResultNotes& notes) {
             " differ. With so few sites, the combined "
             "intervals tend to be too narrow");
   }
-  if (fit.sampling_weights() && !fit.robust()) {
-    caution(
-        "intervals",
-        "the weights are not frequencies, so the intervals and p-values are "
-        "wrong without robust errors (--robust)");
-  }
   if (!fit.term_tests().empty() && (fit.robust() || fit.sampling_weights())) {
     caution(
         "intervals",
@@ -122,7 +117,41 @@ std::string PenalizedTerms(const v1::Fit& fit) {
   return ListNames(names);
 }
 
-ResultNotes FitNotes(const v1::Fit& fit) {
+std::set<std::string> UnclusteredPersons(const v1::Fit& fit,
+                                         const v1::Provenance& provenance) {
+  std::set<std::string> columns;
+  for (const v1::Warning& warning : provenance.warnings()) {
+    if (warning.code() == kRepeatedPersons && !fit.has_clusters())
+      columns.insert(warning.subject());
+  }
+  return columns;
+}
+
+std::optional<Warning> WhyNoIntervals(const v1::Fit& fit,
+                                      const v1::Provenance& provenance) {
+  constexpr char kWithheld[] = "there are no intervals or p-values, because ";
+  if (fit.imputed_rows() > 0) {
+    return PublicWarning(
+        "imputed", "", kWithheld, "missing values were filled in for ",
+        fit.imputed_rows(), " of the ", fit.rows(),
+        " rows, which can bias the coefficients. A formula, or skip_missing, "
+        "uses only complete rows.");
+  }
+  if (!UnclusteredPersons(fit, provenance).empty()) {
+    return PublicWarning(
+        "intervals", "", kWithheld,
+        "the rows of one person are not independent. Name the "
+        "persons' column in --cluster (local.newton.cluster).");
+  }
+  if (fit.sampling_weights() && !fit.robust()) {
+    return PublicWarning("intervals", "", kWithheld,
+                         "the weights are not frequencies. They need --robust "
+                         "(local.newton.robust).");
+  }
+  return std::nullopt;
+}
+
+ResultNotes FitNotes(const v1::Fit& fit, const v1::Provenance& provenance) {
   std::string units = "Coefficients are per unit of the original columns.";
   if (std::ranges::any_of(fit.terms(), [](const v1::FitTerm& term) {
         return absl::StrContains(term.name(), " (vs ");
@@ -139,14 +168,16 @@ ResultNotes FitNotes(const v1::Fit& fit) {
   ResultNotes notes;
   notes.Add(units);
   AddGapNotes(fit, notes);
-  notes.Add(
-      std::isinf(TestDegrees(fit))
-          ? "Intervals and two-sided p-values are Wald's."
-          : absl::StrFormat("Intervals and two-sided p-values use Student's t "
-                            "with %d degrees of freedom. The residual standard "
-                            "error is %.4g.",
-                            fit.residual_degrees(),
-                            std::sqrt(fit.residual_variance())));
+  const std::optional<Warning> withheld = WhyNoIntervals(fit, provenance);
+  if (!withheld)
+    notes.Add(std::isinf(TestDegrees(fit))
+                  ? "Intervals and two-sided p-values are Wald's."
+                  : absl::StrFormat(
+                        "Intervals and two-sided p-values use Student's t "
+                        "with %d degrees of freedom. The residual standard "
+                        "error is %.4g.",
+                        fit.residual_degrees(),
+                        std::sqrt(fit.residual_variance())));
   if (fit.has_clusters()) {
     AddClusterNotes(fit, notes);
   } else if (fit.robust()) {
@@ -163,7 +194,7 @@ ResultNotes FitNotes(const v1::Fit& fit) {
   } else if (fit.intercept_per_site()) {
     notes.Add("Each site has its own intercept, which is not shown.");
   }
-  if (fit.ridge() > 0) {
+  if (fit.ridge() > 0 && !withheld) {
     notes.Caution(
         "intervals", "local.newton.ridge", "a ridge penalty of ", fit.ridge(),
         " shrinks the coefficients, so intervals and p-values are only "
@@ -174,13 +205,7 @@ ResultNotes FitNotes(const v1::Fit& fit) {
         "Not estimated, because they have no rows or follow from other terms: ",
         absl::StrJoin(fit.aliased_terms(), "; "), ".");
   }
-  if (fit.imputed_rows() > 0) {
-    notes.Caution(
-        "imputed", "", "missing values were filled in for ", fit.imputed_rows(),
-        " of the ", fit.rows(),
-        " rows. This can bias the coefficients, and the intervals do not "
-        "account for it; skip_missing uses only complete rows.");
-  }
+  if (withheld) notes.Caution(withheld->code.c_str(), "", withheld->text);
   AddInferenceCautions(fit, notes);
   return notes;
 }

@@ -133,7 +133,8 @@ class SummaryBuilder {
     summary_.records = Json::Array();
     summary_.heading = FitHeading(fit_);
     summary_.provenance = ProvenanceText(provenance);
-    const ResultNotes notes = FitNotes(fit_);
+    const ResultNotes notes = FitNotes(fit_, provenance);
+    has_intervals_ = !WhyNoIntervals(fit_, provenance);
     summary_.notes = notes.lines();
     summary_.table = {Head("term", TestDegrees(fit_))};
     std::vector<Json> terms;
@@ -162,8 +163,8 @@ class SummaryBuilder {
                        .Set("note", section.note)
                        .Set("term", section.term));
     }
-    const bool has_covariance =
-        !fit_.terms().empty() && !fit_.terms(0).covariance().empty();
+    const bool has_covariance = has_intervals_ && !fit_.terms().empty() &&
+                                !fit_.terms(0).covariance().empty();
     v1::Fit facts = fit_;
     facts.clear_terms();
     for (auto* const tests :
@@ -207,6 +208,7 @@ class SummaryBuilder {
   // Its cells are those of Head, and begin with `name`.
   WaldEstimate Estimate(const std::string& name, double coefficient,
                         double error, double degrees) const {
+    if (!has_intervals_) error = NAN;
     const double statistic = coefficient / error;
     const double p = TwoSidedTail(statistic, degrees);
     const double margin = CriticalValue(1 - level_, degrees) * error;
@@ -242,6 +244,7 @@ class SummaryBuilder {
         absl::StrCat(WithDigits(low, digits), " to ", WithDigits(high, digits)),
         StatisticText(statistic),
         PValueText(p)};
+    if (!has_intervals_) cells[2] = cells[4] = cells[5] = cells[6] = "-";
     if (ratio_.empty()) cells.erase(cells.begin() + 3);
     return {std::move(json), std::move(cells)};
   }
@@ -427,6 +430,7 @@ class SummaryBuilder {
   const v1::Fit& fit_;
   const double level_;
   const std::string ratio_;
+  bool has_intervals_ = true;
   const bool prevalence_;  // Tables show it in place of the odds.
   FitSummary summary_;
 };
@@ -440,6 +444,15 @@ FitSummary SummarizeFit(const AnsweredFit& answered, double level) {
   if (!provenance.outcome().empty()) fit.set_target(provenance.outcome());
   if (fit.positive_class() == "1" && provenance.labels_size() == 2) {
     fit.set_positive_class(provenance.labels(1));
+  }
+  if (WhyNoIntervals(fit, provenance)) {
+    for (auto* const tests :
+         {fit.mutable_term_tests(), fit.mutable_hazards_tests()}) {
+      for (v1::FitTest& test : *tests) {
+        if (test.failure().empty())
+          test.set_failure("it is not valid for this fit");
+      }
+    }
   }
   return SummaryBuilder(fit, level).Build(provenance);
 }

@@ -5,7 +5,7 @@ parley_test(intervals_test
   SOURCES fit_summary_test.cc intervals_test.cc mean_interval_test.cc
   LIBS parley_statistics parley_analysis parley_test_support)
 
-parley_process_tests(newton pinned_study unequal_sites validation)
+parley_process_tests(choice newton pinned_study unequal_sites validation)
 # Each is one test, because importing pandas or starting R takes longer than any of its cases.
 parley_script_test(describe_test)
 parley_script_test(describe_reference_test)

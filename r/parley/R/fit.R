@@ -1,4 +1,4 @@
-# Calls `parley fit`. The arguments are documented in man/parley_fit.Rd and man/parley_trees.Rd.
+# Calls `parley fit`. The arguments are documented in the folder man.
 
 parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
                        derive = list(), weights = NULL, robust = FALSE, by_site = FALSE,
@@ -56,6 +56,15 @@ parley_trees <- function(formula, sites = NULL, family = NULL, trees = 100, dept
   structure(c(list(importance = answer$result$trees$importance, formula = formula,
                    call = match.call()), answer),
             class = c("parley_trees", "parley_model", "parley_result"))
+}
+
+parley_train <- function(target, sites = NULL, family = NULL, gossip = FALSE, ...) {
+  values <- list(target = column_name(target), family = family_name(family),
+                 gossip = as.logical(gossip))
+  answer <- ask_sites("fit", NULL, values, NULL, sites = sites, ...)
+  structure(c(list(kind = answer$result$model, scores = answer$result$scores,
+                   call = match.call()), answer),
+            class = c("parley_train", "parley_model", "parley_result"))
 }
 
 grid_text <- function(tune) {

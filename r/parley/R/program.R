@@ -35,7 +35,7 @@ ask_sites <- function(command, model, values, formula = ~ 1, used = character(),
     check_frames(sites, formula, derive, where)
     sites <- site_frames(sites)
     places <- write_frames(sites, scratch)
-    has_contrasts <- command == "fit" && is.null(values$trees)
+    has_contrasts <- command == "fit" && is_formula && is.null(values$trees)
     values$factors <- write_factors(sites, formula, c(where, derive), used, has_contrasts, scratch)
     derive <- mark_strings(derive)
     where <- mark_strings(where)

@@ -9,9 +9,11 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/base/flags.h"
 #include "common/base/printable.h"
@@ -28,6 +30,8 @@
 #include "common/setup/hooks.h"
 #include "common/setup/load.h"
 #include "common/setup/sources.h"
+#include "modules/statistics/cli/commands.h"
+#include "modules/statistics/cli/file_sites.h"
 #include "server/host/run_names.h"
 #include "server/observers/best_model.h"
 #include "server/store/resumed_run.h"
@@ -160,8 +164,9 @@ absl::Status TakeArguments(std::vector<std::string> arguments,
   }
   if (file.ends_with(".csv")) {
     return absl::InvalidArgumentError(
-        absl::StrCat(file, " is a table, not a run file; `parley data ", file,
-                     " --target COLUMN` prints a run file for it"));
+        absl::StrCat(file,
+                     " is a table, not a run file; name the column to "
+                     "predict with --target COLUMN"));
   }
   options->run_file = std::move(file);
   return absl::OkStatus();
@@ -177,6 +182,38 @@ absl::Status CheckProbe(const v1::RunConfig& config) {
   return LoadTargets(SourceOf(config, rows, "test")).status();
 }
 
+// Gives a run without data.train one client for each table: those that follow
+// the run file on the command line, or else its site_files.
+absl::Status TakeSiteFiles(const std::string& target,
+                           LocalRun::Options* options) {
+  PARLEY_ASSIGN_OR_RETURN(const WrittenRun run,
+                          ReadWrittenRun(options->run_file, options->sets));
+  if (run.written.data().has_train() || run.written.has_loop()) {
+    if (target.empty()) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        "--target is for tables, but the run file has its own data");
+  }
+  std::vector<std::string> files = std::exchange(options->client, {});
+  std::string folder;
+  if (files.empty()) {
+    files.assign(run.written.site_files().begin(),
+                 run.written.site_files().end());
+    folder = std::filesystem::path(options->run_file).parent_path();
+  }
+  if (files.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(files, AbsoluteSiteFiles(files, target, folder));
+  PARLEY_ASSIGN_OR_RETURN(const FileSites sites, NameFileSites(files));
+  options->sites.assign(sites.begin(), sites.end());
+  // The stored run file then has all that --resume needs.
+  const auto quote = [](std::string* out, const std::string& file) {
+    absl::StrAppend(out, "\"", absl::CEscape(file), "\"");
+  };
+  options->sets.push_back(
+      absl::StrCat("site_files=[", absl::StrJoin(files, ",", quote), "]"));
+  options->sets.push_back(absl::StrCat("cohort.min=", sites.size()));
+  return absl::OkStatus();
+}
+
 // Reads the run file and settles how many clients there are. Errors are wrong
 // usage.
 absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
@@ -189,15 +226,16 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
   PARLEY_RETURN_IF_ERROR(CheckClientsReadNoPipe(config));
   options->parts = config.data().has_train();
   options->gossip = config.has_gossip();
+  if (!options->sites.empty()) clients = std::ssize(options->sites);
   if ((options->parts || options->gossip) && clients.has_value()) {
     options->sets.push_back(absl::StrCat("data.partition.parts=", *clients));
     PARLEY_ASSIGN_OR_RETURN(config, load());
   }
-  if (!options->parts && options->client.empty()) {
+  if (!options->parts && options->client.empty() && options->sites.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         file,
-        " has no data.train to split among clients; start parley-server and "
-        "the clients yourself, or specify your own client program after --"));
+        " has no data.train to split among clients; list a table for each "
+        "client after it, or specify your own client program after --"));
   }
   if (!options->parts && !clients.has_value()) {
     return absl::InvalidArgumentError(
@@ -212,7 +250,8 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
         absl::StrCat("the number of clients must be from 1 to ", kMaxClients,
                      ", got ", count));
   }
-  PARLEY_RETURN_IF_ERROR(AskedHere(config, count).status());
+  if (options->sites.empty())
+    PARLEY_RETURN_IF_ERROR(AskedHere(config, count).status());
   PARLEY_RETURN_IF_ERROR(CheckProbe(config));
   options->clients = static_cast<int>(count);
   // Another client program may not know --state.
@@ -284,23 +323,28 @@ int RunCommand(int argc, const char* const* argv) {
   if (const absl::Status app = MaybeRunFlowerApp(argc, argv); !app.ok()) {
     return Complain(app);
   }
+  if (AsksForChoice(argc, argv)) return ChooseCommand("parley run", argc, argv);
   LocalRun::Options options;
-  std::string folder;
+  std::string folder, target;
   std::optional<int64_t> clients;
   int64_t port = 0;
   bool live = false;
   bool json = false;
   Flags flags(
-      {"parley run", "FILE [-- CLIENT [ARG...]]",
+      {"parley run", "FILE [TABLE... | -- CLIENT [ARG...]]",
        "Trains on this machine as the run file FILE specifies. Starts a\n"
        "coordinator and its clients as separate processes, shows their\n"
        "progress, and stops them all at the end.\n"
+       "A run file without data.train gets one client for each TABLE.\n"
+       "With tables and --target alone, it chooses the model itself;\n"
+       "`parley run --target COLUMN --help` lists the flags for that.\n"
        "CLIENT is your own client program, to run instead of parley-client;\n"
        "see examples/custom_trainer. If the run has `loop`, it is your\n"
        "training script; see docs/language-models.md.\n"
        "If FILE is the folder of a Flower app, runs that app instead;\n"
        "`parley run APP --help` lists the flags for that.\n",
        "Examples:\n"
+       "  $ parley run north.csv south.csv --target ill\n"
        "  $ parley run examples/fashion_fedavg.textproto\n"
        "  $ parley run mine.textproto --clients 20 --set stop.rounds=5\n"
        "  $ parley run mine.textproto --clients 4 -- ./my_trainer\n"
@@ -316,6 +360,7 @@ int RunCommand(int argc, const char* const* argv) {
        0, 1 + kMaxClientWords});
   flags.Add("set", &options.sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
+  flags.Add("target", &target, "COLUMN", "The tables' column to predict.");
   flags.Add("dir", &folder, "DIR",
             "Folder for the run's files; must be new or empty,\n"
             "except with --resume.\n"
@@ -354,6 +399,11 @@ int RunCommand(int argc, const char* const* argv) {
                         &folder, &options);
       !taken.ok()) {
     return flags.UsageError(taken);
+  }
+  // A client program needs --clients, unless the run has data.train.
+  if (dashes == end && !clients.has_value()) {
+    if (const absl::Status taken = TakeSiteFiles(target, &options); !taken.ok())
+      return Complain(taken, kExitUsage);
   }
   const absl::StatusOr<v1::RunConfig> config = Configure(clients, &options);
   if (!config.ok()) return Complain(config.status(), kExitUsage);

@@ -18,6 +18,7 @@
 #include "common/privacy/sum_graph.h"
 #include "common/setup/load.h"
 #include "modules/governance/rules/study_plan.h"
+#include "modules/statistics/cli/commands.h"
 #include "modules/statistics/cli/saved_model.h"
 #include "modules/statistics/cli/study_flag.h"
 #include "modules/tables/cli/check_queries.h"
@@ -102,6 +103,8 @@ void Print(const v1::SubmitReply& reply, bool json) {
 }  // namespace
 
 int SubmitCommand(int argc, const char* const* argv) {
+  if (AsksForChoice(argc, argv))
+    return ChooseCommand("parley submit", argc, argv);
   std::string to, name;
   std::vector<std::string> sets, tags, run_config;
   Security security;
@@ -116,7 +119,9 @@ int SubmitCommand(int argc, const char* const* argv) {
        "after `parley join` or with --kit.\n"
        "\n"
        "FILE may also be a Flower app that the coordinator and the sites have\n"
-       "installed: the folder of a copy, or @PUBLISHER/NAME[==VERSION].\n",
+       "installed: the folder of a copy, or @PUBLISHER/NAME[==VERSION].\n"
+       "With --target COLUMN in place of FILE, it chooses a model for the\n"
+       "sites' tables; `parley submit --target COLUMN --help` has the flags.\n",
        "Examples:\n"
        "  $ parley submit mine.textproto localhost:7070 --watch\n"
        "  $ parley submit mine.textproto localhost:7070 --tag sweep \\\n"

@@ -1,0 +1,150 @@
+#include "modules/statistics/cli/choice_outcome.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "common/base/status_macros.h"
+#include "modules/governance/client/gate/person_column.h"
+#include "modules/governance/rules/model_choice.h"
+#include "modules/statistics/cli/description_output.h"
+#include "modules/statistics/report/sections.h"
+#include "modules/tables/cli/csv_argument.h"
+#include "modules/tables/cli/starter_plan.h"
+#include "modules/tables/survey/provenance.h"
+
+namespace parley {
+namespace {
+
+using OutcomeKind = ChoiceOutcome::Kind;
+
+// Whole numbers with at most so many values are classes, as in `parley data`.
+constexpr int kMostCodes = 20;
+
+absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
+                                           v1::Data& data) {
+  ChoiceOutcome outcome;
+  std::vector<DataProfile> profiles;
+  PARLEY_ASSIGN_OR_RETURN(const auto files,
+                          ReadSiteFiles(sites.files(), data.outcome()));
+  for (auto [site, csv] : files) {
+    csv.target = data.outcome();
+    PARLEY_ASSIGN_OR_RETURN(profiles.emplace_back(), ProfileCsv(csv));
+    outcome.rows += profiles.back().rows;
+    if (outcome.persons.empty())
+      outcome.persons = FindRecurringPersons(CsvArgumentOf(csv));
+  }
+  PARLEY_ASSIGN_OR_RETURN(StarterPlan plan, PlanColumns(std::move(profiles)));
+  if (plan.kind == StarterPlan::Kind::kLogistic)
+    outcome.kind = OutcomeKind::kTwoClasses;
+  if (plan.kind == StarterPlan::Kind::kSoftmax)
+    outcome.kind = OutcomeKind::kClasses;
+  if (!data.columns().empty()) return outcome;
+
+  for (const std::string& note : plan.notes) {
+    sites.events().Warn(PrivateWarning(kColumnDropped, "",
+                                       absl::StripPrefix(note, "warning: ")));
+  }
+  // An identifier may follow the outcome, but predicts nothing about new rows.
+  for (const std::string& name : plan.columns) {
+    if (IsNameOfIdentifier(name) || name == outcome.persons) {
+      sites.events().Warn(PrivateWarning(kColumnDropped, name, "column ", name,
+                                         " is left out: it is an identifier"));
+      continue;
+    }
+    data.add_columns(name);
+    if (std::ranges::count(plan.as_text, name) == 0) continue;
+    v1::PrepareColumn& column = *data.mutable_prepare()->add_column();
+    column.set_name(name);
+    column.mutable_text();
+  }
+  for (const v1::DerivedColumn& column : data.derive()) {
+    if (std::ranges::count(data.columns(), column.name()) == 0)
+      data.add_columns(column.name());
+  }
+  if (!data.columns().empty()) return outcome;
+  return absl::InvalidArgumentError(
+      "no column can be a feature: all are identifiers");
+}
+
+// What all sites together have of the outcome.
+struct OutcomeCell {
+  int64_t rows;
+  Json cell;
+};
+
+absl::StatusOr<OutcomeCell> DescribeOutcome(const AnalysisSites& sites,
+                                            const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> names,
+                          sites.Names(config));
+  PARLEY_ASSIGN_OR_RETURN(const RunPlace place,
+                          sites.RunAt(names, OutcomeRunOf(config)));
+  PARLEY_ASSIGN_OR_RETURN(const Json description, FetchDescription(place));
+  const auto& strata = MemberOrNull(description, "strata").items();
+  for (const Json& variable : MemberOrNull(description, "variables").items()) {
+    const auto& cells = MemberOrNull(variable, "cells").items();
+    if (variable.TextOf("name") != config.data().outcome() || cells.empty() ||
+        strata.empty())
+      continue;
+    return OutcomeCell{MemberOrNull(strata[0], "rows").AsInt64().value_or(0),
+                       cells[0]};
+  }
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the sites have not described the outcome ", config.data().outcome()));
+}
+
+// Sites withhold rare values, so the listed codes need only cover most rows.
+bool AreClasses(const std::vector<Json>& levels, int64_t rows) {
+  bool are_whole = true;
+  int64_t covered = 0;
+  for (const Json& level : levels) {
+    double number = 0;
+    if (!absl::SimpleAtod(level.TextOf("name"), &number)) return true;
+    are_whole &= number == std::floor(number);
+    covered += MemberOrNull(level, "count").AsInt64().value_or(0);
+  }
+  return are_whole && levels.size() >= 2 && levels.size() <= kMostCodes &&
+         5 * covered >= 4 * rows;
+}
+
+absl::StatusOr<ChoiceOutcome> AskForOutcome(const AnalysisSites& sites,
+                                            const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(const OutcomeCell found,
+                          DescribeOutcome(sites, config));
+  ChoiceOutcome outcome = {.rows = found.rows};
+  const std::vector<Json>& levels = MemberOrNull(found.cell, "levels").items();
+  if (!AreClasses(levels, found.rows)) return outcome;
+  const bool are_two =
+      levels.size() == 2 && MemberOrNull(found.cell, "withheld").AsInt64() == 0;
+  outcome.kind = are_two ? OutcomeKind::kTwoClasses : OutcomeKind::kClasses;
+  return outcome;
+}
+
+}  // namespace
+
+absl::StatusOr<ChoiceOutcome> FindOutcome(const AnalysisSites& sites,
+                                          const std::string& family,
+                                          v1::RunConfig& config) {
+  v1::Data& data = *config.mutable_data();
+  const bool is_derived = std::ranges::count(data.derive(), data.outcome(),
+                                             &v1::DerivedColumn::name) > 0;
+  if (is_derived && data.columns().empty()) {
+    return absl::InvalidArgumentError(
+        "the columns from which the target is derived would predict it; list "
+        "the others, as in --set 'data.columns=[\"age\", \"sex\"]'");
+  }
+  PARLEY_ASSIGN_OR_RETURN(ChoiceOutcome outcome,
+                          sites.are_files() && !is_derived
+                              ? ProfileFiles(sites, data)
+                              : AskForOutcome(sites, config));
+  if (family == "gaussian") outcome.kind = OutcomeKind::kNumbers;
+  if (family == "binomial" && outcome.kind == OutcomeKind::kNumbers)
+    outcome.kind = OutcomeKind::kClasses;
+  return outcome;
+}
+
+}  // namespace parley

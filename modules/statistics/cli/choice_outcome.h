@@ -1,0 +1,32 @@
+// Finds out what `--target` is to predict, and from which columns.
+#ifndef PARLEY_MODULES_STATISTICS_CLI_CHOICE_OUTCOME_H_
+#define PARLEY_MODULES_STATISTICS_CLI_CHOICE_OUTCOME_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "modules/statistics/cli/analysis_sites.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+struct ChoiceOutcome {
+  enum class Kind { kNumbers, kTwoClasses, kClasses };
+
+  Kind kind = Kind::kNumbers;
+  int64_t rows = 0;  // Of all sites.
+  // A column of the files whose rows must be held out together, or empty.
+  std::string persons = {};
+};
+
+// Reads the sites' files, and limits `config` to the columns that can be
+// features. Real sites describe the outcome instead, in a run of their queue.
+// `family` is empty, or the flag of that name. Fails as AnalysisSites::Run.
+absl::StatusOr<ChoiceOutcome> FindOutcome(const AnalysisSites& sites,
+                                          const std::string& family,
+                                          v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_MODULES_STATISTICS_CLI_CHOICE_OUTCOME_H_

@@ -1,0 +1,163 @@
+#!/usr/bin/python3
+"""`--target` and local.lbfgs against scikit-learn on the pooled rows, and untidy predictions.
+
+usage: choice_test.py BIN_DIR
+"""
+
+import io
+import json
+import pathlib
+import sys
+import unittest
+
+import numpy as np
+import pandas as pd
+from sklearn.linear_model import LogisticRegression, Ridge
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/support"))
+from site_case import SiteCase  # noqa: E402
+
+SiteCase.bin = pathlib.Path(sys.argv.pop(1)).resolve()
+SITES = {"north": 700, "south": 240, "west": 60}
+FILES = [f"{site}.csv" for site in SITES]
+WARDS = ["general", "icu", "day"]
+
+
+def patients(random, rows, shift, classes):
+    """The measurements share a large factor, and the sites differ in it and in their wards."""
+    size = random.normal(shift, 1, rows)
+    frame = pd.DataFrame({f"m{j}": 100 + 20 * size + 3 * random.normal(size=rows)
+                          for j in range(4)}).round(2)
+    frame["ward"] = random.choice(WARDS, rows, p=[0.6 - 0.1 * shift, 0.2 + 0.1 * shift, 0.2])
+    score = (frame.m0 - frame.m1) / 3 + 1.5 * (frame.ward == "icu") + random.normal(size=rows)
+    labels = np.array(list("ABCD"))[np.digitize(score, [-1.5, 0, 1.5] if classes == 4 else [0])]
+    frame["y"] = labels if classes else (50_000 + 100 * score).round(1)
+    return frame
+
+
+class ChoiceTest(SiteCase):
+    def generate(self, seed, classes, change=lambda frame: frame):
+        random = np.random.default_rng(seed)
+        frames = [change(patients(random, rows, shift, classes))
+                  for shift, rows in enumerate(SITES.values())]
+        for file, frame in zip(FILES, frames):
+            frame.to_csv(self.folder / file, index=False)
+        self.pooled = pd.concat(frames, ignore_index=True)
+        self.pooled.to_csv(self.folder / "pooled.csv", index=False)
+
+    def choose(self, name, *flags):
+        return json.loads(self.parley("run", *FILES, "--target", "y", "--dir", name, "--json",
+                                      *flags))
+
+    def predict(self, name, file="pooled.csv"):
+        return pd.read_csv(io.StringIO(self.parley("predict", name, file, "--alone")))
+
+    def assert_equals_sklearn(self, name):
+        x = self.pooled.drop(columns=["y", "ward"])
+        x = pd.concat([(x - x.mean()) / x.std(ddof=0), pd.get_dummies(self.pooled.ward)], axis=1)
+        found, y = self.predict(name), self.pooled.y
+        if y.dtype.kind == "f":
+            np.testing.assert_allclose(found.prediction, Ridge().fit(x, y).predict(x), atol=0.5)
+            return
+        model = LogisticRegression(tol=1e-10, max_iter=5000).fit(x, y)
+        np.testing.assert_allclose(found[[f"p({label})" for label in model.classes_]],
+                                   model.predict_proba(x), atol=3e-3)
+
+    def test_every_mode_ends_at_the_pooled_linear_model(self):
+        for seed, classes in enumerate((0, 2, 4)):
+            self.generate(seed, classes)
+            for mode in ("", "--gossip", "--secure-sum"):
+                with self.subTest(classes=classes, mode=mode):
+                    name = f"run{classes}{mode}"
+                    result = self.choose(name, *mode.split())
+                    self.assertEqual(result["model"], "linear")
+                    self.assertEqual(result["provenance"]["flow"]["used"], 1000)
+                    self.assert_equals_sklearn(name)
+
+    def test_trees_win_if_columns_interact_and_each_site_alone_is_worse(self):
+        def interact(frame):
+            frame["y"] = np.where((frame.m0 > 105) ^ (frame.ward == "icu"), "ill", "well")
+            # It follows the outcome, as a sorted export's does.
+            frame["patient_id"] = np.argsort(np.argsort(frame.y, kind="stable"))
+            frame.loc[::7, "m1"] = np.nan
+            return frame
+
+        self.generate(5, 2, interact)
+        result = self.choose("run")
+        self.assertEqual(result["model"], "trees")
+        scores = result["scores"]
+        self.assertGreater(scores["boosted trees"]["accuracy"], 0.97)
+        self.assertLess(scores["linear model"]["accuracy"], 0.9)
+        self.assertLess(scores["west alone"]["accuracy"], scores["boosted trees"]["accuracy"])
+        self.assertEqual(scores["west alone"]["rows"], scores["boosted trees"]["rows"])
+        self.assertRegex(result["text"], "matter most: (m0, ward|ward, m0)")
+        self.assertNotIn("patient_id", (self.folder / "run/chosen.textproto").read_text())
+        self.assertIn("west alone", (self.folder / "run/report.html").read_text())
+        self.parley("run", "run/chosen.textproto", "--dir", "again")
+        pd.testing.assert_frame_equal(self.predict("again"), self.predict("run"))
+
+    def test_the_suggested_run_file_converges_and_resumes(self):
+        self.generate(2, 4)
+        text = self.parley("data", *FILES, "--target", "y")
+        for name, more in (("plain", ""), ("gossip", "gossip {}")):
+            self.write("suggested.textproto", text + more)
+            self.assertIn("converged", self.parley("run", "suggested.textproto", "--dir", name))
+            self.assert_equals_sklearn(name)
+            self.parley("run", "suggested.textproto", "--dir", "part" + name,
+                        "--set", "stop.rounds=12")
+            self.parley("run", "--resume", "part" + name, "--set", "stop.rounds=2000")
+            pd.testing.assert_frame_equal(self.predict("part" + name), self.predict(name))
+
+    def test_untidy_categories_get_their_match_or_the_average_effect(self):
+        self.generate(1, 0)
+        rows = [f"110,110,110,110,{ward}\n" for ward in (*WARDS, "ICU", "", "burns")]
+        self.write("new.csv", "m0,m1,m2,m3,ward\n" + "".join(rows))
+        shares = self.pooled.ward.value_counts(normalize=True)[WARDS]
+        data = 'data { outcome: "y" columns: ["ward"] prepare { auto {} } } '
+        for name, run in (
+                ("steps", "model { linear_regression {} } stop { rounds: 300 } "
+                          "local { gd {} step_size { initial: 0.5 } }"),
+                ("exact", "model { linear_regression {} } local { newton {} }"),
+                ("trees", "model { trees { loss: SQUARED depth: 1 } } stop { rounds: 30 }")):
+            with self.subTest(name):
+                self.write("r.textproto", data + run)
+                self.parley("run", "r.textproto", *FILES, "--dir", name)
+                found = self.predict(name, "new.csv").prediction
+                self.assertGreater(found[1] - found[0], 100)
+                self.assertEqual(found[3], found[1])
+                np.testing.assert_allclose(found[4:], [shares @ found[:3].values] * 2, atol=1)
+
+    def test_an_unknown_class_counts_as_wrong(self):
+        for classes in (2, 4):
+            self.generate(3, classes)
+            self.choose(f"run{classes}", "--gossip")
+            known = json.loads(self.parley("evaluate", f"run{classes}", "pooled.csv", "--json"))
+            pd.concat([self.pooled, self.pooled[:250].assign(y="new")]).to_csv(
+                self.folder / "more.csv", index=False)
+            more = json.loads(self.parley("evaluate", f"run{classes}", "more.csv", "--json"))
+            self.assertEqual((more["rows"], more["unknown_class_rows"]), (1250, 250))
+            self.assertAlmostEqual(more["accuracy"], 0.8 * known["accuracy"])
+            self.assertAlmostEqual(more["loss"], known["loss"])
+
+    def test_no_interval_is_printed_that_is_known_to_be_wrong(self):
+        def weigh(frame):
+            frame["w"] = (1 + (frame.m2 % 3)).round(2)
+            frame.loc[::5, "m3"] = np.nan
+            return frame
+
+        def errors(*words):
+            fit = json.loads(self.parley("fit", *words, *FILES, "--json"))
+            return [term["standard_error"] for term in fit["terms"]]
+
+        self.generate(4, 2, weigh)
+        weighted = ("y ~ m0", "--family", "binomial", "--weights", "w")
+        self.assertEqual(errors(*weighted, "--dir", "weighted"), errors(*weighted, "--robust"))
+        run = 'model { logistic {} } data { outcome: "y" columns: ["%s"] prepare { auto {} } } '
+        self.write("filled.textproto", run % "m3" + "local { newton {} }")
+        self.assertEqual(errors("filled.textproto"), [None, None])
+        self.write("whole.textproto", run % "m0" + "local { newton {} }")
+        self.assertNotIn(None, errors("whole.textproto"))
+
+
+if __name__ == "__main__":
+    unittest.main()
