@@ -30,6 +30,16 @@ def test_frames_are_sites_and_keep_their_categories(rows):
     assert "90 %" in str(fit) and "x > -1" in str(fit)
 
 
+def test_train_chooses_a_model_that_predicts_a_frame(rows):
+    model = parley.train("y", {site: part[["x", "arm", "y"]].dropna()
+                               for site, part in rows.groupby("site")})
+    used = rows.dropna()
+    design = np.column_stack([np.ones(len(used)), used.x, used.arm == 1])
+    expected = design @ np.linalg.lstsq(design, used.y, rcond=None)[0]
+    assert np.asarray(model.predict(used[["x", "arm"]])) == pytest.approx(expected, abs=0.05)
+    assert "the linear model" in str(model)
+
+
 def test_a_column_may_be_categorical_at_only_some_sites(rows):
     rows = rows.assign(s=pandas.Categorical(range(150)), site=rows.site.str[0])
     first = rows.query("site != 'a'").astype({"site": "category"})

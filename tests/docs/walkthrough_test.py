@@ -62,6 +62,9 @@ class WalkthroughTest(unittest.TestCase):
         with TestFolder() as folder, Reader(BIN, pathlib.Path(folder), page) as reader:
             command, ending, _ = page.block("$ parley demo").text.splitlines()
             self.assertIn(ending, reader.run(command.removeprefix("$ ")))
+            make, train, *shown = page.block("$ python3 examples/made_up").text.splitlines()
+            reader.run(make.removeprefix("$ "))
+            self.assertIn("\n".join(shown), reader.run(train.removeprefix("$ ")))
 
     def test_the_operator_trains_by_hand_with_a_coordinator_and_with_a_list(self) -> None:
         folder = self.follow(Page(BY_HAND))

@@ -188,16 +188,17 @@ class SiteOversight final : public Oversight {
       if (answer.has_summary() && site_.gate_.has_left_out_rare_persons()) {
         AddPublicWarnings(
             {PublicWarning(
-                kRareRows, "",
+                kRareRows, absl::StrCat(site_.gate_.rare_rows()),
                 "left out a few rows with rare values, which the model could "
                 "have revealed; they count as incomplete")},
             answer.mutable_summary()->mutable_warnings());
       }
       if (answer.has_summary() && site_.gate_.has_replaced_extreme_values()) {
         AddPublicWarnings(
-            {PublicWarning(kRareRows, "",
-                           "replaced a few extreme values, which the model "
-                           "could have revealed, by their columns' medians")},
+            {PublicWarning(
+                "edit", "",
+                "replaced a few extreme or rare numbers, which the model "
+                "could have revealed, by typical ones")},
             answer.mutable_summary()->mutable_warnings());
       }
       if (!IsInPooledFit(gap))

@@ -208,7 +208,8 @@ std::string RunsOfChoice(const Request&) {
          "boosted "
          "trees, with a fifth of the rows held out and then on all rows. For "
          "trees, the site sends histograms of its columns, if its rules allow "
-         "that.";
+         "that. It asks again if one of these runs is similar to an earlier "
+         "one in another way.";
 }
 
 void AddPlanFeatures(std::vector<Feature>& all) {

@@ -91,13 +91,14 @@ class JoinedChoiceTest(ConsortiumCase):
         self.assertIn("parley pin", result["text"])
 
     def test_the_sites_tell_codes_from_quantities(self):
-        def row(draw, _):
+        def row(draw, i):
             code = draw.randrange(9)
-            return f"{code + draw.gauss(0, 1):.2f},{code},{code * 30 + draw.randrange(30)}"
+            return f"{1000 * code + i},{code + draw.gauss(0, 1):.2f},{code},{code * 30 + draw.randrange(30)}"
 
-        self.write_tables("x,code,days", row)
+        self.write_tables("patient_id,x,code,days", row)
         self.begin()
         self.assertEqual(len(self.submit("--target code")[0]["classes"]), 9)
+        self.assertNotIn("patient_id", (self.folder / "hub/runs/code-1/run.textproto").read_text())
         self.assertEqual(self.submit("--target days")[0]["classes"], [])
 
     def write_rare_values(self, sizes, class_rows):
@@ -109,6 +110,7 @@ class JoinedChoiceTest(ConsortiumCase):
                 kind = "rare" if i < rare else "old" if age + draw.gauss(0, 5) > 60 else "young"
                 ward = draw.choices(["general", "icu", "day"], [20, 10, 2])[0]
                 lines.append(f"{age:.1f},{draw.uniform(1, 20):.1f},{ward},{kind}")
+            lines += [f"{50 + i},{1 + i % 9},icu," for i in range(size // 10)]  # Without an outcome.
             if site == SITES[-1]:
                 lines.append("30.5,77777.7,leprosy,old")
             (self.folder / f"{site}.csv").write_text("\n".join(lines) + "\n")
@@ -126,8 +128,8 @@ class JoinedChoiceTest(ConsortiumCase):
         result, requests = self.submit("--target kind")
         self.assertEqual((result["classes"], requests), (["old", "rare", "young"], {}))
         self.assertEqual(result["provenance"]["flow"]["used"], 265)
-        self.assertEqual(result["scores"]["linear model"]["rows"], 53)
-        self.assertIn("replaced a few extreme values", json.dumps(result["warnings"]))
+        self.assertGreater(result["scores"]["linear model"]["accuracy"], 0.7)
+        self.assertIn("replaced a few extreme", json.dumps(result["warnings"]))
 
         run = self.folder / "hub/runs/kind-1"
         settings = (run / "run.textproto").read_text()

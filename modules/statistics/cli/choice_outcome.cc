@@ -15,6 +15,7 @@
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/cli/starter_plan.h"
+#include "modules/tables/csv/identifier_names.h"
 #include "modules/tables/survey/provenance.h"
 
 namespace parley {
@@ -38,6 +39,12 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
     if (outcome.persons.empty())
       outcome.persons = FindRecurringPersons(CsvArgumentOf(csv));
   }
+  const DataProfile& first = profiles.front();
+  for (size_t i = 0; i < first.columns.size(); ++i) {
+    if (first.columns[i].name() != outcome.persons) continue;
+    outcome.persons_by_trait = first.types[i] == ColumnType::kNumber &&
+                               !IsNameOfIdentifier(outcome.persons);
+  }
   PARLEY_ASSIGN_OR_RETURN(StarterPlan plan, PlanColumns(std::move(profiles)));
   if (plan.kind == StarterPlan::Kind::kLogistic)
     outcome.kind = OutcomeKind::kTwoClasses;
@@ -51,7 +58,8 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
   }
   // An identifier may follow the outcome, but predicts nothing about new rows.
   for (const std::string& name : plan.columns) {
-    if (IsNameOfIdentifier(name) || name == outcome.persons) {
+    if (IsNameOfIdentifier(name) ||
+        (name == outcome.persons && !outcome.persons_by_trait)) {
       sites.events().Warn(PrivateWarning(kColumnDropped, name, "column ", name,
                                          " is left out: it is an identifier"));
       continue;

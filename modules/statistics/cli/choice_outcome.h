@@ -18,6 +18,7 @@ struct ChoiceOutcome {
   int64_t rows = 0;  // Of all sites.
   // A column of the files whose rows must be held out together, or empty.
   std::string persons = {};
+  bool persons_by_trait = false;  // That is a measurement, and stays a feature.
 };
 
 // Reads the sites' files, and limits `config` to the columns that can be

@@ -114,6 +114,14 @@ absl::Status ChooseAndPrint(v1::RunConfig config, const ChoiceFlags& what,
   if (sites.are_files()) {
     v1::RunConfig written = chosen.config;
     written.clear_choice();
+    // Only a choice drops a column that numbers the rows.
+    const Json& provenance = MemberOrNull(chosen.run.report, "provenance");
+    for (const Json& dropped :
+         MemberOrNull(provenance, "dropped_columns").items()) {
+      auto& columns = *written.mutable_data()->mutable_columns();
+      const auto found = std::ranges::find(columns, dropped.TextOf("name"));
+      if (found != columns.end()) columns.erase(found);
+    }
     PARLEY_RETURN_IF_ERROR(
         ReplaceFile(absl::StrCat(chosen.run.place.name(), "/", kChosenFile),
                     PrintRun(written)));

@@ -120,16 +120,21 @@ absl::Status FitAndPrint(v1::RunConfig config, const AnalysisSites& sites,
           : CrossValidate(folds, sites, config, cross_validation));
   if (WorkloadOf(config).is_exact_analysis) {
     PARLEY_ASSIGN_OR_RETURN(AnsweredFit fit, FindFit(place.target, place.run));
+    const v1::RunConfig first = config;
     if (folds.grid.empty() && AskForValidErrors(fit, config)) {
       sites.events().Progress("fitting again, with robust standard errors");
       PARLEY_RETURN_IF_ERROR(sites.DiscardResult());
       const absl::StatusOr<RunPlace> again = sites.Run(config);
       if (again.ok()) {
         PARLEY_ASSIGN_OR_RETURN(fit, FindFit(again->target, again->run));
-      } else if (sites.are_files() || absl::IsCancelled(again.status())) {
+      } else if (absl::IsCancelled(again.status())) {
         return again.status();
       } else {
         // The coefficients of the first fit remain valid.
+        if (sites.are_files()) {
+          PARLEY_RETURN_IF_ERROR(sites.DiscardResult());
+          PARLEY_RETURN_IF_ERROR(sites.Run(first).status());
+        }
         sites.events().Warn(PublicWarning(
             "intervals", "",
             "the fit with robust errors failed: ", again.status().message()));

@@ -1,13 +1,16 @@
 #include "modules/statistics/cli/model_chooser.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "modules/governance/rules/model_choice.h"
 #include "modules/statistics/cli/file_sites.h"
@@ -19,6 +22,7 @@ namespace {
 
 constexpr char kLinearTitle[] = "linear model";
 constexpr char kTreesTitle[] = "boosted trees";
+constexpr char kPersonColumn[] = "held_out_together";
 
 // Fewer rows cannot tell two models apart, and the simpler one is then right.
 constexpr int64_t kFewestRowsForTrees = 100;
@@ -30,8 +34,12 @@ constexpr int64_t kTreePatience = 3;
 constexpr double kLeastImprovement = 0.005;
 // The last run has a quarter more rows, which bear a few more trees.
 constexpr double kMoreRounds = 1.15;
+constexpr int64_t kRowsPerLeaf = 100;
+constexpr int kLeastDepth = 3;
+constexpr int kMostDepth = 6;
 // A round grows a tree for each class. Beyond this, larger steps save time.
 constexpr size_t kManyClasses = 10;
+constexpr absl::Duration kReturnOfSites = absl::Seconds(10);
 // Each site alone takes another run.
 constexpr size_t kMostSitesAlone = 8;
 
@@ -48,7 +56,7 @@ class ModelChooser {
     const auto linear = Try(kLinearTitle, "linear", Linear(outcome_.rows));
     // Files have no rules, so only their data can be at fault.
     if (!linear.ok() && (sites_.are_files() || !MayBeRefusal(linear.status())))
-      return linear.status();
+      return WithAdvice(linear.status());
     if (linear.ok()) {
       PARLEY_ASSIGN_OR_RETURN(classes_, linear->Classes());
     }
@@ -71,6 +79,10 @@ class ModelChooser {
           std::llround(kMoreRounds * static_cast<double>(winner.Round())));
     }
     NoteChoice(takes_trees);
+    if (!outcome_.persons.empty()) {
+      Note("Persons seem to have several rows, so rows with the same ",
+           outcome_.persons, " were held out together.");
+    }
     NoteScores(takes_trees, linear, trees);
     PARLEY_RETURN_IF_ERROR(CompareSitesAlone(winner, takes_trees));
     PARLEY_ASSIGN_OR_RETURN(const auto columns, winner.MainColumns());
@@ -110,7 +122,14 @@ class ModelChooser {
   v1::RunConfig Trees() const {
     v1::RunConfig config = base_;
     v1::Trees& trees = *config.mutable_model()->mutable_trees();
-    trees.set_learning_rate(classes_.size() > kManyClasses ? 0.3 : 0.2);
+    const bool has_many_classes = classes_.size() > kManyClasses;
+    trees.set_learning_rate(has_many_classes ? 0.3 : 0.2);
+    // Deep trees overfit few rows, but many classes take depth to tell apart.
+    const int depth = std::bit_width(
+        static_cast<uint64_t>(outcome_.rows / kRowsPerLeaf) >> 1);
+    trees.set_depth(has_many_classes
+                        ? kMostDepth
+                        : std::clamp(depth, kLeastDepth, kMostDepth));
     if (outcome_.kind == ChoiceOutcome::Kind::kNumbers)
       trees.set_loss(v1::Mlp::SQUARED);
     if (outcome_.kind == ChoiceOutcome::Kind::kTwoClasses)
@@ -135,14 +154,24 @@ class ModelChooser {
   v1::RunConfig WithHeldOutRows(v1::RunConfig config, const char* step) const {
     config.set_name(absl::StrCat(base_.choice().name(), "-", step));
     config.mutable_data()->set_held_out(kChoiceHeldOut);
-    if (!outcome_.persons.empty())
-      config.mutable_data()->set_held_out_by_column(outcome_.persons);
+    v1::Data& data = *config.mutable_data();
+    if (outcome_.persons_by_trait) {
+      // The column that groups the rows cannot be a feature, or be empty.
+      v1::DerivedColumn& copy = *data.add_derive();
+      copy.set_name(kPersonColumn);
+      copy.set_expression(absl::StrFormat("ifelse(is.na(`%1$s`), 0, `%1$s`)",
+                                          outcome_.persons));
+      data.set_held_out_by_column(kPersonColumn);
+    } else if (!outcome_.persons.empty()) {
+      data.set_held_out_by_column(outcome_.persons);
+    }
     return config;
   }
 
   absl::StatusOr<ChoiceRun> Try(const char* title, const char* step,
                                 v1::RunConfig config) const {
     sites_.events().Progress(absl::StrCat("trying: ", title));
+    AwaitSites();
     PARLEY_ASSIGN_OR_RETURN(
         RunPlace place,
         sites_.RunAt(names_, WithHeldOutRows(std::move(config), step)));
@@ -161,12 +190,46 @@ class ModelChooser {
     return Try(kTreesTitle, "trees", TreesThatStopEarly());
   }
 
-  // The trees' round was picked on the same rows, and a mean loss of n rows is
-  // uncertain by about its size over the root of n. They must lead by that.
+  // The trees' round was picked on the same rows, and the difference of two
+  // mean losses of n rows is uncertain by about half their size over the root
+  // of n. They must lead by that.
   static bool AreBetter(const HeldOutScore& trees, const HeldOutScore& linear) {
     if (trees.empty()) return false;
-    const double margin = 1 / std::sqrt(static_cast<double>(trees.rows));
+    const double margin = 0.5 / std::sqrt(static_cast<double>(trees.rows));
     return trees.numbers.at("loss") < (1 - margin) * linear.numbers.at("loss");
+  }
+
+  // A run's own message knows neither the target nor this command.
+  absl::Status WithAdvice(const absl::Status& failure) const {
+    const absl::string_view why = failure.message();
+    if (const size_t end = why.find("far larger than all others");
+        end != why.npos) {
+      return absl::Status(
+          failure.code(),
+          absl::StrCat(why.substr(0, why.find(';', end)),
+                       ", so that site has extreme values of ",
+                       base_.data().outcome(),
+                       " or of another column. `parley data FILE` shows them. "
+                       "Correct them or, if they are right, add --set "
+                       "aggregation.leave_out_outliers=false"));
+    }
+    const bool is_for_rare_values = absl::StrContains(why, "min_rows") ||
+                                    absl::StrContains(why, "max_leverage") ||
+                                    absl::StrContains(why, "twentieth");
+    if (sites_.are_files() || !is_for_rare_values) return failure;
+    return absl::Status(
+        failure.code(),
+        absl::StrCat(why,
+                     "\nSmall sites can take part once all sites have pinned "
+                     "each other's keys (parley pin). To go on without a site, "
+                     "name the others with --site."));
+  }
+
+  // Sites need a moment to return from a run that has failed.
+  void AwaitSites() const {
+    const absl::Time end = absl::Now() + kReturnOfSites;
+    while (!sites_.Names(base_).ok() && absl::Now() < end)
+      absl::SleepFor(absl::Milliseconds(100));
   }
 
   static std::string FirstLine(const absl::Status& failure) {
@@ -260,7 +323,8 @@ class ModelChooser {
   }
 
   absl::StatusOr<ChosenModel> TrainOnAllRows(v1::RunConfig config) {
-    sites_.events().Progress("training the chosen model on all rows");
+    sites_.events().Progress("training on all rows");
+    AwaitSites();
     config.mutable_choice()->mutable_findings()->Assign(findings_.begin(),
                                                         findings_.end());
     if (sites_.are_files()) {
@@ -272,8 +336,9 @@ class ModelChooser {
       config.mutable_cohort()->mutable_clients()->Assign(names_.begin(),
                                                          names_.end());
     }
-    PARLEY_ASSIGN_OR_RETURN(RunPlace place, sites_.Run(config));
-    PARLEY_ASSIGN_OR_RETURN(ChoiceRun run, ChoiceRun::Read(std::move(place)));
+    absl::StatusOr<RunPlace> place = sites_.Run(config);
+    if (!place.ok()) return WithAdvice(place.status());
+    PARLEY_ASSIGN_OR_RETURN(ChoiceRun run, ChoiceRun::Read(*std::move(place)));
     return ChosenModel{std::move(run), std::move(config), std::move(scores_)};
   }
 

@@ -118,7 +118,7 @@ class ChoiceTest(SiteCase):
                 ("steps", "model { linear_regression {} } stop { rounds: 300 } "
                           "local { gd {} step_size { initial: 0.5 } }"),
                 ("exact", "model { linear_regression {} } local { newton {} }"),
-                ("trees", "model { trees { loss: SQUARED depth: 1 } } stop { rounds: 30 }")):
+                ("trees", "model { trees { loss: SQUARED depth: 3 } } stop { rounds: 30 }")):
             with self.subTest(name):
                 self.write("r.textproto", data + run)
                 self.parley("run", "r.textproto", *FILES, "--dir", name)
@@ -126,6 +126,36 @@ class ChoiceTest(SiteCase):
                 self.assertGreater(found[1] - found[0], 100)
                 self.assertEqual(found[3], found[1])
                 np.testing.assert_allclose(found[4:], [shares @ found[:3].values] * 2, atol=1)
+
+    def test_neither_row_numbers_nor_repeated_visits_inflate_the_score(self):
+        def number_sorted_rows(frame):
+            return frame.sort_values("y").assign(No=np.arange(len(frame)) + 1)
+
+        self.generate(5, 2, number_sorted_rows)
+        self.choose("sorted")
+        self.assertNotIn('"No"', (self.folder / "sorted/chosen.textproto").read_text())
+        self.pooled.drop(columns="No").to_csv(self.folder / "new.csv", index=False)
+        self.assertEqual(len(self.predict("sorted", "new.csv")), len(self.pooled))
+
+        def repeat_with_random_outcomes(frame):
+            random = np.random.default_rng(len(frame))
+            persons = frame[:len(frame) // 3].assign(y=lambda f: random.choice(["A", "B"], len(f)))
+            visits = persons.loc[persons.index.repeat(5)]
+            return visits.assign(pulse=random.normal(70, 9, len(visits)).round())
+
+        self.generate(6, 2, repeat_with_random_outcomes)
+        self.assertLess(self.choose("visits")["scores"]["boosted trees"]["accuracy"], 0.7)
+
+    def test_another_answer_than_yes_or_no_gets_the_average_effect(self):
+        self.generate(7, 0, lambda frame: frame.assign(
+            smoker=np.where(frame.y > 50_050, "yes", "no")))
+        self.choose("run", "--gossip")
+        self.pooled.loc[[0] * 3].assign(smoker=["no", "yes", "unknown"]).to_csv(
+            self.folder / "new.csv", index=False)
+        no, yes, unknown = self.predict("run", "new.csv").prediction
+        self.assertGreater(yes - no, 20)
+        self.assertAlmostEqual(unknown, no + (yes - no) * np.mean(self.pooled.smoker == "yes"),
+                               delta=0.1)
 
     def test_an_unknown_class_counts_as_wrong(self):
         for classes in (2, 4):

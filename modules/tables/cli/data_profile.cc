@@ -74,12 +74,7 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
   profile->high = rows.rbegin()->first;
   profile->real = !named && (!whole || rows.size() > kMostClasses);
   const auto all = static_cast<double>(targets.values.size());
-  double variance = 0;
   for (const double y : targets.values) profile->mean += y / all;
-  for (const double y : targets.values) {
-    variance += (y - profile->mean) * (y - profile->mean) / all;
-  }
-  profile->deviation = std::sqrt(variance);
   if (profile->real) return;
   for (const auto& [label, count] : rows) {
     v1::TextCount& entry = profile->labels.emplace_back();

@@ -27,6 +27,9 @@ class CsvRows {
   // Fails like FindCsvLayout and CsvEdits::Create.
   static absl::StatusOr<CsvRows> Open(const CsvOptions& options);
 
+  // Makes Next ignore TableSnapshot::LeaveOut.
+  void KeepLeftOutRows() { left_out_ = nullptr; }
+
   const CsvLayout& layout() const { return layout_; }
   std::vector<std::string> FeatureColumns() const;
 

@@ -11,6 +11,7 @@
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/other_words.h"
+#include "modules/tables/prepare/preparer.h"
 #include "modules/tables/prepare/reference.h"
 #include "modules/tables/prepare/site_checks.h"
 
@@ -389,10 +390,11 @@ std::vector<std::string> ForeignValues::Doubts() const {
       warnings.push_back(absl::StrCat(
           "column ", Printable(column.as.name()), ": ", column.unreadable,
           " of ", column.values + column.unreadable,
-          " values count as missing, because a model with privacy.dp takes the "
-          "column for numbers and ",
-          column.first_unreadable,
-          "; categories must be declared in data.prepare.column"));
+          " values have no number, because ", column.first_unreadable,
+          MayBeYesOrNo(column.as.number())
+              ? "; in predictions, they get the average effect"
+              : "; with privacy.dp, they count as missing, and categories must "
+                "be declared in data.prepare.column"));
     }
     for (const auto& [count, what] :
          {std::pair(column.other_case,

@@ -18,10 +18,17 @@ double Scaled(const v1::PreparedNumber& as, double x) {
 
 }  // namespace
 
+bool MayBeYesOrNo(const v1::PreparedNumber& as) {
+  // Such a column's variance is p(1 − p), less the share that was filled in.
+  const double most = as.fill() * (1 - as.fill());
+  const double variance = as.scale() * as.scale();
+  return !as.log() && variance <= 1.001 * most && variance > most / 2;
+}
+
 Preparer::Preparer(
     const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
     bool lenient, bool for_new_rows)
-    : lenient_(lenient) {
+    : lenient_(lenient), for_new_rows_(for_new_rows) {
   for (const v1::PreparedColumn& as : columns) {
     columns_.push_back({as, features_, Categories(as.text(), for_new_rows)});
     names_.push_back(as.name());
@@ -44,7 +51,8 @@ const char* Preparer::Make(size_t column, const TableCell& cell,
     bool missing = cell.WithNone(false).missing();
     if (!missing) {
       const char* const wrong = ReadPrepared(cell, as.log(), x);
-      if (wrong != nullptr && !lenient_) return wrong;
+      const bool is_lenient = lenient_ || (for_new_rows_ && MayBeYesOrNo(as));
+      if (wrong != nullptr && !is_lenient) return wrong;
       missing = wrong != nullptr;
     }
     out[0] = as.keep_missing() ? (missing ? NAN : x)

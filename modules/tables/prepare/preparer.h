@@ -12,6 +12,10 @@
 
 namespace parley {
 
+// Returns whether the column's statistics fit values of 0 and 1, as which no
+// and yes are read. In new rows, any other word then gets the average effect.
+bool MayBeYesOrNo(const v1::PreparedNumber& as);
+
 // Immutable and thread-safe.
 class Preparer final : public FeatureMaker {
  public:
@@ -34,6 +38,7 @@ class Preparer final : public FeatureMaker {
   };
 
   const bool lenient_;
+  const bool for_new_rows_;
   std::vector<std::string> names_;
   std::vector<Column> columns_;
   size_t features_ = 0;

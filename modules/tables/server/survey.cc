@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
@@ -61,21 +62,32 @@ absl::Status AddLackingColumns(const v1::Data& data,
   return CheckAnyIsPooled(gaps, std::ssize(summaries));
 }
 
-// The summaries are kept by client, because an error has to name those that
-// disagree. A run with `privacy` has only column names in them, and asks for
-// the statistics as sums.
-// Sites count the rows that they have left out for their rarity as incomplete.
-absl::Status CheckRareRows(const Warnings& warnings, const v1::RowFlow& flow) {
+// Returns the number of rows that a site has left out for their rarity. It is
+// the subject of its warning, and is removed so that the sites' warnings merge.
+int64_t TakeRareRows(Warnings& warnings) {
   const auto rare = std::ranges::find(warnings, kRareRows, &Warning::code);
-  if (rare == warnings.end() || 20 * flow.incomplete() <= flow.offered())
-    return absl::OkStatus();
+  int32_t rows = 0;
+  if (rare == warnings.end() ||
+      !absl::SimpleAtoi(std::exchange(rare->subject, ""), &rows))
+    return 0;
+  return std::max(rows, 0);
+}
+
+absl::Status CheckRareRows(const Warnings& warnings, int64_t rows,
+                           const v1::RowFlow& flow) {
+  const auto rare = std::ranges::find(warnings, kRareRows, &Warning::code);
+  const int64_t all = rows + flow.used() + flow.held_out();
+  if (rare == warnings.end() || 20 * rows <= all) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      "the model would lack ", flow.incomplete(), " of ", flow.offered(),
+      "the model would lack ", rows, " of ", all,
       " rows, which is more than a twentieth (", rare->text,
       "); list fewer columns in data.columns, or let the sites merge rare "
       "categories and classes with replace="));
 }
 
+// The summaries are kept by client, because an error has to name those that
+// disagree. A run with `privacy` has only column names in them, and asks for
+// the statistics as sums.
 class Survey final : public Inquiry {
  public:
   Survey(const v1::RunConfig& config, Outbox* out)
@@ -129,11 +141,13 @@ class Survey final : public Inquiry {
   absl::Status Start(const RollCall::Answers& answers) override {
     summaries_.clear();
     site_warnings_.clear();
+    rare_rows_ = 0;
     for (const auto& [name, answer] : answers) {
       summaries_.push_back({name, {}});
       ParseSummary(answer, summaries_.back().summary);
       site_warnings_[name] =
           WarningsOfSite(summaries_.back().summary.warnings());
+      rare_rows_ += TakeRareRows(site_warnings_[name]);
     }
     answered_ = 0;
     if (config_.local().newton().lacking() != 0) {
@@ -234,7 +248,8 @@ class Survey final : public Inquiry {
       warnings.push_back(
           PublicWarning(kDifferentOutcomes, "", Printable(text, 2000)));
     absl::Status usable = RefuseBadData(warnings);
-    if (usable.ok()) usable = CheckRareRows(warnings, provenance.flow());
+    if (usable.ok())
+      usable = CheckRareRows(warnings, rare_rows_, provenance.flow());
     // With this cause, the run ends instead of waiting for other clients.
     if (!usable.ok()) return WithCause(std::move(usable), v1::Cause::NO_ROWS);
     AddPublicWarnings(warnings, provenance.mutable_warnings());
@@ -250,6 +265,7 @@ class Survey final : public Inquiry {
   const bool names_only_;
   mutable std::set<std::string> core_clients_;
   std::map<std::string, Warnings> site_warnings_;
+  int64_t rare_rows_ = 0;
   std::vector<ClientSummary> summaries_;
   std::unique_ptr<Questionnaire> questions_;  // It may be null.
   int answered_ = 0;

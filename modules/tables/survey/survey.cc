@@ -185,7 +185,8 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
       {.names = csv.columns,
        .response = ResponseColumns(config, layout),
        .keeps_values = site != nullptr &&
-                       (site->compares() || site->options().max_leverage < 1)});
+                       (site->compares() || site->options().max_leverage < 1),
+       .skips_counters = config.has_choice()});
   const bool counts_classes = PoolsModel(config) && layout.target &&
                               TargetKindOf(config.model()) != TargetKind::kReal;
   std::map<std::string, int64_t> label_rows;

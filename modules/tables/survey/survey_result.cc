@@ -22,6 +22,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
+#include "modules/tables/csv/identifier_names.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/formula_columns.h"
 #include "modules/tables/prepare/formula_design.h"
@@ -409,12 +410,23 @@ absl::StatusOr<SurveyNotes> StateColumns(
   if (!data->formula().empty()) {
     PARLEY_ASSIGN_OR_RETURN(formula, FormulaColumns::Create(*data));
   }
+  // An identifier may follow the outcome, but predicts nothing about new rows.
+  const bool drops_identifiers =
+      config->has_choice() && data->columns().empty();
   data->clear_columns();
   for (const v1::PrepareColumn& way : ways) {
     PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted,
                             answered != nullptr && !IsDeclared(way)
                                 ? answered->Fit(way)
                                 : FitColumn(way, columns.at(way.name())));
+    if (drops_identifiers && IsNameOfIdentifier(way.name())) {
+      fitted = {};
+      fitted.Drop(way.name(), "it is an identifier");
+    } else if (config->has_choice() && !fitted.dropped.empty() &&
+               !fitted.is_text) {
+      fitted.Drop(way.name(),
+                  "it only numbers the rows, or has too few values");
+    }
     if (formula) {
       PARLEY_RETURN_IF_ERROR(formula->Finish(way, fitted));
     } else if (WorkloadOf(*config).coding == Workload::Coding::kReference) {

@@ -18,7 +18,8 @@ v1::Prepare AutomaticPreparation(int64_t min_rows) {
 TableSummarizer::TableSummarizer(const CsvLayout& layout,
                                  const v1::Prepare& prepare,
                                  const Options& options)
-    : keeps_values_(options.keeps_values) {
+    : keeps_values_(options.keeps_values),
+      skips_counters_(options.skips_counters) {
   // It is 0 for a data.train without data.prepare.
   const int64_t min_rows = std::max<int64_t>(prepare.min_rows(), 1);
   for (size_t i = 0; i < layout.features.size(); ++i) {
@@ -39,6 +40,11 @@ void TableSummarizer::Add(const TableRow& row) {
   ++rows_;
   const auto add = [this](Column& column, const TableCell& cell) {
     const double x = column.summarizer.Add(cell);
+    if (skips_counters_) {
+      const bool counts =
+          x > column.counter && x == std::floor(x) && cell.IsPlainNumber();
+      column.counter = counts ? x : NAN;
+    }
     if (keeps_values_) column.values.push_back(x);
   };
   for (Column& column : features_) add(column, row[column.place]);
@@ -56,6 +62,13 @@ absl::StatusOr<v1::DataSummary> TableSummarizer::Finish() {
   for (Column& column : features_) {
     PARLEY_ASSIGN_OR_RETURN(*summary.add_column(),
                             std::move(column.summarizer).Finish());
+    constexpr int64_t kFewestCounted = 8;  // Fewer may rise by chance.
+    if (!std::isfinite(column.counter) || rows_ < kFewestCounted) continue;
+    v1::ColumnSummary& counter = *summary.mutable_column()->rbegin();
+    const std::string name = counter.name();
+    counter.Clear();
+    counter.set_name(name);
+    counter.set_missing(rows_);
   }
   for (Column& column : response_) {
     // Labels that look like unclear dates are valid, but have no statistics.

@@ -2,6 +2,7 @@
 #ifndef PARLEY_MODULES_TABLES_SURVEY_TABLE_SUMMARIZER_H_
 #define PARLEY_MODULES_TABLES_SURVEY_TABLE_SUMMARIZER_H_
 
+#include <cmath>
 #include <cstddef>
 #include <deque>
 #include <string>
@@ -26,12 +27,16 @@ class TableSummarizer {
     std::vector<std::string> names = {};
     std::vector<size_t> response = {};  // As from ResponseColumns.
     bool keeps_values = false;
+    // Whether a feature that only numbers the rows counts as missing.
+    bool skips_counters = false;
   };
   struct Column {
     size_t place;  // In a row.
     ColumnSummarizer summarizer;
     // With keeps_values, the result of ColumnSummarizer::Add for each row.
     std::vector<double> values = {};
+    // The last value while all are whole numbers that rise, and then NaN.
+    double counter = -INFINITY;
   };
 
   // It skips the features that `prepare` does not use.
@@ -49,6 +54,7 @@ class TableSummarizer {
 
  private:
   const bool keeps_values_;
+  const bool skips_counters_;
   std::deque<Column> features_, response_;
   int64_t rows_ = 0;
 };

@@ -119,10 +119,20 @@ float Forest::ValueBelow(int64_t round, int output, int index,
   for (; IsSplit(at, index); at = node(round, output, index)) {
     const auto feature = static_cast<size_t>(at.feature);
     const float x = features[feature];
-    if (feature < settings_.is_category.size() &&
-        settings_.is_category[feature] && x > 0 && x < 1) {
-      return (1 - x) * ValueBelow(round, output, 2 * index + 1, features) +
-             x * ValueBelow(round, output, 2 * index + 2, features);
+    const std::vector<std::string>& columns = settings_.category_columns;
+    if (feature < columns.size() && x > 0 && x < 1 &&
+        !columns[feature].empty()) {
+      // The categories of a column exclude each other.
+      std::vector<float> lacks(features, features + columns.size());
+      std::vector<float> has = lacks;
+      for (size_t other = 0; other < columns.size(); ++other) {
+        if (columns[other] != columns[feature]) continue;
+        has[other] = other == feature ? 1 : 0;
+        lacks[other] =
+            other == feature ? 0 : std::min(lacks[other] / (1 - x), 1.0F);
+      }
+      return (1 - x) * ValueBelow(round, output, 2 * index + 1, lacks.data()) +
+             x * ValueBelow(round, output, 2 * index + 2, has.data());
     }
     const bool left =
         std::isnan(x) ? at.kind == TreeNode::kMissingLeft : x < at.value;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -54,9 +55,10 @@ struct TreeSettings {
   bool weighted = false;  // A positive weight follows the features of each row.
   // The features with which the margin may only rise (1) or only fall (−1).
   std::map<int, int> monotone = {};
-  // For new rows: which features stand for a category. A value between 0 and 1
-  // is then the chance that the row has it.
-  std::vector<bool> is_category = {};
+  // For new rows: the column of each feature that stands for a category, or
+  // else
+  // "". A value between 0 and 1 is then the chance that the row has it.
+  std::vector<std::string> category_columns = {};
 
   // Returns the number of trees in a round.
   int outputs() const { return classes > 2 ? classes : 1; }

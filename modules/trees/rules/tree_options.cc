@@ -111,7 +111,8 @@ TreeSettings TreeSettingsOf(const v1::RunConfig& config,
       .monotone = MonotoneOf(config).value_or(std::map<int, int>())};
   if (config.data().prepare().for_new_rows()) {
     for (const TreeFeature& feature : TreeFeaturesOf(config))
-      settings.is_category.push_back(feature.name != feature.column);
+      settings.category_columns.push_back(
+          feature.name == feature.column ? "" : feature.column);
   }
   if (config.privacy().has_dp()) settings.privacy = TreePrivacyOf(config);
   return settings;

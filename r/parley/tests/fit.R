@@ -123,3 +123,11 @@ stopifnot(grepl("aeg", error_of(parley_fit(bwt ~ aeg, sites))),
           grepl("probit", error_of(parley_fit(low ~ age, sites, binomial("probit")))),
           grepl("one-sided", error_of(parley_fit(bwt ~ age, sites, where = births$age > 20))),
           length(list.files(tempdir(), "^parley-")) == 0)
+
+# One call chooses a model, which predicts like lm() except for its small penalty.
+set.seed(2)
+visits <- data.frame(x = rnorm(300), arm = sample(c("a", "b"), 300, replace = TRUE))
+visits$y <- visits$x + (visits$arm == "b") + rnorm(300)
+chosen <- parley_train("y", split(visits, rep(c("north", "south"), 150)))
+stopifnot(chosen$kind == "linear",
+          max(abs(predict(chosen, visits) - fitted(lm(y ~ x + arm, visits)))) < 0.05)

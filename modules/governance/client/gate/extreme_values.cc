@@ -15,7 +15,7 @@ namespace parley {
 namespace {
 
 struct Replacement {
-  int64_t median_row = 0;
+  int64_t median_row = -1;  // Without one, the cells become empty.
   std::set<int64_t> rows;
 };
 
@@ -36,7 +36,11 @@ Replacement FindInColumn(std::vector<double> values,
                          const DisclosureRules& rules) {
   Replacement found;
   RowList all = RowsWithValues(values), training = all;
-  if (all.empty()) return found;
+  // So few values have no typical one, and any of them may be extreme.
+  if (std::ssize(all) < rules.min_persons) {
+    found.rows.insert(all.begin(), all.end());
+    return found;
+  }
   std::erase_if(training, [&](int64_t row) { return !trains[row]; });
   std::ranges::stable_sort(all, {}, [&](int64_t row) { return values[row]; });
   found.median_row = all[all.size() / 2];
@@ -44,7 +48,6 @@ Replacement FindInColumn(std::vector<double> values,
   for (size_t before = SIZE_MAX; before != found.rows.size();) {
     before = found.rows.size();
     for (const RowList* const rows : {&all, &training}) {
-      // The site reports no statistics of fewer values.
       if (std::ssize(*rows) < rules.min_persons) continue;
       for (const int64_t row : IsolatedRows(values, *rows, rules)) {
         values[row] = values[found.median_row];
@@ -80,7 +83,10 @@ absl::StatusOr<TableSnapshot::CellEdits> FindExtremeValues(
     if (!found.rows.empty()) replacements[index] = std::move(found);
   }
   TableSnapshot::CellEdits edits;
-  if (replacements.empty()) return edits;
+  for (const auto& [column, replacement] : replacements) {
+    for (const int64_t row : replacement.rows) edits[places[row]][column] = "";
+  }
+  if (edits.empty()) return edits;
 
   PARLEY_ASSIGN_OR_RETURN(CsvRows again, CsvRows::Open(csv));
   for (int64_t row = 0; row < std::ssize(places); ++row) {

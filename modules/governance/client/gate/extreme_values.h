@@ -14,8 +14,9 @@ namespace parley {
 
 // Returns edits that put a numeric feature's median in the place of each value
 // that sets one or two persons apart, among the training rows of `census` or
-// among all. No count at the coordinator could tell whether such a value also
-// dominates the total of all sites.
+// among all. A column with fewer than min_rows values is emptied. No count at
+// the coordinator could tell whether such a value also dominates the total of
+// all sites.
 absl::StatusOr<TableSnapshot::CellEdits> FindExtremeValues(
     const std::string& spec, const v1::RunConfig& config,
     const DisclosureRules& rules, const RowCensus& census);

@@ -69,6 +69,9 @@ class Gate {
   // may be computed from its rows.
   const v1::SiteGap& gap() const { return gap_; }
   bool has_replaced_extreme_values() const { return snapshot_.has_edits(); }
+  int64_t rare_rows() const {
+    return rows_with_rare_ - std::ssize(census_.used);
+  }
   bool has_left_out_rare_persons() const { return has_left_out_rare_; }
   // Declares the trainer's sums. Returns one that sends no others, withholds
   // the results of too few rows, and reports the gap.
@@ -156,7 +159,8 @@ class Gate {
   std::optional<Holds> committed_;
   bool is_held_ = false;
   bool has_left_out_rare_ = false;
-  bool may_split_ = true;  // Otherwise the site holds out no rows.
+  int64_t rows_with_rare_ = 0;  // Before it has left them out.
+  bool may_split_ = true;       // Otherwise the site holds out no rows.
   // FindRecurringPersons of the snapshot's file, once it has been called.
   std::optional<std::string> person_column_;
   bool has_trainer_ = false;  // It has the rows that were checked.

@@ -76,6 +76,7 @@ absl::Status Gate::LeaveOutForRun(const std::set<uint64_t>& persons,
   if (!persons.empty()) Omit(persons, hash_of);
   // CheckRows reports any error of these readings.
   if (!searches || !TakeCensus(reader).ok()) return absl::OkStatus();
+  rows_with_rare_ = std::ssize(census_.used);
   const int64_t used = census_.PersonsIn(census_.used);
   const int64_t most = used / kPersonsPerRarePerson;
   if (rules_.pools_model) {

@@ -1,10 +1,14 @@
 #include "modules/governance/client/gate/person_column.h"
 
 #include <algorithm>
+#include <cmath>
 #include <map>
+#include <utility>
 #include <variant>
+#include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -12,6 +16,7 @@
 #include "common/setup/own_data_form.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/csv/identifier_names.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/sources/column_types.h"
 
@@ -34,25 +39,51 @@ bool LooksLikeIdentifier(absl::string_view name, const TableCell& cell) {
              field.end();
 }
 
-}  // namespace
-
-bool IsNameOfIdentifier(std::string name) {
-  std::erase_if(name, [](char c) { return !absl::ascii_isalnum(c); });
-  absl::AsciiStrToLower(&name);
-  constexpr absl::string_view kWhole[] = {"id", "pid", "mrn", "ssn",
-                                          "nhsnumber"};
-  constexpr absl::string_view kPersons[] = {"patient",     "pat",   "person",
-                                            "subject",     "subj",  "usubj",
-                                            "participant", "member"};
-  constexpr absl::string_view kEndings[] = {"",   "id",  "no",
-                                            "nr", "num", "number"};
-  return absl::c_linear_search(kWhole, name) ||
-         absl::c_any_of(kPersons, [&](absl::string_view person) {
-           absl::string_view rest = name;
-           return absl::ConsumePrefix(&rest, person) &&
-                  absl::c_linear_search(kEndings, rest);
-         });
+// Finds visits whose identifier has been removed. Most rows then repeat several
+// values of the row before, such as the age and the height. Returns the one of
+// these columns that has the most values, since it nearly identifies a person.
+std::string FindRepeatedTraits(const CsvOptions& csv) {
+  constexpr int64_t kMostRows = 5000;
+  constexpr size_t kFewestValues = 20;
+  constexpr int kFewestTraits = 3;
+  absl::StatusOr<CsvRows> rows = OpenColumns(csv);
+  if (!rows.ok()) return "";
+  struct Values {
+    absl::flat_hash_map<std::string, int64_t> rows;
+    std::string last;
+    int64_t repeats = 0;
+  };
+  std::vector<Values> columns(rows->layout().file_columns);
+  double count = 0;
+  for (; count < kMostRows && rows->Next().value_or(false); ++count) {
+    for (size_t i = 0; i < columns.size(); ++i) {
+      const std::string field(rows->row().field(i));
+      ++columns[i].rows[field];
+      columns[i].repeats += std::exchange(columns[i].last, field) == field;
+    }
+  }
+  int traits = 0;
+  std::multimap<size_t, std::string> detailed;  // By their numbers of values.
+  for (size_t i = 0; i < columns.size(); ++i) {
+    double chance = 0;  // That two rows agree.
+    for (const auto& [value, own] : columns[i].rows)
+      chance += std::pow(static_cast<double>(own) / count, 2);
+    const double share = static_cast<double>(columns[i].repeats) / count;
+    const auto values = static_cast<double>(columns[i].rows.size());
+    // Sorting by a column gives no more runs than values.
+    const bool is_sorted =
+        values < kFewestValues && (1 - share) * count < 2 * values;
+    if (is_sorted || share - chance <= 0.45 * (1 - chance)) continue;
+    ++traits;
+    if (values >= kFewestValues && chance < 0.1)
+      detailed.emplace(columns[i].rows.size(), rows->layout().names[i]);
+  }
+  if (traits < kFewestTraits || detailed.size() < 2) return "";
+  const std::string& name = detailed.rbegin()->second;
+  return IsConfirmed(csv.confirmed, name) ? "" : name;
 }
+
+}  // namespace
 
 std::string FindRecurringPersons(const std::string& spec) {
   const CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
@@ -72,7 +103,7 @@ std::string FindRecurringPersons(const std::string& spec) {
       candidates[i];
     }
   }
-  if (candidates.empty()) return "";
+  if (candidates.empty()) return FindRepeatedTraits(csv);
   do {
     for (auto& [i, values] : candidates) {
       if (rows->row().missing(i)) continue;

@@ -6,12 +6,9 @@
 
 namespace parley {
 
-// Returns whether a column of this name, such as patient_id, identifies
-// persons.
-bool IsNameOfIdentifier(std::string name);
-
 // Returns a column of the CSV file of `spec` that seems to identify persons, by
-// its name or its values, and in which they recur; or else "". Hidden columns
+// its name or its values, and in which they recur; or else "". Without an
+// identifier, it may be a trait that neighbouring rows share. Hidden columns
 // count, and those that the site has confirmed do not.
 std::string FindRecurringPersons(const std::string& spec);
 

@@ -113,7 +113,10 @@ uint64_t HashOfFirstRow(const std::string& spec, PersonHasher& hash_of) {
   csv.without_target = true;
   csv.skip_missing = false;
   absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
-  return rows.ok() && rows->Next().value_or(false) ? hash_of(*rows) : 0;
+  if (!rows.ok()) return 0;
+  // Otherwise a rare first row would make the table seem rewritten.
+  rows->KeepLeftOutRows();
+  return rows->Next().value_or(false) ? hash_of(*rows) : 0;
 }
 
 void FindOrigins(const CsvLayout& layout, const v1::Data& data,
