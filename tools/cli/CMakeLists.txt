@@ -43,6 +43,7 @@ add_library(parley_cli STATIC
   consortium/certs_sign.cc
   command.cc
   local/demo_command.cc
+  local/run_tables.cc
   models/ensemble_source.cc
   models/evaluate_command.cc
   planning/explain_command.cc

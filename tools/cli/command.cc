@@ -27,7 +27,7 @@ struct CommandGroup {
 constexpr Command kTrainingCommands[] = {
     {"demo", "Train on the bundled digits data set.", DemoCommand},
     {"run", "Train with a coordinator and its clients on this machine.",
-     RunCommand},
+     RunWithTablesCommand},
     {"simulate", "Simulate a run in one process, in virtual time.",
      SimulateCommand},
     {"explain", "Print a run file with all defaults and its estimated costs.",

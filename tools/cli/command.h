@@ -12,6 +12,7 @@ namespace parley {
 // follow from its help page.
 int DemoCommand(int argc, const char* const* argv);
 int RunCommand(int argc, const char* const* argv);
+int RunWithTablesCommand(int argc, const char* const* argv);
 int SimulateCommand(int argc, const char* const* argv);
 int ExplainCommand(int argc, const char* const* argv);
 int ServeCommand(int argc, const char* const* argv);

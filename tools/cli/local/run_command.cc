@@ -9,11 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/base/flags.h"
 #include "common/base/printable.h"
@@ -30,14 +28,13 @@
 #include "common/setup/hooks.h"
 #include "common/setup/load.h"
 #include "common/setup/sources.h"
-#include "modules/statistics/cli/commands.h"
-#include "modules/statistics/cli/file_sites.h"
 #include "server/host/run_names.h"
 #include "server/observers/best_model.h"
 #include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/local/flower_app.h"
+#include "tools/cli/local/run_tables.h"
 #include "tools/cli/local/run_to_resume.h"
 #include "tools/shared/fellow.h"
 #include "tools/shared/local_run.h"
@@ -182,38 +179,6 @@ absl::Status CheckProbe(const v1::RunConfig& config) {
   return LoadTargets(SourceOf(config, rows, "test")).status();
 }
 
-// Gives a run without data.train one client for each table: those that follow
-// the run file on the command line, or else its site_files.
-absl::Status TakeSiteFiles(const std::string& target,
-                           LocalRun::Options* options) {
-  PARLEY_ASSIGN_OR_RETURN(const WrittenRun run,
-                          ReadWrittenRun(options->run_file, options->sets));
-  if (run.written.data().has_train() || run.written.has_loop()) {
-    if (target.empty()) return absl::OkStatus();
-    return absl::InvalidArgumentError(
-        "--target is for tables, but the run file has its own data");
-  }
-  std::vector<std::string> files = std::exchange(options->client, {});
-  std::string folder;
-  if (files.empty()) {
-    files.assign(run.written.site_files().begin(),
-                 run.written.site_files().end());
-    folder = std::filesystem::path(options->run_file).parent_path();
-  }
-  if (files.empty()) return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(files, AbsoluteSiteFiles(files, target, folder));
-  PARLEY_ASSIGN_OR_RETURN(const FileSites sites, NameFileSites(files));
-  options->sites.assign(sites.begin(), sites.end());
-  // The stored run file then has all that --resume needs.
-  const auto quote = [](std::string* out, const std::string& file) {
-    absl::StrAppend(out, "\"", absl::CEscape(file), "\"");
-  };
-  options->sets.push_back(
-      absl::StrCat("site_files=[", absl::StrJoin(files, ",", quote), "]"));
-  options->sets.push_back(absl::StrCat("cohort.min=", sites.size()));
-  return absl::OkStatus();
-}
-
 // Reads the run file and settles how many clients there are. Errors are wrong
 // usage.
 absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
@@ -320,10 +285,13 @@ absl::Status FindPrograms(LocalRun::Options* options) {
 }  // namespace
 
 int RunCommand(int argc, const char* const* argv) {
+  return RunCommand(argc, argv, /*take_tables=*/nullptr);
+}
+
+int RunCommand(int argc, const char* const* argv, TakeTables take_tables) {
   if (const absl::Status app = MaybeRunFlowerApp(argc, argv); !app.ok()) {
     return Complain(app);
   }
-  if (AsksForChoice(argc, argv)) return ChooseCommand("parley run", argc, argv);
   LocalRun::Options options;
   std::string folder, target;
   std::optional<int64_t> clients;
@@ -401,8 +369,8 @@ int RunCommand(int argc, const char* const* argv) {
     return flags.UsageError(taken);
   }
   // A client program needs --clients, unless the run has data.train.
-  if (dashes == end && !clients.has_value()) {
-    if (const absl::Status taken = TakeSiteFiles(target, &options); !taken.ok())
+  if (take_tables != nullptr && dashes == end && !clients.has_value()) {
+    if (const absl::Status taken = take_tables(target, &options); !taken.ok())
       return Complain(taken, kExitUsage);
   }
   const absl::StatusOr<v1::RunConfig> config = Configure(clients, &options);
