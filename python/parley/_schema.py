@@ -21,7 +21,8 @@ PACKAGE = "parley.v1"
 Path = tuple[int, ...]
 
 _SCALARS = {"DOUBLE": "float", "FLOAT": "float", "BOOL": "bool", "STRING": "str",
-            "BYTES": "bytes", "INT32": "int", "INT64": "int", "UINT32": "int", "UINT64": "int"}
+            "BYTES": "bytes", "INT32": "int", "INT64": "int", "UINT32": "int", "UINT64": "int",
+            "FIXED64": "int"}
 
 
 class Comment(NamedTuple):

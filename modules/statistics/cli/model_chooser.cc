@@ -34,7 +34,7 @@ constexpr int64_t kTreePatience = 3;
 constexpr double kLeastImprovement = 0.005;
 // The last run has a quarter more rows, which bear a few more trees.
 constexpr double kMoreRounds = 1.15;
-constexpr int64_t kRowsPerLeaf = 100;
+constexpr int64_t kRowsPerLeaf = 64;
 constexpr int kLeastDepth = 3;
 constexpr int kMostDepth = 6;
 // A round grows a tree for each class. Beyond this, larger steps save time.
@@ -190,12 +190,13 @@ class ModelChooser {
     return Try(kTreesTitle, "trees", TreesThatStopEarly());
   }
 
-  // The trees' round was picked on the same rows, and the difference of two
-  // mean losses of n rows is uncertain by about half their size over the root
-  // of n. They must lead by that.
+  // The difference of two mean losses of n rows is uncertain by about half
+  // their size over the root of n. The trees must lead by that, and by what
+  // they may owe to their round, which was picked on the same rows.
   static bool AreBetter(const HeldOutScore& trees, const HeldOutScore& linear) {
     if (trees.empty()) return false;
-    const double margin = 0.5 / std::sqrt(static_cast<double>(trees.rows));
+    const auto rows = static_cast<double>(trees.rows);
+    const double margin = 0.5 / std::sqrt(rows) + 3 / rows;
     return trees.numbers.at("loss") < (1 - margin) * linear.numbers.at("loss");
   }
 

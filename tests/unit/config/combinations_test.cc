@@ -282,13 +282,14 @@ v1::RunConfig RunOf(const Texts& texts) {
   }
   for (const std::string& text : texts) merge(text);
   if (run.local().kind_case() == v1::LocalAlgorithm::KIND_NOT_SET &&
-      !run.model().has_trees() && !run.has_loop()) {
+      !run.model().has_trees() && !run.has_loop() && !run.local().has_lbfgs()) {
     merge("local { gd {} }");
   }
   if (run.local().has_gd() || run.local().has_sgd()) {
     merge("local { step_size { initial: 0.1 } }");
   }
-  if (run.has_gossip() && !run.gossip().has_exact_average()) {
+  if (run.has_gossip() && !run.gossip().has_exact_average() &&
+      !run.local().has_lbfgs()) {
     merge("gossip { topology { ring {} } }");
   }
   if (!run.data().dataset().empty() || run.has_loop()) {

@@ -102,6 +102,10 @@ const std::map<std::string, Use>& Uses() {
       {"stop.mae", kHonoured},
       {"stop.r2", kHonoured},
       {"stop.patience", kHonoured},
+      {"stop.min_improvement", kHonoured},
+      {"local.lbfgs", kHonoured},
+      {"site_files", kHonoured},
+      {"choice", kHonoured},
       {"start", kHonoured},  // a checkpoint by the simulator alone
       {"seed", kHonoured},
       {"precision", kHonoured},

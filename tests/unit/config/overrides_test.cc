@@ -101,7 +101,8 @@ TEST_F(OverridesTest, ErrorsSayWhatIsAllowed) {
   EXPECT_EQ(ErrorOf("stop.rouns=1"),
             "Stop has no field rouns; did you mean rounds? It has rounds, "
             "accuracy, loss, wall_seconds, balanced_accuracy, f1, auc, "
-            "average_precision, ece, brier, rmse, mae, r2, patience");
+            "average_precision, ece, brier, rmse, mae, r2, patience, "
+            "min_improvement");
   EXPECT_EQ(ErrorOf("data.partition.iid.x=1"),
             "Iid has no field x; it has none");
   EXPECT_EQ(ErrorOf("stop.rounds=many"),
