@@ -79,6 +79,8 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       has_cross_entropy_(
           TargetKindOf(config.model()) != TargetKind::kReal &&
           !config.model().has_exported() && WeightsColumnOf(config).empty() &&
+          // The last rounds of a fit by site are about other models.
+          !config.local().newton().by_site() &&
           config.model().logistic().loss() != v1::Logistic::EXPONENTIAL),
       has_squared_loss_(HasSquaredLoss(config.model())),
       dp_(config.privacy().dp()),

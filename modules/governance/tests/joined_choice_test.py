@@ -93,7 +93,8 @@ class JoinedChoiceTest(ConsortiumCase):
     def test_the_sites_tell_codes_from_quantities(self):
         def row(draw, i):
             code = draw.randrange(9)
-            return f"{1000 * code + i},{code + draw.gauss(0, 1):.2f},{code},{code * 30 + draw.randrange(30)}"
+            days = code * 30 + draw.randrange(30)
+            return f"{1000 * code + i},{code + draw.gauss(0, 1):.2f},{code},{days}"
 
         self.write_tables("patient_id,x,code,days", row)
         self.begin()
@@ -110,7 +111,8 @@ class JoinedChoiceTest(ConsortiumCase):
                 kind = "rare" if i < rare else "old" if age + draw.gauss(0, 5) > 60 else "young"
                 ward = draw.choices(["general", "icu", "day"], [20, 10, 2])[0]
                 lines.append(f"{age:.1f},{draw.uniform(1, 20):.1f},{ward},{kind}")
-            lines += [f"{50 + i},{1 + i % 9},icu," for i in range(size // 10)]  # Without an outcome.
+            # These have no outcome, which does not count against the site.
+            lines += [f"{50 + i},{1 + i % 9},icu," for i in range(size // 10)]
             if site == SITES[-1]:
                 lines.append("30.5,77777.7,leprosy,old")
             (self.folder / f"{site}.csv").write_text("\n".join(lines) + "\n")

@@ -115,9 +115,9 @@ absl::StatusOr<std::vector<std::string>> AnalysisSites::Names(
   const int needed = std::max(config.cohort().min(), 1);
   ApplyPlan(config);
   config.mutable_cohort()->clear_min();
-  PARLEY_ASSIGN_OR_RETURN(
-      const v1::ListSitesReply known,
-      CoordinatorConnection(queue_).Call(&AdminClient::ListSites));
+  CoordinatorConnection coordinator(queue_);
+  PARLEY_ASSIGN_OR_RETURN(const v1::ListSitesReply known,
+                          ListSettledSites(coordinator));
   Warnings warnings;
   PARLEY_RETURN_IF_ERROR(ChooseSites(known, config, warnings).status());
   for (const Warning& warning : warnings) events_.Warn(warning);

@@ -175,6 +175,23 @@ absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
 
 }  // namespace
 
+absl::StatusOr<v1::ListSitesReply> ListSettledSites(
+    CoordinatorConnection& coordinator) {
+  constexpr int64_t kReturnSeconds = 5;
+  const absl::Time end = absl::Now() + absl::Seconds(kReturnSeconds);
+  while (true) {
+    PARLEY_ASSIGN_OR_RETURN(v1::ListSitesReply known,
+                            coordinator.Call(&AdminClient::ListSites));
+    const auto has_just_left = [&known](const v1::SiteStatus& site) {
+      return site.state() == kSiteLeft &&
+             known.now() - site.last_contact() < kReturnSeconds;
+    };
+    if (std::ranges::none_of(known.site(), has_just_left) || absl::Now() > end)
+      return known;
+    absl::SleepFor(absl::Milliseconds(50));
+  }
+}
+
 absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
                                     v1::RunConfig& config, Warnings& warnings) {
   const std::string dataset = WantedOffer(config);
@@ -274,7 +291,7 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
   const bool had_min = cohort.has_min();
   ApplyPlan(config);
   if (!had_min) config.mutable_cohort()->clear_min();
-  const auto known = coordinator.Call(&AdminClient::ListSites);
+  const auto known = ListSettledSites(coordinator);
   int64_t spare = 0;
   if (!cohort.label().empty() ||
       !std::ranges::all_of(cohort.clients(), IsClientName)) {

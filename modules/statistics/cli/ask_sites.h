@@ -11,6 +11,7 @@
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"
 #include "tools/shared/admin_target.h"
+#include "tools/shared/coordinator_connection.h"
 #include "tools/shared/event_printer.h"
 
 namespace parley {
@@ -35,6 +36,11 @@ absl::StatusOr<std::string> AskSites(const AdminTarget& target,
 int ComplainOfRun(const absl::Status& status, const v1::StudyPlan& plan = {});
 
 // The steps of AskSites follow.
+
+// A site also leaves for a moment after a run has failed, so this waits a few
+// seconds for any that has just left.
+absl::StatusOr<v1::ListSitesReply> ListSettledSites(
+    CoordinatorConnection& coordinator);
 
 // Sets the cohort of `config`, and adds a warning for each absent site that
 // offers the data. Returns the number of sites that the run can do without, or

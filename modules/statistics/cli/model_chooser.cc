@@ -10,7 +10,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "modules/governance/rules/model_choice.h"
 #include "modules/statistics/cli/file_sites.h"
@@ -39,7 +38,6 @@ constexpr int kLeastDepth = 3;
 constexpr int kMostDepth = 6;
 // A round grows a tree for each class. Beyond this, larger steps save time.
 constexpr size_t kManyClasses = 10;
-constexpr absl::Duration kReturnOfSites = absl::Seconds(10);
 // Each site alone takes another run.
 constexpr size_t kMostSitesAlone = 8;
 
@@ -171,7 +169,6 @@ class ModelChooser {
   absl::StatusOr<ChoiceRun> Try(const char* title, const char* step,
                                 v1::RunConfig config) const {
     sites_.events().Progress(absl::StrCat("trying: ", title));
-    AwaitSites();
     PARLEY_ASSIGN_OR_RETURN(
         RunPlace place,
         sites_.RunAt(names_, WithHeldOutRows(std::move(config), step)));
@@ -224,13 +221,6 @@ class ModelChooser {
                      "\nSmall sites can take part once all sites have pinned "
                      "each other's keys (parley pin). To go on without a site, "
                      "name the others with --site."));
-  }
-
-  // Sites need a moment to return from a run that has failed.
-  void AwaitSites() const {
-    const absl::Time end = absl::Now() + kReturnOfSites;
-    while (!sites_.Names(base_).ok() && absl::Now() < end)
-      absl::SleepFor(absl::Milliseconds(100));
   }
 
   static std::string FirstLine(const absl::Status& failure) {
@@ -325,7 +315,6 @@ class ModelChooser {
 
   absl::StatusOr<ChosenModel> TrainOnAllRows(v1::RunConfig config) {
     sites_.events().Progress("training on all rows");
-    AwaitSites();
     config.mutable_choice()->mutable_findings()->Assign(findings_.begin(),
                                                         findings_.end());
     if (sites_.are_files()) {

@@ -194,7 +194,7 @@ ResultNotes FitNotes(const v1::Fit& fit, const v1::Provenance& provenance) {
   } else if (fit.intercept_per_site()) {
     notes.Add("Each site has its own intercept, which is not shown.");
   }
-  if (fit.ridge() > 0 && !withheld) {
+  if (fit.ridge() > 0) {
     notes.Caution(
         "intervals", "local.newton.ridge", "a ridge penalty of ", fit.ridge(),
         " shrinks the coefficients, so intervals and p-values are only "

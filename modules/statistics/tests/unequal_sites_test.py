@@ -73,7 +73,7 @@ class UnequalSites(QuerySitesCase):
             self.assertIn("share of hormon", self.warnings)
             fit = self.result(f"fit Surv(dtime,death)~age+hormon --term-tests {words}")
             self.assertIn("share of hormon", self.warnings)
-            self.assertIn("--robust", self.warnings)
+            self.assertTrue(fit["robust"])
             self.assertEqual([test["p_value"] for test in fit["term_tests"]], [None, None])
 
     def test_a_row_without_a_propensity_score_has_no_weight(self):
@@ -94,8 +94,8 @@ class UnequalSites(QuerySitesCase):
         # These weights have a whole sum, but are no frequencies.
         fit = self.result("fit t~x --family binomial a.csv --weights w --term-tests")
         self.assertIsNone(fit["term_tests"][0]["p_value"])
-        self.result("fit x~t a.csv --derive v=ifelse(t==1,1/0.3,1/0.7) --weights v")
-        self.assertIn("--robust", self.warnings)
+        fit = self.result("fit x~t a.csv --derive v=ifelse(t==1,1/0.3,1/0.7) --weights v")
+        self.assertTrue(fit["robust"])
 
     def test_follow_up_that_depends_on_the_risk(self):
         for name, step in (("a", 0.1), ("b", 1)):

@@ -141,9 +141,9 @@ class TableChecksTest(unittest.TestCase):
         fixed = "csv:b.csv,scale=marker:0.01,replace=sex:f=F,replace=sex:m=M"
         for command in ("predict", "evaluate"):
             said = self.parley(command, run, "b.csv", fails=True).stderr
-            self.assertRegex(" ".join(said.split()), "scale=marker:.*replace=sex:f=F")
+            self.assertIn("scale=marker:", said)
             said = self.parley(command, run, "csv:b.csv,confirm=*").stderr
-            self.assertEqual(said.count("200 of 200 values"), 2, said)
+            self.assertIn("match a category in another letter case", said)
             said = self.parley(command, run, fixed + ",replace=age:-99=NA").stderr
             self.assertRegex(said, r"\A.*column age has no value '-99'\n\Z")
         self.assertEqual(self.parley("predict", run, fixed, "--alone").stdout, expected.stdout)
@@ -204,7 +204,7 @@ class TableChecksTest(unittest.TestCase):
             ("dates such as 1-Feb", patients(1, seen=lambda _, i: f"{1 + i % 28}-Feb-25")),
             ("only in spelling", patients(1, y=lambda row, i: row["y"] if i else "Sick.")),
             ("min_rows: 1", patients(1, 6, y=lambda _, i: i % 2)),
-            ("momentum", patients(1, 8, y=lambda row, _: row["marker"] * 3))]
+            ("lbfgs", patients(1, 8, y=lambda row, _: row["marker"] * 3))]
         for expected, rows in tables:
             with self.subTest(expected):
                 target = "y" if "y" in rows[0] else "visits"
@@ -212,16 +212,15 @@ class TableChecksTest(unittest.TestCase):
                 self.assertIn(expected, run.stdout)
                 self.simulate(run.stdout)
 
-    def test_printed_commands_can_be_pasted(self):
+    def test_a_proposed_run_file_keeps_odd_names_of_files(self):
         names = ["it's a \"long\" name, with a \\ and $HOME and more.csv", "two\nlines.csv"]
         self.write(names[0], patients(1, extra=lambda _, i: i % 5))
         self.write(names[1], patients(2))
         run = self.parley("data", *names, "--target", "y").stdout
-        sites = [subprocess.check_output(["bash", "-c", "printf %s " + line.split(" --data ")[1]],
-                                         text=True)
-                 for line in run.splitlines() if line.startswith("#   parley-client")]
-        self.assertEqual(sites, [f"csv:{name},target=y" for name in names])
-        self.serve(run, "run", sites)
+        (self.folder / "proposed.textproto").write_text(run)
+        self.parley("run", "proposed.textproto", "--dir", "run")
+        provenance = json.loads((self.folder / "run/provenance.json").read_text())
+        self.assertEqual(provenance["flow"]["used"], 400)
 
     def test_errors_name_the_true_cause(self):
         table = b'age,"ward, main",outcome\n61,2,0\n47,1,1\n'

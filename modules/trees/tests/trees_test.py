@@ -386,7 +386,7 @@ class TreesTest(SiteCase):
         self.assertRegex(self.parley("study", "compare", "study.textproto", "--dir", "compare"),
                          "(?is)rmse.*deep")
         write(self.folder / "many.csv", patients(1000))
-        self.assertIn("model { trees {} }", self.parley("data", "many.csv", "--target", "ill"))
+        self.assertIn("--target COLUMN", self.parley("data", "many.csv", "--target", "ill"))
 
 
 if __name__ == "__main__":

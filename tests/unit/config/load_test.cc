@@ -422,8 +422,8 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
       "RunConfig.purpose",
       "RunConfig.no_secure_sum",
       "RunConfig.site_files",  // They are sources with options.
-      "Choice.name",
-      "Choice.findings",
+      "ModelChoice.name",
+      "ModelChoice.findings",
       "DpStart.not_covered"};
   for (const FieldPath& path : AllFields()) {
     const FieldDescriptor* field = path.back();

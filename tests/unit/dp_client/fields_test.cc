@@ -118,7 +118,8 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Warning", "code subject text is_public", kOpen},
       {"DataSummary", "column", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
-      {"DataSummary", "response label_levels flow", kNever},
+      {"DataSummary", "response label_levels flow label_rows relies_on_pool",
+       kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},
       {"DataSummary", "rows label label_text label_written classes", kNever},

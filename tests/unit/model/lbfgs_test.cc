@@ -21,7 +21,8 @@ double CurvatureOf(int i) {
 void StepTowards(double intercept, Lbfgs& lbfgs, std::vector<double>& x) {
   std::vector<double> gradient;
   for (int i = 0; i <= kWeights; ++i)
-    gradient.push_back(CurvatureOf(i) * (x[i] - (i < kWeights ? 1 : intercept)));
+    gradient.push_back(CurvatureOf(i) *
+                       (x[i] - (i < kWeights ? 1 : intercept)));
   lbfgs.Step(absl::MakeSpan(gradient), absl::MakeSpan(x));
 }
 
@@ -30,8 +31,12 @@ TEST(LbfgsTest, FindsThePenalizedMinimumWhateverTheIntercept) {
     Lbfgs lbfgs({.ridge = kRidge, .weights = kWeights}, kWeights + 1);
     std::vector<double> x(kWeights + 1);
     for (int round = 0; round < 300; ++round) StepTowards(intercept, lbfgs, x);
-    for (int i = 0; i < kWeights; ++i)
-      EXPECT_NEAR(x[i], CurvatureOf(i) / (CurvatureOf(i) + kRidge), 5e-3) << i;
+    double excess = 0;  // Of the objective, which is about 13 at the start.
+    for (int i = 0; i < kWeights; ++i) {
+      const double curvature = CurvatureOf(i) + kRidge;
+      excess += curvature / 2 * std::pow(x[i] - CurvatureOf(i) / curvature, 2);
+    }
+    EXPECT_LT(excess, 1e-5);
     EXPECT_NEAR(x.back(), intercept, 1e-6);
     const std::vector<double> converged = x;
     StepTowards(intercept, lbfgs, x);

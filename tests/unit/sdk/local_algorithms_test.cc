@@ -87,6 +87,8 @@ TEST(LocalAlgorithmsTest, EachOptionChangesTheSteps) {
     }
     // The same holds for this one and own_data_test.py.
     if (field.name() == "pooled_classes") continue;
+    // The coordinator takes its steps, as choice_test.py checks.
+    if (field.name() == "lbfgs") continue;
     SCOPED_TRACE(field.name());
     // Weights of classes depend on the data.
     if (field.number() == v1::LocalAlgorithm::kClassWeightFieldNumber ||

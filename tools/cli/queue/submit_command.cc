@@ -105,7 +105,7 @@ void Print(const v1::SubmitReply& reply, bool json) {
 int SubmitCommand(int argc, const char* const* argv) {
   if (AsksForChoice(argc, argv))
     return ChooseCommand("parley submit", argc, argv);
-  std::string to, name;
+  std::string to, name, column;
   std::vector<std::string> sets, tags, run_config;
   Security security;
   bool watch = false, json = false, resume = false, secure_sum = false;
@@ -146,6 +146,8 @@ int SubmitCommand(int argc, const char* const* argv) {
   flags.Add("name", &name, "NAME",
             "Name of the run; a sequence number is appended, as in\n"
             "NAME-1. Same as --set name=NAME.");
+  flags.Add("target", &column, "COLUMN",
+            "In place of FILE: choose and train a model for this column.");
   flags.Add("tag", &tags, "TAG",
             "Add a tag to the run, for parley ls --tag; may be\n"
             "repeated.");
@@ -158,6 +160,10 @@ int SubmitCommand(int argc, const char* const* argv) {
             "With --watch, also print one line per status change.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (!column.empty()) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--target replaces the run file; with a file, use --set data.outcome"));
+  }
   if (secure_sum) sets.emplace(sets.begin(), "privacy.secure_sum={}");
   if (const absl::Status s = study.Apply(flags, sets); !s.ok()) {
     return Complain(s, kExitUsage);
