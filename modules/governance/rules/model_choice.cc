@@ -1,15 +1,23 @@
 #include "modules/governance/rules/model_choice.h"
 
 #include <algorithm>
+#include <set>
 #include <string>
 
 #include "common/config/defaults.h"
+#include "modules/governance/rules/run_needs.h"
 
 namespace parley {
 namespace {
 
 // A description has at least one column besides the outcome.
 constexpr char kConstantColumn[] = "all_rows";
+
+// The models lack the other rows. If the description had them, it could differ
+// from the models by a few rows, and a site would hold them.
+std::string HasOutcome(const v1::Data& data) {
+  return *ConditionsOf("!is.na(`" + data.outcome() + "`)").begin();
+}
 
 bool DescribesOnlyOutcome(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
@@ -51,6 +59,9 @@ v1::RunConfig OutcomeRunOf(v1::RunConfig config) {
     data.add_columns(config.study().covariates(0));
     return config;
   }
+  std::set<std::string> conditions = ConditionsOf(data.where());
+  conditions.insert(HasOutcome(data));
+  data.set_where(JoinConditions(conditions));
   data.add_columns(kConstantColumn);
   v1::DerivedColumn& constant = *data.add_derive();
   constant.set_name(kConstantColumn);
@@ -72,6 +83,9 @@ std::optional<v1::RunConfig> WholeChoiceOf(v1::RunConfig config) {
   // These are the settings in which the runs differ. All others remain, and a
   // decision covers only their values.
   config.set_name(config.choice().name());
+  std::set<std::string> conditions = ConditionsOf(data.where());
+  conditions.erase(HasOutcome(data));
+  data.set_where(JoinConditions(conditions));
   config.mutable_model()->Clear();
   config.mutable_model()->mutable_softmax();
   config.mutable_local()->Clear();

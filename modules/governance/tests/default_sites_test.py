@@ -105,7 +105,7 @@ class DefaultSitesTest(SiteCase):
         self.table("north", visits=10)
         self.assertIn('add unit_column: "patient_id"', self.parley(
             "--check", "--server", self.address, *self.tls("north"), "--data", "csv:north.csv",
-            code=2, program="parley-client"))
+            code=1, program="parley-client"))  # It also lacks a name.
         self.connect(sites=["north"])
         self.assertIn("unit_column", self.ask("fit", "cd4 ~ age", code=1))
         self.assertIn("column patient_id recur", (self.folder / "north.log").read_text())

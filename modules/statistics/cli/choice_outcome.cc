@@ -38,6 +38,10 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
     outcome.rows += profiles.back().rows;
     if (outcome.persons.empty())
       outcome.persons = FindRecurringPersons(CsvArgumentOf(csv));
+    if (outcome.persons.empty())
+      outcome.persons = FindTraitOfCopies(CsvArgumentOf(csv));
+    // A numeric target is no feature, but groups the rows like a trait.
+    if (outcome.persons == data.outcome()) outcome.persons_by_trait = true;
   }
   const DataProfile& first = profiles.front();
   for (size_t i = 0; i < first.columns.size(); ++i) {

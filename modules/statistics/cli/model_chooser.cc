@@ -62,6 +62,7 @@ class ModelChooser {
     if (absl::IsCancelled(trees.status())) return trees.status();
     if (!trees.ok() && !linear.ok()) {
       // A site may refuse a model of fewer rows, and accept one of all.
+      if (!IsForRareValues(linear.status())) return linear.status();
       NoteChoice(/*takes_trees=*/false);
       Note("It has no score, because ", FirstLine(linear.status()));
       return TrainOnAllRows(Linear(outcome_.rows));
@@ -197,6 +198,13 @@ class ModelChooser {
     return trees.numbers.at("loss") < (1 - margin) * linear.numbers.at("loss");
   }
 
+  static bool IsForRareValues(const absl::Status& failure) {
+    const absl::string_view why = failure.message();
+    return absl::StrContains(why, "min_rows") ||
+           absl::StrContains(why, "max_leverage") ||
+           absl::StrContains(why, "twentieth");
+  }
+
   // A run's own message knows neither the target nor this command.
   absl::Status WithAdvice(const absl::Status& failure) const {
     const absl::string_view why = failure.message();
@@ -211,10 +219,7 @@ class ModelChooser {
                        "Correct them or, if they are right, add --set "
                        "aggregation.leave_out_outliers=false"));
     }
-    const bool is_for_rare_values = absl::StrContains(why, "min_rows") ||
-                                    absl::StrContains(why, "max_leverage") ||
-                                    absl::StrContains(why, "twentieth");
-    if (sites_.are_files() || !is_for_rare_values) return failure;
+    if (sites_.are_files() || !IsForRareValues(failure)) return failure;
     return absl::Status(
         failure.code(),
         absl::StrCat(why,
@@ -296,8 +301,10 @@ class ModelChooser {
       config.clear_gossip();
       config.clear_privacy();
       // A site may lack a class that the others have.
-      config.mutable_model()->mutable_class_names()->Assign(classes_.begin(),
-                                                            classes_.end());
+      if (classes_.size() > 2) {
+        config.mutable_model()->mutable_class_names()->Assign(classes_.begin(),
+                                                              classes_.end());
+      }
       const std::string name = site.TextOf("name");
       const auto place = sites_.RunAt({name}, WithHeldOutRows(config, "alone"));
       if (absl::IsCancelled(place.status())) return place.status();

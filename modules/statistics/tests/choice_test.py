@@ -145,17 +145,24 @@ class ChoiceTest(SiteCase):
 
         self.generate(6, 2, repeat_with_random_outcomes)
         self.assertLess(self.choose("visits")["scores"]["boosted trees"]["accuracy"], 0.7)
+        self.generate(6, 2, lambda frame: repeat_with_random_outcomes(frame)
+                      .drop(columns="pulse").sample(frac=1, random_state=1))
+        self.assertLess(self.choose("copies")["scores"]["boosted trees"]["accuracy"], 0.7)
 
     def test_another_answer_than_yes_or_no_gets_the_average_effect(self):
         self.generate(7, 0, lambda frame: frame.assign(
             smoker=np.where(frame.y > 50_050, "yes", "no")))
-        self.choose("run", "--gossip")
-        self.pooled.loc[[0] * 3].assign(smoker=["no", "yes", "unknown"]).to_csv(
+        self.pooled.loc[[0] * 4].assign(smoker=["no", "yes", "unknown", ""]).to_csv(
             self.folder / "new.csv", index=False)
-        no, yes, unknown = self.predict("run", "new.csv").prediction
-        self.assertGreater(yes - no, 20)
-        self.assertAlmostEqual(unknown, no + (yes - no) * np.mean(self.pooled.smoker == "yes"),
-                               delta=0.1)
+        self.choose("linear", "--gossip")
+        self.write("r.textproto", 'data { outcome: "y" } model { trees { loss: SQUARED } } '
+                                  "stop { rounds: 20 }")
+        self.parley("run", "r.textproto", *FILES, "--dir", "trees")
+        share = np.mean(self.pooled.smoker == "yes")
+        for name in ("linear", "trees"):
+            no, yes, *others = self.predict(name, "new.csv").prediction
+            self.assertGreater(yes - no, 20)
+            np.testing.assert_allclose(others, no + (yes - no) * share, atol=0.1)
 
     def test_an_unknown_class_counts_as_wrong(self):
         for classes in (2, 4):

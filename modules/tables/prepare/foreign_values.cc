@@ -11,9 +11,9 @@
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/other_words.h"
-#include "modules/tables/prepare/preparer.h"
 #include "modules/tables/prepare/reference.h"
 #include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/prepare/yes_or_no.h"
 
 namespace parley {
 namespace {
@@ -390,11 +390,13 @@ std::vector<std::string> ForeignValues::Doubts() const {
       warnings.push_back(absl::StrCat(
           "column ", Printable(column.as.name()), ": ", column.unreadable,
           " of ", column.values + column.unreadable,
-          " values have no number, because ", column.first_unreadable,
           MayBeYesOrNo(column.as.number())
-              ? "; in predictions, they get the average effect"
-              : "; with privacy.dp, they count as missing, and categories must "
-                "be declared in data.prepare.column"));
+              ? " values are neither yes nor no, and count as missing in "
+                "predictions: "
+              : " values cannot be read; with privacy.dp, they count as "
+                "missing, and categories must be declared in "
+                "data.prepare.column: ",
+          column.first_unreadable));
     }
     for (const auto& [count, what] :
          {std::pair(column.other_case,

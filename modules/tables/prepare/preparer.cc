@@ -5,6 +5,7 @@
 
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/reference.h"
+#include "modules/tables/prepare/yes_or_no.h"
 
 namespace parley {
 namespace {
@@ -17,13 +18,6 @@ double Scaled(const v1::PreparedNumber& as, double x) {
 }
 
 }  // namespace
-
-bool MayBeYesOrNo(const v1::PreparedNumber& as) {
-  // Such a column's variance is p(1 − p), less the share that was filled in.
-  const double most = as.fill() * (1 - as.fill());
-  const double variance = as.scale() * as.scale();
-  return !as.log() && variance <= 1.001 * most && variance > most / 2;
-}
 
 Preparer::Preparer(
     const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
@@ -55,7 +49,9 @@ const char* Preparer::Make(size_t column, const TableCell& cell,
       if (wrong != nullptr && !is_lenient) return wrong;
       missing = wrong != nullptr;
     }
-    out[0] = as.keep_missing() ? (missing ? NAN : x)
+    const double gap =
+        missing && for_new_rows_ && IsAlwaysYesOrNo(as) ? as.fill() : NAN;
+    out[0] = as.keep_missing() ? (missing ? gap : x)
                                : Scaled(as, missing ? as.fill() : x);
     if (as.indicator()) out[1] = missing ? 1 : 0;
     return nullptr;

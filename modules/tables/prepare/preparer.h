@@ -12,10 +12,6 @@
 
 namespace parley {
 
-// Returns whether the column's statistics fit values of 0 and 1, as which no
-// and yes are read. In new rows, any other word then gets the average effect.
-bool MayBeYesOrNo(const v1::PreparedNumber& as);
-
 // Immutable and thread-safe.
 class Preparer final : public FeatureMaker {
  public:

@@ -127,8 +127,9 @@ Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites) {
     if (!numbers || numbers->rows < kFewestNumbers) continue;
     // Only a column of 0 and 1 has this variance.
     const double variance = numbers->mean * (1 - numbers->mean);
-    if (std::abs(std::pow(numbers->deviation, 2) - variance) < 1e-12)
-      all.push_back(*std::move(numbers));
+    if (std::abs(std::pow(numbers->deviation, 2) - variance) >= 1e-12)
+      return {};
+    all.push_back(*std::move(numbers));
   }
   std::ranges::stable_sort(all, {}, &SiteNumbers::mean);
   Warnings warnings;

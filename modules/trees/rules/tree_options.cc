@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/data/csv/syntax.h"
+#include "modules/tables/prepare/yes_or_no.h"
 
 namespace parley {
 namespace {
@@ -110,9 +112,15 @@ TreeSettings TreeSettingsOf(const v1::RunConfig& config,
       .weighted = !trees.weights().empty(),
       .monotone = MonotoneOf(config).value_or(std::map<int, int>())};
   if (config.data().prepare().for_new_rows()) {
-    for (const TreeFeature& feature : TreeFeaturesOf(config))
-      settings.category_columns.push_back(
-          feature.name == feature.column ? "" : feature.column);
+    std::set<std::string> answers;
+    for (const v1::PreparedColumn& column :
+         config.data().prepare().prepared()) {
+      if (IsAlwaysYesOrNo(column.number())) answers.insert(column.name());
+    }
+    for (const auto& [column, name] : TreeFeaturesOf(config)) {
+      const bool is_category = name != column || answers.contains(column);
+      settings.category_columns.push_back(is_category ? column : "");
+    }
   }
   if (config.privacy().has_dp()) settings.privacy = TreePrivacyOf(config);
   return settings;

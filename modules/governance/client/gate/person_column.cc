@@ -17,6 +17,7 @@
 #include "common/wire/checksum.h"
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/csv/identifier_names.h"
+#include "modules/tables/csv/row_keys.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/sources/column_types.h"
 
@@ -39,51 +40,100 @@ bool LooksLikeIdentifier(absl::string_view name, const TableCell& cell) {
              field.end();
 }
 
+constexpr int64_t kMostSampledRows = 5000;
+// A column with so many values, of which none is common, tells persons apart.
+constexpr size_t kFewestValues = 20;
+constexpr double kMostChance = 0.1;
+
+struct SampledColumn {
+  bool IsDetailed() const {
+    return rows.size() >= kFewestValues && chance < kMostChance;
+  }
+
+  std::string name;
+  absl::flat_hash_map<std::string, int64_t> rows;  // By value.
+  int64_t repeats = 0;  // Rows with the value of the row before.
+  double chance = 0;    // That any two rows agree.
+};
+
+struct Sample {
+  // Returns the detailed column with the most values among those that pass.
+  template <typename Test>
+  std::string MostDetailed(Test passes) const {
+    const SampledColumn* best = nullptr;
+    for (const SampledColumn& column : columns) {
+      if (column.IsDetailed() && passes(column) &&
+          (best == nullptr || column.rows.size() > best->rows.size()))
+        best = &column;
+    }
+    return best == nullptr ? "" : best->name;
+  }
+
+  std::vector<SampledColumn> columns;
+  double rows = 0;
+  double copies = 0;  // Rows that equal an earlier one.
+};
+
+Sample SampleOf(const CsvOptions& csv) {
+  Sample sample;
+  absl::StatusOr<CsvRows> rows = OpenColumns(csv);
+  if (!rows.ok()) return sample;
+  sample.columns.resize(rows->layout().file_columns);
+  std::vector<std::string> last(sample.columns.size());
+  absl::flat_hash_set<uint64_t> seen;
+  std::string buffer;
+  while (sample.rows < kMostSampledRows && rows->Next().value_or(false)) {
+    ++sample.rows;
+    sample.copies += !seen.insert(HashOfWrittenRow(*rows, buffer)).second;
+    for (size_t i = 0; i < last.size(); ++i) {
+      const std::string field(rows->row().field(i));
+      ++sample.columns[i].rows[field];
+      sample.columns[i].repeats += std::exchange(last[i], field) == field;
+    }
+  }
+  for (size_t i = 0; i < last.size(); ++i) {
+    SampledColumn& column = sample.columns[i];
+    column.name = rows->layout().names[i];
+    for (const auto& [value, own] : column.rows)
+      column.chance += std::pow(static_cast<double>(own) / sample.rows, 2);
+  }
+  return sample;
+}
+
 // Finds visits whose identifier has been removed. Most rows then repeat several
 // values of the row before, such as the age and the height. Returns the one of
 // these columns that has the most values, since it nearly identifies a person.
 std::string FindRepeatedTraits(const CsvOptions& csv) {
-  constexpr int64_t kMostRows = 5000;
-  constexpr size_t kFewestValues = 20;
   constexpr int kFewestTraits = 3;
-  absl::StatusOr<CsvRows> rows = OpenColumns(csv);
-  if (!rows.ok()) return "";
-  struct Values {
-    absl::flat_hash_map<std::string, int64_t> rows;
-    std::string last;
-    int64_t repeats = 0;
-  };
-  std::vector<Values> columns(rows->layout().file_columns);
-  double count = 0;
-  for (; count < kMostRows && rows->Next().value_or(false); ++count) {
-    for (size_t i = 0; i < columns.size(); ++i) {
-      const std::string field(rows->row().field(i));
-      ++columns[i].rows[field];
-      columns[i].repeats += std::exchange(columns[i].last, field) == field;
-    }
-  }
-  int traits = 0;
-  std::multimap<size_t, std::string> detailed;  // By their numbers of values.
-  for (size_t i = 0; i < columns.size(); ++i) {
-    double chance = 0;  // That two rows agree.
-    for (const auto& [value, own] : columns[i].rows)
-      chance += std::pow(static_cast<double>(own) / count, 2);
-    const double share = static_cast<double>(columns[i].repeats) / count;
-    const auto values = static_cast<double>(columns[i].rows.size());
+  const Sample sample = SampleOf(csv);
+  const auto is_trait = [&sample](const SampledColumn& column) {
+    const double share = static_cast<double>(column.repeats) / sample.rows;
+    const auto values = static_cast<double>(column.rows.size());
     // Sorting by a column gives no more runs than values.
     const bool is_sorted =
-        values < kFewestValues && (1 - share) * count < 2 * values;
-    if (is_sorted || share - chance <= 0.45 * (1 - chance)) continue;
-    ++traits;
-    if (values >= kFewestValues && chance < 0.1)
-      detailed.emplace(columns[i].rows.size(), rows->layout().names[i]);
-  }
-  if (traits < kFewestTraits || detailed.size() < 2) return "";
-  const std::string& name = detailed.rbegin()->second;
+        values < kFewestValues && (1 - share) * sample.rows < 2 * values;
+    return !is_sorted && share - column.chance > 0.45 * (1 - column.chance);
+  };
+  const auto is_detailed_trait = [&](const SampledColumn& column) {
+    return is_trait(column) && column.IsDetailed();
+  };
+  if (std::ranges::count_if(sample.columns, is_trait) < kFewestTraits ||
+      std::ranges::count_if(sample.columns, is_detailed_trait) < 2)
+    return "";
+  const std::string name = sample.MostDetailed(is_trait);
   return IsConfirmed(csv.confirmed, name) ? "" : name;
 }
 
 }  // namespace
+
+std::string FindTraitOfCopies(const std::string& spec) {
+  const Sample sample = SampleOf(std::get<CsvOptions>(*ReadOwnDataForm(spec)));
+  // If the columns were independent, this share of the rows would be copies.
+  double by_chance = sample.rows / 2;
+  for (const SampledColumn& column : sample.columns) by_chance *= column.chance;
+  if (sample.copies <= (0.05 + 2 * by_chance) * sample.rows) return "";
+  return sample.MostDetailed([](const SampledColumn&) { return true; });
+}
 
 std::string FindRecurringPersons(const std::string& spec) {
   const CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
