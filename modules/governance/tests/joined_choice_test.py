@@ -133,7 +133,7 @@ class JoinedChoiceTest(ConsortiumCase):
         self.assertGreater(result["scores"]["linear model"]["accuracy"], 0.7)
         self.assertIn("replaced a few extreme", json.dumps(result["warnings"]))
 
-        run = self.folder / "hub/runs/kind-1"
+        run = self.folder / "hub/runs/kind-linear-1"
         settings = (run / "run.textproto").read_text()
         self.assertNotIn("leprosy", settings)
         self.assertLess(max(map(float, re.findall(r"scale: (\S+)", settings))), 20)
