@@ -113,6 +113,7 @@ class JoinedChoiceTest(ConsortiumCase):
                 lines.append(f"{age:.1f},{draw.uniform(1, 20):.1f},{ward},{kind}")
             # These have no outcome, which does not count against the site.
             lines += [f"{50 + i},{1 + i % 9},icu," for i in range(size // 10)]
+            lines.append(f"41.5,3.5,only_at_{site},young")
             if site == SITES[-1]:
                 lines.append("30.5,77777.7,leprosy,old")
             (self.folder / f"{site}.csv").write_text("\n".join(lines) + "\n")
@@ -129,7 +130,7 @@ class JoinedChoiceTest(ConsortiumCase):
         self.begin(pins=True)
         result, requests = self.submit("--target kind")
         self.assertEqual((result["classes"], requests), (["old", "rare", "young"], {}))
-        self.assertEqual(result["provenance"]["flow"]["used"], 265)
+        self.assertEqual(result["provenance"]["flow"]["used"], 268)
         self.assertGreater(result["scores"]["linear model"]["accuracy"], 0.7)
         self.assertIn("replaced a few extreme", json.dumps(result["warnings"]))
 
