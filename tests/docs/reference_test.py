@@ -157,8 +157,8 @@ class ReferenceTest(unittest.TestCase):
     def test_ranges_are_those_of_the_program(self) -> None:
         groups = collections.defaultdict(list)  # fields that one file can set together
         for path, field in fields():
-            # The seed's range is that of its type, which the parser enforces.
-            if field.type in ("int", "float") and field.name != "seed":
+            # These ranges are those of their types, which the parser enforces.
+            if field.type in ("int", "float") and field.name not in ("seed", "id"):
                 alone = any(field.name in oneof.fields for oneof in BLOCKS[path].oneofs)
                 groups[path, field.name if alone else ""].append(field)
         for (path, _), group in groups.items():
@@ -197,7 +197,7 @@ class ReferenceTest(unittest.TestCase):
             if run.HasField("loop"):
                 run.ClearField("local")
                 run.ClearField("data")
-            if run.local.HasField("exact_prox"):
+            if run.local.HasField("exact_prox") or run.local.HasField("lbfgs"):
                 run.local.ClearField("step_size")
             if run.model.HasField("trees"):
                 run.ClearField("local")

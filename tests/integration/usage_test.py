@@ -49,7 +49,7 @@ SAYS = [
     ("parley run q other", 2, "other was not found or is not executable; * client command"),
     ("parley run nowhere", 2, "nowhere: no such file"),
     ("parley run folder", 2, "folder: expected a run file, got a folder"),
-    ("parley run a.csv", 2, "* a.csv is a table, * `parley data a.csv --target *\nSee *"),
+    ("parley run a.csv", 2, "* a.csv is a table, * --target COLUMN\nSee *"),
     ("parley run open", 2, "open:2: unexpected end of file; is a } missing?"),
     ("parley run binary", 2, "binary: expected a run file *, got binary data"),
     ("parley run q --set stop.rouns=3", 2, "--set stop.rouns=3: Stop has no field rouns; did you "

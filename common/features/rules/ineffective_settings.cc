@@ -179,6 +179,8 @@ class SettingWarnings {
                (stop.patience() + 1) * evaluation.every() >= stop.rounds(),
            "stop.patience",
            "because the run has too few evaluations to use it up");
+    WarnIf(!config_.site_files().empty() && config_.data().has_train(),
+           "site_files", "with data.train");
     WarnIf(stop.min_improvement() > 0 && !stop.has_patience(),
            "stop.min_improvement", "without stop.patience");
     if (evaluation.every() < stop.rounds()) return;

@@ -67,7 +67,9 @@ std::optional<int> Categories::Find(const TableCell& cell) const {
 }
 
 bool Categories::IsRespelled(const TableCell& cell) const {
-  return !in_any_case_.empty() && !FindExactly(cell) && Find(cell);
+  // True is the same answer as TRUE, also in training.
+  return !in_any_case_.empty() && !reference_truth_ && !FindExactly(cell) &&
+         Find(cell);
 }
 
 std::optional<int> Categories::FindExactly(const TableCell& cell) const {
