@@ -61,7 +61,7 @@ parley_trees <- function(formula, sites = NULL, family = NULL, trees = 100, dept
 parley_train <- function(target, sites = NULL, family = NULL, gossip = FALSE, ...) {
   values <- list(target = column_name(target), family = family_name(family),
                  gossip = as.logical(gossip))
-  answer <- ask_sites("fit", NULL, values, NULL, sites = sites, ...)
+  answer <- ask_sites("fit", NULL, values, sites = sites, ...)
   structure(c(list(kind = answer$result$model, scores = answer$result$scores,
                    call = match.call()), answer),
             class = c("parley_train", "parley_model", "parley_result"))
