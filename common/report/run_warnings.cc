@@ -241,7 +241,12 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   // best round is from before the divergence.
   const bool has_risen = divergence_.HasWorsened() ||
                          (chosen() != nullptr && divergence_.HasDoubled());
-  const bool is_ruined = has_risen && !CompareWithConstant().empty();
+  // A regression that has hardly moved has an R² just below 0, and its loss may
+  // rise by chance.
+  const bool is_like_mean =
+      FindValue(last_.measures, "r2").value_or(-1) > -0.05;
+  const bool is_ruined =
+      has_risen && !is_like_mean && !CompareWithConstant().empty();
   if (has_faults_ || (chosen() != nullptr && !is_ruined)) return;
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.

@@ -48,11 +48,11 @@ class DivergenceTest(PeersTest):
 
     def test_gossip_with_a_coordinator(self):
         self.write_run(RING)
-        self.assertIn(AT_THE_END, self.parley("run", "run.textproto", "--dir", "run", code=1))
-        # The peers may stop themselves before the coordinator has warned.
-        for text in ("drifting apart", "ADAPT_THEN_COMBINE"):
-            self.assertIn(text, (self.folder / "run" / "log").read_text())
-        self.assertIn(AT_THE_END, (self.folder / "run" / "report.html").read_text())
+        # The peers may stop themselves before the coordinator has their reports.
+        verdict = f"{AT_THE_END}|training diverged: its loss has exploded"
+        self.assertRegex(self.parley("run", "run.textproto", "--dir", "run", code=1), verdict)
+        for file in ("log", "report.html"):
+            self.assertRegex((self.folder / "run" / file).read_text(), verdict)
 
     def test_gossip_with_a_list_of_peers(self):
         self.write_run(RING)

@@ -87,7 +87,7 @@ weighted <- parley_fit(low ~ splines::ns(age, df = 2), complete, binomial, weigh
 stopifnot(grepl("sites = split", error_of(parley_fit(low ~ age, binomial, data = births))),
           grepl("where = ~ age > 20", error_of(parley_trees(bwt ~ age, sites, subset = age > 20))),
           grepl("derive", error_of(parley_fit(bwt ~ age, sites, weights = 1 / lwt))),
-          grepl("not frequencies", error_of(anova(weighted))),
+          grepl("robust errors", error_of(anova(weighted))),
           sum(grepl("AIC", warnings_of(AIC(weighted)))) == 1)
 
 # Only the penalty determines the effect of a column that is constant at each site.
