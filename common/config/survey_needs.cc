@@ -117,13 +117,21 @@ int64_t RowsToNameCategory(const v1::RunConfig& config) {
       std::max(config.cohort().min(), config.cohort().expected()));
 }
 
+bool HidesRareClasses(const v1::RunConfig& config) {
+  return config.has_choice() && !config.choice().on_own_files() &&
+         TargetKindOf(config.model()) != TargetKind::kReal;
+}
+
 bool PoolsModel(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
+  const bool splits_by_position =
+      data.has_held_out_by_content() && !data.held_out_by_content();
   const bool has_plain_columns =
       data.has_prepare() && data.prepare().column().empty() &&
       data.formula().empty() && data.where().empty() && data.derive().empty() &&
       WeightsColumnOf(config).empty();
-  return config.has_choice() && has_plain_columns &&
+  return config.has_choice() && !config.choice().on_own_files() &&
+         has_plain_columns && !splits_by_position &&
          (config.local().has_lbfgs() || config.model().has_trees()) &&
          config.privacy().has_secure_sum() && !config.privacy().has_dp() &&
          config.start().has_zeros() && !config.evaluation().only();

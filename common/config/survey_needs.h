@@ -43,6 +43,13 @@ double DefaultSurveyShare(const v1::RunConfig& config);
 // with privacy.dp, and so can measure the target as well.
 bool CanMeasureTarget(const v1::RunConfig& config);
 
+// The sums over fewer persons of a class would show their values.
+inline constexpr int kFewestOfClass = 3;
+
+// Returns whether a classifier for `choice` is split so that the held-out rows
+// have either none or kFewestOfClass persons of each class at a site.
+bool HidesRareClasses(const v1::RunConfig& config);
+
 // Returns whether the run trains a model for `choice` in such a way that the
 // totals of all sites decide on its categories and classes. The analyst can
 // choose only its columns, and all statistics and gradients enter a secure sum.

@@ -44,6 +44,8 @@ struct SourceTargets {
   // With CsvOptions::keys_rows: a hash of each row's group, or else of its
   // values, which does not depend on the other rows.
   std::vector<uint64_t> row_keys = {};
+  // Whether CsvOptions::finds_persons has found any. They then give the keys.
+  bool keys_are_persons = false;
 };
 
 // Made from all training targets and then applied to each part and to the test

@@ -80,6 +80,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     ReadOutcomes(config, csv);
     csv.group = data.held_out_by_column();
     csv.keys_rows = SplitsByContent(data);
+    csv.finds_persons = config.has_choice();
     csv.unit = config.privacy().dp().unit_column();
     return absl::OkStatus();
   };
@@ -118,7 +119,7 @@ absl::StatusOr<RowSplit> SplitExamples(const v1::RunConfig& config,
                                        const Examples<T>& examples,
                                        const SourceTargets& targets) {
   const v1::Data& data = config.data();
-  if (!ProtectsRows(config)) return SplitOwn(data, targets, config.seed());
+  if (!ProtectsRows(config)) return SplitOwn(config, targets);
   std::vector<int64_t> rows(examples.rows);
   std::iota(rows.begin(), rows.end(), 0);
   return SplitStably(examples, rows, data.held_out(), config.seed());
@@ -130,16 +131,20 @@ bool SplitsByContent(const v1::Data& data) {
   return data.held_out_by_content() && data.held_out() > 0;
 }
 
-absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
-                                  const SourceTargets& targets, uint64_t seed) {
+absl::StatusOr<RowSplit> SplitOwn(const v1::RunConfig& config,
+                                  const SourceTargets& targets) {
+  const v1::Data& data = config.data();
   if (!data.held_out_by_column().empty() && targets.groups.empty()) {
     return absl::InvalidArgumentError(
         "the run sets data.held_out_by_column, which requires CSV data");
   }
-  const HeldOutRule rule = {.share = data.held_out(),
-                            .by_class = data.held_out_by_class(),
-                            .groups = targets.groups,
-                            .seed = seed};
+  const HeldOutRule rule = {
+      .share = data.held_out(),
+      .by_class = data.held_out_by_class(),
+      .groups = targets.groups,
+      .seed = config.seed(),
+      .keys_are_persons = targets.keys_are_persons,
+      .fewest_of_class = HidesRareClasses(config) ? kFewestOfClass : 0};
   if (SplitsByContent(data)) {
     PARLEY_CHECK(targets.row_keys.size() == targets.values.size());
     return SplitByKeys(targets.row_keys, targets.values, rule);

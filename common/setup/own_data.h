@@ -40,8 +40,8 @@ bool SplitsByContent(const v1::Data& data);
 // part. Not for runs with row-level differential privacy (see SplitStably).
 // InvalidArgument: its data has no columns to go by. If SplitsByContent,
 // `targets` must have row_keys.
-absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
-                                  const SourceTargets& targets, uint64_t seed);
+absl::StatusOr<RowSplit> SplitOwn(const v1::RunConfig& config,
+                                  const SourceTargets& targets);
 
 // How labels are read where there is no data.train that could tell: they must
 // be among model.class_names or, where there are none, 0..classes−1, or −1/+1,

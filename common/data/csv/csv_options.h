@@ -142,6 +142,8 @@ struct CsvOptions {
   bool refuses_unknown = false;
   // Whether to fill in SourceTargets::row_keys.
   bool keys_rows = false;
+  // Whether the rows of one person get the same key, even without `group`.
+  bool finds_persons = false;
 
   // What numeric targets stand for. If they are the names of classes, they
   // become text when a number cannot tell them apart, as 0420 and 420. If they

@@ -23,6 +23,11 @@ struct HeldOutRule {
   // all partitions, so a partition's held-out fraction may differ from `share`.
   std::vector<int64_t> groups = {};
   uint64_t seed = 1;
+
+  // Only SplitByKeys has these two.
+  bool keys_are_persons = false;  // Rows with equal keys stay together.
+  // If it is not 0, each side has either none or so many persons of a class.
+  int fewest_of_class = 0;
 };
 
 // Returns one split per partition, each with at least one training row. The

@@ -3,7 +3,9 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <iterator>
 #include <map>
+#include <set>
 #include <unordered_map>
 #include <utility>
 
@@ -33,6 +35,37 @@ uint64_t KeyOfContent(const Examples<T>& examples, int64_t row) {
 // Returns a number in [0, 1).
 double UniformOfKey(uint64_t key, uint64_t seed) {
   return static_cast<double>(HashValues(&key, 1, seed) >> 11) * 0x1.0p-53;
+}
+
+// Moves persons until each class has either none or `fewest` of them held out.
+// A person is identified by the draw of their rows.
+void AvoidFewOfClass(const std::vector<double>& draws,
+                     absl::Span<const double> targets, int fewest,
+                     std::set<double>& held_out) {
+  std::map<double, std::set<double>> classes;
+  for (size_t row = 0; row < draws.size(); ++row)
+    classes[targets[row]].insert(draws[row]);
+  const auto count_held_out = [&held_out](const std::set<double>& persons) {
+    return std::ranges::count_if(
+        persons, [&](double person) { return held_out.contains(person); });
+  };
+  // If few were always returned to training, the score would lack rare classes.
+  for (const auto& [label, persons] : classes) {
+    int64_t count = count_held_out(persons);
+    if (count == 0 || std::ssize(persons) < 2 * fewest) continue;
+    for (auto next = persons.begin(); count < fewest; ++next)
+      count += held_out.insert(*next).second;
+  }
+  // A person may have rows of several classes, so one move can call for more.
+  for (size_t before = SIZE_MAX; before != held_out.size();) {
+    before = held_out.size();
+    for (const auto& [label, persons] : classes) {
+      const int64_t count = count_held_out(persons);
+      if (count == 0 || std::min(count, std::ssize(persons) - count) >= fewest)
+        continue;
+      for (const double person : persons) held_out.erase(person);
+    }
+  }
 }
 
 }  // namespace
@@ -92,7 +125,8 @@ RowSplit SplitByKeys(absl::Span<const uint64_t> keys,
   std::unordered_map<uint64_t, uint64_t> copies;
   std::vector<double> draws;
   for (const uint64_t key : keys) {
-    const uint64_t copy = rule.groups.empty() ? copies[key]++ : 0;
+    const uint64_t copy =
+        rule.groups.empty() && !rule.keys_are_persons ? copies[key]++ : 0;
     draws.push_back(UniformOfKey(key + copy, rule.seed));
   }
   std::unordered_map<double, double> classes;  // By the draw of a row or group.
@@ -121,9 +155,20 @@ RowSplit SplitByKeys(absl::Span<const uint64_t> keys,
       !draws.empty() && std::ranges::all_of(draws, is_held_out)
           ? std::ranges::max(draws)
           : 1;
+  const auto is_drawn = [&](double draw) {
+    return draw < spared && is_held_out(draw);
+  };
+  std::set<double> adjusted;
+  if (rule.fewest_of_class > 0) {
+    std::ranges::copy_if(draws, std::inserter(adjusted, adjusted.end()),
+                         is_drawn);
+    AvoidFewOfClass(draws, targets, rule.fewest_of_class, adjusted);
+  }
   RowSplit split;
   for (int64_t row = 0; row < std::ssize(draws); ++row) {
-    const bool held_out = draws[row] < spared && is_held_out(draws[row]);
+    const bool held_out = rule.fewest_of_class > 0
+                              ? adjusted.contains(draws[row])
+                              : is_drawn(draws[row]);
     (held_out ? split.second : split.first).push_back(row);
   }
   return split;

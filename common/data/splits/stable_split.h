@@ -39,6 +39,7 @@ std::vector<uint64_t> KeysOfRows(const Examples<T>& examples);
 // class's share, so one more row can move one other row. A group then belongs
 // to its highest class, so a new row of a group can move several groups. If all
 // rows would be held out, the row or group with the highest hash is not.
+// `rule.fewest_of_class` then moves a few more.
 RowSplit SplitByKeys(absl::Span<const uint64_t> keys,
                      absl::Span<const double> targets, const HeldOutRule& rule);
 

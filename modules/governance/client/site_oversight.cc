@@ -186,9 +186,10 @@ class SiteOversight final : public Oversight {
         PARLEY_ASSIGN_OR_RETURN(holds_, site_.gate_.Commit());
       }
       if (answer.has_summary() && site_.gate_.has_left_out_rare_persons()) {
+        answer.mutable_summary()->set_rare_rows(site_.gate_.rare_rows());
         AddPublicWarnings(
             {PublicWarning(
-                kRareRows, absl::StrCat(site_.gate_.rare_rows()),
+                kRareRows, "",
                 "left out a few rows with rare values, which the model could "
                 "have revealed; they count as incomplete")},
             answer.mutable_summary()->mutable_warnings());

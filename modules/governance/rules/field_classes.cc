@@ -24,7 +24,8 @@ namespace pb = google::protobuf;
 constexpr std::pair<FieldClass, const char*> kFieldClasses[] = {
     {{FieldClass::kHidden, true},
      "limits checkpoints tags site_files wire.inline_bytes data.by_name "
-     "cohort.too_few choice.id choice.name choice.findings"},
+     "cohort.too_few choice.id choice.name choice.findings "
+     "choice.on_own_files"},
     // A plan has no models; each run supplies its own.
     {{FieldClass::kHidden, true}, "study.derive.model study.filter.model"},
     {{FieldClass::kHidden, false}, "model.exported.path model.custom.spec"},

@@ -37,8 +37,11 @@ bool TrainsCandidate(const v1::RunConfig& config) {
   const double held_out = config.data().held_out();
   const bool is_candidate = model.has_trees() ? model.trees().weights().empty()
                                               : config.local().has_lbfgs();
-  return is_candidate && !config.has_describe() && config.start().has_zeros() &&
-         config.local().class_weights().empty() &&
+  // Only a split by content keeps a few rows of a class from being held out.
+  const bool splits_by_position = config.data().has_held_out_by_content() &&
+                                  !config.data().held_out_by_content();
+  return is_candidate && !splits_by_position && !config.has_describe() &&
+         config.start().has_zeros() && config.local().class_weights().empty() &&
          !config.evaluation().only() &&
          (held_out == 0 || held_out == kChoiceHeldOut);
 }
@@ -70,7 +73,8 @@ v1::RunConfig OutcomeRunOf(v1::RunConfig config) {
 }
 
 std::optional<v1::RunConfig> WholeChoiceOf(v1::RunConfig config) {
-  if (!config.has_choice() || config.has_study() || config.privacy().has_dp())
+  if (!config.has_choice() || config.choice().on_own_files() ||
+      config.has_study() || config.privacy().has_dp())
     return std::nullopt;
   v1::Data& data = *config.mutable_data();
   if (DescribesOnlyOutcome(config)) {

@@ -152,6 +152,60 @@ class JoinedChoiceTest(ConsortiumCase):
         said = self.call("parley submit --target kind", code=1)
         self.assertIn("only one or two training rows at all sites", " ".join(said.split()))
 
+    def test_no_held_out_class_has_fewer_than_three_persons(self):
+        # Of six rows, a plain split would hold out one or two at most sites.
+        self.write_rare_values([150, 90, 24], [6, 0, 0])
+        self.begin(pins=True)
+        for seed in range(3):
+            self.submit(f"--target kind --name s{seed} --set seed={seed}")
+            rounds = (self.folder / f"hub/runs/s{seed}-linear-1/metrics.jsonl").read_text()
+            confusion = json.loads(rounds.splitlines()[-1])["held_out"]["confusion"]
+            self.assertIn(sum(confusion[3:6]), (0, 3))
+
+    def test_pinned_sites_need_enough_rows_in_all(self):
+        self.write_rare_values([13, 13, 13], [0, 0, 0])
+        self.begin(pins=True)
+        said = self.call("parley submit --target kind", code=1)
+        self.assertIn("fewer than 50 training rows", " ".join(said.split()))
+
+    def test_a_site_with_few_values_of_a_column_keeps_them_out(self):
+        for site in SITES:
+            draw = random.Random(site)
+            rows = [(f"{draw.gauss(50, 5):.1f}", draw.gauss(0, 1)) for _ in range(100)]
+            if site == SITES[-1]:
+                rows = [("987654.3" if i == 0 else x if i < 5 else "", z)
+                        for i, (x, z) in enumerate(rows)]
+            (self.folder / f"{site}.csv").write_text("income,z,y\n" + "".join(
+                f"{x},{z:.2f},{z + draw.gauss(0, 1):.2f}\n" for x, z in rows))
+        self.begin(pins=True)
+        result, _ = self.submit("--target y")
+        self.assertIn("site west: replaced a few", json.dumps(result["warnings"]))
+        self.assertLess(result["scores"]["linear model"]["rmse"], 1.3)
+
+    def assert_noise_is_not_learned(self, header, row, site_file=""):
+        """Each of 100 persons has four rows in a random order, and a random outcome."""
+        for site in SITES:
+            draw = random.Random(site)
+            persons = [(i, f"{draw.gauss(60, 9):.1f},{draw.gauss(9, 2):.2f},{draw.choice('AB')}")
+                       for i in range(100)] * 4
+            draw.shuffle(persons)
+            (self.folder / f"{site}.csv").write_text(
+                header + "\n" + "".join(row(draw, *person) + "\n" for person in persons))
+        self.begin(site_file, pins=True)
+        result, _ = self.submit("--target y")
+        self.assertEqual(result["model"], "linear")
+        return result["scores"]
+
+    def test_copies_of_a_row_are_held_out_together(self):
+        scores = self.assert_noise_is_not_learned("age,dose,y", lambda draw, i, values: values)
+        self.assertLess(scores["boosted trees"]["accuracy"], 0.7)
+
+    def test_the_rows_of_a_sites_unit_are_held_out_together(self):
+        scores = self.assert_noise_is_not_learned(
+            "fall,pulse,age,dose,y", lambda draw, i, values: f"{i},{draw.randrange(99)},{values}",
+            'unit_column: "fall"\n')
+        self.assertEqual(scores["linear model"]["rows"] % 4, 0)
+
     def test_repeated_visits_are_clustered_by_default(self):
         def row(draw, i):
             level = random.Random(i // 10).gauss(130, 15)

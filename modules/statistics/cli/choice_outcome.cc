@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -9,13 +10,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
-#include "modules/governance/client/gate/person_column.h"
 #include "modules/governance/rules/model_choice.h"
 #include "modules/statistics/cli/description_output.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/cli/starter_plan.h"
-#include "modules/tables/csv/identifier_names.h"
+#include "modules/tables/csv/person_columns.h"
 #include "modules/tables/survey/provenance.h"
 
 namespace parley {
@@ -30,24 +30,19 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
                                            v1::Data& data) {
   ChoiceOutcome outcome;
   std::vector<DataProfile> profiles;
+  std::set<std::string> identifiers;
   PARLEY_ASSIGN_OR_RETURN(const auto files,
                           ReadSiteFiles(sites.files(), data.outcome()));
   for (auto [site, csv] : files) {
     csv.target = data.outcome();
     PARLEY_ASSIGN_OR_RETURN(profiles.emplace_back(), ProfileCsv(csv));
     outcome.rows += profiles.back().rows;
-    if (outcome.persons.empty())
-      outcome.persons = FindRecurringPersons(CsvArgumentOf(csv));
-    if (outcome.persons.empty())
-      outcome.persons = FindTraitOfCopies(CsvArgumentOf(csv));
-    // A numeric target is no feature, but groups the rows like a trait.
-    if (outcome.persons == data.outcome()) outcome.persons_by_trait = true;
-  }
-  const DataProfile& first = profiles.front();
-  for (size_t i = 0; i < first.columns.size(); ++i) {
-    if (first.columns[i].name() != outcome.persons) continue;
-    outcome.persons_by_trait = first.types[i] == ColumnType::kNumber &&
-                               !IsNameOfIdentifier(outcome.persons);
+    PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
+    const PersonColumn persons = FindPersonColumn(csv, layout);
+    if (persons.has_copies) outcome.grouping = "equal rows";
+    if (!persons.index) continue;
+    outcome.grouping = "rows with the same " + layout.names[*persons.index];
+    if (persons.is_identifier) identifiers.insert(layout.names[*persons.index]);
   }
   PARLEY_ASSIGN_OR_RETURN(StarterPlan plan, PlanColumns(std::move(profiles)));
   if (plan.kind == StarterPlan::Kind::kLogistic)
@@ -62,8 +57,7 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
   }
   // An identifier may follow the outcome, but predicts nothing about new rows.
   for (const std::string& name : plan.columns) {
-    if (IsNameOfIdentifier(name) ||
-        (name == outcome.persons && !outcome.persons_by_trait)) {
+    if (IsNameOfIdentifier(name) || identifiers.contains(name)) {
       sites.events().Warn(PrivateWarning(kColumnDropped, name, "column ", name,
                                          " is left out: it is an identifier"));
       continue;

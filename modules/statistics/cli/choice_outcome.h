@@ -16,9 +16,8 @@ struct ChoiceOutcome {
 
   Kind kind = Kind::kNumbers;
   int64_t rows = 0;  // Of all sites.
-  // A column of the files whose rows must be held out together, or empty.
-  std::string persons = {};
-  bool persons_by_trait = false;  // That is a measurement, and stays a feature.
+  // Says which rows of the files are held out together, if any are.
+  std::string grouping = {};
 };
 
 // Reads the sites' files, and limits `config` to the columns that can be

@@ -32,6 +32,13 @@ std::string ScoreText(double x) {
   return x >= 1000 ? absl::StrFormat("%.0f", x) : absl::StrFormat("%.4g", x);
 }
 
+// If only one class has been held out, a perfect accuracy says nothing.
+HeldOutScore UnlessOneClass(HeldOutScore score) {
+  const bool has_one_class = FindValue(score.numbers, "accuracy") == 1 &&
+                             !score.numbers.contains("auc");
+  return has_one_class ? HeldOutScore{} : std::move(score);
+}
+
 // Returns the variance that each column adds to a linear model's outputs.
 std::vector<std::pair<double, std::string>> SpreadByColumn(
     const SourcedModel& source) {
@@ -133,7 +140,7 @@ HeldOutScore ChoiceRun::Score() const {
   if (const Json& best = MemberOrNull(report, "chosen"); !best.is_null()) {
     for (const auto& [name, value] : MemberOrNull(best, "numbers").members())
       add(name, value);
-    return score;
+    return UnlessOneClass(std::move(score));
   }
   const auto add_last = [&add](const std::string& name, const Json& column) {
     if (!column.items().empty()) add(name, column.items().back());
@@ -143,7 +150,7 @@ HeldOutScore ChoiceRun::Score() const {
   for (const auto& [name, column] :
        MemberOrNull(report, "held_out_measures").members())
     add_last(name, column);
-  return score;
+  return UnlessOneClass(std::move(score));
 }
 
 int64_t ChoiceRun::Round() const {

@@ -8,7 +8,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "modules/governance/rules/model_choice.h"
@@ -21,7 +20,6 @@ namespace {
 
 constexpr char kLinearTitle[] = "linear model";
 constexpr char kTreesTitle[] = "boosted trees";
-constexpr char kPersonColumn[] = "held_out_together";
 
 // Fewer rows cannot tell two models apart, and the simpler one is then right.
 constexpr int64_t kFewestRowsForTrees = 100;
@@ -78,9 +76,9 @@ class ModelChooser {
           std::llround(kMoreRounds * static_cast<double>(winner.Round())));
     }
     NoteChoice(takes_trees);
-    if (!outcome_.persons.empty()) {
-      Note("Persons seem to have several rows, so rows with the same ",
-           outcome_.persons, " were held out together.");
+    if (!outcome_.grouping.empty()) {
+      Note("Persons seem to have several rows, so ", outcome_.grouping,
+           " were held out together.");
     }
     NoteScores(takes_trees, linear, trees);
     PARLEY_RETURN_IF_ERROR(CompareSitesAlone(winner, takes_trees));
@@ -153,17 +151,6 @@ class ModelChooser {
   v1::RunConfig WithHeldOutRows(v1::RunConfig config, const char* step) const {
     config.set_name(absl::StrCat(base_.choice().name(), "-", step));
     config.mutable_data()->set_held_out(kChoiceHeldOut);
-    v1::Data& data = *config.mutable_data();
-    if (outcome_.persons_by_trait) {
-      // The column that groups the rows cannot be a feature, or be empty.
-      v1::DerivedColumn& copy = *data.add_derive();
-      copy.set_name(kPersonColumn);
-      copy.set_expression(absl::StrFormat("ifelse(is.na(`%1$s`), 0, `%1$s`)",
-                                          outcome_.persons));
-      data.set_held_out_by_column(kPersonColumn);
-    } else if (!outcome_.persons.empty()) {
-      data.set_held_out_by_column(outcome_.persons);
-    }
     return config;
   }
 
@@ -258,9 +245,7 @@ class ModelChooser {
                   const absl::StatusOr<ChoiceRun>& trees) {
     const HeldOutScore best = (takes_trees ? trees : linear)->Score();
     if (best.empty()) {
-      Note(
-          "It has no score, because too few sites are large enough to hold out "
-          "rows.");
+      Note("It has no score, because the sites can hold out too few rows.");
     } else {
       Note("On ", best.rows,
            " rows that were held out for this, with 95 % intervals:");

@@ -64,6 +64,7 @@ absl::StatusOr<v1::RunConfig> RunToChooseFor(const Flags& flags,
         "use a run file");
   }
   config.mutable_choice()->set_name(config.name());
+  config.mutable_choice()->set_on_own_files(sites.are_files());
   std::random_device random;
   config.mutable_choice()->set_id(uint64_t{random()} << 32 | random());
   return config;

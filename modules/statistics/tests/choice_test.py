@@ -149,6 +149,25 @@ class ChoiceTest(SiteCase):
                       .drop(columns="pulse").sample(frac=1, random_state=1))
         self.assertLess(self.choose("copies")["scores"]["boosted trees"]["accuracy"], 0.7)
 
+    def test_dates_of_events_are_dropped_and_sites_may_spell_the_target_differently(self):
+        def add_dates(frame):
+            days = pd.to_timedelta(np.random.default_rng(1).integers(0, 700, len(frame)), "D")
+            answers = ("Yes", "No") if len(frame) == 60 else ("yes", "no")
+            return frame.assign(admitted=pd.Timestamp("2022-01-01") + days,
+                                birth_date=pd.Timestamp("1960-01-01") + 9 * days,
+                                y=np.where(frame.y == "A", *answers))
+
+        self.generate(8, 2, add_dates)
+        result = self.choose("run")
+        self.assertEqual([column["name"] for column in result["provenance"]["dropped_columns"]],
+                         ["admitted"])
+        self.assertGreater(result["scores"]["west alone"]["auc"], 0.5)
+
+    def test_a_site_with_one_of_three_classes_has_not_exchanged_two(self):
+        labels = {700: [0] * 24 + [1], 240: [1], 60: [1, 2, 2]}
+        self.generate(9, 2, lambda frame: frame.assign(y=np.resize(labels[len(frame)], len(frame))))
+        self.assertNotIn("exchanged", json.dumps(self.choose("run", "--gossip")["warnings"]))
+
     def test_another_answer_than_yes_or_no_gets_the_average_effect(self):
         self.generate(7, 0, lambda frame: frame.assign(
             smoker=np.where(frame.y > 50_050, "yes", "no")))

@@ -232,6 +232,7 @@ class Parser {
     if (!visit)
       row_.resize(options.maker ? made_.size() : layout_.features.size());
     if (options.keys_rows) keys_.emplace(options, layout_);
+    parsed_.targets.keys_are_persons = keys_ && keys_->are_persons();
     parsed_.targets.features = static_cast<int64_t>(row_.size());
     if (layout_.duration) row_.emplace_back();
     row_.resize(row_.size() + layout_.auxiliary.size());

@@ -28,12 +28,22 @@ CsvRowKeys::CsvRowKeys(const CsvOptions& options, const CsvLayout& layout) {
       columns_.emplace_back(i, KeyOfId(name));
     }
   }
+  if (!options.finds_persons || layout.group) return;
+  const std::string unit = NameKey(TableSnapshot::UnitColumn(options.path));
+  for (size_t i = 0; i < layout.file_columns && !unit.empty(); ++i) {
+    if (NameKey(layout.names[i]) == unit) persons_.index = i;
+  }
+  if (!persons_.index) persons_ = FindPersonColumn(options, layout);
 }
 
 uint64_t CsvRowKeys::KeyOf(const CsvRows& rows) const {
   const CsvLayout& layout = rows.layout();
   if (layout.group) {
     return KeyOfId(ComposedText(rows.row().field(*layout.group)));
+  }
+  if (persons_.index && *persons_.index < rows.written().size()) {
+    const absl::string_view person = rows.written()[*persons_.index];
+    if (!IsMissing(person)) return KeyOfId(person);
   }
   return KeyOfValues(rows);
 }

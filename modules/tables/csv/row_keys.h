@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "modules/tables/csv/csv_rows.h"
+#include "modules/tables/csv/person_columns.h"
 
 namespace parley {
 
@@ -22,12 +23,15 @@ class CsvRowKeys {
 
   // Returns the key of the current row.
   uint64_t KeyOf(const CsvRows& rows) const;
-  // The same, as if there were no group column.
+  // Returns whether equal keys mean one person, with CsvOptions::finds_persons.
+  bool are_persons() const { return persons_.index || persons_.has_copies; }
+  // Like KeyOf, as if there were no group column.
   uint64_t KeyOfValues(const CsvRows& rows) const;
 
  private:
   // The index of each column that counts, and the hash of its name.
   std::vector<std::pair<size_t, uint64_t>> columns_;
+  PersonColumn persons_;
 };
 
 // Returns a hash of all of the current row's fields as the file writes them,

@@ -61,6 +61,11 @@ std::shared_ptr<const TableSnapshot::CellEdits> TableSnapshot::Edits(
                                                        : nullptr;
 }
 
+std::string TableSnapshot::UnitColumn(const std::string& path) {
+  return Current() != nullptr && Current()->IsOf(path) ? Current()->unit_column_
+                                                       : "";
+}
+
 TableSnapshot::RowTest TableSnapshot::LeftOut(const std::string& path) {
   return Current() != nullptr && Current()->IsOf(path) ? Current()->left_out_
                                                        : nullptr;

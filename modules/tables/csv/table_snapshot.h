@@ -49,6 +49,8 @@ class TableSnapshot {
   void Edit(std::shared_ptr<const CellEdits> edits) {
     edits_ = std::move(edits);
   }
+  // Names the column by which the site identifies persons. It may be empty.
+  void SetUnitColumn(std::string name) { unit_column_ = std::move(name); }
   bool has_edits() const { return edits_ != nullptr; }
   void FreeMemory() {
     bytes_.reset();
@@ -60,12 +62,13 @@ class TableSnapshot {
       const std::string& path, const TableLocation& table);
   static RowTest LeftOut(const std::string& path);
   static std::shared_ptr<const CellEdits> Edits(const std::string& path);
+  static std::string UnitColumn(const std::string& path);
 
  private:
   static TableSnapshot*& Current();
   bool IsOf(const std::string& path) const;
 
-  std::string path_, version_;
+  std::string path_, version_, unit_column_;
   TableLocation table_;
   std::shared_ptr<const std::string> bytes_;
   RowTest left_out_;

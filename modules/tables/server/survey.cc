@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
@@ -60,17 +59,6 @@ absl::Status AddLackingColumns(const v1::Data& data,
     gap.set_rows(gap.left_out() && gap.variables().empty());
   }
   return CheckAnyIsPooled(gaps, std::ssize(summaries));
-}
-
-// Returns the number of rows that a site has left out for their rarity. It is
-// the subject of its warning, and is removed so that the sites' warnings merge.
-int64_t TakeRareRows(Warnings& warnings) {
-  const auto rare = std::ranges::find(warnings, kRareRows, &Warning::code);
-  int32_t rows = 0;
-  if (rare == warnings.end() ||
-      !absl::SimpleAtoi(std::exchange(rare->subject, ""), &rows))
-    return 0;
-  return std::max(rows, 0);
 }
 
 absl::Status CheckRareRows(const Warnings& warnings, int64_t rows,
@@ -147,7 +135,8 @@ class Survey final : public Inquiry {
       ParseSummary(answer, summaries_.back().summary);
       site_warnings_[name] =
           WarningsOfSite(summaries_.back().summary.warnings());
-      rare_rows_ += TakeRareRows(site_warnings_[name]);
+      rare_rows_ += std::clamp<int64_t>(summaries_.back().summary.rare_rows(),
+                                        0, INT32_MAX);
     }
     answered_ = 0;
     if (config_.local().newton().lacking() != 0) {

@@ -12,9 +12,6 @@
 
 namespace parley {
 
-// The weights of a class with fewer rows would show these persons' values.
-inline constexpr int64_t kFewestOfClass = 3;
-
 // `columns` are those that need statistics.
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
     const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns);

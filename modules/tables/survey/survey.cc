@@ -32,7 +32,6 @@
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/response.h"
-#include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
 
@@ -186,7 +185,7 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
        .response = ResponseColumns(config, layout),
        .keeps_values = site != nullptr &&
                        (site->compares() || site->options().max_leverage < 1),
-       .skips_counters = config.has_choice()});
+       .skips_sequences = config.has_choice()});
   const bool counts_classes = PoolsModel(config) && layout.target &&
                               TargetKindOf(config.model()) != TargetKind::kReal;
   std::map<std::string, int64_t> label_rows;
@@ -205,7 +204,8 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
   if (site != nullptr)
     PARLEY_RETURN_IF_ERROR(DeclareSummary(table, training, *site, summary));
   for (const auto& [label, count] : label_rows)
-    (*summary.mutable_label_rows())[label] = std::min(count, kFewestOfClass);
+    (*summary.mutable_label_rows())[label] =
+        std::min<int64_t>(count, kFewestOfClass);
   summary.set_relies_on_pool(site != nullptr && site->options().pools_model);
   std::sort(summary.mutable_column()->pointer_begin(),
             summary.mutable_column()->pointer_end(),
@@ -230,8 +230,7 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
     return SummarizeRows(csv, config, {}, site);
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadCsvTargets(csv));
-  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
-                          SplitOwn(data, targets, config.seed()));
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split, SplitOwn(config, targets));
   if (data.has_prepare()) return SummarizeRows(csv, config, split.first, site);
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
   summary.set_rows(trains_on_all ? std::ssize(targets.values)
@@ -290,8 +289,7 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
     targets.row_keys = KeysOfRows(rows);
   }
   summary.set_rows(static_cast<int64_t>(targets.values.size()));
-  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
-                          SplitOwn(config.data(), targets, config.seed()));
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split, SplitOwn(config, targets));
   SummarizeTargets(targets, std::ssize(split.first), config.model(), &summary);
   return summary;
 }
@@ -351,6 +349,7 @@ absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
     csv->by_name = true;
     csv->group = config.data().held_out_by_column();
     csv->keys_rows = SplitsByContent(config.data());
+    csv->finds_persons = config.has_choice();
     csv->unit = config.privacy().dp().unit_column();
     csv->maker = NoFeatures();
     ReadOutcomes(config, *csv);

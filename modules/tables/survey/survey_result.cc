@@ -22,7 +22,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
-#include "modules/tables/csv/identifier_names.h"
+#include "modules/tables/csv/person_columns.h"
 #include "modules/tables/prepare/declared.h"
 #include "modules/tables/prepare/formula_columns.h"
 #include "modules/tables/prepare/formula_design.h"
@@ -425,7 +425,7 @@ absl::StatusOr<SurveyNotes> StateColumns(
     } else if (config->has_choice() && !fitted.dropped.empty() &&
                !fitted.is_text) {
       fitted.Drop(way.name(),
-                  "it only numbers the rows, or has too few values");
+                  "it has only row numbers or dates, or too few values");
     }
     if (formula) {
       PARLEY_RETURN_IF_ERROR(formula->Finish(way, fitted));

@@ -3,10 +3,21 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "common/base/status_macros.h"
 #include "modules/tables/survey/survey_result.h"
 
 namespace parley {
+namespace {
+
+bool IsNameOfBirthDate(const std::string& name) {
+  const std::string lower = absl::AsciiStrToLower(name);
+  return lower == "dob" || absl::StrContains(lower, "birth") ||
+         absl::StrContains(lower, "born");
+}
+
+}  // namespace
 
 v1::Prepare AutomaticPreparation(int64_t min_rows) {
   v1::Prepare prepare;
@@ -19,7 +30,7 @@ TableSummarizer::TableSummarizer(const CsvLayout& layout,
                                  const v1::Prepare& prepare,
                                  const Options& options)
     : keeps_values_(options.keeps_values),
-      skips_counters_(options.skips_counters) {
+      skips_sequences_(options.skips_sequences) {
   // It is 0 for a data.train without data.prepare.
   const int64_t min_rows = std::max<int64_t>(prepare.min_rows(), 1);
   for (size_t i = 0; i < layout.features.size(); ++i) {
@@ -40,10 +51,11 @@ void TableSummarizer::Add(const TableRow& row) {
   ++rows_;
   const auto add = [this](Column& column, const TableCell& cell) {
     const double x = column.summarizer.Add(cell);
-    if (skips_counters_) {
+    if (skips_sequences_) {
       const bool counts =
           x > column.counter && x == std::floor(x) && cell.IsPlainNumber();
       column.counter = counts ? x : NAN;
+      column.has_dates |= cell.content() == TableCell::Kind::kDate;
     }
     if (keeps_values_) column.values.push_back(x);
   };
@@ -62,13 +74,15 @@ absl::StatusOr<v1::DataSummary> TableSummarizer::Finish() {
   for (Column& column : features_) {
     PARLEY_ASSIGN_OR_RETURN(*summary.add_column(),
                             std::move(column.summarizer).Finish());
+    v1::ColumnSummary& last = *summary.mutable_column()->rbegin();
+    const std::string name = last.name();
     constexpr int64_t kFewestCounted = 8;  // Fewer may rise by chance.
-    if (!std::isfinite(column.counter) || rows_ < kFewestCounted) continue;
-    v1::ColumnSummary& counter = *summary.mutable_column()->rbegin();
-    const std::string name = counter.name();
-    counter.Clear();
-    counter.set_name(name);
-    counter.set_missing(rows_);
+    const bool counts =
+        std::isfinite(column.counter) && rows_ >= kFewestCounted;
+    if (!counts && !(column.has_dates && !IsNameOfBirthDate(name))) continue;
+    last.Clear();
+    last.set_name(name);
+    last.set_missing(rows_);
   }
   for (Column& column : response_) {
     // Labels that look like unclear dates are valid, but have no statistics.

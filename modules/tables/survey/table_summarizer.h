@@ -27,8 +27,9 @@ class TableSummarizer {
     std::vector<std::string> names = {};
     std::vector<size_t> response = {};  // As from ResponseColumns.
     bool keeps_values = false;
-    // Whether a feature that only numbers the rows counts as missing.
-    bool skips_counters = false;
+    // Whether a feature counts as missing if it numbers the rows, or has dates
+    // other than of birth. New rows lie beyond the range of such a column.
+    bool skips_sequences = false;
   };
   struct Column {
     size_t place;  // In a row.
@@ -37,6 +38,7 @@ class TableSummarizer {
     std::vector<double> values = {};
     // The last value while all are whole numbers that rise, and then NaN.
     double counter = -INFINITY;
+    bool has_dates = false;
   };
 
   // It skips the features that `prepare` does not use.
@@ -54,7 +56,7 @@ class TableSummarizer {
 
  private:
   const bool keeps_values_;
-  const bool skips_counters_;
+  const bool skips_sequences_;
   std::deque<Column> features_, response_;
   int64_t rows_ = 0;
 };

@@ -118,7 +118,8 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Warning", "code subject text is_public", kOpen},
       {"DataSummary", "column", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
-      {"DataSummary", "response label_levels flow label_rows relies_on_pool",
+      {"DataSummary",
+       "response label_levels flow label_rows relies_on_pool rare_rows",
        kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},

@@ -226,6 +226,7 @@ absl::Status Gate::ApplyChoice(RowReader reader) {
   accepted_.clear();
   snapshot_.LeaveOut(nullptr);
   snapshot_.Edit(nullptr);
+  snapshot_.SetUnitColumn(rules_.unit_column);
   SmallDifferences found = decisions_.differences;
   std::erase_if(found, [this](const v1::SmallDifference& one) {
     return one.dataset() != config_.data().dataset();

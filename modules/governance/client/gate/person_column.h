@@ -12,10 +12,6 @@ namespace parley {
 // count, and those that the site has confirmed do not.
 std::string FindRecurringPersons(const std::string& spec);
 
-// Returns a column with many values if far more rows are exact copies of others
-// than chance explains, and otherwise "". It can keep the copies together.
-std::string FindTraitOfCopies(const std::string& spec);
-
 }  // namespace parley
 
 #endif  // PARLEY_MODULES_GOVERNANCE_CLIENT_GATE_PERSON_COLUMN_H_

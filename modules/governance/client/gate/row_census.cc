@@ -78,8 +78,7 @@ absl::Status SplitCensus(const std::string& spec, const v1::RunConfig& config,
                           SurveyedSource(spec, config));
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
   if (targets.values.size() != census.persons.size()) return RowsChangedError();
-  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
-                          SplitOwn(config.data(), targets, config.seed()));
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split, SplitOwn(config, targets));
   for (const int64_t row : split.second) census.trains[row] = false;
   if (std::min(census.PersonsIn(census.trains),
                census.PersonsIn(census.HeldOut())) < rules.min_persons) {

@@ -1,0 +1,186 @@
+#include "modules/tables/csv/person_columns.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/strip.h"
+#include "common/data/csv/csv_number.h"
+#include "common/wire/checksum.h"
+#include "modules/tables/csv/data_records.h"
+
+namespace parley {
+namespace {
+
+// A column with fewer values has groups, such as patients and controls.
+constexpr size_t kFewestPersons = 10;
+// Codes of diagnoses and procedures have fewer digits.
+constexpr int kFewestDigitsOfId = 5;
+// Only identifiers are read to the end of the file.
+constexpr int64_t kMostCountedRows = 5000;
+// A column with so many values, of which none is common, tells persons apart.
+constexpr size_t kFewestTraitValues = 20;
+constexpr double kMostAgreement = 0.1;
+constexpr int kFewestTraits = 3;
+
+bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
+  if (absl::StartsWithIgnoreCase(name, "zip") ||
+      absl::StartsWithIgnoreCase(name, "post"))
+    return false;
+  return !field.empty() && absl::ascii_isalpha(field[0]) &&
+         std::search_n(field.begin(), field.end(), kFewestDigitsOfId, true,
+                       [](char c, bool) { return absl::ascii_isdigit(c); }) !=
+             field.end();
+}
+
+struct ColumnCounts {
+  void Add(absl::string_view field) {
+    if (may_be_identifier && IsMissing(field)) return;
+    const uint64_t value = Checksum(field);
+    ++rows;
+    ++rows_by_value[value];
+    repeats += std::exchange(last_value, value) == value;
+  }
+
+  // Returns the chance that any two rows have the same value.
+  double Agreement() const {
+    int64_t pairs = 0;
+    for (const auto& [value, count] : rows_by_value) pairs += count * count;
+    return static_cast<double>(pairs) / std::max(rows * rows, 1.0);
+  }
+
+  // A few duplicates do not make a group of min_rows rows much smaller.
+  bool IsRecurringIdentifier() const {
+    return may_be_identifier && rows_by_value.size() >= kFewestPersons &&
+           static_cast<double>(rows_by_value.size()) < 0.9 * rows;
+  }
+
+  // A person's trait, such as the age, is the same from one visit to the next.
+  bool IsTrait() const {
+    // Sorting by a column gives no more runs of equal values than values.
+    const bool is_sorted =
+        rows_by_value.size() < kFewestTraitValues &&
+        rows - repeats < 2 * static_cast<double>(rows_by_value.size());
+    const double chance = Agreement();
+    return !is_sorted && repeats > rows * (chance + 0.45 * (1 - chance));
+  }
+
+  bool IsDetailed() const {
+    return rows_by_value.size() >= kFewestTraitValues &&
+           Agreement() < kMostAgreement;
+  }
+
+  bool may_be_identifier = false;
+  absl::flat_hash_map<uint64_t, int64_t> rows_by_value;
+  double rows = 0;
+  double repeats = 0;  // Rows with the value of the row before.
+  uint64_t last_value = 0;
+};
+
+struct TableCounts {
+  // Returns the trait with the most values, if the rows are visits.
+  std::optional<size_t> FindTrait() const {
+    int traits = 0;
+    std::vector<size_t> detailed;
+    for (size_t i = 0; i < columns.size(); ++i) {
+      if (!columns[i].IsTrait()) continue;
+      ++traits;
+      if (columns[i].IsDetailed()) detailed.push_back(i);
+    }
+    if (traits < kFewestTraits || detailed.size() < 2) return std::nullopt;
+    return std::ranges::max(detailed, {}, [this](size_t i) {
+      return columns[i].rows_by_value.size();
+    });
+  }
+
+  bool HasCopies() const {
+    const auto rows = static_cast<double>(sampled_rows);
+    // If the columns were independent, this share of the rows would be copies.
+    double by_chance = rows / 2;
+    for (const ColumnCounts& column : columns) by_chance *= column.Agreement();
+    return rows - static_cast<double>(different_rows.size()) >
+               (0.05 + 2 * by_chance) * rows &&
+           std::ranges::any_of(columns, &ColumnCounts::IsDetailed);
+  }
+
+  std::vector<ColumnCounts> columns;
+  int64_t sampled_rows = 0;
+  absl::flat_hash_set<uint64_t> different_rows;
+};
+
+TableCounts CountValues(const CsvOptions& options, const CsvLayout& layout) {
+  TableCounts table;
+  absl::StatusOr<DataRecords> records = DataRecords::Open(options, layout);
+  if (!records.ok()) return table;
+  table.columns.resize(layout.file_columns);
+  bool has_identifier = false;
+  while ((has_identifier || table.sampled_rows < kMostCountedRows) &&
+         records->Next().value_or(false)) {
+    const std::vector<absl::string_view>& fields = records->current().fields();
+    const bool samples = table.sampled_rows < kMostCountedRows;
+    uint64_t key = 0;
+    for (size_t i = 0; i < std::min(fields.size(), table.columns.size()); ++i) {
+      ColumnCounts& column = table.columns[i];
+      if (table.sampled_rows == 0) {
+        column.may_be_identifier =
+            IsNameOfIdentifier(layout.names[i]) ||
+            LooksLikeIdentifier(layout.names[i], fields[i]);
+        has_identifier |= column.may_be_identifier;
+      }
+      if (samples || column.may_be_identifier) column.Add(fields[i]);
+      key = 31 * key + column.last_value;
+    }
+    if (!samples) continue;
+    ++table.sampled_rows;
+    table.different_rows.insert(key);
+  }
+  return table;
+}
+
+}  // namespace
+
+bool IsNameOfIdentifier(std::string name) {
+  std::erase_if(name, [](char c) { return !absl::ascii_isalnum(c); });
+  absl::AsciiStrToLower(&name);
+  constexpr absl::string_view kWhole[] = {"id", "pid", "mrn", "ssn",
+                                          "nhsnumber"};
+  constexpr absl::string_view kPersons[] = {"patient",     "pat",   "person",
+                                            "subject",     "subj",  "usubj",
+                                            "participant", "member"};
+  constexpr absl::string_view kEndings[] = {"",   "id",  "no",
+                                            "nr", "num", "number"};
+  return absl::c_linear_search(kWhole, name) ||
+         absl::c_any_of(kPersons, [&](absl::string_view person) {
+           absl::string_view rest = name;
+           return absl::ConsumePrefix(&rest, person) &&
+                  absl::c_linear_search(kEndings, rest);
+         });
+}
+
+PersonColumn FindPersonColumn(
+    const CsvOptions& options, const CsvLayout& layout,
+    const std::function<bool(const std::string& name)>& may_be) {
+  const auto is_allowed = [&](size_t i) {
+    return may_be == nullptr || may_be(layout.names[i]);
+  };
+  const TableCounts table = CountValues(options, layout);
+  for (size_t i = 0; i < table.columns.size(); ++i) {
+    if (table.columns[i].IsRecurringIdentifier() && is_allowed(i))
+      return {.index = i, .is_identifier = true};
+  }
+  const std::optional<size_t> trait = table.FindTrait();
+  if (trait && is_allowed(*trait)) {
+    return {.index = trait,
+            .has_unique_ids = std::ranges::any_of(
+                table.columns, &ColumnCounts::may_be_identifier)};
+  }
+  return {.has_copies = table.HasCopies()};
+}
+
+}  // namespace parley
