@@ -35,6 +35,8 @@ class RowWeigher {
   // peers that have joined.
   bool IsReady(absl::Time now) const;
   absl::Time WakeAt(absl::Time now) const;
+  // Until then, the others lack this peer's rows and wait for them.
+  bool has_trained() const { return trainings_ > 0; }
   // Returns the effect that weighs it, if one is needed. Requires IsReady.
   // Returns an error if this peer's changes keep being outliers.
   absl::StatusOr<std::optional<gossip_effect::Weigh>> Weigh();

@@ -506,6 +506,18 @@ TEST(GossipResume, OthersKeepTheCutOfAPeerThatCannotSave) {
   ExpectUndisturbed(Complete(*run), expected);
 }
 
+TEST(GossipResume, ManyFailedCheckpointsInSecondsDoNotLoseTheCut) {
+  const Reference& expected = ReferenceOf(kLong);
+  const auto run = Launch(kLong, {"checkpoints.every=1"});
+  ASSERT_TRUE(RunToRound(*run, 3));
+  run->disk().Fail(run->site("west").state_folder + "/gossip-", ENOSPC);
+  ASSERT_TRUE(RunToRound(*run, 29));
+  run->CrashSite("east", Crash::kKill);
+  StartPeer(*run, "east");
+  run->disk().Fail("", 0);
+  ExpectUndisturbed(Complete(*run), expected);
+}
+
 // The peer has taken part in the final average.
 bool CrashBeforeSavingTheModel(Federation& run, const std::string& peer) {
   const std::string file = run.site(peer).model_file;

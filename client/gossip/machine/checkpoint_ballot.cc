@@ -11,9 +11,9 @@ namespace parley::gossip_parts {
 namespace {
 
 constexpr int64_t kMaxSlack = 1 << 16;
-// If a peer fails to save more often in a row, the others no longer keep their
-// old checkpoints for it, since a crash of all would cost ever more rounds.
-constexpr int kMaxFailures = 4;
+// If a peer fails to save for longer, the others no longer keep their old
+// checkpoints for it, since a crash of all would cost ever more rounds.
+constexpr absl::Duration kLongestFailure = absl::Minutes(10);
 
 int CountVoters(const v1::PeerBallot& ballot) {
   int count = 0;
@@ -51,9 +51,14 @@ void CheckpointBallot::OnRoundEnded(bool savable) {
 
 void CheckpointBallot::OnSaved(const gossip_event::Saved& saved) {
   saved_ = saved.round;
-  failures_ = saved.failed ? failures_ + 1 : 0;
-  if (!saved.failed) return pace_.OnSaved(saved);
-  if (failures_ <= kMaxFailures && saving_ == saved.round) saving_ = 0;
+  if (!saved.failed) {
+    failing_since_ = absl::InfiniteFuture();
+    return pace_.OnSaved(saved);
+  }
+  failing_since_ = std::min(failing_since_, context_.now);
+  if (context_.now <= failing_since_ + kLongestFailure &&
+      saving_ == saved.round)
+    saving_ = 0;
 }
 
 void CheckpointBallot::OnBallot(const v1::PeerBallot& received) {

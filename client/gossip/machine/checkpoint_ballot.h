@@ -65,7 +65,7 @@ class CheckpointBallot {
   int64_t ended_ = 0;   // The latest round that this process has ended.
   int64_t saving_ = 0;  // The latest for which it has emitted Save.
   int64_t saved_ = 0;   // The latest that needs nothing more.
-  int failures_ = 0;    // Of the latest saves, in a row.
+  absl::Time failing_since_ = absl::InfiniteFuture();  // No save has succeeded.
   // The rounds since the previous proposal, to estimate their duration.
   absl::Time measured_since_ = absl::InfiniteFuture();
   int64_t measured_rounds_ = 0;

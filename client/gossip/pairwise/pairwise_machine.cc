@@ -233,7 +233,9 @@ void PairwiseMachine::BeginNextStep() {
       links_.SendPairing(peer, v1::PeerPairing::DONE);
     return;
   }
-  if (HasTooFewPeers() || lead_.IsAhead()) return;
+  // After a restart, the slow neighbours cannot finish a step before this peer
+  // has begun one.
+  if (HasTooFewPeers() || (weigher_.has_trained() && lead_.IsAhead())) return;
   between_steps_ = trained_ = false;
   context_.Emit(gossip_effect::Train{step_});
   if (const std::optional<int> peer = DrawNeighbour()) exchange_.Want(*peer);

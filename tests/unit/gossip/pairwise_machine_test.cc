@@ -221,5 +221,23 @@ TEST_F(PairwiseTest, WaitsForWhatItGaveUpToBePrepared) {
   EXPECT_EQ(ReadyFor(kFromA + 2), 2);
 }
 
+// The neighbours cannot finish a step until they know this peer's rows.
+TEST_F(PairwiseTest, AResumedPeerTrainsOnceHoweverFarItIsAhead) {
+  options_.weights = GossipMachineOptions::RowWeights::kMean;
+  options_.rounds = 30;
+  options_.first_round = 10;
+  options_.resumes = true;
+  machine_ =
+      std::make_unique<PairwiseMachine>(options_, plan_, 1, Rng(1, "jitter"));
+  Step(in::Started{});
+  Step(in::Accepted{kFromA, ""});
+  for (const int peer : {0, 2}) {
+    v1::PeerHello hello = HelloOf(peer);
+    hello.set_round(3);
+    HearHello(peer == 0 ? kFromA : to2_, hello);
+  }
+  EXPECT_TRUE(Has<out::Train>());
+}
+
 }  // namespace
 }  // namespace parley::pairwise_machine_test
