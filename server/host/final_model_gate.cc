@@ -21,15 +21,20 @@ absl::Status FinalModelGate::Check(const std::string& folder,
                                    const std::string* site, v1::RunFile file) {
   const auto text = ReadWhole(absl::StrCat(folder, "/", kStatusFile));
   const auto status = text.ok() ? ReadStatusJson(*text) : text.status();
-  if (!status.ok() || status->state() != v1::FINISHED) {
-    return NoFinalModel();
-  }
-  if (site == nullptr) return absl::OkStatus();
+  if (!status.ok()) return NoFinalModel();
+  const bool is_stopped = status->state() == v1::STOPPED;
+  if (status->state() != v1::FINISHED && !is_stopped) return NoFinalModel();
+  if (site == nullptr && !is_stopped) return absl::OkStatus();
   if (key_ != folder + *text) {
     key_.clear();
-    PARLEY_RETURN_IF_ERROR(ReadRun(folder));
+    const absl::Status read = ReadRun(folder);
+    if (!read.ok()) return is_stopped ? NoFinalModel() : read;
     key_ = folder + *text;
   }
+  // The peers that saw the stop have saved their average, so one that missed it
+  // must get the same.
+  if (is_stopped && !gossips_) return NoFinalModel();
+  if (site == nullptr) return absl::OkStatus();
   // Clients choose their own labels, so only the name can exclude one.
   const bool is_member = file == v1::RUN_FILE_FINAL_MODEL &&
                          cohort_.check_in_seconds() > 0 &&
@@ -49,6 +54,7 @@ absl::Status FinalModelGate::Check(const std::string& folder,
 absl::Status FinalModelGate::ReadRun(const std::string& folder) {
   sites_.clear();
   cohort_.Clear();
+  gossips_ = false;
   withheld_ = true;  // Unless the journal has the run's configuration.
   v1::JournalRecord record;
   const auto take = [&](absl::string_view bytes) {
@@ -57,6 +63,7 @@ absl::Status FinalModelGate::ReadRun(const std::string& folder) {
     }
     if (record.has_run_opened()) {
       cohort_ = CohortWithinStudy(record.run_opened().config());
+      gossips_ = record.run_opened().config().has_gossip();
       withheld_ =
           record.run_opened().config().checkpoints().withhold_final_model();
     }

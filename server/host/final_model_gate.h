@@ -31,6 +31,7 @@ class FinalModelGate {
   // its folder and its final status, which changes if it is resumed.
   std::string key_;
   bool withheld_ = false;
+  bool gossips_ = false;
   v1::Cohort cohort_;
   absl::flat_hash_set<std::string> sites_;
 };

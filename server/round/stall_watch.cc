@@ -16,6 +16,9 @@ constexpr absl::Duration kLongestBreak = absl::Minutes(10);
 // Longer than a round takes to continue without its failing clients.
 constexpr absl::Duration kDivergedPatience = absl::Minutes(2);
 
+// The same model and rows diverge again, unless the training is random.
+constexpr int kDivergedTries = 3;
+
 // Every device that is in use checks in within this time.
 constexpr absl::Duration kFleetDay = absl::Hours(24);
 // The additional wait for known devices that could fill a stalled round.
@@ -99,6 +102,28 @@ bool StallWatch::Diverged() const {
              : 2 * failing > phase->spec().members.size();
 }
 
+bool StallWatch::NeededSiteDiverges() const {
+  const Phase* const phase = flow_.running();
+  if (phase == nullptr || !NeedsItsSites(context_.options.config) ||
+      phase->tasks().last_cause() != v1::Cause::DIVERGED) {
+    return false;
+  }
+  return absl::c_any_of(
+      context_.pool.Sorted(), [this](const std::string& name) {
+        const Client* const client = context_.registry.Find(name);
+        return client != nullptr && client->failures >= kDivergedTries;
+      });
+}
+
+step::End StallWatch::EndOfDivergence() const {
+  return {v1::FAILED,
+          absl::StrCat("round ", flow_.round(),
+                       ": too many clients failed repeatedly; last error: ",
+                       flow_.running()->tasks().last_failure(),
+                       HowToResume(context_, flow_.round())),
+          v1::Cause::DIVERGED};
+}
+
 std::optional<step::End> StallWatch::Look() {
   if (flow_.ending()) return std::nullopt;
   if (FleetIsSpent()) {
@@ -106,6 +131,7 @@ std::optional<step::End> StallWatch::Look() {
         v1::FINISHED,
         NoBudgetFor(flow_.round(), context_.fleet->devices.limit())};
   }
+  if (NeededSiteDiverges()) return EndOfDivergence();
   if (!Stalled()) return std::nullopt;
   const absl::Time now = context_.out.now;
   const bool same_round = std::exchange(round_, flow_.round()) == flow_.round();
@@ -113,15 +139,7 @@ std::optional<step::End> StallWatch::Look() {
     since_ = now;
   }
   const Misfits& misfits = context_.registry.misfits();
-  if (now >= since_ + kDivergedPatience && Diverged()) {
-    return step::End{
-        v1::FAILED,
-        absl::StrCat("round ", flow_.round(),
-                     ": too many clients failed repeatedly; last error: ",
-                     flow_.running()->tasks().last_failure(),
-                     HowToResume(context_, flow_.round())),
-        v1::Cause::DIVERGED};
-  }
+  if (now >= since_ + kDivergedPatience && Diverged()) return EndOfDivergence();
   absl::Duration patience = misfits.patience();
   if (now < since_ + patience) return std::nullopt;
   if (context_.fleet && CountUsable() - std::ssize(context_.fleet->barred) >=

@@ -39,6 +39,10 @@ class StallWatch {
   // Returns whether the clients fail because of the model, which will not
   // change.
   bool Diverged() const;
+  // Returns whether that keeps happening in a run that cannot go on without
+  // any of its sites, so that there is nothing to wait for.
+  bool NeededSiteDiverges() const;
+  step::End EndOfDivergence() const;
 
   RoundContext& context_;
   const RoundFlow& flow_;
