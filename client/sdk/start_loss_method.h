@@ -11,11 +11,14 @@
 #include "client/sdk/local_method.h"
 #include "common/base/status_macros.h"
 #include "common/model/start_loss.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 
 // Trains by another method, which it owns, and adds the metric kStartLoss. That
-// takes one forward pass over the training rows. Thread-compatible.
+// takes one forward pass over the training rows. If the only such round is the
+// first, the metric would describe the untrained model. It then fails instead
+// if training has diverged. Thread-compatible.
 template <typename T>
 class StartLossMethod final : public LocalMethod<T> {
  public:
@@ -34,6 +37,21 @@ class StartLossMethod final : public LocalMethod<T> {
     if (only_round_ > 0 && task.round != only_round_) {
       return method_->Train(task, w);
     }
+    PARLEY_ASSIGN_OR_RETURN(const double before, LossOf(task, w));
+    PARLEY_ASSIGN_OR_RETURN(TrainResult result, method_->Train(task, w));
+    if (only_round_ != 1) {
+      result.metrics[kStartLoss] = before;
+      return result;
+    }
+    PARLEY_ASSIGN_OR_RETURN(const double after, LossOf(task, w));
+    // A model that fits almost perfectly may double its loss by chance.
+    if (after <= 2 * before + 0.1) return result;
+    return DivergedError(
+        "its steps have more than doubled the loss; try a smaller step size");
+  }
+
+ private:
+  absl::StatusOr<double> LossOf(const TrainTask& task, absl::Span<T> w) const {
     const std::vector<double> weights = ClassWeightsIn(task, class_weights_);
     const std::vector<T> class_weights(weights.begin(), weights.end());
     constexpr int64_t kRowsAtOnce = 1024;
@@ -50,12 +68,9 @@ class StartLossMethod final : public LocalMethod<T> {
       sums.Add(model_->Evaluate(w, batch, workspace));
       PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
     }
-    PARLEY_ASSIGN_OR_RETURN(TrainResult result, method_->Train(task, w));
-    result.metrics[kStartLoss] = sums.loss / sums.LossWeight();
-    return result;
+    return sums.loss / sums.LossWeight();
   }
 
- private:
   const std::shared_ptr<const Model<T>> model_;
   const Dataset<T> train_;
   const std::vector<double> class_weights_;

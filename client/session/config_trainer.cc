@@ -244,6 +244,12 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
       config.stop().rounds() > 1) {
     options.start_loss_round = config.stop().rounds();
   }
+  // The coordinator cannot see a loss grow in a single round.
+  if (config.stop().rounds() == 1 && !config.data().has_train() &&
+      !config.has_personal() && !config.privacy().has_dp() &&
+      !config.local().has_lbfgs() && !config.has_faults()) {
+    options.start_loss_round = 1;
+  }
   options.corrected = config.aggregation().has_scaffold();
   options.evaluate_on_train =
       config.evaluation().only() && config.data().held_out() == 0;

@@ -143,6 +143,14 @@ bool DivergenceWatch::HasDoubled() const {
   });
 }
 
+bool DivergenceWatch::HasTripledAtOnce() const {
+  const auto training = losses_.find(kTrainingLoss);
+  if (training == losses_.end()) return false;
+  const Loss& loss = training->second;
+  return !loss.negative && loss.latest.size() <= 3 &&
+         loss.latest.back() > 3 * loss.first;
+}
+
 bool DivergenceWatch::HasWorsened() const {
   const auto training = losses_.find(kTrainingLoss);
   if (training == losses_.end()) return false;

@@ -40,6 +40,10 @@ class DivergenceWatch {
   // in the latest rounds, so that training has only made the model worse.
   bool HasWorsened() const;
 
+  // Returns whether the training loss has tripled in a run of two or three
+  // rounds, which is too short for the other signs.
+  bool HasTripledAtOnce() const;
+
  private:
   struct Loss {
     double first = 0;

@@ -258,8 +258,16 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   const double guess = std::log(static_cast<double>(classes_));
   const bool is_huge = has_cross_entropy_ && classes_ >= 2 && round_ >= 2 &&
                        train_loss_.value_or(0) > kHugeLoss * guess;
+  const auto mostly_left_out = std::ranges::find_if(
+      outliers_,
+      [this](const auto& site) { return 2 * site.second >= round_; });
   if (divergence_.HasDiverged()) {
     status.set_detail(divergence_.Verdict().value_or(""));
+  } else if (site_rounds_ && round_ <= 3 && divergence_.HasTripledAtOnce()) {
+    // Only a run that asks the same sites in each round has comparable losses.
+    status.set_detail(
+        "training has diverged: its loss has more than tripled; try a smaller "
+        "step size");
   } else if (is_huge) {
     status.set_detail(absl::StrFormat(
         "training has diverged: its loss is %.4g, but equal class "
@@ -271,6 +279,14 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
         "training has diverged: its loss has risen, and the model is worse "
         "than a constant predictor: ",
         CompareWithConstant(), "; try a smaller step size"));
+  } else if (site_rounds_ && mostly_left_out != outliers_.end()) {
+    status.set_detail(absl::StrCat(
+        "the model lacks the rows of ", mostly_left_out->first,
+        ", whose update was far larger than all others in at least half of the "
+        "rounds; check the scale of its data, or try a smaller step size"));
+    status.set_state(v1::FAILED);
+    status.mutable_cause()->set_code(v1::Cause::OUTLIER);
+    return;
   } else {
     return;
   }

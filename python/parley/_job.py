@@ -34,7 +34,7 @@ class Cancelled(Exception):
 
 
 class DivergenceError(ValueError):
-    """Training has produced numbers that are not finite."""
+    """Training has produced numbers that are not finite, or a loss that is far too high."""
 
 
 class NoRows(Exception):

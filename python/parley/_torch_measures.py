@@ -42,13 +42,14 @@ class Meter:
         labelled: The rows that have a target. Of graphs, these are the labelled nodes.
         examples: The labelled rows, or for a loss over classes the targets that count.
         has_graphs: Whether a batch was a graph.
+        classes: Those of a known cross-entropy, or 0.
     """
 
     def __init__(self, objective: Objective, accuracy: bool, predicts: bool = False) -> None:
         self._objective, self._device = objective, objective.device()
         self._is_plain = (not accuracy and self._device.type == "cpu"
                           and _is_plain_criterion(objective.loss))
-        self.batches = self.rows = self.labelled = self.examples = 0
+        self.batches = self.rows = self.labelled = self.examples = self.classes = 0
         self.has_graphs = False
         self._total = self._weight = 0.0
         self._judges = accuracy  # False once a batch's scores were not the model's own
@@ -102,7 +103,9 @@ class Meter:
         """The most common training step. Its call is known, and watching it would add a tenth to
         the time of a small model."""
         criterion: Any = self._objective.loss
-        value = criterion(scores_in(self._objective.model(inputs)), labels)
+        scores = scores_in(self._objective.model(inputs))
+        value = criterion(scores, labels)
+        self.classes = scores.shape[_class_axis(scores)]
         rows = labels.shape[0]
         targets = rows - labels.tolist().count(criterion.ignore_index)
         self.batches += 1
@@ -120,7 +123,11 @@ class Meter:
         weight: float = rows  # what the loss has divided by, if it is a mean
         if function in _OF_ELEMENTS and given.get("weight") is None:
             weight = targets
+            if function in _OF_TWO_CLASSES and given.get("pos_weight") is None:
+                self.classes = 2
         elif function in _OF_CLASSES:
+            if given["weight"] is None or given["reduction"] == "mean":
+                self.classes = given["input"].shape[_class_axis(given["input"])]
             weight = examples = targets
             labels = given["target"]
             if given["weight"] is not None and not labels.is_floating_point():

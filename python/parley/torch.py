@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import logging
+import math
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Literal
 
@@ -15,7 +16,7 @@ from torch.utils.data import DataLoader
 from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, refuse_unsupported,
                        require_measures, seed_of)
 from ._client import Client
-from ._job import Evaluation, Task, Update, protects_rows
+from ._job import DivergenceError, Evaluation, Task, Update, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
@@ -222,6 +223,8 @@ class _Trainer:
                 meter = self._take_steps(plan, stepper, task)
             with stepper.full_precision():
                 trained = self.shared.trained(parameters, task.config)
+        if not self.adds_noise:
+            _check_last_loss(meter, task)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
         return Update(trained | moments.tensors, examples=plan.weight(meter), metrics=metrics,
                       local_steps=meter.batches, step_size=stepper.step_size)
@@ -285,6 +288,22 @@ class _Trainer:
     def _seeded(self, seed: int) -> contextlib.AbstractContextManager[None]:
         return seeded(seed, self.streams + self._noise_streams * isinstance(seed, Secret),
                       cpu_only=self._objective.device().type == "cpu")
+
+
+def _check_last_loss(meter: Meter, task: Task) -> None:
+    """Fails if a classifier ends far worse than a guess at this site.
+
+    The updates of Adam have the same size on any data, so they do not show a site with other units.
+    """
+    config = task.config
+    is_guarded = config.aggregation.leave_out_outliers or config.gossip.leave_out_outliers
+    if not is_guarded or task.round != config.stop.rounds or meter.classes < 2:
+        return
+    loss, guess = meter.metrics().get("loss", 0.0), math.log(meter.classes)
+    if loss > 10 * guess and not config.privacy.HasField("dp"):
+        raise DivergenceError(
+            "training diverged: this site's last loss is over ten times that of a guess; check "
+            "the scale and the units of each site's data, or try a smaller step size")
 
 
 def _lacks_shared_loss(task: Task) -> bool:

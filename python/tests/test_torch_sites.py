@@ -172,3 +172,12 @@ def test_clients_of_one_model_keep_their_own_attributes(serve: Any, clients: Any
     clients.join()
     np.testing.assert_allclose(shared.parameters["weight"],
                                parley.load_run(server.folder).parameters["weight"], atol=1e-6)
+
+
+def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
+    model = nn.Linear(4, 2)
+    clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
+        data.TensorDataset(X[rows] * scale, TWO[rows]), 8))
+        for rows, scale in zip(torch.arange(120).chunk(3), (1, 1, 1000))]
+    with pytest.raises(Exception, match="over ten times that of a guess"):
+        parley.run(clients, rounds=3)

@@ -1,12 +1,12 @@
 # The programs as a user runs them. tests/suites/table.py puts these tests into suites.
 
 # Federated runs and queues.
-parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit own_data programs queue
+parley_process_tests(cohort short_runs divergence expected_clients faulty fleet folder memory_limit own_data programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
 parley_process_tests(advice cores reconnect signals)
 
 # Gossip.
-parley_process_tests(direct gossip gossip_end gossip_failures gossip_nat gossip_outage
+parley_process_tests(direct gossip gossip_end gossip_stop gossip_failures gossip_nat gossip_outage
   gossip_private gossip_relay gossip_resume gossip_uplink pairwise peer_starts)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 

@@ -194,6 +194,7 @@ class JoinedChoiceTest(ConsortiumCase):
         self.begin(site_file, pins=True)
         result, _ = self.submit("--target y")
         self.assertEqual(result["model"], "linear")
+        self.assertEqual("95 % intervals" in result["text"], not site_file)
         return result["scores"]
 
     def test_copies_of_a_row_are_held_out_together(self):

@@ -10,12 +10,14 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
+#include "common/data/csv/codes.h"
 #include "modules/governance/rules/model_choice.h"
 #include "modules/statistics/cli/description_output.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/cli/csv_argument.h"
 #include "modules/tables/cli/starter_plan.h"
 #include "modules/tables/csv/person_columns.h"
+#include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/provenance.h"
 
 namespace parley {
@@ -25,6 +27,37 @@ using OutcomeKind = ChoiceOutcome::Kind;
 
 // Whole numbers with at most so many values are classes, as in `parley data`.
 constexpr int kMostCodes = 20;
+
+// Both models would then follow that value, and predict the others badly. Real
+// sites leave such a row out.
+absl::Status CheckNoValueDominates(const std::vector<DataProfile>& files) {
+  double rows = 0, sum = 0, squares = 0;
+  for (const DataProfile& file : files) {
+    rows += static_cast<double>(file.rows);
+    sum += static_cast<double>(file.rows) * file.mean;
+  }
+  const double mean = sum / rows;
+  for (const DataProfile& file : files) {
+    squares += static_cast<double>(file.rows) *
+               (file.variance + std::pow(file.mean - mean, 2));
+  }
+  for (const DataProfile& file : files) {
+    const std::string& target = file.source.target;
+    const double extreme =
+        file.high - mean > mean - file.low ? file.high : file.low;
+    if (std::pow(extreme - mean, 2) <= 0.9 * squares ||
+        IsConfirmed(file.source.confirmed, target))
+      continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat(file.source.path, ": the value ", UsualDigits(extreme),
+                     " has over 90 % of the variance of ", target,
+                     " in all files, so a model would follow this one row; "
+                     "correct it, or leave it out with csv:FILE,replace=",
+                     target, ":", UsualDigits(extreme),
+                     "=NA; if it is right, add confirm=", target));
+  }
+  return absl::OkStatus();
+}
 
 absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
                                            v1::Data& data) {
@@ -39,6 +72,8 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
     outcome.rows += profiles.back().rows;
     PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
     const PersonColumn persons = FindPersonColumn(csv, layout);
+    outcome.rows_per_person =
+        std::max(outcome.rows_per_person, persons.rows_per_person);
     if (persons.has_copies) outcome.grouping = "equal rows";
     if (!persons.index) continue;
     outcome.grouping = "rows with the same " + layout.names[*persons.index];
@@ -49,6 +84,8 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
     outcome.kind = OutcomeKind::kTwoClasses;
   if (plan.kind == StarterPlan::Kind::kSoftmax)
     outcome.kind = OutcomeKind::kClasses;
+  if (outcome.kind == OutcomeKind::kNumbers)
+    PARLEY_RETURN_IF_ERROR(CheckNoValueDominates(plan.files));
   if (!data.columns().empty()) return outcome;
 
   for (const std::string& note : plan.notes) {

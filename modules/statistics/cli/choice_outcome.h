@@ -18,6 +18,7 @@ struct ChoiceOutcome {
   int64_t rows = 0;  // Of all sites.
   // Says which rows of the files are held out together, if any are.
   std::string grouping = {};
+  double rows_per_person = 1;  // In the file that has the most.
 };
 
 // Reads the sites' files, and limits `config` to the columns that can be

@@ -18,6 +18,7 @@
 #include "common/setup/sources.h"
 #include "modules/statistics/math/score_intervals.h"
 #include "modules/statistics/report/sections.h"
+#include "modules/tables/survey/table_warnings.h"
 #include "server/store/run_store.h"
 #include "tools/shared/model_source.h"
 #include "tools/shared/run_files.h"
@@ -96,22 +97,27 @@ absl::StatusOr<HeldOutScore> ScoreAs(const v1::RunConfig& config,
 
 }  // namespace
 
-std::string HeldOutScore::ToText() const {
-  const auto count = static_cast<double>(rows);
+std::string HeldOutScore::ToText(std::optional<double> independent) const {
+  std::string text;
   if (const auto accuracy = FindValue(numbers, "accuracy")) {
-    const ScoreInterval interval = AccuracyInterval(*accuracy, count);
-    std::string text = absl::StrFormat(
-        "accuracy %.1f %% (%.1f to %.1f), log loss %.3f", 100 * *accuracy,
-        100 * interval.low, 100 * interval.high, numbers.at("loss"));
+    text = absl::StrFormat("accuracy %.1f %%", 100 * *accuracy);
+    if (independent) {
+      const ScoreInterval interval = AccuracyInterval(*accuracy, *independent);
+      absl::StrAppendFormat(&text, " (%.1f to %.1f)", 100 * interval.low,
+                            100 * interval.high);
+    }
+    absl::StrAppendFormat(&text, ", log loss %.3f", numbers.at("loss"));
     if (const auto auc = FindValue(numbers, "auc"))
       absl::StrAppendFormat(&text, ", AUC %.3f", *auc);
     return text;
   }
   const double rmse = std::sqrt(2 * numbers.at("loss"));
-  const ScoreInterval interval = RmseInterval(rmse, count);
-  std::string text =
-      absl::StrCat("RMSE ", ScoreText(rmse), " (", ScoreText(interval.low),
-                   " to ", ScoreText(interval.high), ")");
+  text = "RMSE " + ScoreText(rmse);
+  if (independent) {
+    const ScoreInterval interval = RmseInterval(rmse, *independent);
+    absl::StrAppend(&text, " (", ScoreText(interval.low), " to ",
+                    ScoreText(interval.high), ")");
+  }
   if (const auto r2 = FindValue(numbers, "r2"))
     absl::StrAppendFormat(&text, ", R² %.3f", *r2);
   return text;
@@ -151,6 +157,12 @@ HeldOutScore ChoiceRun::Score() const {
        MemberOrNull(report, "held_out_measures").members())
     add_last(name, column);
   return UnlessOneClass(std::move(score));
+}
+
+bool ChoiceRun::HasRepeatedPersons() const {
+  return std::ranges::any_of(
+      MemberOrNull(report, "warnings").items(),
+      [](const Json& one) { return one.TextOf("code") == kRepeatedPersons; });
 }
 
 int64_t ChoiceRun::Round() const {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,7 +18,8 @@ namespace parley {
 struct HeldOutScore {
   bool empty() const { return rows == 0 || !numbers.contains("loss"); }
   // Returns the accuracy or the RMSE with its interval, and a second measure.
-  std::string ToText() const;
+  // Without `independent` rows or persons, it has no interval.
+  std::string ToText(std::optional<double> independent) const;
   Json ToJson() const;
 
   int64_t rows = 0;
@@ -31,6 +33,8 @@ struct ChoiceRun {
 
   // The score is empty if no site has held out rows.
   HeldOutScore Score() const;
+  // Returns whether a site has reported several rows for one person.
+  bool HasRepeatedPersons() const;
   // Returns the round of the run's model.
   int64_t Round() const;
   // Returns the columns that matter most, the first one most: by their gain in

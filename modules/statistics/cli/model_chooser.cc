@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -36,6 +37,7 @@ constexpr int kLeastDepth = 3;
 constexpr int kMostDepth = 6;
 // A round grows a tree for each class. Beyond this, larger steps save time.
 constexpr size_t kManyClasses = 10;
+constexpr double kAssumedVisits = 5;
 // Each site alone takes another run.
 constexpr size_t kMostSitesAlone = 8;
 
@@ -55,6 +57,8 @@ class ModelChooser {
       return WithAdvice(linear.status());
     if (linear.ok()) {
       PARLEY_ASSIGN_OR_RETURN(classes_, linear->Classes());
+      has_unknown_persons_ =
+          !sites_.are_files() && linear->HasRepeatedPersons();
     }
     const auto trees = TryTrees(linear);
     if (absl::IsCancelled(trees.status())) return trees.status();
@@ -175,12 +179,21 @@ class ModelChooser {
     return Try(kTreesTitle, "trees", TreesThatStopEarly());
   }
 
+  // Returns the persons behind a score. Real sites do not say how many they
+  // have.
+  std::optional<double> Independent(const HeldOutScore& score) const {
+    if (has_unknown_persons_) return std::nullopt;
+    return std::max(static_cast<double>(score.rows) / outcome_.rows_per_person,
+                    2.0);
+  }
+
   // The difference of two mean losses of n rows is uncertain by about half
   // their size over the root of n. The trees must lead by that, and by what
   // they may owe to their round, which was picked on the same rows.
-  static bool AreBetter(const HeldOutScore& trees, const HeldOutScore& linear) {
+  bool AreBetter(const HeldOutScore& trees, const HeldOutScore& linear) const {
     if (trees.empty()) return false;
-    const auto rows = static_cast<double>(trees.rows);
+    const double rows = Independent(trees).value_or(
+        static_cast<double>(trees.rows) / kAssumedVisits);
     const double margin = 0.5 / std::sqrt(rows) + 3 / rows;
     return trees.numbers.at("loss") < (1 - margin) * linear.numbers.at("loss");
   }
@@ -237,7 +250,7 @@ class ModelChooser {
   }
 
   void NoteScore(const std::string& title, const HeldOutScore& score) {
-    Note("  ", title, ": ", score.ToText());
+    Note("  ", title, ": ", score.ToText(Independent(score)));
     scores_.Set(title, score.ToJson());
   }
 
@@ -247,8 +260,9 @@ class ModelChooser {
     if (best.empty()) {
       Note("It has no score, because the sites can hold out too few rows.");
     } else {
-      Note("On ", best.rows,
-           " rows that were held out for this, with 95 % intervals:");
+      Note("On ", best.rows, " rows that were held out for this, ",
+           has_unknown_persons_ ? "of an unknown number of persons:"
+                                : "with 95 % intervals:");
       NoteScore(takes_trees ? kTreesTitle : kLinearTitle, best);
     }
     const auto& other = takes_trees ? linear : trees;
@@ -329,6 +343,7 @@ class ModelChooser {
   const v1::RunConfig base_;
   const std::vector<std::string> names_;  // Of the sites.
   std::vector<std::string> classes_;      // As the first run has found them.
+  bool has_unknown_persons_ = false;
   std::vector<std::string> findings_;
   Json scores_ = Json::Object();
 };

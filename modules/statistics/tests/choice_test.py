@@ -7,6 +7,8 @@ usage: choice_test.py BIN_DIR
 import io
 import json
 import pathlib
+import re
+import subprocess
 import sys
 import unittest
 
@@ -148,6 +150,50 @@ class ChoiceTest(SiteCase):
         self.generate(6, 2, lambda frame: repeat_with_random_outcomes(frame)
                       .drop(columns="pulse").sample(frac=1, random_state=1))
         self.assertLess(self.choose("copies")["scores"]["boosted trees"]["accuracy"], 0.7)
+
+    def test_an_identifier_with_any_name_groups_the_rows_and_widens_the_interval(self):
+        def visit_in_any_order(frame):
+            random = np.random.default_rng(len(frame))
+            persons = frame[:len(frame) // 6].round().assign(
+                pt=lambda f: np.arange(len(f)), y=lambda f: random.choice(["A", "B"], len(f)))
+            visits = persons.loc[persons.index.repeat(6)].sample(frac=1, random_state=1)
+            return visits.assign(pulse=random.normal(70, 9, len(visits)).round(1))
+
+        self.generate(6, 2, visit_in_any_order)
+        result = self.choose("run")
+        self.assertLess(result["scores"]["boosted trees"]["accuracy"], 0.8)
+        low, high = map(float, re.search(r"\((\S+) to (\S+)\)", result["text"]).groups())
+        self.assertGreater(high - low, 22)  # It is about 14 for independent rows.
+
+    def test_one_value_that_dominates_the_target_is_named(self):
+        self.generate(1, 0, lambda frame: frame.assign(
+            y=frame.y.where(np.arange(len(frame)) != 500, 987654)))
+        self.assertIn("the value 987654 has over 90 % of the variance of y",
+                      " ".join(self.parley("run", *FILES, "--target", "y", code=1).split()))
+
+    def test_a_small_site_with_unscaled_features_stops_an_unprepared_run(self):
+        def scale_all_but_the_smallest(frame):
+            frame = frame.drop(columns="ward")
+            if len(frame) > 60:
+                frame.iloc[:, :4] = (frame.iloc[:, :4] - 100) / 20
+            return frame
+
+        self.generate(1, 2, scale_all_but_the_smallest)
+        for more, site in (("", "west"), ("gossip {}", "west"),
+                           ("privacy { secure_sum {} }", "one site")):
+            self.write("r.textproto", "model { logistic {} } stop { rounds: 10 } "
+                                      "local { sgd {} step_size { initial: 0.1 } } " + more)
+            said = self.parley("run", "r.textproto", *FILES, "--target", "y", code=1)
+            self.assertIn(f"times as large at {site} as", " ".join(said.split()))
+
+    def test_a_prediction_says_that_it_lacks_a_row_without_values(self):
+        self.generate(1, 0)
+        self.choose("run", "--gossip")
+        header, first, second = (self.folder / "west.csv").read_text().splitlines()[:3]
+        self.write("new.csv", "\n".join([header, first, ",,,,,", second, ",,,,,\n"]))
+        said = subprocess.run([self.bin / "parley", "predict", "run", "new.csv"], cwd=self.folder,
+                              capture_output=True, text=True, check=True).stderr
+        self.assertIn("left out 1 row without any value", said)
 
     def test_dates_of_events_are_dropped_and_sites_may_spell_the_target_differently(self):
         def add_dates(frame):

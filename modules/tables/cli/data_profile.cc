@@ -75,6 +75,8 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
   profile->real = !named && (!whole || rows.size() > kMostClasses);
   const auto all = static_cast<double>(targets.values.size());
   for (const double y : targets.values) profile->mean += y / all;
+  for (const double y : targets.values)
+    profile->variance += (y - profile->mean) * (y - profile->mean) / all;
   if (profile->real) return;
   for (const auto& [label, count] : rows) {
     v1::TextCount& entry = profile->labels.emplace_back();

@@ -28,7 +28,7 @@ struct DataProfile {
   bool text_labels = false;
   // These describe the target if it is numeric.
   bool whole = false;
-  double mean = 0, low = 0, high = 0;
+  double mean = 0, variance = 0, low = 0, high = 0;
 };
 
 // Reads the whole file. `source.target` may be empty. Fails as LoadCsv does.

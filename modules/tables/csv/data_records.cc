@@ -37,6 +37,7 @@ DataRecords::DataRecords(const CsvOptions& options, const CsvLayout& layout,
       most_fields_(layout.file_columns),
       has_totals_(options.totals),
       is_lenient_(options.lenient.has_value()),
+      predicts_(options.without_target && options.maker != nullptr),
       records_(std::move(records)),
       totals_(layout.decimal) {
   // A row of data may equal a header such as 0,1,2.
@@ -58,8 +59,12 @@ absl::StatusOr<bool> DataRecords::NextFilled(CsvRecords& records,
     if (!more.value_or(false)) return more;
     if (records.line() <= header_line_) continue;
     const std::vector<absl::string_view>& fields = records.fields();
-    if (std::ranges::all_of(fields, [](auto field) { return field.empty(); }))
+    const bool counts = predicts_ && &records == &records_;
+    if (std::ranges::all_of(fields, [](auto field) { return field.empty(); })) {
+      empty_rows_ += counts && fields.size() > 1;
       continue;
+    }
+    if (counts) skipped_rows_ += std::exchange(empty_rows_, 0);
     if (fields.size() == header_.size() &&
         header_names_.contains(fields.back())) {
       // Files that were joined with `cat` keep their byte order marks.
@@ -179,6 +184,11 @@ Warnings DataRecords::LeftOut() const {
     warnings.push_back(
         PublicWarning("totals_row", "", "left out ", totals_rows_,
                       totals_rows_ == 1 ? " row" : " rows", " of totals"));
+  }
+  if (skipped_rows_ > 0) {
+    warnings.push_back(PublicWarning(
+        "table_format", "", "left out ", skipped_rows_,
+        skipped_rows_ == 1 ? " row" : " rows", " without any value"));
   }
   if (headers_ > 0) {
     warnings.push_back(PublicWarning(

@@ -54,10 +54,14 @@ class DataRecords {
   size_t fewest_fields_, most_fields_;
   std::optional<bool> has_totals_;  // The option `totals`.
   bool is_lenient_;
+  bool predicts_;  // The rows may be matched with results by their position.
 
   CsvRecords records_;
   int64_t rows_ = 0, headers_ = 0, totals_rows_ = 0;
   int64_t first_line_ = 0;
+  mutable int64_t empty_rows_ =
+      0;  // Those with separators, since the last data.
+  mutable int64_t skipped_rows_ = 0;  // Those that data has followed.
 
   TotalsFinder totals_;
   int64_t summed_line_ = 0;  // `totals_` has the rows up to this line.

@@ -28,6 +28,9 @@ constexpr int64_t kMostCountedRows = 5000;
 constexpr size_t kFewestTraitValues = 20;
 constexpr double kMostAgreement = 0.1;
 constexpr int kFewestTraits = 3;
+constexpr size_t kMostComparedRows = 2000;
+constexpr size_t kMostComparedColumns = 300;
+constexpr double kMostVisits = 50;
 
 bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
   if (absl::StartsWithIgnoreCase(name, "zip") ||
@@ -41,8 +44,10 @@ bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
 
 struct ColumnCounts {
   void Add(absl::string_view field) {
-    if (may_be_identifier && IsMissing(field)) return;
     const uint64_t value = Checksum(field);
+    if (first_values.size() < kMostComparedRows)
+      first_values.push_back(IsMissing(field) ? 0 : value);
+    if (may_be_identifier && IsMissing(field)) return;
     ++rows;
     ++rows_by_value[value];
     repeats += std::exchange(last_value, value) == value;
@@ -76,12 +81,39 @@ struct ColumnCounts {
            Agreement() < kMostAgreement;
   }
 
+  double RowsPerValue() const {
+    return rows / static_cast<double>(rows_by_value.size());
+  }
+
   bool may_be_identifier = false;
+  std::vector<uint64_t> first_values;  // 0 stands for a missing one.
   absl::flat_hash_map<uint64_t, int64_t> rows_by_value;
   double rows = 0;
   double repeats = 0;  // Rows with the value of the row before.
   uint64_t last_value = 0;
 };
+
+using RowPairs = std::vector<std::pair<size_t, size_t>>;
+
+// Pairs each row with the first one that has its value.
+RowPairs PairsOfEqualRows(const std::vector<uint64_t>& values) {
+  RowPairs pairs;
+  absl::flat_hash_map<uint64_t, size_t> first;
+  for (size_t row = 0; row < values.size(); ++row) {
+    const auto [known, is_new] = first.emplace(values[row], row);
+    if (!is_new && values[row] != 0) pairs.emplace_back(known->second, row);
+  }
+  return pairs;
+}
+
+bool MostlyAgree(const std::vector<uint64_t>& values, const RowPairs& pairs) {
+  const int64_t equal = std::ranges::count_if(pairs, [&](const auto& pair) {
+    return pair.second < values.size() &&
+           values[pair.first] == values[pair.second];
+  });
+  return pairs.size() >= kFewestTraitValues &&
+         10 * equal >= 9 * std::ssize(pairs);
+}
 
 struct TableCounts {
   // Returns the trait with the most values, if the rows are visits.
@@ -97,6 +129,31 @@ struct TableCounts {
     return std::ranges::max(detailed, {}, [this](size_t i) {
       return columns[i].rows_by_value.size();
     });
+  }
+
+  // Returns a column whose rows of one value share several traits, wherever
+  // they stand in the file. That is an identifier with an unusual name.
+  std::optional<size_t> FindKey() const {
+    std::vector<size_t> detailed;
+    for (size_t i = 0; i < std::min(columns.size(), kMostComparedColumns);
+         ++i) {
+      if (columns[i].IsDetailed()) detailed.push_back(i);
+    }
+    std::optional<size_t> key;
+    for (const size_t i : detailed) {
+      const double visits = columns[i].RowsPerValue();
+      if (visits < 1.5 || visits > kMostVisits ||
+          (key && visits >= columns[*key].RowsPerValue()))
+        continue;
+      const RowPairs pairs = PairsOfEqualRows(columns[i].first_values);
+      const auto is_trait = [&](size_t other) {
+        // A column with as many values may be the same one in other units.
+        return columns[other].RowsPerValue() > 1.05 * visits &&
+               MostlyAgree(columns[other].first_values, pairs);
+      };
+      if (std::ranges::count_if(detailed, is_trait) >= 2) key = i;
+    }
+    return key;
   }
 
   bool HasCopies() const {
@@ -172,15 +229,22 @@ PersonColumn FindPersonColumn(
   const TableCounts table = CountValues(options, layout);
   for (size_t i = 0; i < table.columns.size(); ++i) {
     if (table.columns[i].IsRecurringIdentifier() && is_allowed(i))
-      return {.index = i, .is_identifier = true};
+      return {.index = i,
+              .is_identifier = true,
+              .rows_per_person = table.columns[i].RowsPerValue()};
   }
-  const std::optional<size_t> trait = table.FindTrait();
+  std::optional<size_t> trait = table.FindTrait();
+  if (!trait) trait = table.FindKey();
   if (trait && is_allowed(*trait)) {
     return {.index = trait,
             .has_unique_ids = std::ranges::any_of(
-                table.columns, &ColumnCounts::may_be_identifier)};
+                table.columns, &ColumnCounts::may_be_identifier),
+            .rows_per_person = table.columns[*trait].RowsPerValue()};
   }
-  return {.has_copies = table.HasCopies()};
+  if (!table.HasCopies()) return {};
+  return {.has_copies = true,
+          .rows_per_person = static_cast<double>(table.sampled_rows) /
+                             static_cast<double>(table.different_rows.size())};
 }
 
 }  // namespace parley

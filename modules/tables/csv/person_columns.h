@@ -24,6 +24,7 @@ struct PersonColumn {
   bool has_unique_ids = false;
   // Without such a column: far more rows equal others than chance explains.
   bool has_copies = false;
+  double rows_per_person = 1;  // Among the first rows.
 };
 
 // Looks for an identifier whose values recur, and then for visits without one.

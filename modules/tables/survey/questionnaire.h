@@ -4,6 +4,7 @@
 #define PARLEY_MODULES_TABLES_SURVEY_QUESTIONNAIRE_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -47,6 +48,9 @@ class Questionnaire {
   virtual Warnings Doubts(const std::string& /*outcome*/) const { return {}; }
   // Adds any other results to `config`, and returns warnings about them.
   virtual Warnings Complete(v1::RunConfig&) const { return {}; }
+
+  // Returns the sites' DataSummary.magnitude, for CheckMagnitudes.
+  virtual std::map<int, std::string> Magnitudes() const { return {}; }
 };
 
 // The largest answer for so many columns takes 3.6 MB.

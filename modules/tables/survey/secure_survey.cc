@@ -21,6 +21,7 @@
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/pooled_checks.h"
 #include "modules/tables/prepare/set_sketch.h"
+#include "modules/tables/survey/magnitudes.h"
 
 namespace parley {
 namespace {
@@ -120,6 +121,10 @@ absl::StatusOr<Tally> TallyTotals(
   Tally tally;
   tally.SetCounts("rows", {summary.rows()});
   tally.SetCounts("relying", {summary.relies_on_pool() ? 1 : 0});
+  std::vector<int64_t> magnitudes(2 * kMostMagnitude + 1);
+  if (summary.has_magnitude())
+    magnitudes[summary.magnitude() + kMostMagnitude] = 1;
+  tally.SetCounts("magnitudes", magnitudes);
   tally.SetCounts("counts", counts);
   tally.SetReals("sums", sums);
   std::vector<int64_t> sizes;
@@ -238,6 +243,8 @@ class SecureQuestionnaire final : public Questionnaire {
     return warnings;
   }
 
+  std::map<int, std::string> Magnitudes() const override { return magnitudes_; }
+
   const v1::RowFlow* Flow() const override { return flow_ ? &*flow_ : nullptr; }
 
  private:
@@ -283,6 +290,11 @@ class SecureQuestionnaire final : public Questionnaire {
     }
     PARLEY_RETURN_IF_ERROR(CheckSizeOfPool(sum));
     sizes_ = sum.Counts("sizes");
+    int magnitude = -kMostMagnitude;
+    for (const int64_t sites : sum.Counts("magnitudes")) {
+      if (sites != 0) magnitudes_[magnitude] = "";
+      ++magnitude;
+    }
     v1::SurveyQuestion next;
     next.set_flow(true);
     next.set_as_written(!ways_.empty());
@@ -429,6 +441,7 @@ class SecureQuestionnaire final : public Questionnaire {
 
   bool sites_rely_on_pool_ = false;  // For DataSummary.relies_on_pool of any.
   std::vector<int64_t> sizes_;
+  std::map<int, std::string> magnitudes_;
   v1::DataSummary labels_;
   DeclaredOrder label_order_;
   std::optional<v1::RowFlow> flow_;

@@ -31,6 +31,7 @@
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared_order.h"
 #include "modules/tables/survey/dp_counts.h"
+#include "modules/tables/survey/magnitudes.h"
 #include "modules/tables/survey/response.h"
 #include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
@@ -233,6 +234,8 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split, SplitOwn(config, targets));
   if (data.has_prepare()) return SummarizeRows(csv, config, split.first, site);
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
+  if (const std::optional<int> magnitude = MagnitudeOf(csv))
+    summary.set_magnitude(*magnitude);
   summary.set_rows(trains_on_all ? std::ssize(targets.values)
                                  : std::ssize(split.first));
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);

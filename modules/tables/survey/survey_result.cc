@@ -31,6 +31,7 @@
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/question/question.h"
 #include "modules/tables/survey/dp_survey.h"
+#include "modules/tables/survey/magnitudes.h"
 #include "modules/tables/survey/provenance.h"
 #include "modules/tables/survey/secure_survey.h"
 #include "modules/tables/survey/survey.h"
@@ -314,6 +315,19 @@ absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
       Printable(clients[usual].client), "; ", UnitAdvice(config.has_gossip())));
 }
 
+std::map<int, std::string> MagnitudesOf(
+    const std::vector<ClientSummary>& clients) {
+  std::map<int, std::string> sites;
+  for (const auto& [client, summary] : clients) {
+    if (summary.has_magnitude()) {
+      sites.emplace(
+          std::clamp(summary.magnitude(), -kMostMagnitude, kMostMagnitude),
+          client);
+    }
+  }
+  return sites;
+}
+
 // For a run that ComparesColumns. Clients without names are not compared.
 absl::Status StateSharedNames(std::vector<ClientSummary> clients,
                               v1::RunConfig* config) {
@@ -397,6 +411,9 @@ absl::StatusOr<SurveyNotes> StateColumns(
   SurveyNotes notes;
   PARLEY_ASSIGN_OR_RETURN(const ColumnsByName columns, ColumnsOf(clients));
   if (!data->has_prepare()) {
+    PARLEY_RETURN_IF_ERROR(CheckMagnitudes(
+        answered != nullptr ? answered->Magnitudes() : MagnitudesOf(clients),
+        *config));
     const std::vector<std::string> order = OrderOf(columns, *data);
     data->mutable_columns()->Assign(order.begin(), order.end());
     return notes;

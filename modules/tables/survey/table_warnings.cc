@@ -81,8 +81,12 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
   if (repeats && config.local().newton().cluster().empty()) {
     warnings.push_back(PublicWarning(
         kRepeatedPersons, *person,
-        "the table has several rows for one person, and the result takes those "
-        "that it uses as independent; check the query's joins",
+        config.has_choice()
+            ? "the table has several rows for one person, which are held out "
+              "together"
+            : "the table has several rows for one person, and the result takes "
+              "those "
+              "that it uses as independent; check the query's joins",
         config.local().has_newton() ? ", or fit with --cluster" : ""));
   }
   for (const auto& list :

@@ -197,7 +197,10 @@ class InquiryProgram final : public RoundProgram {
       const bool is_final =
           CauseOf(next.status()).code() == v1::Cause::NO_ROWS &&
           !ChecksIn(config_);
-      if (!terms_.patient || is_final) return Fail(next.status());
+      // No site will return with other files than those that the run names.
+      const bool has_own_files = !config_.site_files().empty();
+      if (!terms_.patient || is_final || has_own_files)
+        return Fail(next.status());
       conflict_ = std::string(next.status().message());
       context_.out.Warn(conflict_);
     }

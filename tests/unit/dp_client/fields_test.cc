@@ -119,7 +119,8 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"DataSummary", "column", kInside},
       {"DataSummary", "outcome", kOpen},  // A column's name.
       {"DataSummary",
-       "response label_levels flow label_rows relies_on_pool rare_rows",
+       "response label_levels flow label_rows relies_on_pool rare_rows "
+       "magnitude",
        kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},

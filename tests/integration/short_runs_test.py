@@ -1,0 +1,64 @@
+#!/usr/bin/python3
+"""Runs on the sites' own tables that must fail at once, because their model would be bad.
+
+usage: short_runs_test.py BIN_DIR
+"""
+
+import pathlib
+import random
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from site_case import SiteCase  # noqa: E402
+
+SiteCase.bin = pathlib.Path(sys.argv.pop(1)).resolve()
+TABLES = ["north.csv", "south.csv", "west.csv"]
+
+
+class ShortRunsTest(SiteCase):
+    def write_tables(self, columns=6, scale=1, outcome_scale=1):
+        """Only the last site has the scales. The columns share a factor."""
+        for table in TABLES:
+            draw, lines = random.Random(table), [",".join("abcdef"[:columns]) + ",y"]
+            x_scale, y_scale = (scale, outcome_scale) if table == TABLES[-1] else (1, 1)
+            for _ in range(200):
+                common = draw.gauss(0, 1)
+                row = [x_scale * (common + draw.gauss(0, 0.3)) for _ in range(columns)]
+                lines.append(",".join(f"{x:.3f}" for x in [*row, y_scale * common]))
+            self.write(table, "\n".join(lines) + "\n")
+
+    def run_with(self, step_size, rounds, more="", code=1):
+        self.write("run.textproto", "model { linear_regression {} } "
+                   f"local {{ gd {{ steps: 3 }} step_size {{ initial: {step_size} }} }} "
+                   f"stop {{ rounds: {rounds} }} {more}")
+        said = self.parley("run", "run.textproto", *TABLES, "--target", "y", code=code)
+        return " ".join(said.split())
+
+    def test_a_run_of_one_or_two_rounds_can_diverge(self):
+        self.write_tables()
+        for rounds in (1, 2):
+            for more in ("", "gossip {}"):
+                with self.subTest(rounds=rounds, more=more):
+                    self.assertIn("diverged", self.run_with(0.4, rounds, more))
+                    self.run_with(0.1, rounds, more, code=0)
+
+    def test_a_site_that_is_left_out_of_a_short_run_fails_it(self):
+        self.write_tables(outcome_scale=10_000)
+        self.assertIn("the model lacks the rows of west", self.run_with(0.1, 2))
+
+    def test_tables_that_do_not_match_are_not_waited_for(self):
+        self.write_tables()
+        self.write(TABLES[-1], "a,b,y\n" + "1,2,3\n2,1,4\n" * 20)
+        self.assertIn("west has no column c", self.run_with(0.1, 5))
+
+    def test_a_needed_site_that_diverges_is_not_waited_for(self):
+        self.write_tables(columns=2, scale=1e15)
+        self.run_with(0.1, 5)
+        log = next(self.folder.glob("runs/*/log")).read_text()
+        self.assertLessEqual(log.count("west: the client failed"), 4)
+        self.assertIn("too many clients failed repeatedly", log)
+
+
+if __name__ == "__main__":
+    unittest.main()
