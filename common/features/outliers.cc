@@ -14,8 +14,9 @@ UpdateSize SizeOfUpdate(double norm, double steps, double rows) {
 bool VouchesFor(const UpdateSize& other, const UpdateSize& update) {
   // A client that states no norm, or has not moved, gives no scale.
   if (!(other[0] > 0)) return true;
+  constexpr UpdateSize kFactors = {kOutlierFactor, kOutlierFactor, 1};
   for (size_t i = 0; i < update.size(); ++i) {
-    if (!(update[i] > kOutlierFactor * other[i])) return true;
+    if (!(update[i] > kFactors[i] * other[i])) return true;
   }
   return false;
 }

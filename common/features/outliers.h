@@ -18,8 +18,8 @@ inline constexpr int kOutlierFactor = 20;
 
 // Norms leave out running statistics and counters, which may rightly differ.
 // An honest update may be large because it has more steps, and it is harmless
-// if it has few rows. So an outlier must be far larger in each of three
-// respects: its norm, its norm per step, and its norm times its rows.
+// if it has so few rows that another moves the model more. So an outlier has a
+// far larger norm and norm per step, and a larger norm times its rows.
 using UpdateSize = std::array<double, 3>;
 UpdateSize SizeOfUpdate(double norm, double steps, double rows);
 
