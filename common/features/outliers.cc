@@ -11,12 +11,16 @@ UpdateSize SizeOfUpdate(double norm, double steps, double rows) {
   return {norm, norm / std::max(1.0, steps), norm * rows};
 }
 
-bool VouchesFor(const UpdateSize& other, const UpdateSize& update) {
+bool VouchesFor(const UpdateSize& other, const UpdateSize& update,
+                double model_norm) {
   // A client that states no norm, or has not moved, gives no scale.
   if (!(other[0] > 0)) return true;
-  constexpr UpdateSize kFactors = {kOutlierFactor, kOutlierFactor, 1};
+  UpdateSize factors = {kOutlierFactor, kOutlierFactor, kOutlierFactor};
+  // A site with a new class rightly moves a fitted model most, but by less than
+  // the model's own size.
+  if (update[0] > model_norm) factors[2] = 1;
   for (size_t i = 0; i < update.size(); ++i) {
-    if (!(update[i] > kFactors[i] * other[i])) return true;
+    if (!(update[i] > factors[i] * other[i])) return true;
   }
   return false;
 }
@@ -39,7 +43,7 @@ bool OutlierRounds::Add(int64_t round) {
 std::string OutlierFailure(const std::string& site, const char* setting) {
   return absl::StrCat("the update of ", site,
                       " is far larger than all others; check the scale and the "
-                      "units of its data, or set ",
+                      "units of its data and the step size, or set ",
                       setting, " to false if they are right");
 }
 

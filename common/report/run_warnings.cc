@@ -256,8 +256,11 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   }
   // A loss that is huge from the first round on never grows.
   const double guess = std::log(static_cast<double>(classes_));
+  // After ten rounds, neither a poor start nor chance explains twice that. The
+  // noise of a private run may.
+  const double most = round_ >= 10 && !dp_.has_epsilon() ? 2 : kHugeLoss;
   const bool is_huge = has_cross_entropy_ && classes_ >= 2 && round_ >= 2 &&
-                       train_loss_.value_or(0) > kHugeLoss * guess;
+                       train_loss_.value_or(0) > most * guess;
   const auto mostly_left_out = std::ranges::find_if(
       outliers_,
       [this](const auto& site) { return 2 * site.second >= round_; });

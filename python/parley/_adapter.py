@@ -18,6 +18,7 @@ from ._job import Evaluate, Task, Train
 from ._moments import with_moments
 from ._private import PrivateWork
 from ._run_scope import advance_generation, run_scope
+from ._scales import Sample
 from ._wire import Parameters
 
 FURTHER = "measures other than loss and accuracy"
@@ -44,7 +45,7 @@ class Adapter(Client):
                  device: str | None = None, portable_model: object = None,
                  exclusive: object = None, seeds_itself: bool = False,
                  adaptive: Callable[[], Sequence[str]] = list, chooses_steps: bool = False,
-                 **own: Any) -> None:
+                 sample: Callable[[], Sample] = dict, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -66,6 +67,7 @@ class Adapter(Client):
         seeds_itself: `train` and `evaluate` seed the global generators for each task.
         adaptive: returns the names of the tensors whose optimizer has moments to share.
         chooses_steps: `train` ignores the run's equal_steps.
+        sample: returns some of the rows' real numbers, if they can be read without side effects.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -79,7 +81,7 @@ class Adapter(Client):
         self.private, self.preload, self._frozen = private, preload, frozen
         self.device, self.portable_model = device, portable_model
         self.exclusive, self.seeds_itself = exclusive, seeds_itself
-        self.adaptive, self.chooses_steps = adaptive, chooses_steps
+        self.adaptive, self.chooses_steps, self.sample = adaptive, chooses_steps, sample
         self._bench = dataclasses.replace(
             self._bench, select=select, private=private,
             check=functools.partial(_check_layout, self.layout, self._bench.check))

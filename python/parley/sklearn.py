@@ -19,6 +19,7 @@ from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measure
 from ._client import Client
 from ._job import Evaluation, Task, Update
 from ._moments import SharedMoments, without_moments
+from ._scales import MOST_ROWS, Sample
 from ._seeds import derive, numpy_seed
 from ._sklearn_measures import measure
 from ._sklearn_network import forget_steps, is_network, train_network, uses_adam
@@ -158,10 +159,16 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
             template.t_ = estimator.t_
         return _start(estimator, template, names)
 
+    def sample() -> Sample:
+        rows = slice(None, None, 1 + len(y) // MOST_ROWS)
+        arrays = {"features": x} if base.is_classifier(template) else {"features": x, "targets": y}
+        return {what: values[rows].astype(float) for what, values in arrays.items()
+                if isinstance(values, np.ndarray) and values.dtype.kind in "fiu"}
+
     first = start(False)
     return Adapter(train, None if held_out == 0 else evaluate, options, parameters=first,
                    start=start, check=check, layout=layout, complete=complete, device="cpu",
-                   adaptive=lambda: list(first) if uses_adam(template) else [],
+                   adaptive=lambda: list(first) if uses_adam(template) else [], sample=sample,
                    chooses_steps=epochs is not None or not is_network(template))
 
 

@@ -20,7 +20,8 @@ from ._job import DivergenceError, Evaluation, Task, Update, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
-from ._torch_batches import Batches, batch_size_of, classes_of, divide, read as read_batches
+from ._torch_batches import (Batches, batch_size_of, classes_of, divide, read as read_batches,
+                             sample_of)
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
@@ -129,7 +130,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
                    sgd={name: value for name, value in sgd.items() if value is not None},
                    device="cpu" if device is None else str(torch.device(device)),
-                   seeds_itself=True, adaptive=site.adaptive,
+                   seeds_itself=True, adaptive=site.adaptive, sample=lambda: sample_of(loader),
                    chooses_steps=epochs is not None or site.adds_noise,
                    # Another worker would have to repeat all earlier steps of a scheduler.
                    portable_model=model if _seeks_quickly(loader) and scheduler is None else None)

@@ -174,10 +174,19 @@ def test_clients_of_one_model_keep_their_own_attributes(serve: Any, clients: Any
                                parley.load_run(server.folder).parameters["weight"], atol=1e-6)
 
 
-def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
+def scaled_clients(dataset):
     model = nn.Linear(4, 2)
-    clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
-        data.TensorDataset(X[rows] * scale, TWO[rows]), 8))
-        for rows, scale in zip(torch.arange(120).chunk(3), (1, 1, 1000))]
+    return [parley.torch.client(model, nn.CrossEntropyLoss(),
+                                data.DataLoader(dataset(X[rows] * scale, TWO[rows]), 8))
+            for rows, scale in zip(torch.arange(120).chunk(3), (1, 1, 1000))]
+
+
+def test_tensors_on_another_scale_are_refused_before_the_first_round() -> None:
+    with pytest.raises(ValueError, match="different units: the inputs .* at client 3 as at"):
+        parley.run(scaled_clients(data.TensorDataset), rounds=3)
+
+
+def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
+    clients = scaled_clients(lambda x, y: list(zip(x, y)))
     with pytest.raises(Exception, match="over ten times that of a guess"):
         parley.run(clients, rounds=3)

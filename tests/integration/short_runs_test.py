@@ -43,6 +43,17 @@ class ShortRunsTest(SiteCase):
                     self.assertIn("diverged", self.run_with(0.4, rounds, more))
                     self.run_with(0.1, rounds, more, code=0)
 
+    def test_a_classifier_that_stays_far_worse_than_a_guess_has_diverged(self):
+        for table in TABLES:
+            draw = random.Random(table)
+            self.write(table, "a,b,y\n" + "".join(
+                f"{draw.gauss(0, 1):.3f},{draw.gauss(0, 1):.3f},{draw.choice('AB')}\n"
+                for _ in range(200)))
+        self.write("run.textproto", "model { logistic {} } stop { rounds: 30 } "
+                                    "local { sgd {} step_size { initial: 20 } }")
+        self.assertIn("diverged",
+                      self.parley("run", "run.textproto", *TABLES, "--target", "y", code=1))
+
     def test_a_site_that_is_left_out_of_a_short_run_fails_it(self):
         self.write_tables(outcome_scale=10_000)
         self.assertIn("the model lacks the rows of west", self.run_with(0.1, 2))

@@ -146,6 +146,21 @@ class JoinedChoiceTest(ConsortiumCase):
             self.assertEqual(other, 0)
             self.assertAlmostEqual(day + general + icu, 0, delta=0.01)
 
+    def test_the_totals_of_pinned_sites_decide_on_rare_flags(self):
+        def row(draw, i):
+            x, flags = draw.gauss(0, 1), [int(i // 2 == k) for k in range(5)]
+            lone = int(i == 50 and next(sites) == 0)
+            y = x + 3 * sum(flags) + draw.gauss(0, 0.1)
+            return ",".join(map(str, [round(x, 2), *flags, lone, round(y, 2)]))
+
+        sites = iter(range(len(SITES)))
+        self.write_tables("x,a,b,c,d,e,lone,y", row)
+        self.begin(pins=True)
+        result, _ = self.submit("--target y")
+        self.assertLess(result["scores"]["linear model"]["rmse"], 0.2)
+        self.assertNotIn("replaced a few", json.dumps(result["warnings"]))
+        self.assertIn("lone is dropped: at most two rows", json.dumps(result["warnings"]))
+
     def test_pinned_sites_do_not_train_a_class_of_two_persons(self):
         self.write_rare_values([150, 90, 24], [0, 1, 1])
         self.begin(pins=True)

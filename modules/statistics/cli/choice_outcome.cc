@@ -25,9 +25,6 @@ namespace {
 
 using OutcomeKind = ChoiceOutcome::Kind;
 
-// Whole numbers with at most so many values are classes, as in `parley data`.
-constexpr int kMostCodes = 20;
-
 // Both models would then follow that value, and predict the others badly. Real
 // sites leave such a row out.
 absl::Status CheckNoValueDominates(const std::vector<DataProfile>& files) {
@@ -150,7 +147,7 @@ bool AreClasses(const std::vector<Json>& levels, int64_t rows) {
     are_whole &= number == std::floor(number);
     covered += MemberOrNull(level, "count").AsInt64().value_or(0);
   }
-  return are_whole && levels.size() >= 2 && levels.size() <= kMostCodes &&
+  return are_whole && levels.size() >= 2 && levels.size() <= kMostClasses &&
          5 * covered >= 4 * rows;
 }
 

@@ -222,10 +222,14 @@ class ModelChooser {
     if (sites_.are_files() || !IsForRareValues(failure)) return failure;
     return absl::Status(
         failure.code(),
-        absl::StrCat(why,
-                     "\nSmall sites can take part once all sites have pinned "
-                     "each other's keys (parley pin). To go on without a site, "
-                     "name the others with --site."));
+        absl::StrCat(
+            why,
+            "\nSmall sites can take part once all sites have pinned "
+            "each other's keys (parley pin). To go on without a site, "
+            "name the others with --site.",
+            outcome_.kind == ChoiceOutcome::Kind::kClasses
+                ? " If the target is a quantity, add --family gaussian."
+                : ""));
   }
 
   static std::string FirstLine(const absl::Status& failure) {

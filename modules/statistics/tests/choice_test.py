@@ -165,6 +165,37 @@ class ChoiceTest(SiteCase):
         low, high = map(float, re.search(r"\((\S+) to (\S+)\)", result["text"]).groups())
         self.assertGreater(high - low, 22)  # It is about 14 for independent rows.
 
+    def test_animals_that_are_weighed_each_day_are_held_out_together(self):
+        def weigh(frame):
+            random, count = np.random.default_rng(len(frame)), 10 + len(frame) // 20
+            animal = np.repeat(np.arange(count), 12)
+            return pd.DataFrame({"Chick": animal + len(frame), "t": np.tile(np.arange(12), count),
+                                 "y": random.normal(0, 10, count)[animal].round(1) + 50.5
+                                 + random.normal(size=len(animal)).round(1)})
+
+        self.generate(1, 0, weigh)
+        self.assertGreater(self.choose("run")["scores"]["boosted trees"]["rmse"], 6)
+
+    def test_a_quantity_is_no_class_because_each_file_has_few_of_its_values(self):
+        self.generate(1, 0, lambda frame: frame.assign(
+            y=(frame.m0 / 10).round().clip(5, 20).astype(int) + len(frame) // 10))
+        self.assertIn("rmse", self.choose("run")["scores"]["linear model"])
+
+    def test_many_categories_and_a_column_that_orders_the_file_remain(self):
+        def add_columns(frame):
+            random = np.random.default_rng(len(frame))
+            rows = 6 * len(frame)
+            group, income = random.integers(0, 80, rows), np.sort(random.choice(10**6, rows, False))
+            y = 10 * np.sin(group) + income / 20_000 + random.normal(size=rows)
+            return pd.DataFrame({"drg": [f"D{k}" for k in group], "income": income, "y": y})
+
+        self.generate(1, 0, add_columns)
+        self.assertLess(self.choose("run")["scores"]["linear model"]["rmse"], 1.2)
+        self.pooled[:20].assign(income="").to_csv(self.folder / "new.csv", index=False)
+        said = subprocess.run([self.bin / "parley", "predict", "run", "new.csv"], cwd=self.folder,
+                              capture_output=True, text=True, check=True).stderr
+        self.assertIn("income: all 20 values are missing", said)
+
     def test_one_value_that_dominates_the_target_is_named(self):
         self.generate(1, 0, lambda frame: frame.assign(
             y=frame.y.where(np.arange(len(frame)) != 500, 987654)))

@@ -30,8 +30,6 @@ namespace {
 
 constexpr size_t kFewTexts = 4;
 constexpr size_t kLongestText = 40;
-// A target with at most this many distinct integers is treated as classes.
-constexpr size_t kMostClasses = 20;
 
 // At most kLongestText bytes of `text`, without splitting a UTF-8 character.
 std::string BeginningOf(const std::string& text) {

@@ -208,6 +208,12 @@ absl::Status ChooseModel(StarterPlan& plan) {
       }
     }
   }
+  // Each file may have only a part of a quantity's range.
+  if (plan.classes.size() > kMostClasses &&
+      std::ranges::none_of(plan.files, is_text)) {
+    plan.classes.clear();
+    return absl::OkStatus();
+  }
   if (plan.classes.size() < 2) {
     return refuse("is ", QuoteValue(Printable(plan.classes[0], 40)), " in all ",
                   rows,

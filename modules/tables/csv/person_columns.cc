@@ -10,6 +10,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/data/csv/csv_number.h"
 #include "common/wire/checksum.h"
@@ -40,6 +41,19 @@ bool LooksLikeIdentifier(absl::string_view name, absl::string_view field) {
          std::search_n(field.begin(), field.end(), kFewestDigitsOfId, true,
                        [](char c, bool) { return absl::ascii_isdigit(c); }) !=
              field.end();
+}
+
+bool IsNameOfOccasion(const std::string& name) {
+  constexpr absl::string_view kBeginnings[] = {
+      "time",   "date",    "day",   "week", "month",  "year",    "hour",
+      "minute", "quarter", "visit", "wave", "period", "session", "occasion"};
+  const std::vector<std::string> words =
+      absl::StrSplit(absl::AsciiStrToLower(name), absl::ByAnyChar(" _.-"));
+  return absl::c_any_of(words, [&](const std::string& word) {
+    return absl::c_any_of(kBeginnings, [&](absl::string_view beginning) {
+      return absl::StartsWith(word, beginning);
+    });
+  });
 }
 
 struct ColumnCounts {
@@ -115,6 +129,27 @@ bool MostlyAgree(const std::vector<uint64_t>& values, const RowPairs& pairs) {
          10 * equal >= 9 * std::ssize(pairs);
 }
 
+// Returns the number of pairs of rows that agree in both columns.
+double PairsEqualInBoth(const std::vector<uint64_t>& a,
+                        const std::vector<uint64_t>& b) {
+  absl::flat_hash_map<std::pair<uint64_t, uint64_t>, int64_t> rows;
+  int64_t pairs = 0;
+  for (size_t row = 0; row < std::min(a.size(), b.size()); ++row)
+    pairs += rows[{a[row], b[row]}]++;
+  return static_cast<double>(pairs);
+}
+
+// Returns whether the two columns are a key together, and not by chance.
+bool AreKeyTogether(const std::vector<uint64_t>& a,
+                    const std::vector<uint64_t>& b) {
+  constexpr double kFewestExpectedPairs = 20;
+  const auto rows = static_cast<double>(a.size());
+  const double by_chance =
+      PairsEqualInBoth(a, a) * PairsEqualInBoth(b, b) / (rows * (rows - 1) / 2);
+  return by_chance >= kFewestExpectedPairs &&
+         10 * PairsEqualInBoth(a, b) <= by_chance;
+}
+
 struct TableCounts {
   // Returns the trait with the most values, if the rows are visits.
   std::optional<size_t> FindTrait() const {
@@ -154,6 +189,35 @@ struct TableCounts {
       if (std::ranges::count_if(detailed, is_trait) >= 2) key = i;
     }
     return key;
+  }
+
+  // Returns a column each of whose values has one row for each occasion, as a
+  // person has one for each visit. The occasion is known by its name, or else
+  // by changing while the person stays the same.
+  std::optional<size_t> FindPanel(const std::vector<std::string>& names) const {
+    constexpr size_t kMostOccasions = 3;
+    const size_t count = std::min(columns.size(), kMostComparedColumns);
+    std::vector<size_t> all, named;
+    for (size_t i = 0; i < count; ++i) {
+      all.push_back(i);
+      if (IsNameOfOccasion(names[i]) && named.size() < kMostOccasions)
+        named.push_back(i);
+    }
+    bool has_tried_all = false;
+    for (const size_t i : all) {
+      const ColumnCounts& person = columns[i];
+      const auto values = static_cast<double>(person.rows_by_value.size());
+      if (values < kFewestPersons || person.RowsPerValue() < 1.5 ||
+          IsNameOfOccasion(names[i]))
+        continue;
+      const bool has_blocks = person.rows - person.repeats < 1.2 * values &&
+                              !std::exchange(has_tried_all, true);
+      for (const size_t occasion : has_blocks ? all : named) {
+        if (AreKeyTogether(person.first_values, columns[occasion].first_values))
+          return i;
+      }
+    }
+    return std::nullopt;
   }
 
   bool HasCopies() const {
@@ -205,8 +269,10 @@ TableCounts CountValues(const CsvOptions& options, const CsvLayout& layout) {
 bool IsNameOfIdentifier(std::string name) {
   std::erase_if(name, [](char c) { return !absl::ascii_isalnum(c); });
   absl::AsciiStrToLower(&name);
-  constexpr absl::string_view kWhole[] = {"id", "pid", "mrn", "ssn",
-                                          "nhsnumber"};
+  constexpr absl::string_view kWhole[] = {
+      "id",        "pid",     "mrn",        "ssn",
+      "nhsnumber", "userid",  "customerid", "clientid",
+      "studentid", "childid", "employeeid", "respondentid"};
   constexpr absl::string_view kPersons[] = {"patient",     "pat",   "person",
                                             "subject",     "subj",  "usubj",
                                             "participant", "member"};
@@ -235,6 +301,7 @@ PersonColumn FindPersonColumn(
   }
   std::optional<size_t> trait = table.FindTrait();
   if (!trait) trait = table.FindKey();
+  if (!trait) trait = table.FindPanel(layout.names);
   if (trait && is_allowed(*trait)) {
     return {.index = trait,
             .has_unique_ids = std::ranges::any_of(

@@ -134,6 +134,11 @@ absl::StatusOr<FittedColumn> FitNumber(
     }
     PARLEY_RETURN_IF_ERROR(numbers.Add(*column.summary));
   }
+  // Only 0 and 1 equal their squares.
+  if (const double ones = numbers.sum.ToDouble();
+      ones == numbers.square_sum.ToDouble())
+    fitted.rarer_rows =
+        std::min(ones, static_cast<double>(numbers.rows) - ones);
   fitted.low = numbers.low;
   fitted.high = numbers.high;
   fitted.quantiles = numbers.quantiles;

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -42,6 +43,8 @@ struct FittedColumn {
   Quantiles quantiles = {};
   std::string truth = {};
   DeclaredOrder order = {};
+  // Of a column of 0 and 1, the rows with the rarer of the two.
+  std::optional<double> rarer_rows = {};
 
   // Leaves the column without features, and says so in `note`.
   void Drop(const std::string& column, const std::string& reason) {

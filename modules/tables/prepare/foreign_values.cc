@@ -75,6 +75,7 @@ ForeignValues::ForeignValues(const v1::Data& data, bool takes_options)
 void ForeignValues::Add(size_t column, const TableCell& cell) {
   Column& at = columns_[column];
   if (cell.missing() || (cell.is_none() && !has_formula_)) {
+    ++at.missing;
     at.averaged_missing +=
         !has_formula_ && !at.categories.SharesIfMissing().empty() &&
         !at.categories.Find(TableCell::Text(kMissingCategory));
@@ -393,10 +394,16 @@ std::vector<std::string> ForeignValues::Doubts() const {
           MayBeYesOrNo(column.as.number())
               ? " values are neither yes nor no, and count as missing in "
                 "predictions: "
-              : " values cannot be read; with privacy.dp, they count as "
-                "missing, and categories must be declared in "
-                "data.prepare.column: ",
+              : " values cannot be read; replace=COLUMN:TEXT=NA makes them "
+                "missing (a run with privacy.dp does so itself, unless "
+                "data.prepare.column declares them as categories): ",
           column.first_unreadable));
+    }
+    if (column.as.has_number() && column.values + column.unreadable == 0 &&
+        column.missing >= kFewestNumbers) {
+      warnings.push_back(absl::StrCat("column ", Printable(column.as.name()),
+                                      ": all ", column.missing,
+                                      " values are missing"));
     }
     for (const auto& [count, what] :
          {std::pair(column.other_case,

@@ -55,7 +55,8 @@ class ForeignValues {
     bool IsMeasurement() const;
 
     v1::PreparedColumn as;
-    int64_t values = 0;   // that are not missing
+    int64_t values = 0;  // that are not missing
+    int64_t missing = 0;
     int64_t foreign = 0;  // of those
     std::string example;  // the first foreign one
 

@@ -274,6 +274,27 @@ absl::StatusOr<std::vector<v1::PrepareColumn>> WaysOf(
   return ways;
 }
 
+// The models of a choice have a penalty or stop early, so they bear more
+// categories than others.
+constexpr int kMostTextsOfChoice = 500;
+
+void DropIfUnfitForChoice(const std::string& name, const v1::RunConfig& config,
+                          bool drops_identifiers, FittedColumn& fitted) {
+  const char* why = nullptr;
+  if (drops_identifiers && IsNameOfIdentifier(name)) {
+    // It may follow the outcome, but predicts nothing about new rows.
+    why = "it is an identifier";
+  } else if (!fitted.dropped.empty() && !fitted.is_text) {
+    why = "it has only row numbers or dates, or too few values";
+  } else if (PoolsModel(config) && fitted.rarer_rows.value_or(3) < 3) {
+    // The sites have left their rare flags to this count.
+    why = "at most two rows at all sites differ from the others in it";
+  }
+  if (why == nullptr) return;
+  fitted = {};
+  fitted.Drop(name, why);
+}
+
 // Standardizing all sites alike would hide from the guard against outliers that
 // one has other units, and would spoil the others' columns too.
 absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
@@ -427,22 +448,22 @@ absl::StatusOr<SurveyNotes> StateColumns(
   if (!data->formula().empty()) {
     PARLEY_ASSIGN_OR_RETURN(formula, FormulaColumns::Create(*data));
   }
-  // An identifier may follow the outcome, but predicts nothing about new rows.
-  const bool drops_identifiers =
-      config->has_choice() && data->columns().empty();
+  const bool drops_identifiers = data->columns().empty();
   data->clear_columns();
   for (const v1::PrepareColumn& way : ways) {
-    PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted,
-                            answered != nullptr && !IsDeclared(way)
-                                ? answered->Fit(way)
-                                : FitColumn(way, columns.at(way.name())));
-    if (drops_identifiers && IsNameOfIdentifier(way.name())) {
-      fitted = {};
-      fitted.Drop(way.name(), "it is an identifier");
-    } else if (config->has_choice() && !fitted.dropped.empty() &&
-               !fitted.is_text) {
-      fitted.Drop(way.name(),
-                  "it has only row numbers or dates, or too few values");
+    const auto fit = [&](const v1::PrepareColumn& as) {
+      return answered != nullptr && !IsDeclared(as)
+                 ? answered->Fit(as)
+                 : FitColumn(as, columns.at(as.name()));
+    };
+    PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted, fit(way));
+    if (config->has_choice()) {
+      if (!way.has_text() && std::ssize(fitted.category_rows) > kMostTexts) {
+        v1::PrepareColumn wider = way;
+        wider.mutable_text()->set_most(kMostTextsOfChoice);
+        PARLEY_ASSIGN_OR_RETURN(fitted, fit(wider));
+      }
+      DropIfUnfitForChoice(way.name(), *config, drops_identifiers, fitted);
     }
     if (formula) {
       PARLEY_RETURN_IF_ERROR(formula->Finish(way, fitted));

@@ -55,6 +55,7 @@ void TableSummarizer::Add(const TableRow& row) {
       const bool counts =
           x > column.counter && x == std::floor(x) && cell.IsPlainNumber();
       column.counter = counts ? x : NAN;
+      if (rows_ == 1) column.first_counter = x;
       column.has_dates |= cell.content() == TableCell::Kind::kDate;
     }
     if (keeps_values_) column.values.push_back(x);
@@ -77,8 +78,11 @@ absl::StatusOr<v1::DataSummary> TableSummarizer::Finish() {
     v1::ColumnSummary& last = *summary.mutable_column()->rbegin();
     const std::string name = last.name();
     constexpr int64_t kFewestCounted = 8;  // Fewer may rise by chance.
-    const bool counts =
-        std::isfinite(column.counter) && rows_ >= kFewestCounted;
+    // With wider gaps, it is a measurement by which the file is sorted.
+    constexpr double kWidestMeanGap = 50;
+    const bool counts = rows_ >= kFewestCounted &&
+                        std::abs(column.counter - column.first_counter) <=
+                            kWidestMeanGap * static_cast<double>(rows_);
     if (!counts && !(column.has_dates && !IsNameOfBirthDate(name))) continue;
     last.Clear();
     last.set_name(name);

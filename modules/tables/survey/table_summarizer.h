@@ -38,6 +38,7 @@ class TableSummarizer {
     std::vector<double> values = {};
     // The last value while all are whole numbers that rise, and then NaN.
     double counter = -INFINITY;
+    double first_counter = 0;
     bool has_dates = false;
   };
 

@@ -162,7 +162,7 @@ class XgboostTest(unittest.TestCase):
         table = pd.DataFrame({name: draw.choice(values, 600) for name, values in kinds.items()})
         risk = sum(table[name] == values[0] for name, values in kinds.items())
         table["outcome"] = np.where(risk > 2, "ill", "well")
-        table.loc[:4, ["a<b", "outcome"]] = ["rare", "ill"]
+        table.loc[:11, ["a<b", "outcome"]] = ["rare", "ill"]
         table.to_csv(self.folder / "north.csv", index=False)
         (self.folder / "x.textproto").write_text(
             'model { trees {} } stop { rounds: 5 } data { partition { parts: 2 } '
@@ -179,7 +179,7 @@ class XgboostTest(unittest.TestCase):
         np.testing.assert_allclose(names["model"].predict_proba(rows), ours.iloc[:, -2:], atol=2e-6)
         self.assertEqual(list(names["predicted"]), list(ours.prediction))
         np.testing.assert_array_equal(rows.smoker, table.smoker.map({"yes": 1, "no": 0}))
-        self.assertEqual(rows["a_b=(other)"].sum(), 5)
+        self.assertEqual(rows["a_b=(other)"].sum(), 12)
 
         typed = pd.read_csv(self.folder / "north.csv", parse_dates=["seen"],
                             dtype={"a<b": "category"}).iloc[::-3]

@@ -112,7 +112,7 @@ TEST_F(PooledTest, ASiteWithAnotherUnitFailsTheRun) {
 }
 
 TEST_F(PooledTest, ASmallSiteWithAnotherUnitFailsTheRunToo) {
-  WriteSites(1, /*unit=*/60, /*odd_site=*/0);
+  WriteSites(1, /*unit=*/400, /*odd_site=*/0);
   for (const char* mode : {"", "privacy { secure_sum {} }", "gossip {}"}) {
     SCOPED_TRACE(mode);
     const absl::StatusOr<SimulatorResult> result = Train(mode);

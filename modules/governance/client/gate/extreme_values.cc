@@ -41,6 +41,11 @@ Replacement FindInColumn(std::vector<double> values,
     found.rows.insert(all.begin(), all.end());
     return found;
   }
+  // The coordinator knows the pooled count of a flag, as that of a category.
+  const auto is_flag = [&](int64_t row) {
+    return values[row] == 0 || values[row] == 1;
+  };
+  if (std::ranges::all_of(all, is_flag)) return found;
   std::erase_if(training, [&](int64_t row) { return !trains[row]; });
   std::ranges::stable_sort(all, {}, [&](int64_t row) { return values[row]; });
   found.median_row = all[all.size() / 2];

@@ -16,7 +16,7 @@ namespace parley {
 // that sets one or two persons apart, among the training rows of `census` or
 // among all. A column with fewer than min_rows values is emptied. No count at
 // the coordinator could tell whether such a value also dominates the total of
-// all sites.
+// all sites. Columns of 0 and 1 remain, because their sums are such counts.
 absl::StatusOr<TableSnapshot::CellEdits> FindExtremeValues(
     const std::string& spec, const v1::RunConfig& config,
     const DisclosureRules& rules, const RowCensus& census);

@@ -1,0 +1,42 @@
+"""Notices a client of parley.run() whose rows are on another scale than the others'.
+
+The coordinator's guard cannot, if the optimizer is one like Adam, whose steps have the same length
+on any scale. The rule for features is that of modules/tables/survey/magnitudes.h.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+MOST_ROWS = 50  # This is enough for a median, and quick for many clients.
+_FEWEST_ROWS = 10
+# One column may rightly differ much more between sites than the largest of several.
+_FEWEST_COLUMNS = 3
+_FACTOR_OF_MANY, _FACTOR_OF_FEW = 24, 300
+
+Sample = Mapping[str, Any]  # Some rows of a client's arrays, by what they are, such as "inputs".
+
+
+def check_scales(samples: Sequence[Sample], setting: str) -> None:
+    """Raises ValueError if two clients' typical rows differ by a factor that only units explain."""
+    sizes: dict[tuple[str, int], dict[int, float]] = {}
+    for number, sample in enumerate(samples, 1):
+        for what, rows in sample.items():
+            if len(rows) < _FEWEST_ROWS or rows.size == 0:
+                continue
+            table = np.abs(rows.reshape(len(rows), -1))
+            if (size := float(np.median(table.max(axis=1)))) > 0:
+                factor = _FACTOR_OF_MANY if table.shape[1] >= _FEWEST_COLUMNS else _FACTOR_OF_FEW
+                sizes.setdefault((what, factor), {})[number] = size
+    for (what, factor), by_client in sizes.items():
+        order = sorted(by_client, key=by_client.__getitem__)
+        low, high = order[0], order[-1]
+        if (ratio := by_client[high] / by_client[low]) > factor:
+            raise ValueError(
+                f"the clients have different units: the {what} of a typical row are about "
+                f"{ratio:.0f} times as large at client {high} as at client {low}; scale the data "
+                "of all clients alike or, if it is right, "
+                f"set {setting}.leave_out_outliers to false")
