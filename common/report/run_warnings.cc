@@ -247,7 +247,21 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
       FindValue(last_.measures, "r2").value_or(-1) > -0.05;
   const bool is_ruined =
       has_risen && !is_like_mean && !CompareWithConstant().empty();
-  if (has_faults_ || (chosen() != nullptr && !is_ruined)) return;
+  if (has_faults_) return;
+  const auto mostly_left_out = std::ranges::find_if(
+      outliers_,
+      [this](const auto& site) { return 2 * site.second >= round_; });
+  if (status.state() == v1::FINISHED && site_rounds_ &&
+      mostly_left_out != outliers_.end() && !divergence_.HasDiverged()) {
+    status.set_detail(absl::StrCat(
+        "the model lacks the rows of ", mostly_left_out->first,
+        ", whose update was far larger than all others in at least half of the "
+        "rounds; check the scale of its data, or try a smaller step size"));
+    status.set_state(v1::FAILED);
+    status.mutable_cause()->set_code(v1::Cause::OUTLIER);
+    return;
+  }
+  if (chosen() != nullptr && !is_ruined) return;
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.
     if (divergence_.HasDiverged() || is_ruined)
@@ -261,9 +275,6 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   const double most = round_ >= 10 && !dp_.has_epsilon() ? 2 : kHugeLoss;
   const bool is_huge = has_cross_entropy_ && classes_ >= 2 && round_ >= 2 &&
                        train_loss_.value_or(0) > most * guess;
-  const auto mostly_left_out = std::ranges::find_if(
-      outliers_,
-      [this](const auto& site) { return 2 * site.second >= round_; });
   if (divergence_.HasDiverged()) {
     status.set_detail(divergence_.Verdict().value_or(""));
   } else if (site_rounds_ && round_ <= 3 && divergence_.HasTripledAtOnce()) {
@@ -282,14 +293,6 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
         "training has diverged: its loss has risen, and the model is worse "
         "than a constant predictor: ",
         CompareWithConstant(), "; try a smaller step size"));
-  } else if (site_rounds_ && mostly_left_out != outliers_.end()) {
-    status.set_detail(absl::StrCat(
-        "the model lacks the rows of ", mostly_left_out->first,
-        ", whose update was far larger than all others in at least half of the "
-        "rounds; check the scale of its data, or try a smaller step size"));
-    status.set_state(v1::FAILED);
-    status.mutable_cause()->set_code(v1::Cause::OUTLIER);
-    return;
   } else {
     return;
   }

@@ -26,7 +26,7 @@ from ._run_file import Asked, RunFile
 from ._run_scope import advance_generation, run_scope
 from ._run_state import RunState
 from ._runs import Run, load_run
-from ._scales import check_scales
+from ._scales import check_scales, is_guarded
 from ._strategy import CoordinatorFunctions
 from ._tensors import write_start
 from .config import Message, as_sets
@@ -76,10 +76,7 @@ class Launch:
         adapters = [one for one in like if isinstance(one, Adapter)]
         client = adapters[0] if adapters else None
         only_adapters = bool(like) and len(adapters) == len(like)
-        guards = [config.aggregation, config.gossip]
-        is_guarded = all(one.leave_out_outliers or not one.HasField("leave_out_outliers")
-                         for one in guards)
-        if only_adapters and is_guarded and len(set(map(id, adapters))) > 1:
+        if only_adapters and is_guarded(config) and len(set(map(id, adapters))) > 1:
             check_scales([one.sample() for one in adapters],
                          "gossip" if self.gossips else "aggregation")
         if client is not None and isinstance(start, Mapping):

@@ -20,6 +20,14 @@ _FACTOR_OF_MANY, _FACTOR_OF_FEW = 24, 300
 Sample = Mapping[str, Any]  # Some rows of a client's arrays, by what they are, such as "inputs".
 
 
+def is_guarded(config: Any) -> bool:
+    """Returns whether a run file, with or without its defaults, guards against other units."""
+    if config.privacy.HasField("dp") or config.HasField("faults"):
+        return False
+    return all(one.leave_out_outliers or not one.HasField("leave_out_outliers")
+               for one in (config.aggregation, config.gossip))
+
+
 def check_scales(samples: Sequence[Sample], setting: str) -> None:
     """Raises ValueError if two clients' typical rows differ by a factor that only units explain."""
     sizes: dict[tuple[str, int], dict[int, float]] = {}

@@ -123,7 +123,9 @@ class Meter:
         weight: float = rows  # what the loss has divided by, if it is a mean
         if function in _OF_ELEMENTS and given.get("weight") is None:
             weight = targets
-            if function in _OF_TWO_CLASSES and given.get("pos_weight") is None:
+            # A sum over several outputs is not the loss of one guess.
+            is_of_one = given.get("reduction") != "sum" or targets == rows
+            if function in _OF_TWO_CLASSES and given.get("pos_weight") is None and is_of_one:
                 self.classes = 2
         elif function in _OF_CLASSES:
             if given["weight"] is None or given["reduction"] == "mean":

@@ -57,6 +57,8 @@ class ShortRunsTest(SiteCase):
     def test_a_site_that_is_left_out_of_a_short_run_fails_it(self):
         self.write_tables(outcome_scale=10_000)
         self.assertIn("the model lacks the rows of west", self.run_with(0.1, 2))
+        self.assertIn("the model lacks the rows of west",
+                      self.run_with(0.1, 2, "data { held_out: 0.2 } checkpoints { best: true }"))
 
     def test_tables_that_do_not_match_are_not_waited_for(self):
         self.write_tables()

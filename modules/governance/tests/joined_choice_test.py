@@ -146,6 +146,15 @@ class JoinedChoiceTest(ConsortiumCase):
             self.assertEqual(other, 0)
             self.assertAlmostEqual(day + general + icu, 0, delta=0.01)
 
+    def test_a_count_with_a_long_tail_is_a_quantity_at_pinned_sites(self):
+        def row(draw, i):
+            count = 5 + i // 3 if i < 60 else draw.randrange(5)
+            return f"{count + draw.gauss(0, 1):.2f},{count}"
+
+        self.write_tables("x,skips", row)
+        self.begin(pins=True)
+        self.assertEqual(self.submit("--target skips")[0]["classes"], [])
+
     def test_the_totals_of_pinned_sites_decide_on_rare_flags(self):
         def row(draw, i):
             x, flags = draw.gauss(0, 1), [int(i // 2 == k) for k in range(5)]

@@ -56,11 +56,20 @@ absl::Status CheckNoValueDominates(const std::vector<DataProfile>& files) {
   return absl::OkStatus();
 }
 
+bool HasWholeRange(const DataProfile& file, const std::string& name) {
+  return std::ranges::any_of(file.columns, [&](const v1::ColumnSummary& one) {
+    return one.name() == name && one.texts() == 0 &&
+           one.low() == std::floor(one.low()) &&
+           one.high() == std::floor(one.high());
+  });
+}
+
 absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
                                            v1::Data& data) {
   ChoiceOutcome outcome;
   std::vector<DataProfile> profiles;
   std::set<std::string> identifiers;
+  size_t grouped_files = 0;
   PARLEY_ASSIGN_OR_RETURN(const auto files,
                           ReadSiteFiles(sites.files(), data.outcome()));
   for (auto [site, csv] : files) {
@@ -71,17 +80,28 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
     const PersonColumn persons = FindPersonColumn(csv, layout);
     outcome.rows_per_person =
         std::max(outcome.rows_per_person, persons.rows_per_person);
+    grouped_files += persons.index || persons.has_copies;
     if (persons.has_copies) outcome.grouping = "equal rows";
     if (!persons.index) continue;
-    outcome.grouping = "rows with the same " + layout.names[*persons.index];
-    if (persons.is_identifier) identifiers.insert(layout.names[*persons.index]);
+    const std::string& name = layout.names[*persons.index];
+    outcome.grouping = "rows with the same " + name;
+    if (persons.is_identifier) {
+      identifiers.insert(name);
+    } else if (!persons.is_trait && HasWholeRange(profiles.back(), name)) {
+      outcome.doubtful.insert(name);
+    }
+  }
+  if (grouped_files > 0 && grouped_files < files.size()) {
+    absl::StrAppend(&outcome.grouping, " in ", grouped_files, " of the ",
+                    files.size(), " files");
   }
   PARLEY_ASSIGN_OR_RETURN(StarterPlan plan, PlanColumns(std::move(profiles)));
   if (plan.kind == StarterPlan::Kind::kLogistic)
     outcome.kind = OutcomeKind::kTwoClasses;
   if (plan.kind == StarterPlan::Kind::kSoftmax)
     outcome.kind = OutcomeKind::kClasses;
-  if (outcome.kind == OutcomeKind::kNumbers)
+  // The profiles have the rows that a filter removes too.
+  if (outcome.kind == OutcomeKind::kNumbers && data.where().empty())
     PARLEY_RETURN_IF_ERROR(CheckNoValueDominates(plan.files));
   if (!data.columns().empty()) return outcome;
 
@@ -161,6 +181,9 @@ absl::StatusOr<ChoiceOutcome> AskForOutcome(const AnalysisSites& sites,
   const bool are_two =
       levels.size() == 2 && MemberOrNull(found.cell, "withheld").AsInt64() == 0;
   outcome.kind = are_two ? OutcomeKind::kTwoClasses : OutcomeKind::kClasses;
+  double number = 0;
+  outcome.may_be_quantity =
+      !are_two && absl::SimpleAtod(levels[0].TextOf("name"), &number);
   return outcome;
 }
 
@@ -181,6 +204,7 @@ absl::StatusOr<ChoiceOutcome> FindOutcome(const AnalysisSites& sites,
                           sites.are_files() && !is_derived
                               ? ProfileFiles(sites, data)
                               : AskForOutcome(sites, config));
+  if (!family.empty()) outcome.may_be_quantity = false;
   if (family == "gaussian") outcome.kind = OutcomeKind::kNumbers;
   if (family == "binomial" && outcome.kind == OutcomeKind::kNumbers)
     outcome.kind = OutcomeKind::kClasses;

@@ -3,6 +3,7 @@
 #define PARLEY_MODULES_STATISTICS_CLI_CHOICE_OUTCOME_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -18,6 +19,10 @@ struct ChoiceOutcome {
   int64_t rows = 0;  // Of all sites.
   // Says which rows of the files are held out together, if any are.
   std::string grouping = {};
+  // Columns of whole numbers that may number the persons.
+  std::set<std::string> doubtful = {};
+  // Real sites withhold rare values, so the classes may be a quantity's values.
+  bool may_be_quantity = false;
   double rows_per_person = 1;  // In the file that has the most.
 };
 

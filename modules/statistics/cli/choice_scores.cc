@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <functional>
+#include <numbers>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -31,6 +32,19 @@ constexpr size_t kMainColumns = 5;
 // Four digits, or all before the decimal point.
 std::string ScoreText(double x) {
   return x >= 1000 ? absl::StrFormat("%.0f", x) : absl::StrFormat("%.4g", x);
+}
+
+// Returns how many rows with normal errors would give as precise an RMSE. Long
+// tails lower the MAE's ratio to it. The kurtosis that follows is 3 for normal
+// errors, and about the true 6 for Laplace's.
+double AsNormalRows(const HeldOutScore& score, double rmse) {
+  const auto rows = static_cast<double>(score.rows);
+  const double mae = FindValue(score.numbers, "mae").value_or(0);
+  if (!(mae > 0)) return rows;
+  const double normal_ratio = std::sqrt(2 / std::numbers::pi);
+  const double kurtosis =
+      3 * std::pow(std::max(normal_ratio * rmse / mae, 1.0), 6);
+  return std::max(2 * rows / (kurtosis - 1), 2.0);
 }
 
 // If only one class has been held out, a perfect accuracy says nothing.
@@ -114,7 +128,8 @@ std::string HeldOutScore::ToText(std::optional<double> independent) const {
   const double rmse = std::sqrt(2 * numbers.at("loss"));
   text = "RMSE " + ScoreText(rmse);
   if (independent) {
-    const ScoreInterval interval = RmseInterval(rmse, *independent);
+    const ScoreInterval interval =
+        RmseInterval(rmse, std::min(*independent, AsNormalRows(*this, rmse)));
     absl::StrAppend(&text, " (", ScoreText(interval.low), " to ",
                     ScoreText(interval.high), ")");
   }

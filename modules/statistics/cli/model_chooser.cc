@@ -10,6 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "modules/governance/rules/model_choice.h"
 #include "modules/statistics/cli/file_sites.h"
@@ -57,6 +58,11 @@ class ModelChooser {
       return WithAdvice(linear.status());
     if (linear.ok()) {
       PARLEY_ASSIGN_OR_RETURN(classes_, linear->Classes());
+      if (outcome_.may_be_quantity && classes_.size() > kMostClasses) {
+        outcome_.kind = ChoiceOutcome::Kind::kNumbers;
+        outcome_.may_be_quantity = false;
+        return std::move(*this).Choose();
+      }
       has_unknown_persons_ =
           !sites_.are_files() && linear->HasRepeatedPersons();
     }
@@ -64,7 +70,7 @@ class ModelChooser {
     if (absl::IsCancelled(trees.status())) return trees.status();
     if (!trees.ok() && !linear.ok()) {
       // A site may refuse a model of fewer rows, and accept one of all.
-      if (!IsForRareValues(linear.status())) return linear.status();
+      if (!IsForRareValues(linear.status())) return WithAdvice(linear.status());
       NoteChoice(/*takes_trees=*/false);
       Note("It has no score, because ", FirstLine(linear.status()));
       return TrainOnAllRows(Linear(outcome_.rows));
@@ -85,8 +91,15 @@ class ModelChooser {
            " were held out together.");
     }
     NoteScores(takes_trees, linear, trees);
-    PARLEY_RETURN_IF_ERROR(CompareSitesAlone(winner, takes_trees));
     PARLEY_ASSIGN_OR_RETURN(const auto columns, winner.MainColumns());
+    if (!columns.empty() && outcome_.doubtful.contains(columns[0])) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "the model would rest on the column ", Printable(columns[0]),
+          ", which seems to number persons with several rows each; leave it "
+          "out of each file with csv:FILE,ignore=COLUMN or, if it is a "
+          "measurement, add confirm=COLUMN"));
+    }
+    PARLEY_RETURN_IF_ERROR(CompareSitesAlone(winner, takes_trees));
     if (!columns.empty())
       Note("The columns that matter most: ", absl::StrJoin(columns, ", "), ".");
     return TrainOnAllRows(std::move(config));
@@ -219,17 +232,16 @@ class ModelChooser {
                        "Correct them or, if they are right, add --set "
                        "aggregation.leave_out_outliers=false"));
     }
-    if (sites_.are_files() || !IsForRareValues(failure)) return failure;
-    return absl::Status(
-        failure.code(),
-        absl::StrCat(
-            why,
-            "\nSmall sites can take part once all sites have pinned "
-            "each other's keys (parley pin). To go on without a site, "
-            "name the others with --site.",
-            outcome_.kind == ChoiceOutcome::Kind::kClasses
-                ? " If the target is a quantity, add --family gaussian."
-                : ""));
+    std::string advised(why);
+    if (!sites_.are_files() && IsForRareValues(failure)) {
+      advised +=
+          "\nSmall sites can take part once all sites have pinned "
+          "each other's keys (parley pin). To go on without a site, "
+          "name the others with --site.";
+    }
+    if (outcome_.may_be_quantity && !absl::IsCancelled(failure))
+      advised += "\nIf the target is a quantity, add --family gaussian.";
+    return advised == why ? failure : absl::Status(failure.code(), advised);
   }
 
   static std::string FirstLine(const absl::Status& failure) {
@@ -343,7 +355,7 @@ class ModelChooser {
   }
 
   const AnalysisSites& sites_;
-  const ChoiceOutcome& outcome_;
+  ChoiceOutcome outcome_;
   const v1::RunConfig base_;
   const std::vector<std::string> names_;  // Of the sites.
   std::vector<std::string> classes_;      // As the first run has found them.

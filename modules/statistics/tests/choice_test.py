@@ -170,11 +170,39 @@ class ChoiceTest(SiteCase):
             random, count = np.random.default_rng(len(frame)), 10 + len(frame) // 20
             animal = np.repeat(np.arange(count), 12)
             return pd.DataFrame({"Chick": animal + len(frame), "t": np.tile(np.arange(12), count),
-                                 "y": random.normal(0, 10, count)[animal].round(1) + 50.5
-                                 + random.normal(size=len(animal)).round(1)})
+                                 "y": animal + len(frame) + random.normal(size=len(animal)).round(1)})
 
         self.generate(1, 0, weigh)
-        self.assertGreater(self.choose("run")["scores"]["boosted trees"]["rmse"], 6)
+        self.assertIn("would rest on the column Chick",
+                      " ".join(self.parley("run", *FILES, "--target", "y", code=1).split()))
+        hidden = [f"csv:{file},ignore=Chick" for file in FILES]
+        self.assertIn("rows with the same Chick were held out together",
+                      " ".join(self.parley("run", *hidden, "--target", "y").split()))
+
+    def test_errors_with_long_tails_widen_the_interval(self):
+        def width(noise):
+            self.generate(1, 0, lambda frame: frame.assign(
+                y=noise(np.random.default_rng(len(frame)), len(frame))))
+            text = self.choose(noise.__name__)["text"]
+            low, high = map(float, re.search(r"\((\S+) to (\S+)\)", text).groups())
+            return np.log(high / low)
+
+        def normal(random, rows):
+            return random.normal(size=rows)
+
+        def skewed(random, rows):
+            return random.lognormal(size=rows)
+
+        self.assertGreater(width(skewed), 1.5 * width(normal))
+
+    def test_a_target_that_orders_the_file_is_no_person(self):
+        def repeat(frame):
+            random, letter = np.random.default_rng(len(frame)), np.repeat(np.arange(12), 30)
+            return pd.DataFrame({"y": [f"L{k}" for k in letter], "rep": np.tile(np.arange(30), 12),
+                                 "x": (letter + random.normal(0, 0.1, 360)).round(2)})
+
+        self.generate(1, 0, repeat)
+        self.assertGreater(self.choose("run")["scores"]["boosted trees"]["accuracy"], 0.9)
 
     def test_a_quantity_is_no_class_because_each_file_has_few_of_its_values(self):
         self.generate(1, 0, lambda frame: frame.assign(

@@ -192,7 +192,8 @@ absl::Status ChooseModel(StarterPlan& plan) {
   int64_t rows = 0;
   for (const DataProfile& file : plan.files) {
     rows += file.rows;
-    if (file.labels.size() > 20 && 2 * std::ssize(file.labels) > file.rows) {
+    if (file.labels.size() > kMostClasses &&
+        2 * std::ssize(file.labels) > file.rows) {
       return refuse("has ", file.labels.size(), " different texts in ",
                     file.rows, " rows, such as ",
                     QuoteValue(Printable(file.labels[0].text(), 40)),

@@ -13,6 +13,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/data/csv/csv_number.h"
+#include "common/data/spelling.h"
 #include "common/wire/checksum.h"
 #include "modules/tables/csv/data_records.h"
 
@@ -75,10 +76,16 @@ struct ColumnCounts {
   }
 
   // A few duplicates do not make a group of min_rows rows much smaller.
+  bool Recurs() const {
+    return static_cast<double>(rows_by_value.size()) < 0.9 * rows;
+  }
+
   bool IsRecurringIdentifier() const {
     return may_be_identifier && rows_by_value.size() >= kFewestPersons &&
-           static_cast<double>(rows_by_value.size()) < 0.9 * rows;
+           Recurs();
   }
+
+  bool IsUniqueIdentifier() const { return may_be_identifier && !Recurs(); }
 
   // A person's trait, such as the age, is the same from one visit to the next.
   bool IsTrait() const {
@@ -194,7 +201,8 @@ struct TableCounts {
   // Returns a column each of whose values has one row for each occasion, as a
   // person has one for each visit. The occasion is known by its name, or else
   // by changing while the person stays the same.
-  std::optional<size_t> FindPanel(const std::vector<std::string>& names) const {
+  std::optional<size_t> FindPanel(const CsvLayout& layout) const {
+    const std::vector<std::string>& names = layout.names;
     constexpr size_t kMostOccasions = 3;
     const size_t count = std::min(columns.size(), kMostComparedColumns);
     std::vector<size_t> all, named;
@@ -208,7 +216,7 @@ struct TableCounts {
       const ColumnCounts& person = columns[i];
       const auto values = static_cast<double>(person.rows_by_value.size());
       if (values < kFewestPersons || person.RowsPerValue() < 1.5 ||
-          IsNameOfOccasion(names[i]))
+          IsNameOfOccasion(names[i]) || i == layout.target)
         continue;
       const bool has_blocks = person.rows - person.repeats < 1.2 * values &&
                               !std::exchange(has_tried_all, true);
@@ -286,11 +294,11 @@ bool IsNameOfIdentifier(std::string name) {
          });
 }
 
-PersonColumn FindPersonColumn(
-    const CsvOptions& options, const CsvLayout& layout,
-    const std::function<bool(const std::string& name)>& may_be) {
+PersonColumn FindPersonColumn(const CsvOptions& options,
+                              const CsvLayout& layout) {
   const auto is_allowed = [&](size_t i) {
-    return may_be == nullptr || may_be(layout.names[i]);
+    return std::ranges::count(options.confirmed, NameKey(layout.names[i]),
+                              NameKey) == 0;
   };
   const TableCounts table = CountValues(options, layout);
   for (size_t i = 0; i < table.columns.size(); ++i) {
@@ -299,14 +307,19 @@ PersonColumn FindPersonColumn(
               .is_identifier = true,
               .rows_per_person = table.columns[i].RowsPerValue()};
   }
-  std::optional<size_t> trait = table.FindTrait();
-  if (!trait) trait = table.FindKey();
-  if (!trait) trait = table.FindPanel(layout.names);
-  if (trait && is_allowed(*trait)) {
-    return {.index = trait,
-            .has_unique_ids = std::ranges::any_of(
-                table.columns, &ColumnCounts::may_be_identifier),
-            .rows_per_person = table.columns[*trait].RowsPerValue()};
+  const std::optional<size_t> trait = table.FindTrait();
+  std::optional<size_t> found = trait ? trait : table.FindKey();
+  if (!found) found = table.FindPanel(layout);
+  if (found && is_allowed(*found)) {
+    const ColumnCounts& column = table.columns[*found];
+    // Several persons share a trait's value, but each has one run of rows.
+    return {
+        .index = found,
+        .is_trait = trait.has_value(),
+        .has_unique_ids = std::ranges::any_of(
+            table.columns, &ColumnCounts::IsUniqueIdentifier),
+        .rows_per_person = trait ? column.rows / (column.rows - column.repeats)
+                                 : column.RowsPerValue()};
   }
   if (!table.HasCopies()) return {};
   return {.has_copies = true,

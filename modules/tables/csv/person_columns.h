@@ -3,7 +3,6 @@
 #ifndef PARLEY_MODULES_TABLES_CSV_PERSON_COLUMNS_H_
 #define PARLEY_MODULES_TABLES_CSV_PERSON_COLUMNS_H_
 
-#include <functional>
 #include <optional>
 #include <string>
 
@@ -18,8 +17,10 @@ bool IsNameOfIdentifier(std::string name);
 struct PersonColumn {
   // Of the file's column that has one value in all rows of a person.
   std::optional<size_t> index = {};
-  // Otherwise it is a trait such as the height, which few persons share.
-  bool is_identifier = false;
+  bool is_identifier = false;  // Its name or its values show that.
+  // It is one such as the height, which few persons share. A column that is
+  // neither may be an identifier, or a measurement such as a dose.
+  bool is_trait = false;
   // Beside a trait, the file has identifiers that do not recur.
   bool has_unique_ids = false;
   // Without such a column: far more rows equal others than chance explains.
@@ -29,10 +30,9 @@ struct PersonColumn {
 
 // Looks for an identifier whose values recur, and then for visits without one.
 // Hidden columns count. It finds nothing in a file that cannot be read.
-// `may_be`, unless it is null, says which columns can be the result.
-PersonColumn FindPersonColumn(
-    const CsvOptions& options, const CsvLayout& layout,
-    const std::function<bool(const std::string& name)>& may_be = nullptr);
+// A column that the option confirm= names is no person's.
+PersonColumn FindPersonColumn(const CsvOptions& options,
+                              const CsvLayout& layout);
 
 }  // namespace parley
 

@@ -286,7 +286,8 @@ void DropIfUnfitForChoice(const std::string& name, const v1::RunConfig& config,
     why = "it is an identifier";
   } else if (!fitted.dropped.empty() && !fitted.is_text) {
     why = "it has only row numbers or dates, or too few values";
-  } else if (PoolsModel(config) && fitted.rarer_rows.value_or(3) < 3) {
+  } else if (PoolsModel(config) && fitted.rarer_rows &&
+             *fitted.rarer_rows <= 2) {
     // The sites have left their rare flags to this count.
     why = "at most two rows at all sites differ from the others in it";
   }
@@ -461,7 +462,9 @@ absl::StatusOr<SurveyNotes> StateColumns(
       if (!way.has_text() && std::ssize(fitted.category_rows) > kMostTexts) {
         v1::PrepareColumn wider = way;
         wider.mutable_text()->set_most(kMostTextsOfChoice);
+        const std::string note = fitted.note;
         PARLEY_ASSIGN_OR_RETURN(fitted, fit(wider));
+        fitted.note = note;
       }
       DropIfUnfitForChoice(way.name(), *config, drops_identifiers, fitted);
     }

@@ -56,7 +56,7 @@ void TableSummarizer::Add(const TableRow& row) {
           x > column.counter && x == std::floor(x) && cell.IsPlainNumber();
       column.counter = counts ? x : NAN;
       if (rows_ == 1) column.first_counter = x;
-      column.has_dates |= cell.content() == TableCell::Kind::kDate;
+      column.dates += cell.content() == TableCell::Kind::kDate;
     }
     if (keeps_values_) column.values.push_back(x);
   };
@@ -83,7 +83,8 @@ absl::StatusOr<v1::DataSummary> TableSummarizer::Finish() {
     const bool counts = rows_ >= kFewestCounted &&
                         std::abs(column.counter - column.first_counter) <=
                             kWidestMeanGap * static_cast<double>(rows_);
-    if (!counts && !(column.has_dates && !IsNameOfBirthDate(name))) continue;
+    const bool has_dates = 2 * column.dates > rows_ - last.missing();
+    if (!counts && !(has_dates && !IsNameOfBirthDate(name))) continue;
     last.Clear();
     last.set_name(name);
     last.set_missing(rows_);

@@ -39,7 +39,7 @@ class TableSummarizer {
     // The last value while all are whole numbers that rise, and then NaN.
     double counter = -INFINITY;
     double first_counter = 0;
-    bool has_dates = false;
+    int64_t dates = 0;
   };
 
   // It skips the features that `prepare` does not use.

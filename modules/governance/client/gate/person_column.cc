@@ -13,11 +13,8 @@ std::string FindRecurringPersons(const std::string& spec) {
   const CsvOptions csv = std::get<CsvOptions>(*ReadOwnDataForm(spec));
   const absl::StatusOr<CsvRows> rows = OpenColumns(csv);
   // The run itself reports a file that cannot be read.
-  if (!rows.ok()) return "";
-  const PersonColumn found =
-      FindPersonColumn(csv, rows->layout(), [&csv](const std::string& name) {
-        return !IsConfirmed(csv.confirmed, name);
-      });
+  if (!rows.ok() || IsConfirmed(csv.confirmed, "*")) return "";
+  const PersonColumn found = FindPersonColumn(csv, rows->layout());
   if (!found.index || found.has_unique_ids) return "";
   return rows->layout().names[*found.index];
 }
