@@ -299,7 +299,9 @@ class SessionDriver::Impl final : private Oversight::Session {
     if (options_.owed_results == nullptr || !served_) return;
     options_.owed_results->Release(served_->name());
     // A run that was stopped or has failed is noted again if it is resumed.
-    if (exit_ && CauseOf(*exit_).code() == v1::Cause::DISMISSED)
+    // Only with gossip has a stopped run a result, which this site may lack.
+    if (exit_ && CauseOf(*exit_).code() == v1::Cause::DISMISSED &&
+        !served_->has_gossip())
       options_.owed_results->Forget(served_->name());
   }
   void Perform(session_effect::RestorePersonalModel& e) {

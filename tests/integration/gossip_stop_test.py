@@ -1,10 +1,12 @@
 #!/usr/bin/python3
-"""A site that is down when a gossip run is stopped gets the result later.
+"""The stop of a gossip run holds, and a site that misses it gets the result later.
 
 usage: gossip_stop_test.py BIN_DIR
 """
 
+import json
 import pathlib
+import signal
 import sys
 import unittest
 
@@ -25,24 +27,58 @@ def tensors_of(path):
 
 
 class GossipStopTest(ConsortiumCase):
-    def test_a_site_that_missed_the_stop_fetches_the_result(self):
-        self.serve()
-        sites = {site: self.site(f"parley join {self.invite(site)} --data csv:{site}.csv "
-                                 "-- --peer-listen 127.0.0.1:0") for site in SITES}
+    def train(self):
+        self.hub = self.serve()
+        self.sites = {site: self.site(f"parley join {self.invite(site)} --data csv:{site}.csv "
+                                      "-- --peer-listen 127.0.0.1:0") for site in SITES}
         (self.folder / "run.textproto").write_text(RUN)
-        self.call("parley submit run.textproto hub --name s")
-        run = self.folder / "hub/runs/s-1"
-        metrics = run / "metrics.jsonl"
+        self.call("parley submit run.textproto hub --name s --set limits.lease_seconds=5")
+        self.result = self.folder / "hub/runs/s-1"
+        metrics = self.result / "metrics.jsonl"
         wait_until(lambda: metrics.exists() and metrics.read_text().count("\n") >= 5,
                    "five rounds", logs=self.folder)
-        sites["west"].kill()
-        sites["west"].wait()
-        self.call("parley stop hub --run s-1")
-        wait_until((run / "status.json").exists, "the stop", logs=self.folder)
-        self.site("parley join west")
+
+    def await_stop(self):
+        wait_until((self.result / "status.json").exists, "the stop", logs=self.folder)
+        self.assertEqual(json.loads((self.result / "status.json").read_text())["state"], "stopped")
+
+    def assert_west_gets_the_result(self):
         copy = self.folder / "west/results/s-1.safetensors"
         wait_until(copy.exists, "west's copy", logs=self.folder)
-        self.assertEqual(tensors_of(copy), tensors_of(run / "model.safetensors"))
+        self.assertEqual(tensors_of(copy), tensors_of(self.result / "model.safetensors"))
+
+    def test_a_site_that_missed_the_stop_fetches_the_result(self):
+        self.train()
+        self.sites["west"].kill()
+        self.sites["west"].wait()
+        self.call("parley stop hub --run s-1")
+        self.await_stop()
+        self.site("parley join west")
+        self.assert_west_gets_the_result()
+
+    def test_a_site_that_slept_through_the_stop_fetches_the_result(self):
+        self.train()
+        self.sites["west"].send_signal(signal.SIGSTOP)
+        self.addCleanup(self.sites["west"].send_signal, signal.SIGCONT)
+        self.call("parley stop hub --run s-1")
+        self.await_stop()
+        self.sites["west"].send_signal(signal.SIGCONT)
+        self.assert_west_gets_the_result()
+
+    def test_a_stop_survives_a_restart_of_everything(self):
+        self.train()
+        for site in self.sites.values():  # They cannot complete the stop.
+            site.send_signal(signal.SIGSTOP)
+        self.call("parley stop hub --run s-1")
+        wait_until(lambda: "the peers will stop" in (self.result / "log").read_text(),
+                   "the request", logs=self.folder)
+        for process in (*self.sites.values(), self.hub):
+            process.kill()
+            process.wait()
+        self.serve()
+        for site in SITES:
+            self.start(f"parley join {site}", "")
+        self.await_stop()
 
 
 if __name__ == "__main__":

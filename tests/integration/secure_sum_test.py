@@ -199,13 +199,13 @@ class SecureSumTest(unittest.TestCase):
     def test_cut_upload_resumes(self):
         server = self.serve(LINEAR % (3_000_000, 1) + SECURE + "wire { inline_bytes: 0 }")
         line = self.enterContext(CutLine(int(server.address.rpartition(":")[2]), after=10_000_000))
-        data = ("--data", "libsvm:" + self.write("row", "4 1:1 3000000:2\n"))
+        data = ("--data", "libsvm:" + self.write("row", "4 1:1 3000000:0.5\n"))
         self.finish(server, [self.client(f"127.0.0.1:{line.port}", "east", *data),
                              *(self.client(server.address, site, *data) for site in SITES[1:])])
         self.wait_for_log("east", "no connection")
         self.assertLess(line.sent, 20_000_000)  # Starting again would take 22 MB.
         model = read_tensors("run/model.safetensors")["weight"]
-        self.assertEqual((model[0], model[-1], np.count_nonzero(model)), (2, 4, 2))
+        self.assertEqual((model[0], model[-1], np.count_nonzero(model)), (2, 1, 2))
 
     def test_exported_model_with_batch_norm(self):
         if not any(pathlib.Path(os.environ.get("PARLEY_ONNXRUNTIME", "/none")).glob("*.so*")):

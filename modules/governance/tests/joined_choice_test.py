@@ -168,7 +168,7 @@ class JoinedChoiceTest(ConsortiumCase):
         result, _ = self.submit("--target y")
         self.assertLess(result["scores"]["linear model"]["rmse"], 0.2)
         self.assertNotIn("replaced a few", json.dumps(result["warnings"]))
-        self.assertIn("lone is dropped: at most two rows", json.dumps(result["warnings"]))
+        self.assertEqual([one["name"] for one in result["provenance"]["dropped_columns"]], ["lone"])
 
     def test_pinned_sites_do_not_train_a_class_of_two_persons(self):
         self.write_rare_values([150, 90, 24], [0, 1, 1])

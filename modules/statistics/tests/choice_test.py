@@ -170,7 +170,7 @@ class ChoiceTest(SiteCase):
             random, count = np.random.default_rng(len(frame)), 10 + len(frame) // 20
             animal = np.repeat(np.arange(count), 12)
             return pd.DataFrame({"Chick": animal + len(frame), "t": np.tile(np.arange(12), count),
-                                 "y": animal + len(frame) + random.normal(size=len(animal)).round(1)})
+                                 "y": random.normal(animal + len(frame)).round(1)})
 
         self.generate(1, 0, weigh)
         self.assertIn("would rest on the column Chick",

@@ -54,8 +54,11 @@ class MembershipKeeper {
   EpochKeeper epochs_{state_.config(), &state_.peers};
   ResumePlanner planner_{&state_.config(), &state_.peers};
   int awaited_ = 0;
-  // The previous coordinator died while the run was being stopped.
-  bool inherited_stop_ = state_.peers.notes().stopped();
+  // The previous coordinator died while the run was being stopped, and the user
+  // has asked to resume. A queue, which outlives its runs, resumes them
+  // unasked.
+  bool inherited_stop_ =
+      state_.peers.notes().stopped() && state_.options.awaits_downloads;
   std::string stays_;  // Why the members stay as they are, as was logged last.
 };
 
