@@ -270,9 +270,12 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   }
   // A loss that is huge from the first round on never grows.
   const double guess = std::log(static_cast<double>(classes_));
-  // After ten rounds, neither a poor start nor chance explains twice that. The
-  // noise of a private run may.
-  const double most = round_ >= 10 && !dp_.has_epsilon() ? 2 : kHugeLoss;
+  // After ten rounds, neither a poor start nor chance explains three times
+  // that. The noise of a private run may, and so may the weight of a rare
+  // class.
+  const bool is_settled =
+      round_ >= 10 && !dp_.has_epsilon() && !weighs_classes_;
+  const double most = is_settled ? 3 : kHugeLoss;
   const bool is_huge = has_cross_entropy_ && classes_ >= 2 && round_ >= 2 &&
                        train_loss_.value_or(0) > most * guess;
   if (divergence_.HasDiverged()) {

@@ -74,7 +74,8 @@ class FinalModelTest(unittest.TestCase):
 
     def test_a_coordinator_waits_until_its_sites_have_the_model(self):
         self.serve('name: "big" cohort { min: 3 }' + TABLES.replace(
-            "logistic {}", "mlp { hidden: 20000 }").replace("rounds: 2", "rounds: 1"))
+            "logistic {}", "mlp { hidden: 20000 }").replace("rounds: 2", "rounds: 1")
+            .replace("initial: 0.1", "initial: 0.0001"))
         (self.folder / "slow").write_text("max_megabits_per_second: 4")
         self.finish(self.site("north", "--save-model", "mine.safetensors", "--site-file", "slow"),
                     self.site("south", "--state", "south"),
