@@ -245,6 +245,8 @@ absl::StatusOr<v1::RunConfig> QueueFolder::Reopen(
   PARLEY_RETURN_IF_ERROR(
       RunStore::Open({.folder = folder, .config = config, .resume = true})
           .status());
+  // A crash at the run's end may have left it.
+  RemoveFile(absl::StrCat(folder, "/", kStopFile)).IgnoreError();
   return config;
 }
 

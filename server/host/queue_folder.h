@@ -20,6 +20,9 @@ namespace parley {
 inline constexpr char kQueueFile[] = "queue";
 // In a run's folder: who submitted it. Not there where nobody knows.
 inline constexpr char kSubmitterFile[] = "submitted_by";
+// In a run's folder, from a request to stop until the run has ended: the
+// reason.
+inline constexpr char kStopFile[] = "stop_requested";
 
 // Returns that file's name, or an empty string if the run's folder has none.
 std::string ReadSubmitter(const std::string& folder);
@@ -83,7 +86,7 @@ class QueueFolder {
   const std::string path_;
   const std::unique_ptr<FolderLock> lock_;
   std::vector<v1::RunStatus> unloadable_;  // by Unfinished
-  std::vector<std::string> to_complete_;  // their ends
+  std::vector<std::string> to_complete_;   // their ends
 };
 
 }  // namespace parley

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The stop of a gossip run holds, and a site that misses it gets the result later.
+"""A confirmed stop holds, and a site that misses that of a gossip run gets the result later.
 
 usage: gossip_stop_test.py BIN_DIR
 """
@@ -27,11 +27,11 @@ def tensors_of(path):
 
 
 class GossipStopTest(ConsortiumCase):
-    def train(self):
+    def train(self, run=RUN):
         self.hub = self.serve()
         self.sites = {site: self.site(f"parley join {self.invite(site)} --data csv:{site}.csv "
                                       "-- --peer-listen 127.0.0.1:0") for site in SITES}
-        (self.folder / "run.textproto").write_text(RUN)
+        (self.folder / "run.textproto").write_text(run)
         self.call("parley submit run.textproto hub --name s --set limits.lease_seconds=5")
         self.result = self.folder / "hub/runs/s-1"
         metrics = self.result / "metrics.jsonl"
@@ -64,6 +64,14 @@ class GossipStopTest(ConsortiumCase):
         self.await_stop()
         self.sites["west"].send_signal(signal.SIGCONT)
         self.assert_west_gets_the_result()
+
+    def test_the_stop_of_a_federated_run_survives_a_crash_right_after_it(self):
+        self.train(RUN.replace("gossip {}", ""))
+        self.call("parley stop hub --run s-1")
+        self.hub.kill()
+        self.hub.wait()
+        self.serve()
+        self.await_stop()
 
     def test_a_stop_survives_a_restart_of_everything(self):
         self.train()

@@ -14,6 +14,7 @@
 #include "server/algorithms/hooks.h"
 #include "server/assembly/federated_run.h"
 #include "server/assembly/survey_run.h"
+#include "server/host/queue_folder.h"
 #include "server/host/run_times.h"
 #include "server/rendezvous/rendezvous_driver.h"
 #include "server/round/run_model.h"
@@ -83,8 +84,21 @@ absl::Status RunSupervisor::Launch(const RunPtr& run,
 
 absl::StatusOr<std::string> RunSupervisor::Stop(const std::string& name,
                                                 const std::string& reason) {
+  RunPtr run;
+  bool must_note = false;
+  {
+    MutexLock lock(*mu_);
+    PARLEY_ASSIGN_OR_RETURN(run, runs_->Choose(name));
+    must_note = options_->has_queue() && run->stage != RunStage::kEnding &&
+                run->stage != RunStage::kEnded;
+  }
+  // A queue that is restarted before the run has ended would resume it.
+  if (must_note) {
+    const absl::Status noted =
+        ReplaceFile(absl::StrCat(run->folder, "/", kStopFile), reason);
+    if (!noted.ok()) LogWarning(noted.message());
+  }
   MutexLock lock(*mu_);
-  PARLEY_ASSIGN_OR_RETURN(const RunPtr run, runs_->Choose(name));
   switch (run->stage) {
     case RunStage::kQueued:
       run->stage = RunStage::kEnding;
@@ -118,6 +132,7 @@ v1::RunStatus RunSupervisor::End(const RunPtr& run, v1::RunStatus status) {
   LogInfo("run ", run->name, " has ended: ", v1::RunState_Name(status.state()),
           ", ", status.detail(), "; ", status.round(), " rounds in ",
           status.seconds(), " s");
+  RemoveFile(absl::StrCat(run->folder, "/", kStopFile)).IgnoreError();
   // A restarted coordinator reports the time in the folder too.
   const int64_t written = ReadEndTime(run->folder);
   status.set_end_time(written > 0 ? written : absl::ToUnixSeconds(absl::Now()));

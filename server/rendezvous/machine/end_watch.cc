@@ -80,9 +80,8 @@ void EndWatch::EndIfDiverged() {
 void EndWatch::EndIfModelIsGone() {
   if (state_.peers.begun() && state_.peers.notes().stopped() &&
       state_.peers.done() == 0 && !state_.peers.AnyHasModel()) {
-    state_.end = {v1::STOPPED,
-                  state_.peers.notes().end_reason() +
-                      "; the peers could not compute their average"};
+    state_.end = {v1::STOPPED, state_.peers.notes().end_reason() +
+                                   "; no average of the peers has arrived"};
     return;
   }
   const bool on_disk =
