@@ -151,7 +151,7 @@ bool RowWeigher::IsOutlier() const {
   };
   return std::ranges::none_of(*rows_, [&](const auto& other) {
     return other.first != self_ &&
-           VouchesFor(size_of(other.second), size_of(latest_), model_norm_);
+           VouchesFor(size_of(other.second), size_of(latest_));
   });
 }
 

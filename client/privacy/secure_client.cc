@@ -139,9 +139,8 @@ absl::Status AddNorms(const v1::SecureTask::Mask& request,
         std::max(request.norms(static_cast<int>(i)) - own[i], 0x1p-60 * own[i]);
   }
   tally.SetReals(kNormsEntry, entry);
-  const bool stands_out = knows_others
-                              ? !VouchesFor(others, own, update.model_norm())
-                              : request.earlier_norm() > 0;
+  const bool stands_out =
+      knows_others ? !VouchesFor(others, own) : request.earlier_norm() > 0;
   if (request.purpose() == kRangePurpose || !stands_out ||
       !CouldRuinModel(own[0], update.model_norm(), request.earlier_norm())) {
     return absl::OkStatus();

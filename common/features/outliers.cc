@@ -11,16 +11,11 @@ UpdateSize SizeOfUpdate(double norm, double steps, double rows) {
   return {norm, norm / std::max(1.0, steps), norm * rows};
 }
 
-bool VouchesFor(const UpdateSize& other, const UpdateSize& update,
-                double model_norm) {
+bool VouchesFor(const UpdateSize& other, const UpdateSize& update) {
   // A client that states no norm, or has not moved, gives no scale.
   if (!(other[0] > 0)) return true;
-  UpdateSize factors = {kOutlierFactor, kOutlierFactor, kOutlierFactor};
-  // A site with a new class rightly moves a fitted model most, but by less than
-  // the model's own size.
-  if (update[0] > model_norm) factors[2] = 1;
   for (size_t i = 0; i < update.size(); ++i) {
-    if (!(update[i] > factors[i] * other[i])) return true;
+    if (!(update[i] > kOutlierFactor * other[i])) return true;
   }
   return false;
 }

@@ -18,14 +18,13 @@ inline constexpr int kOutlierFactor = 20;
 
 // Norms leave out running statistics and counters, which may rightly differ.
 // An honest update may be large because it has more steps, and it is harmless
-// if it has few rows. So an outlier must be larger in each of three respects:
-// its norm, its norm per step, and its norm times its rows.
+// if it has few rows. So an outlier must be far larger in each of three
+// respects: its norm, its norm per step, and its norm times its rows.
 using UpdateSize = std::array<double, 3>;
 UpdateSize SizeOfUpdate(double norm, double steps, double rows);
 
 // Returns whether `other` shows that `update` is of a plausible size.
-bool VouchesFor(const UpdateSize& other, const UpdateSize& update,
-                double model_norm);
+bool VouchesFor(const UpdateSize& other, const UpdateSize& update);
 
 // Sites whose rows are already fitted hardly move, so beside them any update
 // looks large. Returns whether a norm is large for the model too, and for the

@@ -68,6 +68,15 @@ class Launch:
         return [word for some in (sets, self._arguments, self._sets) for one in as_sets(some)
                 for word in ("--set", one)]
 
+    def check_scales(self, clients: Mapping[str, Client]) -> None:
+        """Raises RuntimeError if the rows of these clients, by name, have different units."""
+        adapters = {name: one for name, one in clients.items() if isinstance(one, Adapter)}
+        config = self.asked.with_sets({**self._arguments, **self._sets})
+        # Clients that divide one data set are alike.
+        if len(set(map(id, adapters.values()))) > 1 and is_guarded(config):
+            check_scales({name: one.sample() for name, one in adapters.items()},
+                         "gossip" if self.gossips else "aggregation")
+
     def own_model(self, folder: pathlib.Path, start: Mapping[str, Any] | None,
                   clients: int | None, evaluates: bool,
                   like: Sequence[Client] = ()) -> dict[str, object]:
@@ -76,9 +85,6 @@ class Launch:
         adapters = [one for one in like if isinstance(one, Adapter)]
         client = adapters[0] if adapters else None
         only_adapters = bool(like) and len(adapters) == len(like)
-        if only_adapters and is_guarded(config) and len(set(map(id, adapters))) > 1:
-            check_scales([one.sample() for one in adapters],
-                         "gossip" if self.gossips else "aggregation")
         if client is not None and isinstance(start, Mapping):
             if not config.model.custom.spec.tensors:  # Otherwise the run file names the tensors.
                 shares = only_adapters and can_share(config)

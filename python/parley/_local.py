@@ -177,6 +177,7 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
                                  "or with evaluate_central")
 
     find("parley")  # for its errors
+    launch.check_scales({member.name: member.given for member in members})
     sets = launch.own_model(folder, start, len(members), evaluates,
                             [member.given for member in members])
     if not simulate and (framework := _unforkable(members)):

@@ -6,7 +6,7 @@ on any scale. The rule for features is that of modules/tables/survey/magnitudes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 import numpy as np
@@ -28,23 +28,23 @@ def is_guarded(config: Any) -> bool:
                for one in (config.aggregation, config.gossip))
 
 
-def check_scales(samples: Sequence[Sample], setting: str) -> None:
-    """Raises ValueError if two clients' typical rows differ by a factor that only units explain."""
-    sizes: dict[tuple[str, int], dict[int, float]] = {}
-    for number, sample in enumerate(samples, 1):
+def check_scales(samples: Mapping[str, Sample], setting: str) -> None:
+    """Raises RuntimeError, as a failed run does, if two clients' rows must have other units."""
+    sizes: dict[tuple[str, int], dict[str, float]] = {}
+    for name, sample in samples.items():
         for what, rows in sample.items():
             if len(rows) < _FEWEST_ROWS or rows.size == 0:
                 continue
             table = np.abs(rows.reshape(len(rows), -1))
             if (size := float(np.median(table.max(axis=1)))) > 0:
                 factor = _FACTOR_OF_MANY if table.shape[1] >= _FEWEST_COLUMNS else _FACTOR_OF_FEW
-                sizes.setdefault((what, factor), {})[number] = size
+                sizes.setdefault((what, factor), {})[name] = size
     for (what, factor), by_client in sizes.items():
         order = sorted(by_client, key=by_client.__getitem__)
         low, high = order[0], order[-1]
         if (ratio := by_client[high] / by_client[low]) > factor:
-            raise ValueError(
+            raise RuntimeError(
                 f"the clients have different units: the {what} of a typical row are about "
-                f"{ratio:.0f} times as large at client {high} as at client {low}; scale the data "
+                f"{ratio:.0f} times as large at {high} as at {low}; scale the data "
                 "of all clients alike or, if it is right, "
                 f"set {setting}.leave_out_outliers to false")

@@ -182,7 +182,7 @@ def scaled_clients(dataset):
 
 
 def test_tensors_on_another_scale_are_refused_before_the_first_round() -> None:
-    with pytest.raises(ValueError, match="different units: the inputs .* at client 3 as at"):
+    with pytest.raises(RuntimeError, match="different units: the inputs .* at client-3 as at"):
         parley.run(scaled_clients(data.TensorDataset), rounds=3)
 
 

@@ -155,7 +155,7 @@ bool CohortPhase::IsSuspect(size_t i) const {
     const bool has_answer =
         other.state == State::kAnnounced || other.state == State::kComplete;
     if (j != i && has_answer &&
-        VouchesFor(size_of(other.answer), size_of(update), update.model_norm()))
+        VouchesFor(size_of(other.answer), size_of(update)))
       return false;
   }
   return true;

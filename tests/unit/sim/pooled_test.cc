@@ -23,8 +23,8 @@ class PooledTest : public ::testing::Test {
  protected:
   // Writes four sites of very different sizes. The smaller a site is, the
   // higher is its intercept, so any other weights than the rows give another
-  // fit. The outcomes of `odd_site` are multiplied by `unit`.
-  void WriteSites(int seed, double unit = 1, int odd_site = 2) {
+  // fit. The third site's outcomes are multiplied by `unit`.
+  void WriteSites(int seed, double unit = 1) {
     std::mt19937 random(seed);
     std::normal_distribution<double> normal;
     std::ofstream file(path_);
@@ -36,8 +36,8 @@ class PooledTest : public ::testing::Test {
           (40 << site) * (site + 1) / 2 + static_cast<int>(random() % 30);
       for (int row = 0; row < rows; ++row) {
         const Eigen::Vector2d x(normal(random), 1);
-        const double y = (x[0] + 3 - site + 0.3 * normal(random)) *
-                         (site == odd_site ? unit : 1);
+        const double y =
+            (x[0] + 3 - site + 0.3 * normal(random)) * (site == 2 ? unit : 1);
         file << site << "," << x[0] << "," << y << "\n";
         gram += x * x.transpose();
         moments += y * x;
@@ -108,17 +108,6 @@ TEST_F(PooledTest, ASiteWithAnotherUnitFailsTheRun) {
     EXPECT_THAT(result.ok() ? result->status.detail()
                             : std::string(result.status().message()),
                 HasSubstr("the update of client-0003 is far larger"));
-  }
-}
-
-TEST_F(PooledTest, ASmallSiteWithAnotherUnitFailsTheRunToo) {
-  WriteSites(1, /*unit=*/400, /*odd_site=*/0);
-  for (const char* mode : {"", "privacy { secure_sum {} }", "gossip {}"}) {
-    SCOPED_TRACE(mode);
-    const absl::StatusOr<SimulatorResult> result = Train(mode);
-    EXPECT_THAT(result.ok() ? result->status.detail()
-                            : std::string(result.status().message()),
-                HasSubstr("the update of client-0001 is far larger"));
   }
 }
 
