@@ -53,7 +53,14 @@ std::optional<double> CommonUnitFactor(std::vector<double> ratios) {
     return ratio < median * kTolerance && median < ratio * kTolerance;
   });
   const bool is_large = median > kLeastFactor || median * kLeastFactor < 1;
-  if (!is_large || 3 * alike <= 2 * std::ssize(ratios)) return std::nullopt;
+  // A site that has standardized its columns has another factor in each.
+  constexpr size_t kFewestUnlikeColumns = 5;
+  const auto large = std::ranges::count_if(ratios, [median](double ratio) {
+    return median > 1 ? ratio > kLeastFactor : ratio * kLeastFactor < 1;
+  });
+  const auto odd =
+      ratios.size() < kFewestUnlikeColumns ? alike : std::max(alike, large);
+  if (!is_large || 3 * odd <= 2 * std::ssize(ratios)) return std::nullopt;
   return median;
 }
 

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <limits>
 #include <numeric>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -28,6 +29,19 @@ constexpr Rise kRises[] = {{kStretch, 2}, {3, 5}, {1, 100}};
 constexpr Rise kSteadyRise = {5, 4};
 // This factor is enough if the loss ends at over twice its first value.
 constexpr double kSlowRise = 1.2;
+
+// A first loss may be huge, as that of a target with a large mean is. So a loss
+// also diverges if it has risen ever faster for a whole stretch, by this factor
+// above its level, and by a share of the first loss that is no rounding error.
+constexpr double kRunawayRise = 1.5;
+constexpr double kRunawayShare = 0.02;
+
+bool RisesEverFaster(const std::deque<double>& values) {
+  std::vector<double> steps(values.size());
+  std::adjacent_difference(values.begin(), values.end(), steps.begin());
+  return std::ssize(values) == kStretch && steps[1] > 0 &&
+         std::is_sorted(steps.begin() + 1, steps.end());
+}
 
 // Training has made the model worse if so many losses exceed the first one by
 // this factor.
@@ -131,6 +145,9 @@ bool DivergenceWatch::RisesSteadily() const {
     return false;
   const auto start = loss.latest.end() - kSteadyRise.length - 1;
   const double last = loss.latest.back();
+  if (RisesEverFaster(loss.latest) &&
+      last > kRunawayRise * loss.level + kRunawayShare * loss.first)
+    return true;
   const bool is_fast = last > std::max(loss.first, kSteadyRise.factor * *start);
   const bool is_high = last > std::max(2 * loss.first, kSlowRise * *start);
   return std::is_sorted(start, loss.latest.end()) && (is_fast || is_high);

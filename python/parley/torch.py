@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import logging
-import math
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Literal
 
@@ -16,7 +15,7 @@ from torch.utils.data import DataLoader
 from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, refuse_unsupported,
                        require_measures, seed_of)
 from ._client import Client
-from ._job import DivergenceError, Evaluation, Task, Update, protects_rows
+from ._job import Evaluation, Task, Update, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
@@ -35,6 +34,7 @@ from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
                            check_opacus, check_optimizer, check_scaffold, class_of, restoring)
 from ._torch_units import Units
+from ._torch_verdict import adapting_norms, check_batch_norms, check_last_loss, is_judged
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
@@ -211,6 +211,9 @@ class _Trainer:
             if task.config.aggregation.HasField("q_fed_avg") or (
                     _lacks_shared_loss(task) and not self.adds_noise and plan.rereads):
                 start = self._measure(self._loader, parameters, task, plan.read_ahead()).metrics()
+            judges = is_judged(task) and not self.adds_noise
+            if judges and plan.rereads and not batches.has_lone_row():
+                self._check_batch_norms(parameters, task)
             # One row has no variance, so it is normalized by the running statistics.
             stack.enter_context(self.shared.in_mode(
                 True, batch_norms(self._model) if batches.has_lone_row() else ()))
@@ -224,8 +227,8 @@ class _Trainer:
                 meter = self._take_steps(plan, stepper, task)
             with stepper.full_precision():
                 trained = self.shared.trained(parameters, task.config)
-        if not self.adds_noise:
-            _check_last_loss(meter, task)
+        if judges:
+            check_last_loss(meter)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
         return Update(trained | moments.tensors, examples=plan.weight(meter), metrics=metrics,
                       local_steps=meter.batches, step_size=stepper.step_size)
@@ -243,6 +246,12 @@ class _Trainer:
         if meter.examples:
             require_measures(task.config, measured)
         return Evaluation(meter.examples, meter.metrics())
+
+    def _check_batch_norms(self, parameters: Parameters, task: Task) -> None:
+        if layers := adapting_norms(self._model, self.shared, task):
+            self.shared.load(parameters, task.config)
+            with self._batches(self._loader, task, "evaluate") as batches:
+                check_batch_norms(layers, self._objective, self.shared, batches.epoch(0, 1))
 
     def _own_attributes(self, task: Task, trains: bool) -> contextlib.AbstractContextManager[None]:
         is_remote = task._secretly is None  # Such a client has the model to itself.
@@ -289,22 +298,6 @@ class _Trainer:
     def _seeded(self, seed: int) -> contextlib.AbstractContextManager[None]:
         return seeded(seed, self.streams + self._noise_streams * isinstance(seed, Secret),
                       cpu_only=self._objective.device().type == "cpu")
-
-
-def _check_last_loss(meter: Meter, task: Task) -> None:
-    """Fails if a classifier ends far worse than a guess at this site.
-
-    The updates of Adam have the same size on any data, so they do not show a site with other units.
-    """
-    config = task.config
-    is_guarded = config.aggregation.leave_out_outliers or config.gossip.leave_out_outliers
-    if not is_guarded or task.round != config.stop.rounds or meter.classes < 2:
-        return
-    loss, guess = meter.metrics().get("loss", 0.0), math.log(meter.classes)
-    if loss > 10 * guess and not config.privacy.HasField("dp"):
-        raise DivergenceError(
-            "training diverged: this site's last loss is over ten times that of a guess; check "
-            "the scale and the units of each site's data, or try a smaller step size")
 
 
 def _lacks_shared_loss(task: Task) -> bool:

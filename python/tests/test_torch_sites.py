@@ -190,3 +190,19 @@ def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
     clients = scaled_clients(lambda x, y: list(zip(x, y)))
     with pytest.raises(Exception, match="over ten times that of a guess"):
         parley.run(clients, rounds=3)
+
+
+@pytest.mark.parametrize("by_class", [False, True])
+def test_batch_norm_fails_only_if_it_has_learned_each_sites_own_statistics(by_class) -> None:
+    torch.manual_seed(1)
+    y = torch.arange(192) // 64 if by_class else torch.arange(192) % 3
+    y = torch.where(torch.arange(192) % 4 == 0, (y + 1) % 3, y)
+    x = 4 * torch.eye(3)[y] + torch.randn(192, 3)
+    model = nn.Sequential(nn.Linear(3, 16), nn.BatchNorm1d(16), nn.ReLU(), nn.Linear(16, 3))
+    clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
+        data.TensorDataset(x[rows], y[rows]), 32)) for rows in torch.arange(192).chunk(3)]
+    if by_class:
+        with pytest.raises(Exception, match="use LayerNorm or GroupNorm"):
+            parley.run(clients, rounds=100)
+    else:
+        assert parley.run(clients, rounds=100).rounds == 100

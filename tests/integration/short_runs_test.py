@@ -60,6 +60,15 @@ class ShortRunsTest(SiteCase):
         self.assertIn("the model lacks the rows of west",
                       self.run_with(0.1, 2, "data { held_out: 0.2 } checkpoints { best: true }"))
 
+    def test_a_site_that_has_standardized_its_columns_is_refused(self):
+        for table in TABLES:
+            draw = random.Random(table)
+            means = [0] * 6 if table == TABLES[-1] else [20, 60, 200, 900, 3000, 9000]
+            self.write(table, "a,b,c,d,e,f,y\n" + "".join(",".join(
+                f"{draw.gauss(mean, 1 + mean / 9):.3f}" for mean in [*means, 5]) + "\n"
+                for _ in range(200)))
+        self.assertIn("different units", self.run_with(0.1, 5, "data { prepare { auto {} } }"))
+
     def test_tables_that_do_not_match_are_not_waited_for(self):
         self.write_tables()
         self.write(TABLES[-1], "a,b,y\n" + "1,2,3\n2,1,4\n" * 20)

@@ -150,5 +150,21 @@ TEST_F(PooledTest, ARunThatDivergesSlowlyFails) {
   EXPECT_EQ(result.status.cause().code(), v1::Cause::DIVERGED);
 }
 
+TEST_F(PooledTest, ARunThatDivergesBelowItsFirstLossFails) {
+  // The intercept converges at once, while the slope's error grows slowly.
+  {
+    std::ofstream file(path_);
+    file << "site,x,y\n";
+    for (int row = 0; row < 160; ++row) {
+      const double x = row % 2 == 0 ? 1.45 : -1.45;
+      file << row / 40 << "," << x << "," << 100 + x << "\n";
+    }
+  }
+  ASSERT_OK_AND_ASSIGN(const SimulatorResult result,
+                       Train("", {"local.gd={}", "local.step_size.initial=1",
+                                  "stop.rounds=35"}));
+  EXPECT_EQ(result.status.cause().code(), v1::Cause::DIVERGED);
+}
+
 }  // namespace
 }  // namespace parley::pooled_test
