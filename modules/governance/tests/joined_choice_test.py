@@ -155,6 +155,16 @@ class JoinedChoiceTest(ConsortiumCase):
         self.begin(pins=True)
         self.assertEqual(self.submit("--target skips")[0]["classes"], [])
 
+    def test_a_count_that_thins_out_is_a_quantity_from_the_start(self):
+        def row(draw, _):
+            count = int(draw.expovariate(0.25))
+            return f"{count + draw.gauss(0, 1):.2f},{count}"
+
+        self.write_tables("x,nodes", row)
+        self.begin(pins=True)
+        result, requests = self.submit("--target nodes")
+        self.assertEqual((result["classes"], requests), ([], {}))
+
     def test_the_totals_of_pinned_sites_decide_on_rare_flags(self):
         def row(draw, i):
             x, flags = draw.gauss(0, 1), [int(i // 2 == k) for k in range(5)]

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <set>
 #include <utility>
 #include <vector>
@@ -157,16 +158,30 @@ absl::StatusOr<OutcomeCell> DescribeOutcome(const AnalysisSites& sites,
       "the sites have not described the outcome ", config.data().outcome()));
 }
 
+// Returns whether the rows become much fewer as the values rise, as a count's
+// do. `rows` has those of each value.
+bool HasTail(const std::map<double, int64_t>& rows) {
+  constexpr size_t kFewestValues = 8;
+  int64_t lower = 0, upper = 0;
+  size_t place = 0;
+  for (const auto& [value, count] : rows)
+    (place++ < rows.size() / 2 ? lower : upper) += count;
+  return rows.size() >= kFewestValues && lower > 3 * upper;
+}
+
 // Sites withhold rare values, so the listed codes need only cover most rows.
 bool AreClasses(const std::vector<Json>& levels, int64_t rows) {
   bool are_whole = true;
   int64_t covered = 0;
+  std::map<double, int64_t> by_value;
   for (const Json& level : levels) {
     double number = 0;
     if (!absl::SimpleAtod(level.TextOf("name"), &number)) return true;
     are_whole &= number == std::floor(number);
-    covered += MemberOrNull(level, "count").AsInt64().value_or(0);
+    by_value[number] = MemberOrNull(level, "count").AsInt64().value_or(0);
+    covered += by_value[number];
   }
+  if (covered < rows && HasTail(by_value)) return false;
   return are_whole && levels.size() >= 2 && levels.size() <= kMostClasses &&
          5 * covered >= 4 * rows;
 }

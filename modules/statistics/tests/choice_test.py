@@ -179,6 +179,16 @@ class ChoiceTest(SiteCase):
         self.assertIn("rows with the same Chick were held out together",
                       " ".join(self.parley("run", *hidden, "--target", "y").split()))
 
+    def test_a_few_animals_in_each_file_are_held_out_whole(self):
+        def feed(frame):
+            random, cow = np.random.default_rng(len(frame)), np.repeat(np.arange(8), 20)
+            return pd.DataFrame({"Cow": [f"C{len(frame)}{k}" for k in cow],
+                                 "Time": np.tile(np.arange(20), 8),
+                                 "y": random.normal(random.normal(0, 10, 8)[cow]).round(1)})
+
+        self.generate(1, 0, feed)
+        self.assertGreater(self.choose("run")["scores"]["linear model"]["rmse"], 4)
+
     def test_errors_with_long_tails_widen_the_interval(self):
         def width(noise):
             self.generate(1, 0, lambda frame: frame.assign(

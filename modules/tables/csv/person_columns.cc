@@ -22,6 +22,8 @@ namespace {
 
 // A column with fewer values has groups, such as patients and controls.
 constexpr size_t kFewestPersons = 10;
+// Fewer suffice if each has one row for each day or visit.
+constexpr size_t kFewestVisitors = 4;
 // Codes of diagnoses and procedures have fewer digits.
 constexpr int kFewestDigitsOfId = 5;
 // Only identifiers are read to the end of the file.
@@ -215,10 +217,11 @@ struct TableCounts {
     for (const size_t i : all) {
       const ColumnCounts& person = columns[i];
       const auto values = static_cast<double>(person.rows_by_value.size());
-      if (values < kFewestPersons || person.RowsPerValue() < 1.5 ||
+      if (values < kFewestVisitors || person.RowsPerValue() < 1.5 ||
           IsNameOfOccasion(names[i]) || i == layout.target)
         continue;
-      const bool has_blocks = person.rows - person.repeats < 1.2 * values &&
+      const bool has_blocks = values >= kFewestPersons &&
+                              person.rows - person.repeats < 1.2 * values &&
                               !std::exchange(has_tried_all, true);
       for (const size_t occasion : has_blocks ? all : named) {
         if (AreKeyTogether(person.first_values, columns[occasion].first_values))

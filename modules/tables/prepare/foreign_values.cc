@@ -395,8 +395,7 @@ std::vector<std::string> ForeignValues::Doubts() const {
               ? " values are neither yes nor no, and count as missing in "
                 "predictions: "
               : " values cannot be read; replace=COLUMN:TEXT=NA makes them "
-                "missing (a run with privacy.dp does so itself, unless "
-                "data.prepare.column declares them as categories): ",
+                "missing, which a private run does itself: ",
           column.first_unreadable));
     }
     if (column.as.has_number() && column.values + column.unreadable == 0 &&
