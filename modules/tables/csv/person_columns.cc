@@ -151,7 +151,7 @@ double PairsEqualInBoth(const std::vector<uint64_t>& a,
 // Returns whether the two columns are a key together, and not by chance.
 bool AreKeyTogether(const std::vector<uint64_t>& a,
                     const std::vector<uint64_t>& b) {
-  constexpr double kFewestExpectedPairs = 20;
+  constexpr double kFewestExpectedPairs = 12;
   const auto rows = static_cast<double>(a.size());
   const double by_chance =
       PairsEqualInBoth(a, a) * PairsEqualInBoth(b, b) / (rows * (rows - 1) / 2);

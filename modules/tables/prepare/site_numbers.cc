@@ -117,9 +117,8 @@ std::optional<double> UnitRatio(const ClientColumn& site,
   const double size = std::hypot(own->mean, own->deviation) /
                       std::hypot(usual->mean, usual->deviation);
   const double spread = own->deviation / usual->deviation;
-  // Standardizing shrinks both, but by different factors.
-  const bool are_far =
-      std::min(size, spread) > 8 || 8 * std::max(size, spread) < 1;
+  // Standardizing changes the spread by another factor.
+  const bool are_far = size > 8 || 8 * size < 1;
   return are_far || (size < 3 * spread && spread < 3 * size) ? size : 1;
 }
 

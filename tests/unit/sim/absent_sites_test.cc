@@ -2,6 +2,7 @@
 // rarely selected, against least-squares solutions in closed form.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <Eigen/Dense>
 #include <cstring>
@@ -43,7 +44,8 @@ class Federation final : public LinkFaults {
         "run.textproto", {"cohort.min_to_continue=4"});
     EXPECT_OK(config);
     options.config = config.value_or(v1::RunConfig());
-    options.folder = ::testing::TempDir() + "/parley_absent_sites";
+    options.folder = ::testing::TempDir() + "/parley_absent_sites_" +
+                     std::to_string(getpid());
     std::filesystem::remove_all(options.folder);
     options.config.mutable_checkpoints()->set_every(1000);
     options.save_personal = options.config.personal().has_ditto();
