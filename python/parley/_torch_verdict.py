@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import itertools
 import math
@@ -50,10 +51,10 @@ def adapting_norms(model: torch.nn.Module, shared: SharedState, task: Task) -> l
 
 def check_batch_norms(layers: list[Any], objective: Objective, shared: SharedState,
                       rows: Iterable[Any]) -> None:
-    """Fails if the loaded model is good only with the statistics of this site's own batches.
+    """Fails if the loaded model is poor because this site's batches have their own statistics.
 
-    Each site's training is centred on its own rows, but predictions use the average statistics. If
-    the sites differ much, the training loss hides that the result is poor.
+    Each site's training is centred on its own rows, but predictions use the average statistics. So
+    the model is either good only with the former, or has never seen what tells the sites apart.
     """
     batches = list(itertools.islice(rows, _MOST_BATCHES))
 
@@ -63,18 +64,31 @@ def check_batch_norms(layers: list[Any], objective: Objective, shared: SharedSta
             meter(map_tensors(batch, copy.deepcopy))
         return meter
 
+    shifts: dict[Any, list[torch.Tensor]] = {}  # Of each batch's means, in shared deviations.
+
+    def note_shift(layer: Any, inputs: Any) -> None:
+        means = inputs[0].transpose(0, 1).flatten(1).mean(1)
+        shift = (means - layer.running_mean) / (layer.running_var + layer.eps).sqrt()
+        shifts.setdefault(layer, []).append(shift)
+
     with shared.in_mode(training=False), torch.no_grad():
-        meter = measure()
+        with contextlib.ExitStack() as hooks:
+            for layer in layers:
+                hooks.enter_context(layer.register_forward_pre_hook(note_shift))
+            meter = measure()
         try:
             for layer in layers:
                 layer.training, layer.track_running_stats = True, False
-            own = measure().metrics().get("loss", math.inf)
+            own_loss = measure().metrics().get("loss", math.inf)
         finally:
             for layer in layers:
                 layer.training, layer.track_running_stats = False, True
-    loss = meter.metrics().get("loss", 0.0)
-    if meter.classes >= 2 and loss > 2 * own + 0.25 * math.log(meter.classes):
+    if meter.classes < 2:
+        return
+    loss, guess = meter.metrics().get("loss", 0.0), math.log(meter.classes)
+    is_far = any(torch.stack(own).mean(0).square().mean() > 1 for own in shifts.values())
+    if loss > 2 * own_loss + guess / 4 or (is_far and loss > guess / 2):
         raise DivergenceError(
-            "training diverged: with the shared statistics of BatchNorm, this site's loss is far "
-            "higher than with those of its own batches, so the sites differ too much for it; use "
+            "training diverged: the model is poor at this site, whose batches have other "
+            "statistics than the shared ones. The sites differ too much for BatchNorm; use "
             "LayerNorm or GroupNorm instead")

@@ -196,7 +196,7 @@ def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
 def test_batch_norm_fails_only_if_it_has_learned_each_sites_own_statistics(by_class) -> None:
     torch.manual_seed(1)
     y = torch.arange(192) // 64 if by_class else torch.arange(192) % 3
-    y = torch.where(torch.arange(192) % 4 == 0, (y + 1) % 3, y)
+    y = torch.where(torch.arange(192) % 16 == 0, (y + 1) % 3, y)
     x = 4 * torch.eye(3)[y] + torch.randn(192, 3)
     model = nn.Sequential(nn.Linear(3, 16), nn.BatchNorm1d(16), nn.ReLU(), nn.Linear(16, 3))
     clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(

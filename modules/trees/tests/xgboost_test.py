@@ -163,6 +163,7 @@ class XgboostTest(unittest.TestCase):
         risk = sum(table[name] == values[0] for name, values in kinds.items())
         table["outcome"] = np.where(risk > 2, "ill", "well")
         table.loc[:11, ["a<b", "outcome"]] = ["rare", "ill"]
+        table.loc[:5, "a<b"] = "rarer"  # Together they have enough rows for an effect.
         table.to_csv(self.folder / "north.csv", index=False)
         (self.folder / "x.textproto").write_text(
             'model { trees {} } stop { rounds: 5 } data { partition { parts: 2 } '
