@@ -155,6 +155,11 @@ class JoinedChoiceTest(ConsortiumCase):
         self.begin(pins=True)
         self.assertEqual(self.submit("--target skips")[0]["classes"], [])
 
+    def test_a_rare_event_is_no_quantity_although_its_counts_are_withheld(self):
+        self.write_tables("x,y", lambda draw, i: f"{draw.gauss(2 * (i < 8), 1):.2f},{int(i < 8)}")
+        self.begin()
+        self.assertEqual(self.submit("--target y")[0]["classes"], ["0", "1"])
+
     def test_a_count_that_thins_out_is_a_quantity_from_the_start(self):
         def row(draw, _):
             count = int(draw.expovariate(0.25))

@@ -19,6 +19,7 @@
 #include "modules/tables/cli/starter_plan.h"
 #include "modules/tables/csv/person_columns.h"
 #include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/survey/outcome_kind.h"
 #include "modules/tables/survey/provenance.h"
 
 namespace parley {
@@ -136,6 +137,7 @@ absl::StatusOr<ChoiceOutcome> ProfileFiles(const AnalysisSites& sites,
 struct OutcomeCell {
   int64_t rows;
   Json cell;
+  std::set<std::string> kinds;  // The subjects of kOutcomeKind.
 };
 
 absl::StatusOr<OutcomeCell> DescribeOutcome(const AnalysisSites& sites,
@@ -145,6 +147,12 @@ absl::StatusOr<OutcomeCell> DescribeOutcome(const AnalysisSites& sites,
   PARLEY_ASSIGN_OR_RETURN(const RunPlace place,
                           sites.RunAt(names, OutcomeRunOf(config)));
   PARLEY_ASSIGN_OR_RETURN(const Json description, FetchDescription(place));
+  std::set<std::string> kinds;
+  const Json& provenance = MemberOrNull(description, "provenance");
+  for (const Json& warning : MemberOrNull(provenance, "warnings").items()) {
+    if (warning.TextOf("code") == kOutcomeKind)
+      kinds.insert(warning.TextOf("subject"));
+  }
   const auto& strata = MemberOrNull(description, "strata").items();
   for (const Json& variable : MemberOrNull(description, "variables").items()) {
     const auto& cells = MemberOrNull(variable, "cells").items();
@@ -152,7 +160,7 @@ absl::StatusOr<OutcomeCell> DescribeOutcome(const AnalysisSites& sites,
         strata.empty())
       continue;
     return OutcomeCell{MemberOrNull(strata[0], "rows").AsInt64().value_or(0),
-                       cells[0]};
+                       cells[0], kinds};
   }
   return absl::FailedPreconditionError(absl::StrCat(
       "the sites have not described the outcome ", config.data().outcome()));
@@ -169,8 +177,10 @@ bool HasTail(const std::map<double, int64_t>& rows) {
   return rows.size() >= kFewestValues && lower > 3 * upper;
 }
 
-// Sites withhold rare values, so the listed codes need only cover most rows.
-bool AreClasses(const std::vector<Json>& levels, int64_t rows) {
+// Sites withhold rare values, so the listed codes need only cover most rows. If
+// they do not, the sites' word decides.
+bool AreClasses(const std::vector<Json>& levels, const OutcomeCell& found) {
+  const int64_t rows = found.rows;
   bool are_whole = true;
   int64_t covered = 0;
   std::map<double, int64_t> by_value;
@@ -182,8 +192,9 @@ bool AreClasses(const std::vector<Json>& levels, int64_t rows) {
     covered += by_value[number];
   }
   if (covered < rows && HasTail(by_value)) return false;
-  return are_whole && levels.size() >= 2 && levels.size() <= kMostClasses &&
-         5 * covered >= 4 * rows;
+  if (!are_whole || levels.size() > kMostClasses) return false;
+  if (levels.size() >= 2 && 5 * covered >= 4 * rows) return true;
+  return !found.kinds.empty() && !found.kinds.contains(kOutcomeIsQuantity);
 }
 
 absl::StatusOr<ChoiceOutcome> AskForOutcome(const AnalysisSites& sites,
@@ -192,13 +203,15 @@ absl::StatusOr<ChoiceOutcome> AskForOutcome(const AnalysisSites& sites,
                           DescribeOutcome(sites, config));
   ChoiceOutcome outcome = {.rows = found.rows};
   const std::vector<Json>& levels = MemberOrNull(found.cell, "levels").items();
-  if (!AreClasses(levels, found.rows)) return outcome;
-  const bool are_two =
-      levels.size() == 2 && MemberOrNull(found.cell, "withheld").AsInt64() == 0;
+  if (!AreClasses(levels, found)) return outcome;
+  const bool are_two = found.kinds == std::set<std::string>{kOutcomeIsFlag} ||
+                       (levels.size() == 2 &&
+                        MemberOrNull(found.cell, "withheld").AsInt64() == 0);
   outcome.kind = are_two ? OutcomeKind::kTwoClasses : OutcomeKind::kClasses;
   double number = 0;
   outcome.may_be_quantity =
-      !are_two && absl::SimpleAtod(levels[0].TextOf("name"), &number);
+      !are_two &&
+      (levels.empty() || absl::SimpleAtod(levels[0].TextOf("name"), &number));
   return outcome;
 }
 

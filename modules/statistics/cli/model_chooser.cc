@@ -16,6 +16,7 @@
 #include "modules/statistics/cli/file_sites.h"
 #include "modules/statistics/report/sections.h"
 #include "modules/tables/cli/starter_plan.h"
+#include "modules/tables/survey/outcome_kind.h"
 
 namespace parley {
 namespace {

@@ -189,6 +189,19 @@ class ChoiceTest(SiteCase):
         self.generate(1, 0, feed)
         self.assertGreater(self.choose("run")["scores"]["linear model"]["rmse"], 4)
 
+    def test_school_classes_that_share_their_target_are_not_learned_by_heart(self):
+        def teach(frame):
+            random, group = np.random.default_rng(len(frame)), np.repeat(np.arange(30), 20)
+            return pd.DataFrame({"group": 1000 * len(frame) + group,
+                                 "iq": random.normal(100, 9, 600).round(1),
+                                 "y": random.choice(["A", "B"], 30)[group]})
+
+        self.generate(1, 0, teach)
+        done = subprocess.run([self.bin / "parley", "run", *FILES, "--target", "y"], text=True,
+                              cwd=self.folder, capture_output=True, check=False)
+        self.assertRegex(" ".join((done.stdout + done.stderr).split()),
+                         "would rest on the column group|the same group were held out together")
+
     def test_errors_with_long_tails_widen_the_interval(self):
         def width(noise):
             self.generate(1, 0, lambda frame: frame.assign(

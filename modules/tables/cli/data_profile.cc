@@ -21,6 +21,7 @@
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/site_checks.h"
+#include "modules/tables/survey/outcome_kind.h"
 #include "modules/tables/survey/table_summarizer.h"
 #include "modules/tables/survey/table_warnings.h"
 #include "tools/shared/progress.h"

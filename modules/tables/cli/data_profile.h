@@ -13,9 +13,6 @@
 
 namespace parley {
 
-// A target with at most this many distinct integers is treated as classes.
-inline constexpr size_t kMostClasses = 20;
-
 struct DataProfile {
   CsvOptions source;
   std::vector<std::string> notes;  // the detected format, and warnings

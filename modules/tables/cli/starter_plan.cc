@@ -16,6 +16,7 @@
 #include "modules/tables/prepare/fit.h"
 #include "modules/tables/prepare/preparer.h"
 #include "modules/tables/prepare/reference.h"
+#include "modules/tables/survey/outcome_kind.h"
 #include "tools/shared/pipes.h"
 
 namespace parley {

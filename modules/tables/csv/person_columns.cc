@@ -99,6 +99,12 @@ struct ColumnCounts {
     return !is_sorted && repeats > rows * (chance + 0.45 * (1 - chance));
   }
 
+  // Returns whether the rows of each of many values follow each other.
+  bool HasBlocks() const {
+    return rows_by_value.size() >= kFewestPersons &&
+           rows - repeats < 1.2 * static_cast<double>(rows_by_value.size());
+  }
+
   bool IsDetailed() const {
     return rows_by_value.size() >= kFewestTraitValues &&
            Agreement() < kMostAgreement;
@@ -216,17 +222,36 @@ struct TableCounts {
     bool has_tried_all = false;
     for (const size_t i : all) {
       const ColumnCounts& person = columns[i];
-      const auto values = static_cast<double>(person.rows_by_value.size());
-      if (values < kFewestVisitors || person.RowsPerValue() < 1.5 ||
-          IsNameOfOccasion(names[i]) || i == layout.target)
+      if (person.rows_by_value.size() < kFewestVisitors ||
+          person.RowsPerValue() < 1.5 || IsNameOfOccasion(names[i]) ||
+          i == layout.target)
         continue;
-      const bool has_blocks = values >= kFewestPersons &&
-                              person.rows - person.repeats < 1.2 * values &&
-                              !std::exchange(has_tried_all, true);
+      const bool has_blocks =
+          person.HasBlocks() && !std::exchange(has_tried_all, true);
       for (const size_t occasion : has_blocks ? all : named) {
         if (AreKeyTogether(person.first_values, columns[occasion].first_values))
           return i;
       }
+    }
+    return std::nullopt;
+  }
+
+  // Returns a column whose blocks of rows each have one value of the target, as
+  // the pupils of one school class may. A model would learn them by heart.
+  std::optional<size_t> FindCluster(size_t target) const {
+    constexpr double kFewestChanges =
+        4;  // Fewer may be thresholds of a measurement.
+    if (target >= columns.size() ||
+        columns[target].rows - columns[target].repeats <= kFewestChanges)
+      return std::nullopt;
+    for (size_t i = 0; i < columns.size(); ++i) {
+      const ColumnCounts& column = columns[i];
+      if (i != target && column.HasBlocks() && column.RowsPerValue() >= 2 &&
+          column.rows_by_value.size() > columns[target].rows_by_value.size() &&
+          MostlyAgree(columns[target].first_values,
+                      PairsOfEqualRows(column.first_values)) &&
+          columns[target].Agreement() < 0.8)
+        return i;
     }
     return std::nullopt;
   }
@@ -310,8 +335,10 @@ PersonColumn FindPersonColumn(const CsvOptions& options,
               .is_identifier = true,
               .rows_per_person = table.columns[i].RowsPerValue()};
   }
-  const std::optional<size_t> trait = table.FindTrait();
-  std::optional<size_t> found = trait ? trait : table.FindKey();
+  std::optional<size_t> found =
+      layout.target ? table.FindCluster(*layout.target) : std::nullopt;
+  const std::optional<size_t> trait = found ? std::nullopt : table.FindTrait();
+  if (!found) found = trait ? trait : table.FindKey();
   if (!found) found = table.FindPanel(layout);
   if (found && is_allowed(*found)) {
     const ColumnCounts& column = table.columns[*found];

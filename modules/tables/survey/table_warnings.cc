@@ -15,6 +15,7 @@
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/survey/bad_values.h"
+#include "modules/tables/survey/outcome_kind.h"
 #include "modules/tables/survey/provenance.h"
 
 namespace parley {
@@ -61,13 +62,20 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
       std::ranges::find_first_of(names, person_columns, {}, NameKey, NameKey);
   absl::flat_hash_set<uint64_t> persons;
   bool repeats = false;
+  const auto outcome =
+      config.has_choice() && config.has_describe()
+          ? std::ranges::find(names, NameKey(config.data().outcome()), NameKey)
+          : names.end();
+  OutcomeKindFinder kind;
   while (rows->Next().value_or(false)) {
     values.Add(rows->row());
+    if (outcome != names.end()) kind.Add(rows->row()[outcome - names.begin()]);
     if (person == names.end() || repeats) continue;
     const TableCell id = rows->row()[person - names.begin()];
     repeats = !id.missing() && !persons.insert(Checksum(id.field())).second;
   }
   Warnings warnings = values.Finish();
+  if (outcome != names.end()) warnings.push_back(kind.Finish());
   for (const std::string& column : csv.confirmed) {
     warnings.push_back(PublicWarning(kConfirmed, column,
                                      "the values of column ", Printable(column),
