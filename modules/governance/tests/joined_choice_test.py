@@ -124,6 +124,10 @@ class JoinedChoiceTest(ConsortiumCase):
         result, requests = self.submit("--target kind")
         self.assertEqual((result["classes"], requests), (["old", "young"], {}))
         self.assertGreater(result["scores"]["linear model"]["accuracy"], 0.8)
+        # The interval allows for the rows that were left out; it is otherwise almost symmetric.
+        score, low, high = map(float, re.search(r"accuracy (\S+) % \((\S+) to (\S+)\)",
+                                                result["text"]).groups())
+        self.assertGreater(score - low, high - score + 3)
 
     def test_the_totals_of_pinned_sites_decide_on_rare_values(self):
         self.write_rare_values([150, 90, 24], [4, 3, 2])

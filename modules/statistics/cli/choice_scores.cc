@@ -47,6 +47,12 @@ double AsNormalRows(const HeldOutScore& score, double rmse) {
   return std::max(2 * rows / (kurtosis - 1), 2.0);
 }
 
+bool HasWarning(const Json& report, const char* code) {
+  return std::ranges::any_of(
+      MemberOrNull(report, "warnings").items(),
+      [code](const Json& one) { return one.TextOf("code") == code; });
+}
+
 // If only one class has been held out, a perfect accuracy says nothing.
 HeldOutScore UnlessOneClass(HeldOutScore score) {
   const bool has_one_class = FindValue(score.numbers, "accuracy") == 1 &&
@@ -117,7 +123,8 @@ std::string HeldOutScore::ToText(std::optional<double> independent) const {
     text = absl::StrFormat("accuracy %.1f %%", 100 * *accuracy);
     if (independent) {
       const ScoreInterval interval = AccuracyInterval(*accuracy, *independent);
-      absl::StrAppendFormat(&text, " (%.1f to %.1f)", 100 * interval.low,
+      absl::StrAppendFormat(&text, " (%.1f to %.1f)",
+                            100 * interval.low * (1 - lacking),
                             100 * interval.high);
     }
     absl::StrAppendFormat(&text, ", log loss %.3f", numbers.at("loss"));
@@ -155,6 +162,16 @@ absl::StatusOr<ChoiceRun> ChoiceRun::Read(RunPlace place) {
 HeldOutScore ChoiceRun::Score() const {
   const Json& flow = MemberOrNull(MemberOrNull(report, "provenance"), "flow");
   HeldOutScore score = {MemberOrNull(flow, "held_out").AsInt64().value_or(0)};
+  if (HasWarning(report, kRareRows)) {
+    // Rows without a target are incomplete too, but a run fails if it would
+    // lack more rare ones than this.
+    constexpr double kMostLacking = 0.05;
+    score.lacking = std::min(
+        kMostLacking,
+        MemberOrNull(flow, "incomplete").AsDouble().value_or(0) /
+            std::max(MemberOrNull(flow, "offered").AsDouble().value_or(0),
+                     1.0));
+  }
   const auto add = [&score](const std::string& name, const Json& value) {
     if (const auto number = value.AsDouble()) score.numbers[name] = *number;
   };
@@ -175,9 +192,7 @@ HeldOutScore ChoiceRun::Score() const {
 }
 
 bool ChoiceRun::HasRepeatedPersons() const {
-  return std::ranges::any_of(
-      MemberOrNull(report, "warnings").items(),
-      [](const Json& one) { return one.TextOf("code") == kRepeatedPersons; });
+  return HasWarning(report, kRepeatedPersons);
 }
 
 int64_t ChoiceRun::Round() const {

@@ -24,6 +24,9 @@ struct HeldOutScore {
 
   int64_t rows = 0;
   std::map<std::string, double> numbers = {};
+  // The share of rows that sites may have left out for their rare values. The
+  // model is probably wrong on those.
+  double lacking = 0;
 };
 
 // A finished run of a choice.

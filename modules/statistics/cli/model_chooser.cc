@@ -10,6 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/map_lookup.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "modules/governance/rules/model_choice.h"
@@ -285,7 +286,11 @@ class ModelChooser {
     const auto& other = takes_trees ? linear : trees;
     const char* const title = takes_trees ? kLinearTitle : kTreesTitle;
     if (other.ok()) {
-      if (!other->Score().empty()) NoteScore(title, other->Score());
+      if (other->Score().empty()) return;
+      NoteScore(title, other->Score());
+      if (other->Score().numbers.at("loss") <
+          FindValue(best.numbers, "loss").value_or(0))
+        Note("The trees' lead may be chance, so the simpler model is chosen.");
     } else if (absl::StrContains(other.status().message(),
                                  "with pinned sites")) {
       Note(
