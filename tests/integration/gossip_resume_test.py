@@ -66,8 +66,10 @@ class ConsortiumTest(ConsortiumCase):
         # The analyst's model is the one that the sites have, with the report.
         results = self.folder / "south/results"
         wait_until((results / "ring-2.report.html").exists, logs=self.folder)
-        self.assertIn(self.call(f"parley predict {results}/ring-2.safetensors west.csv"),
-                      self.call("parley predict --run ring-2 west.csv"))
+        # A warning about reports that the power cut has lost may come first.
+        at_site, at_hub = (self.call(f"parley predict {model} west.csv").split("age,sex,")[1]
+                           for model in (f"{results}/ring-2.safetensors", "--run ring-2"))
+        self.assertIn(at_site, at_hub)
 
     def test_stopped_run_is_queued_again(self):
         (self.folder / "ring.textproto").write_text(f"""
