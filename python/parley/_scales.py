@@ -1,7 +1,7 @@
 """Notices a client of parley.run() whose rows are on another scale than the others'.
 
 The coordinator's guard cannot, if the optimizer is one like Adam, whose steps have the same length
-on any scale. The rule for features is that of modules/tables/survey/magnitudes.h.
+on any scale. Tables have a similar check in their survey, which Python clients do not take.
 """
 
 from __future__ import annotations

@@ -186,6 +186,21 @@ def test_tensors_on_another_scale_are_refused_before_the_first_round() -> None:
         parley.run(scaled_clients(data.TensorDataset), rounds=3)
 
 
+def test_a_loss_that_sums_many_outputs_is_not_taken_for_divergence() -> None:
+    loader = data.DataLoader(data.TensorDataset(X, TWO[:, None].repeat(1, 40).float()), 8)
+    client = parley.torch.client(nn.Linear(4, 40), nn.BCEWithLogitsLoss(reduction="sum"), loader,
+                                 optimizer=lambda weights: torch.optim.SGD(weights, 0.01))
+    assert parley.run(client, clients=2, rounds=3).rounds == 3
+
+
+def test_arrays_of_scikit_learn_on_another_scale_are_refused() -> None:
+    estimator = pytest.importorskip("sklearn.linear_model").SGDClassifier()
+    clients = [parley.sklearn.client(estimator, X.numpy() * scale, TWO.numpy(), name=name)
+               for name, scale in (("north", 1), ("west", 255))]
+    with pytest.raises(RuntimeError, match="255 times as large at west as at north"):
+        parley.run(clients, rounds=3)
+
+
 def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
     clients = scaled_clients(lambda x, y: list(zip(x, y)))
     with pytest.raises(Exception, match="over ten times that of a guess"):
