@@ -419,6 +419,12 @@ class Farm final : private NetworkTap {
     if (schedule_.fleet &&
         (!says("unfit_seconds") || (plan_.repeatable && !run.noised)))
       return false;
+    // A site that the run needs has sent NaN three times in a row.
+    const bool has_liar =
+        std::ranges::count(schedule_.faults, FaultKind::kLyingClient,
+                           &Fault::kind) > 0;
+    if (has_liar && status.cause().code() == v1::Cause::DIVERGED)
+      return says("failed repeatedly") && says("parley-server --");
     // A run whose own budget is spent finishes, unless a sum is still sealed.
     if (says("unfit_seconds") && says("run's privacy budget")) return false;
     return !run.waits && says("parley-server --") &&
