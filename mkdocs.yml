@@ -42,6 +42,7 @@ nav:
       - first-gossip.md
       - containers.md
       - consortium.md
+      - troubleshooting.md
   - Research:
       - local-gd.md
       - decentralization.md

@@ -18,6 +18,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
 #include "common/features/class_shares.h"
+#include "common/wire/fingerprint.h"
 #include "common/wire/peer_checkpoint.h"
 #include "common/wire/protocol.h"
 
@@ -119,6 +120,7 @@ class GossipDriver::Impl {
 
   const PeerState& state() const { return *state_; }
   const GossipMachine& machine() const { return machine_; }
+  const CommonValues& common() const { return common_; }
   const PairwiseMachine* pairwise() const {
     return pairwise_ ? &*pairwise_ : nullptr;
   }
@@ -269,8 +271,13 @@ class GossipDriver::Impl {
                    has_changed = machine_.epoch() > 0]() -> Closure {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
       if (result.ok()) state_->LimitStep(has_changed ? 1 : 4);
-      return [this, fingerprint = state_->Fingerprint(task.round),
-              norms = state_->norms(), result = std::move(result)] {
+      const uint64_t fingerprint = state_->Fingerprint(task.round);
+      if (result.ok() && result->examples > 0 && fingerprint == 0 &&
+          HasFingerprints(task.round)) {
+        result->metrics[kUnchanged] = 1;
+      }
+      return [this, fingerprint, norms = state_->norms(),
+              result = std::move(result)] {
         round_.fingerprint = fingerprint;
         if (result.ok()) round_.trained = *result;
         const int64_t steps =
@@ -570,6 +577,8 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
   options.machine.holds_average = HoldsAverage(options.algorithm);
   if (options.algorithm.weighs_rows) {
     using RowWeights = GossipMachineOptions::RowWeights;
+    options.machine.reach = options.algorithm.reach;
+    options.machine.equal_steps = options.algorithm.equal_steps;
     options.machine.weights =
         traits.averages ? RowWeights::kMean : RowWeights::kLargest;
   }
@@ -612,6 +621,7 @@ PeerLinkListener* GossipDriver::Accept(PeerOrigin origin,
 }
 const PeerState& GossipDriver::state() const { return impl_->state(); }
 const GossipMachine& GossipDriver::machine() const { return impl_->machine(); }
+const CommonValues& GossipDriver::common() const { return impl_->common(); }
 bool GossipDriver::left() const {
   return machine().left() || (pairwise() != nullptr && pairwise()->left());
 }

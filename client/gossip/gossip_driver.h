@@ -141,6 +141,8 @@ class GossipDriver final : public PeerAcceptor {
   // Read these only on the node's sequence, in on_round, or after `done`.
   const PeerState& state() const;
   const GossipMachine& machine() const;
+  // Returns what the peers' training tasks have in common by now.
+  const CommonValues& common() const;
   bool left() const;  // after Leave, before the last round
   // Null unless the algorithm is ad_psgd.
   const PairwiseMachine* pairwise() const;

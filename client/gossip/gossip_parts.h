@@ -4,6 +4,7 @@
 #define PARLEY_CLIENT_GOSSIP_GOSSIP_PARTS_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -61,6 +62,9 @@ struct GossipMachineOptions {
   bool holds_average = false;  // As HoldsAverage.
   // By what a peer's rows are divided to weigh its local change.
   enum class RowWeights { kNone, kLargest, kMean } weights = RowWeights::kNone;
+  // Returns how far so many steps lead, as EffectiveSteps does.
+  std::function<double(double steps)> reach = std::identity();
+  bool equal_steps = false;  // The peers agree on their steps after the first.
   double rows = 0;           // Of this peer, if its checkpoint states them.
   double largest_norm = 0;   // Likewise, as in gossip_effect::Weigh.
   CommonValues common = {};  // As far as the checkpoint states them.

@@ -25,6 +25,8 @@ bool IsValid(const PeerSize& size) {
 
 RowWeigher::RowWeigher(const GossipMachineOptions& options)
     : weights_(options.weights),
+      reach_(options.reach),
+      equal_steps_(options.equal_steps),
       // A weight that lacks a peer's rows is wrong, if the run needs that peer.
       patience_(gossip_parts::kAbsenceTimeouts * options.edge_timeout +
                 options.training_wait),
@@ -155,12 +157,24 @@ bool RowWeigher::IsOutlier() const {
   });
 }
 
+double RowWeigher::MeanReach() const {
+  const double common = reach_(common_.steps);
+  double rows = 0, weights = 0;
+  for (const auto& [peer, size] : *rows_) {
+    rows += size.rows;
+    // In these units, equal steps give the common reach without rounding.
+    weights += size.rows * (size.steps >= 1 ? common / reach_(size.steps) : 1);
+  }
+  return common * (rows / weights);
+}
+
 // Dividing by the mean makes an exact average equal FedAvg. With gossip, such
 // factors above 1 overshoot if there is much local work.
 absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
   const auto own = rows_->find(self_);
   if (own == rows_->end()) return std::nullopt;
   deadline_ = absl::InfinitePast();
+  const bool took_common_steps = equal_steps_ && common_.steps > 0;
   AgreeOnValues();
   const double rows = own->second.rows;
   if (IsOutlier()) {
@@ -181,9 +195,11 @@ absl::StatusOr<std::optional<gossip_effect::Weigh>> RowWeigher::Weigh() {
                           : largest;
   const double share = rows / unit;
   double factor = share;
-  // The change then counts as if the peer had taken the common number of steps.
+  // The change then counts as if all peers had come equally far, just as with
+  // aggregation.pooled.
   if (common_.steps > 0 && latest_.steps > 0) {
-    factor *= common_.steps / latest_.steps;
+    factor *= (took_common_steps ? reach_(common_.steps) : MeanReach()) /
+              reach_(latest_.steps);
   }
   return gossip_effect::Weigh{factor, share, rows, common_, largest_norm_};
 }

@@ -45,8 +45,12 @@ class RowWeigher {
   static std::optional<v1::PeerMessage> MessageOf(const PeerSizes& rows);
   void AgreeOnValues();
   bool IsOutlier() const;
+  // Returns the harmonic mean, by rows, of the reach of the peers' first steps.
+  double MeanReach() const;
 
   const GossipMachineOptions::RowWeights weights_;
+  const std::function<double(double)> reach_;
+  const bool equal_steps_;
   const absl::Duration patience_;
   int self_;
   int peers_;

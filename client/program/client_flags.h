@@ -52,6 +52,7 @@ struct ClientProgram {
       survey = {};
   bool has_bridge = false;            // whether it takes --bridge-fd
   bool trains_on_any_thread = false;  // as in SessionDriverOptions
+  bool has_final_loss = false;        // likewise
 };
 
 // Returns what could defeat the limits of the site's data sets.

@@ -108,6 +108,9 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   settings.session.own_data = settings.own_data;
   settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);
   settings.session.trains_on_any_thread = program.trains_on_any_thread;
+  // A script announces its own features.
+  settings.session.has_final_loss =
+      program.has_final_loss && settings.bridge == nullptr;
   ProgramHooks::Services services;
   PARLEY_RETURN_IF_ERROR(HooksOf<ProgramHooks>().start(settings, services));
   LastSaid said;
@@ -340,7 +343,8 @@ int BuiltinClientMain(int argc, char** argv) {
        },
        .survey = HooksOf<SessionHooks>().tables.answer_surveys_from,
        .has_bridge = true,
-       .trains_on_any_thread = true});
+       .trains_on_any_thread = true,
+       .has_final_loss = true});
 }
 
 namespace {
@@ -348,7 +352,8 @@ namespace {
 using MakeForRun = std::function<absl::StatusOr<std::unique_ptr<Trainer>>(
     const v1::RunConfig& config, const TrainerSetup& setup)>;
 
-int OwnClientMain(int argc, char** argv, const MakeForRun& make) {
+int OwnClientMain(int argc, char** argv, bool has_final_loss,
+                  const MakeForRun& make) {
   const absl::string_view path = argc > 0 ? argv[0] : "client";
   return Main(
       argc, argv,
@@ -370,13 +375,14 @@ int OwnClientMain(int argc, char** argv, const MakeForRun& make) {
                                     .parts = config.data().partition().parts(),
                                     .evaluate_only = only});
              };
-       }});
+       },
+       .has_final_loss = has_final_loss});
 }
 
 }  // namespace
 
 int ClientMain(int argc, char** argv, MakeTrainer make_trainer) {
-  return OwnClientMain(argc, argv,
+  return OwnClientMain(argc, argv, /*has_final_loss=*/false,
                        [&](const v1::RunConfig&, const TrainerSetup& setup) {
                          return make_trainer(setup);
                        });
@@ -384,7 +390,7 @@ int ClientMain(int argc, char** argv, MakeTrainer make_trainer) {
 
 int RowsClientMain(int argc, char** argv, GetRows get_rows) {
   return OwnClientMain(
-      argc, argv,
+      argc, argv, /*has_final_loss=*/true,
       [&](const v1::RunConfig& config, const TrainerSetup& setup)
           -> absl::StatusOr<std::unique_ptr<Trainer>> {
         PARLEY_ASSIGN_OR_RETURN(const RowsInMemory rows, get_rows(setup));

@@ -19,12 +19,15 @@
 #include "client/program/peer_watcher.h"
 #include "client/program/shared_trainer.h"
 #include "client/program/unreachable_text.h"
+#include "client/sdk/final_loss.h"
 #include "client/session/site.h"
 #include "common/base/log.h"
 #include "common/base/map_lookup.h"
 #include "common/base/mutex.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
+#include "common/features/class_shares.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/features/run_gossip.h"
 #include "common/files/file_io.h"
@@ -465,6 +468,7 @@ class RendezvousPeer final : public PeerHost {
     const auto best = settings_.keeps_best() ? state.best() : nullptr;
     v1::PeerDone done;
     done.set_since(since_);
+    done.set_last_round(machine.rounds());
     for (const std::string& name : endpoint_->EverRelayed())
       done.add_relayed(name);
     done.set_model_hash(model->Hash());
@@ -481,6 +485,8 @@ class RendezvousPeer final : public PeerHost {
       PARLEY_RETURN_IF_ERROR(SaveAverage(model, best, &done));
     }
     if (evaluator_->evaluates()) Evaluate(*model, &done);
+    if (done.averaged() && NeedsFinalLoss(results_.config))
+      Score(*model, &done);
     return done;
   }
 
@@ -508,6 +514,17 @@ class RendezvousPeer final : public PeerHost {
       sent_best_ = best;
     }
     return absl::OkStatus();
+  }
+
+  void Score(const ParameterVector& model, v1::PeerDone* done) {
+    TrainTask task;
+    task.round = node_->machine().rounds();
+    task.client = results_.name;
+    task.cancelled = &stopped_;
+    AddClassShares(node_->common().class_shares, task.values);
+    const FinalLoss scored = ScoreTrainingRows(*trainer_, task, model);
+    done->set_final_loss(scored.loss);
+    done->set_final_rows(scored.rows);
   }
 
   void Evaluate(const ParameterVector& model, v1::PeerDone* done) {

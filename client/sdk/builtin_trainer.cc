@@ -11,11 +11,13 @@
 #include "client/sdk/local_method.h"
 #include "client/sdk/row_weights.h"
 #include "client/sdk/same_rows.h"
+#include "client/sdk/shared_moments_method.h"
 #include "client/sdk/start_loss_method.h"
 #include "client/sdk/sum_trainer.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/measures/model_measures.h"
+#include "common/model/shared_loss.h"
 
 namespace parley {
 namespace {
@@ -36,15 +38,13 @@ class BuiltinTrainer final : public Trainer {
   BuiltinTrainer(BuiltinTrainerOptions<T> options,
                  std::unique_ptr<LocalMethod<T>> method,
                  std::unique_ptr<LocalMethod<T>> personal_method)
-      : model_(std::move(options.model)),
-        spec_(std::move(options.spec)),
-        held_out_(std::move(options.held_out)),
-        measures_(options.measures),
+      : options_(std::move(options)),
         method_(std::move(method)),
         personal_method_(std::move(personal_method)) {}
 
   absl::Status Accepts(const ParameterSpec& spec) const override {
-    return CheckSameSpec(spec, spec_ ? *spec_ : model_->spec());
+    return CheckSameSpec(
+        spec, options_.spec ? *options_.spec : options_.model->spec());
   }
 
   int64_t PlannedSteps() const override { return method_->PlannedSteps(); }
@@ -62,7 +62,20 @@ class BuiltinTrainer final : public Trainer {
 
   absl::StatusOr<TrainResult> Evaluate(
       const TrainTask& task, const ParameterVector& parameters) override {
-    const Dataset<T>& data = held_out_;
+    const Model<T>& model = *options_.model;
+    const auto w = parameters.As<T>().first(model.spec().elements());
+    if (task.values.contains(kFinalLoss)) {
+      // A site's rules allow an exact analysis only the sums that it declares.
+      if (!options_.initial_loss || method_ == nullptr) {
+        return absl::UnimplementedError(
+            "this run does not score its model on the training rows");
+      }
+      PARLEY_ASSIGN_OR_RETURN(const double loss,
+                              TrainingLoss<T>(options_, task, w));
+      return TrainResult{.examples = static_cast<double>(options_.train.rows()),
+                         .metrics = {{kFinalLoss, loss}}};
+    }
+    const Dataset<T>& data = options_.held_out;
     if (data.rows() == 0) {
       return absl::UnimplementedError(
           "this client has no held-out rows to evaluate on (data.held_out)");
@@ -71,14 +84,14 @@ class BuiltinTrainer final : public Trainer {
     MeasureSink<T> sink;
     EvalSums sums;
     const int64_t piece =
-        RowsPerEvaluation(*model_, data.rows(), kEvaluationRows);
+        RowsPerEvaluation(model, data.rows(), kEvaluationRows);
     for (int64_t row = 0; row < data.rows(); row += piece) {
       if (!GoesOn(task, row, data.rows())) {
         return absl::CancelledError("the task was cancelled");
       }
       const int64_t end = std::min(row + piece, data.rows());
-      sums.Add(model_->Evaluate(parameters.As<T>(), data.Slice(row, end).All(),
-                                workspace, measures_ ? &sink : nullptr));
+      sums.Add(model.Evaluate(w, data.Slice(row, end).All(), workspace,
+                              options_.measures ? &sink : nullptr));
       PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
     }
     if (sums.LossWeight() == 0 || sums.Counted() == 0) {
@@ -88,18 +101,15 @@ class BuiltinTrainer final : public Trainer {
     }
     TrainResult result;
     result.examples = sums.Counted();
-    result.metrics = LossAndAccuracy(sums, model_->target_kind());
-    if (measures_ && sums.measurable) {
+    result.metrics = LossAndAccuracy(sums, model.target_kind());
+    if (options_.measures && sums.measurable) {
       result.blobs[kMeasuresBlob] = sink.measures.ToBytes();
     }
     return result;
   }
 
  private:
-  const std::shared_ptr<const Model<T>> model_;  // as the options have it
-  const std::optional<ParameterSpec> spec_;
-  const Dataset<T> held_out_;
-  const bool measures_;
+  const BuiltinTrainerOptions<T> options_;
   const std::unique_ptr<LocalMethod<T>> method_;  // Null if it only evaluates.
   const std::unique_ptr<LocalMethod<T>> personal_method_;  // Only with Ditto.
 };
@@ -230,8 +240,12 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   }
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<LocalMethod<T>> method,
                           MakeLocalMethod(options));
-  if (options.start_loss || options.start_loss_round > 0) {
+  if (options.start_loss || options.initial_loss || options.checks_loss) {
     method = std::make_unique<StartLossMethod<T>>(options, std::move(method));
+  }
+  if (options.shares_moments) {
+    method =
+        std::make_unique<SharedMomentsMethod<T>>(options, std::move(method));
   }
   std::unique_ptr<LocalMethod<T>> personal_method;
   if (options.ditto) {

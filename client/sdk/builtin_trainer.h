@@ -42,11 +42,13 @@ struct BuiltinTrainerOptions {
   // Divides it by the loss whose logarithm is TrainTask::values "log_loss".
   bool loss_normalised = false;
   uint64_t seed = 1;
-  bool corrected = false;          // Tasks have a gradient_correction.
-  bool equal_steps = false;        // A task may state the number of steps.
-  bool start_loss = false;         // Training also reports "start_loss".
-  int64_t start_loss_round = 0;    // It does so in this round in any case.
-  bool pools_classes = false;      // As local.pooled_classes, for its own data.
+  bool corrected = false;       // Tasks have a gradient_correction.
+  bool equal_steps = false;     // A task may state the number of steps.
+  bool start_loss = false;      // Training also reports "start_loss".
+  bool initial_loss = false;    // It does so in the first round.
+  bool checks_loss = false;     // It fails if it has doubled that loss.
+  bool shares_moments = false;  // As local.adam_w.share_moments.
+  bool pools_classes = false;   // As local.pooled_classes, for its own data.
   // Whether class weights change the size of the update rather than of its
   // steps.
   bool weighs_update = false;
@@ -62,7 +64,8 @@ struct BuiltinTrainerOptions {
   int64_t auxiliary = 0;
   // The first of them has weights. Rows of weight 0 are left out of both sets.
   bool weighted = false;
-  // The run's spec, if it differs from the model's by marking personal layers.
+  // The run's spec, if it differs from the model's by marking personal layers
+  // or by having moments.
   std::optional<ParameterSpec> spec = {};
   bool ditto = false;  // Some tasks have TrainTask::pull_towards.
 };
@@ -74,7 +77,7 @@ struct BuiltinTrainerOptions {
 // all rows at the start. exact_prox has no other, and its local_steps counts
 // the passes over the rows.
 // Evaluate: "loss", and "accuracy" where there are classes; and the blob
-// "measures", of common/measures.
+// "measures", of common/measures. Or else kFinalLoss, if the task asks for it.
 // InvalidArgument: no rows to train on, rows that do not fit the model.
 template <typename T>
 absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(

@@ -17,6 +17,8 @@
 #include "common/data/splits/partitioned.h"
 #include "common/features/class_shares.h"
 #include "common/kernels/kernels.h"
+#include "common/model/shared_loss.h"
+#include "common/model/survival.h"
 #include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
@@ -176,6 +178,37 @@ template absl::StatusOr<double> TaskStepSize(
 template absl::StatusOr<double> TaskStepSize(
     const BuiltinTrainerOptions<double>&, const TrainTask&, int64_t);
 
+template <typename T>
+absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
+                                    const TrainTask& task,
+                                    absl::Span<const T> w) {
+  const std::vector<double> weights =
+      ClassWeightsIn(task, options.solver.class_weights);
+  const std::vector<T> class_weights(weights.begin(), weights.end());
+  const Dataset<T>& train = options.train;
+  const int64_t piece = RowsPerEvaluation(*options.model, train.rows(), 1024);
+  Workspace<T> workspace;
+  EvalSums sums;
+  for (int64_t row = 0; row < train.rows(); row += piece) {
+    if (!GoesOn(task, 0, 1)) {
+      return absl::CancelledError("the task was cancelled");
+    }
+    const Dataset<T> rows =
+        train.Slice(row, std::min(row + piece, train.rows()));
+    Batch<T> batch = rows.All();
+    if (!class_weights.empty()) batch.class_weight = class_weights.data();
+    sums.Add(options.model->Evaluate(w, batch, workspace));
+    PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
+  }
+  return sums.loss / sums.LossWeight();
+}
+template absl::StatusOr<double> TrainingLoss(
+    const BuiltinTrainerOptions<float>&, const TrainTask&,
+    absl::Span<const float>);
+template absl::StatusOr<double> TrainingLoss(
+    const BuiltinTrainerOptions<double>&, const TrainTask&,
+    absl::Span<const double>);
+
 std::vector<double> ClassWeightsIn(const TrainTask& task,
                                    std::vector<double> own) {
   const std::vector<double> shares = ClassSharesIn(task.values);
@@ -227,8 +260,7 @@ absl::StatusOr<TrainResult> ResultOfSteps(const LocalResult& local,
   TrainResult result;
   result.examples = static_cast<double>(rows);
   result.local_steps = local.steps;
-  result.metrics = {{"loss", local.mean_loss},
-                    {"first_loss", local.first_loss}};
+  result.metrics = {{"loss", local.mean_loss}, {kFirstLoss, local.first_loss}};
   return result;
 }
 

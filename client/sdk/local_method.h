@@ -41,6 +41,13 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
 absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
     const BuiltinTrainerOptions<double>& options);
 
+// Returns the mean loss of `w` on the training rows, whose classes have the
+// weights that training gives them.
+template <typename T>
+absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
+                                    const TrainTask& task,
+                                    absl::Span<const T> w);
+
 // Returns the step size that the task names, or else that of the options for a
 // round of so many steps. Returns InvalidArgument unless it is finite and > 0.
 template <typename T>

@@ -26,6 +26,7 @@
 #include "common/features/rules/validate.h"
 #include "common/setup/build.h"
 #include "common/setup/own_data.h"
+#include "common/setup/start.h"
 #include "common/wire/failure.h"
 
 namespace parley {
@@ -203,10 +204,11 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   BuiltinTrainerOptions<T> options;
   PARLEY_ASSIGN_OR_RETURN(options.model,
                           MakeModelOf<T>(config, StatedFacts(config.model())));
-  if (HasPersonalLayers(config)) {
+  options.shares_moments = config.local().adam_w().share_moments();
+  if (HasPersonalLayers(config) || options.shares_moments) {
     PARLEY_ASSIGN_OR_RETURN(
         options.spec,
-        MarkPersonalLayers(config.personal(), options.model->spec()));
+        RunSpecOf(config, options.model->spec(), options.model->learned()));
   }
   options.ditto = config.personal().has_ditto();
   if (const auto settings = SiteWorkloadOf(WorkloadOf(config)).sum_settings) {
@@ -238,18 +240,14 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   options.measures = Measures(config);
   options.seed = config.seed();
   options.start_loss = config.aggregation().has_q_fed_avg();
-  // Without an evaluation, nothing else tells the loss of the shared model.
-  if (!HasEvaluation(config) && !config.has_gossip() &&
-      !config.has_personal() && !config.privacy().has_dp() &&
-      config.stop().rounds() > 1) {
-    options.start_loss_round = config.stop().rounds();
-  }
+  options.initial_loss = NeedsFinalLoss(config) &&
+                         !config.diagnostics().has_direction_gap() &&
+                         !options.exact_prox;
   // The coordinator cannot see a loss grow in a single round.
-  if (config.stop().rounds() == 1 && !config.data().has_train() &&
-      !config.has_personal() && !config.privacy().has_dp() &&
-      !config.local().has_lbfgs() && !config.has_faults()) {
-    options.start_loss_round = 1;
-  }
+  options.checks_loss = config.stop().rounds() == 1 &&
+                        !config.data().has_train() && !config.has_personal() &&
+                        !config.privacy().has_dp() && !options.start_loss &&
+                        !config.local().has_lbfgs() && !config.has_faults();
   options.corrected = config.aggregation().has_scaffold();
   options.evaluate_on_train =
       config.evaluation().only() && config.data().held_out() == 0;

@@ -127,18 +127,51 @@ absl::Status SettlePersonalModel(CoordinatorTransport& transport,
   return RestoreBestPersonalModel(path, round);
 }
 
+absl::StatusOr<std::string> ReadResults(CoordinatorTransport& transport,
+                                        const std::string& run,
+                                        const std::function<bool()>& goes_on) {
+  std::string json;
+  PARLEY_RETURN_IF_ERROR(
+      ReadResultFile(transport, run, v1::RUN_FILE_SITE_RESULTS, kMaxResultBytes,
+                     goes_on, [&](absl::string_view bytes) {
+                       absl::StrAppend(&json, bytes);
+                       return absl::OkStatus();
+                     }));
+  return json;
+}
+
 absl::Status DownloadReport(CoordinatorTransport& transport,
                             const std::string& state_folder,
                             const v1::RunConfig& config,
                             const std::function<bool()>& goes_on) {
-  std::string json;
-  PARLEY_RETURN_IF_ERROR(
-      ReadResultFile(transport, config.name(), v1::RUN_FILE_SITE_RESULTS,
-                     kMaxResultBytes, goes_on, [&](absl::string_view bytes) {
-                       absl::StrAppend(&json, bytes);
-                       return absl::OkStatus();
-                     }));
+  PARLEY_ASSIGN_OR_RETURN(const std::string json,
+                          ReadResults(transport, config.name(), goes_on));
   return SaveResults(state_folder, config, json);
+}
+
+// Returns NotFound if the coordinator has nothing new for this site.
+absl::Status Settle(CoordinatorTransport& transport,
+                    const SessionDriverOptions& options, OwedResults::Debt debt,
+                    const std::function<bool()>& goes_on) {
+  const std::string& run = debt.config.name();
+  if (!debt.lacks_report && !debt.stop_mark.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(const std::string json,
+                            ReadResults(transport, run, goes_on));
+    if (MarkOfResults(json) != debt.stop_mark) {
+      debt.lacks_report = true;
+      debt.lacks_model = debt.config.gossip().send_result();
+    } else if (!debt.lacks_model) {
+      return absl::NotFoundError("the run has not been resumed");
+    }
+  }
+  PARLEY_RETURN_IF_ERROR(SettlePersonalModel(transport, options, run, goes_on));
+  if (debt.lacks_model) {
+    PARLEY_RETURN_IF_ERROR(DownloadFinalModel(
+        transport, options, run, options.max_model_bytes,
+        FinalModelPath("", options.state_folder, run), "", goes_on));
+  }
+  if (!debt.lacks_report) return absl::OkStatus();
+  return DownloadReport(transport, options.state_folder, debt.config, goes_on);
 }
 
 }  // namespace
@@ -254,17 +287,11 @@ std::vector<FinalModelOutcome> ReceiveOwedResults(
   const std::string& state = options.state_folder;
   for (const OwedResults::Debt& debt : options.owed_results->TakeDue(now)) {
     const std::string& run = debt.config.name();
-    absl::Status status = SettlePersonalModel(transport, options, run, goes_on);
-    if (status.ok() && debt.lacks_model) {
-      status =
-          DownloadFinalModel(transport, options, run, options.max_model_bytes,
-                             FinalModelPath("", state, run), "", goes_on);
-    }
-    if (status.ok() && debt.lacks_report)
-      status = DownloadReport(transport, state, debt.config, goes_on);
+    const absl::Status status = Settle(transport, options, debt, goes_on);
     // NotFound means that the run has not finished, and PermissionDenied that
     // its results are not for this site.
-    if (status.ok() || absl::IsPermissionDenied(status))
+    const bool is_final = status.ok() && MarkOfSavedStop(state, run).empty();
+    if (is_final || absl::IsPermissionDenied(status))
       options.owed_results->Forget(run);
     if (status.ok()) {
       outcomes.push_back(

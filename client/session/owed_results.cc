@@ -80,7 +80,8 @@ OwedResults::Debt OwedResults::DebtOf(const Entry& entry) const {
   const bool lacks_model =
       lacks(FinalModelPath("", state_folder_, config.name())) ||
       (config.has_gossip() && lacks_report);
-  return {config, HasModelForSites(config) && lacks_model, lacks_report};
+  return {config, HasModelForSites(config) && lacks_model, lacks_report,
+          MarkOfSavedStop(state_folder_, config.name())};
 }
 
 void OwedResults::Release(const std::string& run) {
@@ -88,8 +89,7 @@ void OwedResults::Release(const std::string& run) {
   const auto entry = entries_.find(run);
   if (entry == entries_.end()) return;
   entry->second.is_held = false;
-  const Debt debt = DebtOf(entry->second);
-  if (!debt.lacks_model && !debt.lacks_report) Erase(run);
+  if (DebtOf(entry->second).empty()) Erase(run);
 }
 
 void OwedResults::Forget(const std::string& run) {
@@ -112,7 +112,7 @@ std::vector<OwedResults::Debt> OwedResults::TakeDue(absl::Time now) {
     Debt debt = DebtOf(entry);
     const bool has_expired =
         fs::file_time_type::clock::now() - entry.since > kLongestDebt;
-    if (!debt.lacks_model && !debt.lacks_report) {
+    if (debt.empty()) {
       settled.push_back(run);
       continue;
     }

@@ -23,6 +23,13 @@ class OwedResults {
     v1::RunConfig config;
     bool lacks_model = false;
     bool lacks_report = false;
+    // The site has the results of a stop. If the run is resumed in its absence,
+    // they become outdated.
+    std::string stop_mark;
+
+    bool empty() const {
+      return !lacks_model && !lacks_report && stop_mark.empty();
+    }
   };
 
   // Reads the notes of earlier processes.

@@ -298,11 +298,6 @@ class SessionDriver::Impl final : private Oversight::Session {
   void ReleaseOwedResults() {
     if (options_.owed_results == nullptr || !served_) return;
     options_.owed_results->Release(served_->name());
-    // A run that was stopped or has failed is noted again if it is resumed.
-    // Only with gossip has a stopped run a result, which this site may lack.
-    if (exit_ && CauseOf(*exit_).code() == v1::Cause::DISMISSED &&
-        !served_->has_gossip())
-      options_.owed_results->Forget(served_->name());
   }
   void Perform(session_effect::RestorePersonalModel& e) {
     if (bench_ == nullptr || bench_->personal.path.empty()) return;

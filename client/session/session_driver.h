@@ -90,8 +90,9 @@ struct SessionDriverOptions {
   std::vector<std::string> except_runs;
   // The subset of except_runs to retry after a while.
   std::vector<std::string> retry_runs;
-  bool evaluate_only = false;  // accepts no training tasks
-  bool train_only = false;     // accepts no evaluation tasks
+  bool evaluate_only = false;   // accepts no training tasks
+  bool train_only = false;      // accepts no evaluation tasks
+  bool has_final_loss = false;  // Its trainers answer a task with kFinalLoss.
   // The run-file options that the trainer implements (client_features.h). If
   // this is not set, it implements all.
   std::optional<std::vector<std::string>> trainer_features;

@@ -26,6 +26,7 @@
 #include "common/features/descriptors/feature.h"
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
+#include "common/model/shared_loss.h"
 #include "common/privacy/sum_names.h"
 #include "common/setup/start.h"
 #include "common/wire/check_in.h"
@@ -141,6 +142,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (gossips) hello.add_features(kGossipFeature);
   if (all) hello.add_features(kTablesFeature);
   if (options.survey) hello.add_features(kSurveyFeature);
+  if (options.has_final_loss) hello.add_features(kFinalLoss);
   hello.add_features(kPartChangeFeature);
   // A follow-up sum is repeated after a crash, and only a client that remembers
   // it can refuse to contribute another result.

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
 #include "client/session/hooks.h"
 #include "common/base/json.h"
 #include "common/base/printable.h"
@@ -18,19 +19,27 @@
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
 #include "common/report/site_report.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
 
 // Returns the files' contents by their endings.
 absl::StatusOr<std::map<std::string, std::string>> ResultFiles(
-    absl::string_view json) {
-  PARLEY_ASSIGN_OR_RETURN(const Json data, Json::Parse(json));
+    const Json& data) {
   std::map<std::string, std::string> files;
   const std::string& page = files[".report.html"] =
       ReportOfJson(ReportForSites(data).ToString());
   PARLEY_RETURN_IF_ERROR(HooksOf<SessionHooks>().add_result_files(page, files));
   return files;
+}
+
+bool IsOfStoppedRun(const Json& data) {
+  const Json* const runs = data.Find("runs");
+  return runs != nullptr &&
+         std::ranges::any_of(runs->items(), [](const Json& run) {
+           return run.TextOf("state") == "stopped";
+         });
 }
 
 }  // namespace
@@ -68,7 +77,8 @@ absl::Status KeepEarlierResult(const std::string& path,
 
 absl::Status SaveResults(const std::string& state_folder,
                          const v1::RunConfig& config, absl::string_view json) {
-  PARLEY_ASSIGN_OR_RETURN(const auto files, ResultFiles(json));
+  PARLEY_ASSIGN_OR_RETURN(const Json data, Json::Parse(json));
+  PARLEY_ASSIGN_OR_RETURN(const auto files, ResultFiles(data));
   PARLEY_RETURN_IF_ERROR(MakeFolders(ResultsFolder(state_folder)));
   const std::string stem = ResultsStem(state_folder, config.name());
   Json names = Json::Array();
@@ -86,7 +96,21 @@ absl::Status SaveResults(const std::string& state_folder,
       .Set("question", Printable(QuestionOf(config), 2000))
       .Set("filter", Printable(config.data().where(), 2000))
       .Set("files", std::move(names));
+  if (IsOfStoppedRun(data)) index.Set("stop", MarkOfResults(json));
   return ReplaceFile(stem + kResultIndexEnding, index.ToString() + "\n");
+}
+
+std::string MarkOfResults(absl::string_view json) {
+  return absl::StrCat(absl::Hex(Checksum(json)));
+}
+
+std::string MarkOfSavedStop(const std::string& state_folder,
+                            const std::string& run) {
+  const auto text =
+      ReadWhole(ResultsStem(state_folder, run) + kResultIndexEnding);
+  if (!text.ok()) return "";
+  const auto index = Json::Parse(absl::StripTrailingAsciiWhitespace(*text));
+  return index.ok() ? index->TextOf("stop") : "";
 }
 
 }  // namespace parley

@@ -31,6 +31,13 @@ absl::Status KeepEarlierResult(const std::string& path,
 absl::Status SaveResults(const std::string& state_folder,
                          const v1::RunConfig& config, absl::string_view json);
 
+// Returns a short text that changes with the results.
+std::string MarkOfResults(absl::string_view json);
+// Returns that of the saved results if they are a stopped run's, which may yet
+// be resumed, and else an empty text.
+std::string MarkOfSavedStop(const std::string& state_folder,
+                            const std::string& run);
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_SESSION_SITE_RESULTS_H_

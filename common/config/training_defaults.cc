@@ -170,13 +170,44 @@ void OverrideForGossip(v1::RunConfig* config) {
 
 }  // namespace
 
+// For a model of one's own, can_share in python/parley/_moments.py decides.
+bool CanShareMoments(const v1::RunConfig& config) {
+  if (config.local().keep_optimizer_state() || config.has_personal() ||
+      config.has_loop() || config.has_diagnostics() ||
+      config.privacy().has_dp() || config.wire().has_compress() ||
+      config.wire().overlap()) {
+    return false;
+  }
+  if (config.has_gossip()) {
+    const v1::Gossip& gossip = config.gossip();
+    const bool averages =
+        gossip.algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET ||
+        gossip.has_d_sgd() || gossip.has_push_sum() ||
+        gossip.has_exact_average();
+    return averages && gossip.d_sgd().momentum() == 0 && !gossip.has_outer() &&
+           !gossip.keep_ensemble();
+  }
+  const v1::Aggregation& aggregation = config.aggregation();
+  const bool averages =
+      aggregation.strategy_case() == v1::Aggregation::STRATEGY_NOT_SET ||
+      aggregation.has_pooled() || aggregation.has_fed_avg() ||
+      aggregation.has_uniform();
+  return averages && !aggregation.has_max_update_norm();
+}
+
 void OverrideForTraining(v1::RunConfig* config) {
   if (config->local().has_lbfgs()) OverrideForLbfgs(config);
-  if (config->has_gossip()) return OverrideForGossip(config);
   const Workload& workload = WorkloadOf(*config);
-  if (workload.answers == Workload::Answers::kUpdates && workload.has_model &&
-      !config->evaluation().only()) {
+  if (config->has_gossip()) {
+    OverrideForGossip(config);
+  } else if (workload.answers == Workload::Answers::kUpdates &&
+             workload.has_model && !config->evaluation().only()) {
     OverrideForCoordinator(config);
+  } else {
+    return;
+  }
+  if (config->local().has_adam_w() && CanShareMoments(*config)) {
+    DEFAULT(config->mutable_local()->mutable_adam_w(), share_moments, true);
   }
 }
 

@@ -11,6 +11,10 @@ namespace parley {
 // would refuse stays off.
 void OverrideForTraining(v1::RunConfig* config);
 
+// Returns whether a run would average an optimizer's moments faithfully, and
+// says nothing else about the optimizer's state.
+bool CanShareMoments(const v1::RunConfig& config);
+
 // Chooses the rows that rank the rounds, after the defaults of `evaluation`.
 void DeriveBestRound(v1::RunConfig* config);
 

@@ -12,6 +12,7 @@
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
 #include "common/features/pooled_answer.h"
+#include "common/features/step_weights.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -70,6 +71,15 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
                          !config.has_loop() &&
                          !DividesStepSize(config.local().step_size());
   options.equal_steps = options.weighs_steps && config.equal_steps();
+  if (options.weighs_steps) {
+    const auto training = std::make_shared<v1::RunConfig>();
+    *training->mutable_local() = config.local();
+    options.reach = [training](double steps) {
+      v1::UpdateReady answer;
+      answer.set_local_steps(static_cast<int64_t>(steps));
+      return StepDivisor(*training, {}, /*round=*/1, answer);
+    };
+  }
   if (gossip.algorithm_case() != v1::Gossip::ALGORITHM_NOT_SET) {
     options.kind = NameOf(*v1::Gossip::descriptor(), gossip.algorithm_case());
   }

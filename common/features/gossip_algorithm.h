@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_FEATURES_GOSSIP_ALGORITHM_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -44,6 +45,8 @@ struct AlgorithmOptions {
   std::optional<LbfgsOptions> lbfgs = {};      // exact_average
   bool weighs_rows = false;                    // gossip.weights: ROWS
   bool weighs_steps = false;  // Those weights correct for unequal steps.
+  // Returns how far so many steps lead, as StepDivisor does.
+  std::function<double(double steps)> reach = std::identity();
   bool equal_steps = false;
   bool leaves_out_outliers = false;
   int64_t pooled_classes = 0;  // Their number, with local.pooled_classes.

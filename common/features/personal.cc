@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/model/moments.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -131,7 +132,11 @@ ParameterVector SharedPart(const ParameterSpec& spec,
 std::vector<ElementRange> SharedBuffersOf(const v1::RunConfig& config,
                                           const ParameterSpec& spec) {
   const int64_t shared = TravellingSpec(spec).elements();
-  if (!config.model().has_exported()) return BuffersOf(config, shared);
+  if (config.model().has_custom()) return BuffersOf(config, shared);
+  if (!config.model().has_exported()) {
+    if (!config.local().adam_w().share_moments()) return {};
+    return {{WithoutMoments(spec).elements(), shared}};
+  }
   int64_t learned = config.model().exported().learned();
   for (size_t i = 0; i < spec.tensors().size(); ++i) {
     const TensorSpec& tensor = spec.tensors()[i];

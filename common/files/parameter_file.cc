@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/files/npz.h"
 #include "common/files/safetensors.h"
+#include "common/model/moments.h"
 
 namespace parley {
 namespace {
@@ -49,16 +51,20 @@ std::string ShapeText(const std::vector<int64_t>& shape) {
 }
 
 // Finds each tensor of `expected` in the file: InvalidArgument tells all that
-// does not fit at once.
-absl::StatusOr<std::vector<size_t>> Match(
+// does not fit at once. Any side may lack an optimizer's moments.
+absl::StatusOr<std::vector<std::optional<size_t>>> Match(
     const std::vector<FileTensor>& tensors, const ParameterSpec& expected,
     absl::Span<const TensorSpec> passed_over) {
   std::map<std::string, size_t> index;
   for (size_t i = 0; i < tensors.size(); ++i) index[tensors[i].name] = i;
-  std::vector<size_t> order;
+  std::vector<std::optional<size_t>> order;
   std::vector<std::string> wrong;
   for (const TensorSpec& tensor : expected.tensors()) {
     const auto node = index.extract(tensor.name);
+    if (node.empty() && IsMoment(tensor.name)) {
+      order.emplace_back();
+      continue;
+    }
     if (node.empty()) {
       wrong.push_back(absl::StrCat("tensor \"", tensor.name, "\" ",
                                    ShapeText(tensor.shape), " is missing"));
@@ -70,10 +76,11 @@ absl::StatusOr<std::vector<size_t>> Match(
                                    ShapeText(shape), ", expected ",
                                    ShapeText(tensor.shape)));
     }
-    order.push_back(node.mapped());
+    order.emplace_back(node.mapped());
   }
   for (const TensorSpec& tensor : passed_over) index.erase(tensor.name);
   for (const auto& [name, i] : index) {
+    if (IsMoment(name)) continue;
     wrong.push_back(absl::StrCat("tensor \"", name, "\" ",
                                  ShapeText(tensors[i].shape),
                                  " is not in the model"));
@@ -139,10 +146,12 @@ absl::StatusOr<ParameterVector> LoadParameters(
   const DType dtype = expected.dtype();
   ParameterVector values(dtype, expected.elements());
   for (size_t i = 0; i < order->size(); ++i) {
-    const FileTensor& tensor = file->tensors()[(*order)[i]];
+    const std::optional<size_t> found = (*order)[i];
+    if (!found) continue;
+    const FileTensor& tensor = file->tensors()[*found];
     const size_t offset = expected.offset(i);
     PARLEY_RETURN_IF_ERROR(
-        file->Read((*order)[i], dtype, values.data() + offset * SizeOf(dtype)));
+        file->Read(*found, dtype, values.data() + offset * SizeOf(dtype)));
     const bool finite = dtype == DType::kFloat32
                             ? AllFinite<float>(values.As<float>().subspan(
                                   offset, tensor.elements))

@@ -35,7 +35,8 @@ absl::StatusOr<std::unique_ptr<TensorFile>> OpenTensorFile(
 absl::StatusOr<NamedParameters> ReadParameters(const std::string& path);
 
 // The file's tensors in the order, and as numbers of the type, that `expected`
-// says. Tensors named in `passed_over` may be there as well. InvalidArgument:
+// says. Tensors named in `passed_over` may be there as well, and so may an
+// optimizer's moments, which are 0 if the file lacks them. InvalidArgument:
 // the file lacks one of its tensors, has others, one of another shape, or
 // numbers that are not finite as that type.
 absl::StatusOr<ParameterVector> LoadParameters(

@@ -18,6 +18,7 @@ add_library(parley_model STATIC
   models/poisson.cc
   models/scalar_model.cc
   models/softmax.cc
+  moments.cc
   parameters.cc
   risk_sets.cc
   scratch.cc

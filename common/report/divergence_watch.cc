@@ -47,6 +47,13 @@ bool RisesEverFaster(const std::deque<double>& values) {
 // this factor.
 constexpr Rise kWorsening = {3, 1.1};
 
+// A step size at the edge of stability makes the loss explode and fall back
+// again and again. It explodes if it exceeds this multiple of its first value.
+constexpr double kExplosion = 10;
+// It jumps if it exceeds these multiples of its first and its lowest value.
+constexpr double kJumpOverFirst = 1.25;
+constexpr double kJumpOverLowest = 5;
+
 // Changes below this share of the first loss do not matter.
 constexpr double kNegligibleShare = 1e-3;
 
@@ -85,6 +92,9 @@ DivergenceWatch::DivergenceWatch(const v1::RunConfig& config)
     // After an exact average, the peers' distance is only a rounding error.
     : gossips_(config.has_gossip() && (!config.gossip().has_exact_average() ||
                                        config.gossip().has_outer())),
+      // A network's loss may jump and recover, as may that of a few batches.
+      is_steady_(config.model().has_linear_regression() &&
+                 !config.local().sgd().has_steps()),
       advice_(DivergenceAdvice(config)) {}
 
 std::optional<std::string> DivergenceWatch::Add(const RoundReport& report) {
@@ -168,6 +178,17 @@ bool DivergenceWatch::HasTripledAtOnce() const {
          loss.latest.back() > 3 * loss.first;
 }
 
+bool DivergenceWatch::IsUnstable() const {
+  const auto training = losses_.find(kTrainingLoss);
+  if (training == losses_.end()) return false;
+  const Loss& loss = training->second;
+  if (is_steady_ && loss.jump_lasts > 0) return true;
+  // Until ten rounds have passed since the lowest value, it counts as
+  // recovered.
+  return !loss.negative && loss.before_explosion &&
+         *std::ranges::min_element(loss.latest) > 2 * *loss.before_explosion;
+}
+
 bool DivergenceWatch::HasWorsened() const {
   const auto training = losses_.find(kTrainingLoss);
   if (training == losses_.end()) return false;
@@ -185,12 +206,23 @@ void DivergenceWatch::AddLoss(const std::string& name,
   if (!value) return;
   if (!losses_.contains(name)) {
     if (*value == 0 || !std::isfinite(*value)) return;
-    losses_[name] = {
-        .first = *value, .level = *value, .level_round = round, .latest = {}};
+    losses_[name] = {.first = *value,
+                     .level = *value,
+                     .level_round = round,
+                     .latest = {},
+                     .lowest = *value};
   }
   Loss& loss = losses_[name];
   loss.negative = loss.negative || *value < 0;
   KeepLatest(*value, kStretch, loss.latest);
+  if (*value > kExplosion * loss.first) {
+    loss.before_explosion =
+        std::max(loss.lowest, kNegligibleShare * loss.first);
+  }
+  const bool jumps = *value > std::max(kJumpOverFirst * loss.first,
+                                       kJumpOverLowest * loss.lowest);
+  loss.jump_lasts = jumps ? kStretch : std::max(loss.jump_lasts - 1, 0);
+  loss.lowest = std::min(loss.lowest, *value);
   const double highest = *std::ranges::max_element(loss.latest);
   if (highest >= loss.level) return;
   loss.level = highest;

@@ -44,6 +44,11 @@ class DivergenceWatch {
   // rounds, which is too short for the other signs.
   bool HasTripledAtOnce() const;
 
+  // Returns whether the training loss has once exploded, and none of its latest
+  // values is back near its lowest one from before that. For least squares, it
+  // is enough that one of them has jumped back above the first.
+  bool IsUnstable() const;
+
  private:
   struct Loss {
     double first = 0;
@@ -51,6 +56,10 @@ class DivergenceWatch {
     int64_t level_round = 0;    // The round by which it had reached `level`.
     bool negative = false;      // It has been below 0.
     std::deque<double> latest;  // The most recent value is last.
+    double lowest = 0;
+    // What `lowest` was at the latest explosion, if there has been one.
+    std::optional<double> before_explosion = {};
+    int jump_lasts = 0;  // For so many more values, a jump is among the latest.
   };
 
   void AddLoss(const std::string& name, std::optional<double> value,
@@ -61,6 +70,7 @@ class DivergenceWatch {
   std::optional<std::string> Find(int least_length) const;
 
   const bool gossips_;
+  const bool is_steady_;  // Stable steps never make the training loss jump.
   const std::string advice_;
   std::map<std::string, Loss> losses_;  // By their names in messages.
   std::deque<double> distances_;        // Squared, between the peers' models.

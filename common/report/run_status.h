@@ -19,6 +19,10 @@ void SetEvaluation(const EvaluationReport& found, v1::RunStatus* status);
 // True where the state is one that a run ends in.
 bool HasEnded(v1::RunState state);
 
+// In RunStatus.measures of a run that has ended: the round that its scores are
+// of, if it has chosen its best one.
+inline constexpr char kBestRound[] = "best_round";
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_REPORT_RUN_STATUS_H_

@@ -15,8 +15,10 @@
 #include "common/config/weights_column.h"
 #include "common/config/workload.h"
 #include "common/features/client_state.h"
+#include "common/model/shared_loss.h"
 #include "common/report/evaluations.h"
 #include "common/wire/failure.h"
+#include "common/wire/fingerprint.h"
 
 namespace parley {
 namespace {
@@ -25,6 +27,9 @@ namespace {
 constexpr double kRoundingError = 1e-6;
 // A classifier with so many times the loss of a guess is useless.
 constexpr double kHugeLoss = 10;
+// Less is enough if it is known to be the loss of the shared model.
+constexpr double kWorseThanGuess = 1.25;
+constexpr int64_t kSettlingRounds = 10;
 
 // Returns each class's share of the rows of a confusion matrix.
 std::vector<double> ClassShares(const std::vector<int64_t>& confusion) {
@@ -86,6 +91,11 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       dp_(config.privacy().dp()),
       divergence_(config),
       has_faults_(config.has_faults()),
+      starts_untrained_(!config.start().has_file() &&
+                        !config.start().has_run() &&
+                        !config.model().has_exported()),
+      samples_clients_(SamplesClients(config)),
+      trains_own_models_(config.has_personal() || HasPersonalLayers(config)),
       gossip_(config),
       loop_(config),
       corpus_parts_(config.loop().parts()) {
@@ -94,8 +104,8 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
   const bool asks_all_sites =
       !config.data().has_train() && !SamplesClients(config) &&
       WorkloadOf(config).answers == Workload::Answers::kUpdates;
-  if (config.has_gossip() ? !config.gossip().has_ad_psgd()
-                          : config.has_loop() || asks_all_sites) {
+  has_pairs_ = config.gossip().has_ad_psgd();
+  if (config.has_gossip() || config.has_loop() || asks_all_sites) {
     site_rounds_.emplace();
   }
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
@@ -120,7 +130,17 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   for (const Warning& warning : report.warnings) {
     if (std::ranges::count(stated_, warning) == 0) stated_.push_back(warning);
   }
-  if (site_rounds_ && !report.counted.empty()) {
+  if (has_pairs_) {
+    // Each peer takes all its steps unless it is lost, even if it reports none.
+    counted_rounds_ = report.round;
+    for (const std::string& site : report.asked) {
+      const auto refusal =
+          std::ranges::find(report.refused, site, &Refusal::client);
+      int64_t& rounds = (*site_rounds_)[site];
+      if (refusal == report.refused.end() || refusal->reason == kSentNoReport)
+        rounds = report.round;
+    }
+  } else if (site_rounds_ && !report.counted.empty()) {
     ++counted_rounds_;
     for (const std::string& site : report.asked)
       site_rounds_->try_emplace(site);
@@ -131,6 +151,20 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
       ++outliers_[refusal.client];
   }
   if (report.train_loss) train_loss_ = report.train_loss;
+  final_loss_ = FindValue(report.metrics, kFinalLoss);
+  first_batch_loss_ = FindValue(report.metrics, kFirstLoss);
+  if (report.round == 1) {
+    start_loss_ = FindValue(report.metrics, kStartLoss);
+    first_sites_ = report.counted;
+  }
+  // Another site's rows may be harder.
+  if (final_loss_ && !samples_clients_ &&
+      !std::ranges::is_permutation(report.counted, first_sites_))
+    start_loss_.reset();
+  if (report.round > 0 && HasFingerprints(report.round)) {
+    is_unchanged_ =
+        is_unchanged_.value_or(true) && report.metrics.contains(kUnchanged);
+  }
   const bool is_best = ranking_ && ranking_->Add(report);
   if (is_best || (!report.quality().empty() && chosen() == nullptr)) {
     last_ = report.quality();
@@ -177,13 +211,64 @@ std::string RunWarnings::CompareWithConstant() const {
         100 * *last_.accuracy, 100 / classes);
   }
   // The first round's training loss is mostly that of the initial model.
-  if (!has_cross_entropy_ || round_ < 2 || !train_loss_ ||
-      *train_loss_ <= std::log(classes) + kRoundingError) {
+  const std::optional<double> loss = final_loss_ ? final_loss_ : train_loss_;
+  if (!has_cross_entropy_ || round_ < 2 || !loss ||
+      *loss <= std::log(classes) + kRoundingError) {
     return "";
   }
   return absl::StrFormat(
       "its training loss is %.4g, but equal class probabilities give %.4g",
-      *train_loss_, std::log(classes));
+      *loss, std::log(classes));
+}
+
+std::string RunWarnings::CompareWithStart() const {
+  if (final_loss_ && !std::isfinite(*final_loss_))
+    return "its loss is not finite";
+  // The rows of a few clients may be harder than those of the first round.
+  if (samples_clients_) return "";
+  // Overfitting explains a high loss on other rows, and chance explains one in
+  // training, but neither explains both.
+  std::optional<double> loss = final_loss_;
+  const std::optional<double> in_training =
+      first_batch_loss_ ? first_batch_loss_ : train_loss_;
+  if (last_.loss && in_training && !CompareWithConstant().empty()) {
+    loss = std::min(*last_.loss, *in_training);
+  }
+  if (!loss) return "";
+  // Only a known cross-entropy gives a confusion matrix.
+  const double classes = has_cross_entropy_ ? static_cast<double>(classes_)
+                                            : std::sqrt(last_.confusion.size());
+  // A short run may not have undone a poor start yet.
+  const bool has_had_time =
+      round_ >= kSettlingRounds || (start_loss_ && *loss > *start_loss_);
+  // Noise and the weights of classes can raise a useful model's loss as far.
+  const bool is_comparable = !weighs_classes_ && !dp_.has_epsilon();
+  if (classes >= 2 && is_comparable && has_had_time &&
+      *loss > kWorseThanGuess * std::log(classes)) {
+    return absl::StrFormat(
+        "its loss is %.4g, but equal class probabilities give %.4g",
+        last_.loss.value_or(*loss), std::log(classes));
+  }
+  if (!final_loss_ || !start_loss_) return "";
+  // A model that already fits almost perfectly may double its loss by chance,
+  // but any stable step of least squares improves on an untrained one.
+  double slack = std::abs(*start_loss_) / 2;
+  if (!starts_untrained_) {
+    slack += 0.1;
+  } else if (has_squared_loss_) {
+    slack = *start_loss_ / 20;
+  }
+  if (*final_loss_ <= *start_loss_ + slack) return "";
+  return absl::StrFormat("its loss is %.4g, but was %.4g at the start",
+                         *final_loss_, *start_loss_);
+}
+
+bool RunWarnings::HasChangedNothing() const {
+  if (trains_own_models_) return false;
+  // One round of a user's functions that report nothing tests the setup.
+  if (is_unchanged_.value_or(false)) return round_ > 1 || train_loss_;
+  return starts_untrained_ && !samples_clients_ && final_loss_ && start_loss_ &&
+         std::abs(*final_loss_ - *start_loss_) < kRoundingError * *start_loss_;
 }
 
 std::string RunWarnings::MissedRounds() const {
@@ -262,9 +347,11 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
     return;
   }
   if (chosen() != nullptr && !is_ruined) return;
+  const bool is_unstable = site_rounds_ && divergence_.IsUnstable();
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.
-    if (divergence_.HasDiverged() || is_ruined)
+    if (divergence_.HasDiverged() || is_ruined || is_unstable ||
+        !CompareWithStart().empty())
       status.mutable_cause()->set_code(v1::Cause::DIVERGED);
     return;
   }
@@ -274,7 +361,7 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
   // that. The noise of a private run may, and so may the weight of a rare
   // class.
   const bool is_settled =
-      round_ >= 10 && !dp_.has_epsilon() && !weighs_classes_;
+      round_ >= kSettlingRounds && !dp_.has_epsilon() && !weighs_classes_;
   const double most = is_settled ? 3 : kHugeLoss;
   const bool is_huge = has_cross_entropy_ && classes_ >= 2 && round_ >= 2 &&
                        train_loss_.value_or(0) > most * guess;
@@ -285,6 +372,10 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
     status.set_detail(
         "training has diverged: its loss has more than tripled; try a smaller "
         "step size");
+  } else if (is_unstable) {
+    status.set_detail(
+        "training is unstable: its loss has jumped above its first value, and "
+        "has not settled again; try a smaller step size");
   } else if (is_huge) {
     status.set_detail(absl::StrFormat(
         "training has diverged: its loss is %.4g, but equal class "
@@ -296,6 +387,14 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
         "training has diverged: its loss has risen, and the model is worse "
         "than a constant predictor: ",
         CompareWithConstant(), "; try a smaller step size"));
+  } else if (const std::string how = CompareWithStart(); !how.empty()) {
+    status.set_detail(absl::StrCat(
+        "training has ended at a useless model: ", how,
+        "; try a smaller step size, and check the scale of the features"));
+  } else if (HasChangedNothing()) {
+    status.set_detail(kHasNotChanged);
+    status.set_state(v1::FAILED);
+    return;
   } else {
     return;
   }
@@ -320,8 +419,8 @@ Warnings RunWarnings::Get() const {
   for (const auto& [site, rounds] : outliers_) {
     warn("outlier", site, "the update of ", site, " was left out of ", rounds,
          rounds == 1 ? " round" : " rounds",
-         ", because it was far larger than all others; check the scale of its "
-         "data");
+         ", because it was far larger than all others; check the step size, "
+         "and the scale of its data");
   }
   if (unreported_rounds_ > 0) {
     warn("missing_reports", "", "the metrics and their counts lack ",

@@ -18,6 +18,9 @@
 
 namespace parley {
 
+// Why a gossip peer that is not lost is missing from a round's report.
+inline constexpr char kSentNoReport[] = "sent no report for this round";
+
 // Returns how a round's report names a gossip peer that has discarded its own
 // change as an outlier.
 Refusal LeftOut(const std::string& peer);
@@ -55,6 +58,10 @@ class RunWarnings {
  private:
   // Returns how the last model is worse than a constant, or an empty string.
   std::string CompareWithConstant() const;
+  // Returns how training has left the last model clearly worse than its start,
+  // or an empty string.
+  std::string CompareWithStart() const;
+  bool HasChangedNothing() const;
   // Returns the warning about a last evaluation that has the noise of
   // privacy.dp, or an empty string if it shows that the model has learned.
   std::string JudgeNoised() const;
@@ -75,10 +82,20 @@ class RunWarnings {
   bool has_faults_;        // The run is meant to show what faulty clients do.
   EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;
+  std::optional<double> final_loss_, first_batch_loss_;  // Of the latest round.
+  std::optional<double> start_loss_;  // Of the initial model, on all rows.
+  // In a gossip run, whether no peer's steps have had an effect, if it is
+  // known.
+  std::optional<bool> is_unchanged_;
+  std::vector<std::string> first_sites_;  // Those that `start_loss_` covers.
+  bool starts_untrained_;
+  bool samples_clients_;
+  bool trains_own_models_;
   // In how many rounds each site has counted, if every round asks all of them.
   std::optional<std::map<std::string, int64_t>> site_rounds_;
   int64_t counted_rounds_ = 0;  // Those in `site_rounds_`.
   int64_t unreported_rounds_ = 0;
+  bool has_pairs_ = false;
   GossipWatch gossip_;
   LoopFigures loop_;
   int32_t corpus_parts_;

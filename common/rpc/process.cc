@@ -2,10 +2,12 @@
 
 #include <grpcpp/version_info.h>
 #include <malloc.h>
+#include <openssl/crypto.h>
 #include <sched.h>
 #include <sys/resource.h>
 
 #include <csignal>
+#include <cstdio>
 #include <cstdlib>
 
 #include "absl/synchronization/mutex.h"
@@ -50,7 +52,18 @@ void TuneProcess() {
   // mDNS (robot-1.local) and whatever else /etc/nsswitch.conf lists.
   setenv("GRPC_DNS_RESOLVER", "native", /*overwrite=*/0);
 
+  // gRPC's threads can outlive main, and may still free a TLS connection then.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
+
   CaptureLibraryLogs();
+}
+
+int EndProcess(int code) {
+#ifndef PARLEY_SANITIZED  // The check for leaks runs at a normal exit.
+  std::fflush(nullptr);
+  std::quick_exit(code);
+#endif
+  return code;
 }
 
 void BoundReceiveBuffers() {

@@ -16,9 +16,14 @@ namespace parley {
 // and sends the complaints of gRPC and protobuf to our log.
 void TuneProcess();
 
-// Likewise, for a coordinator. Has gRPC 1.51 keep to the size of receive
-// buffers that a server sets: else each connection keeps as much as its longest
-// messages had. Programs that this one starts inherit GRPC_EXPERIMENTS for it.
+// Call it last in main, and return its result. It ends the process without the
+// destructors of static objects, because gRPC's threads may still use those.
+int EndProcess(int code);
+
+// Like TuneProcess, for a coordinator. Has gRPC 1.51 keep to the size of
+// receive buffers that a server sets: else each connection keeps as much as its
+// longest messages had. Programs that this one starts inherit GRPC_EXPERIMENTS
+// for it.
 void BoundReceiveBuffers();
 
 // Has `handler` called with OpenSSL's reason for each TLS handshake that fails

@@ -35,7 +35,8 @@ class Evaluator final : public CentralEvaluator {
 
   std::map<std::string, double> Evaluate(
       const ParameterVector& parameters) override {
-    const absl::Span<const T> w = parameters.As<T>();
+    // An optimizer's moments may follow the model's own parameters.
+    const auto w = parameters.As<T>().first(model_->spec().elements());
     {
       MutexLock lock(mu_);
       measures_ = ModelMeasures();

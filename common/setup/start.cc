@@ -8,6 +8,7 @@
 #include "common/features/personal.h"
 #include "common/files/parameter_file.h"
 #include "common/model/model.h"
+#include "common/model/moments.h"
 #include "common/setup/build.h"
 #include "common/wire/spec.h"
 
@@ -25,7 +26,7 @@ absl::Status Initialize(const v1::RunConfig& config, absl::string_view peer,
   PARLEY_ASSIGN_OR_RETURN(const auto model, ModelOf<T>(config));
   const bool per_peer = config.start().random().per_peer();
   Rng rng(config.seed(), per_peer ? peer : "", 0, "init");
-  model->Initialize(rng, start->As<T>());
+  model->Initialize(rng, start->As<T>().first(model->spec().elements()));
   if (!per_peer || !config.model().has_exported()) return absl::OkStatus();
   // An exported model has weights but no initializer. If a tensor's values were
   // drawn independently, a permutation of them is an equally likely draw.
@@ -63,16 +64,24 @@ absl::StatusOr<ParameterVector> DrawStart(const v1::RunConfig& config,
 
 }  // namespace
 
+absl::StatusOr<ParameterSpec> RunSpecOf(const v1::RunConfig& config,
+                                        const ParameterSpec& model,
+                                        int64_t learned) {
+  if (config.local().adam_w().share_moments())
+    return WithMoments(model, learned);
+  return MarkPersonalLayers(config.personal(), model);
+}
+
 absl::StatusOr<ParameterSpec> ModelSpecOf(const v1::RunConfig& config) {
   if (config.model().has_custom()) {
     return SpecFromProto(config.model().custom().spec());
   }
   if (DTypeOf(config) == DType::kFloat32) {
     PARLEY_ASSIGN_OR_RETURN(const auto model, ModelOf<float>(config));
-    return MarkPersonalLayers(config.personal(), model->spec());
+    return RunSpecOf(config, model->spec(), model->learned());
   }
   PARLEY_ASSIGN_OR_RETURN(const auto model, ModelOf<double>(config));
-  return MarkPersonalLayers(config.personal(), model->spec());
+  return RunSpecOf(config, model->spec(), model->learned());
 }
 
 absl::StatusOr<ParameterVector> StartOf(const v1::RunConfig& config,

@@ -14,6 +14,10 @@ namespace parley {
 
 // Of the run's model, LOCAL tensors included.
 absl::StatusOr<ParameterSpec> ModelSpecOf(const v1::RunConfig& config);
+// The same, given the Model::spec and Model::learned of the run's model.
+absl::StatusOr<ParameterSpec> RunSpecOf(const v1::RunConfig& config,
+                                        const ParameterSpec& model,
+                                        int64_t learned);
 
 // Without LOCAL tensors: drawn by seed, zeros, or from a .safetensors or .npz
 // file. Any code of the file system; InvalidArgument: the file does not fit the

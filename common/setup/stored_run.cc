@@ -143,6 +143,11 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
       !now.local().has_pooled_classes()) {
     config->mutable_local()->clear_pooled_classes();
   }
+  if (config->local().has_adam_w() &&
+      !stored.local().adam_w().has_share_moments() &&
+      !now.local().adam_w().has_share_moments()) {
+    config->mutable_local()->mutable_adam_w()->clear_share_moments();
+  }
   if (config->has_checkpoints() &&
       !stored.checkpoints().has_best_by_held_out() &&
       !now.checkpoints().has_best_by_held_out()) {

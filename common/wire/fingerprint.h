@@ -19,16 +19,27 @@ inline Warning IdenticalUpdates() {
       "and seed");
 }
 
-// Returns the update's hash in the rounds 1, 2, 4, 8 and every 16th, which
-// costs little. Returns 0 in other rounds, and for an update that changes
-// nothing.
+// The rounds 1, 2, 4, 8 and every 16th, which cost little.
+inline bool HasFingerprints(int64_t round) {
+  return round % 16 == 0 || 16 % round == 0;
+}
+
+// Returns the update's hash in those rounds. Returns 0 in other rounds, and for
+// an update that changes nothing.
 inline uint64_t FingerprintOf(int64_t round, const ParameterVector& update) {
-  return (round % 16 == 0 || 16 % round == 0) &&
+  return HasFingerprints(round) &&
                  std::any_of(update.data(), update.data() + update.bytes(),
                              [](char byte) { return byte != 0; })
              ? update.Hash()
              : 0;
 }
+
+// In those rounds, a gossip peer reports this metric if its steps have changed
+// nothing. The run has it if all peers do.
+inline constexpr char kUnchanged[] = "unchanged";
+inline constexpr char kHasNotChanged[] =
+    "training has not changed the model; check the step size, and that the "
+    "clients return their trained parameters";
 
 }  // namespace parley
 

@@ -44,8 +44,9 @@ class Adapter(Client):
                  frozen: Callable[[bool], tuple[set[int], str]] | None = None,
                  device: str | None = None, portable_model: object = None,
                  exclusive: object = None, seeds_itself: bool = False,
-                 adaptive: Callable[[], Sequence[str]] = list, chooses_steps: bool = False,
-                 sample: Callable[[], Sample] = dict, **own: Any) -> None:
+                 adaptive: Callable[[bool], Sequence[str]] = lambda _: (),
+                 chooses_steps: bool = False, sample: Callable[[], Sample] = dict,
+                 has_final_loss: bool = False, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -65,7 +66,9 @@ class Adapter(Client):
         portable_model: the client's model, if it costs little to do each task in another process.
         exclusive: an object with the client's data and state, which no other client may have.
         seeds_itself: `train` and `evaluate` seed the global generators for each task.
-        adaptive: returns the names of the tensors whose optimizer has moments to share.
+        adaptive: returns the names of the tensors whose optimizer has moments to share, given
+            whether the run file has local.adam_w.
+        has_final_loss: as in Workbench.
         chooses_steps: `train` ignores the run's equal_steps.
         sample: returns some of the rows' real numbers, if they can be read without side effects.
         """
@@ -83,7 +86,7 @@ class Adapter(Client):
         self.exclusive, self.seeds_itself = exclusive, seeds_itself
         self.adaptive, self.chooses_steps, self.sample = adaptive, chooses_steps, sample
         self._bench = dataclasses.replace(
-            self._bench, select=select, private=private,
+            self._bench, select=select, private=private, has_final_loss=has_final_loss,
             check=functools.partial(_check_layout, self.layout, self._bench.check))
 
     @property
@@ -93,7 +96,7 @@ class Adapter(Client):
         if self.start is None:
             return self._bench.initial
         advance_generation()
-        return with_moments(self.start(False), self.adaptive())
+        return with_moments(self.start(False), self.adaptive(False))
 
     @property
     def model_params(self) -> Mapping[str, str]:

@@ -17,7 +17,7 @@ from typing import Any, Protocol, SupportsFloat, SupportsInt, Union
 
 from . import _proto
 from ._dial import Path, Tls, check_address
-from ._job import Evaluate, Train, Workbench
+from ._job import FINAL_LOSS, Evaluate, Train, Workbench
 from ._kit import Kit
 from ._memory import usable_memory
 from ._native import NativeSession
@@ -30,7 +30,7 @@ from ._wire import encodings
 _DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class", "data.prepare",
                   "data.prepare.codes")
 _ROWS_FEATURE = "privacy.dp.rows"
-_NATIVE_ONLY_FEATURES = ("aggregation.scaffold", _ROWS_FEATURE)
+_NATIVE_ONLY_FEATURES = ("aggregation.scaffold", _ROWS_FEATURE, FINAL_LOSS)
 
 
 class _Session(Protocol):
@@ -290,7 +290,8 @@ class Client:
 
     def _all_features(self) -> list[str]:
         return [*self._features, *(_DATA_FEATURES if self._bench.data else ()),
-                *([_ROWS_FEATURE] if self._bench.private else ())]
+                *([_ROWS_FEATURE] if self._bench.private else ()),
+                *([FINAL_LOSS] if self._bench.has_final_loss else ())]
 
     def _flags(self, values: Mapping[str, Any]) -> list[str]:
         """Returns parley-client's flags for this client and for the `values` that are not None."""

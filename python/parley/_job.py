@@ -190,6 +190,9 @@ class Evaluation:
     metrics: Mapping[str, SupportsFloat]
 
 
+# As kFinalLoss in common/model/shared_loss.h.
+FINAL_LOSS = "final_loss"
+
 Train = Callable[[Parameters, Task], Update]
 Evaluate = Callable[[Parameters, Task], Evaluation]
 
@@ -198,6 +201,12 @@ def protects_rows(config: Any) -> bool:
     """Returns whether the run has differential privacy for rows or persons."""
     privacy = config.privacy
     return bool(privacy.HasField("dp") and privacy.dp.unit != privacy.dp.CLIENT)
+
+
+def aims_at_pooled(config: Any) -> bool:
+    """Returns whether the run should end at the pooled model. Others follow their papers."""
+    return bool(config.aggregation.HasField("pooled") or config.equal_steps
+                or config.gossip.weights == config.gossip.ROWS)
 
 
 class Request(NamedTuple):
@@ -233,6 +242,8 @@ class Workbench:
     state: TaskState = field(default_factory=TaskState)
     # Takes the place of train and evaluate if the run protects rows (see _private.py).
     private: Optional[Callable[[Parameters, Task], Mapping[str, Any]]] = None
+    # Whether `train` only measures the "loss" on its rows if task.values has FINAL_LOSS.
+    has_final_loss: bool = False
 
     def adopt(self, spec: Spec, config: Any, state_folder: str = "") -> Workbench:
         """For a run. Refused: its model is not this client's. ValueError: its settings
@@ -279,6 +290,19 @@ class Workbench:
                 raise NoRows("this client has no rows to evaluate on")
             return _result(told.examples, told.metrics)
 
+    def run_final_loss(self, parameters: Parameters, request: Request) -> dict[str, Any]:
+        """The same for the loss of a run's last model on the training rows."""
+        if self.train is None or not self.has_final_loss:
+            raise NoRows
+        with self.state.use(None) as state:
+            told = self.train(parameters, self._task("evaluate", request, parameters, None, state))
+        if "loss" not in told.metrics:
+            raise NoRows
+        loss = float(told.metrics["loss"])
+        if not math.isfinite(loss):
+            raise DivergenceError(f"the loss of the last model is {loss}; try a smaller step size")
+        return _result(told.examples, {FINAL_LOSS: loss})
+
     def run_train(self, parameters: Parameters, request: Request,
                   correction: Parameters | None = None) -> tuple[dict[str, Any], Parameters]:
         """The same for the train function. Also returns its tensors, in the run's precision."""
@@ -298,7 +322,9 @@ class Workbench:
             if self.config.aggregation.HasField("fed_nova") and result["local_steps"] < 1:
                 raise ValueError("in a run with aggregation.fed_nova, train must report "
                                  "local_steps")
-            return result, self._checked(update.parameters)
+            # A function of one's own need not know of the moments.
+            moments = {name: values for name, values in parameters.items() if is_moment(name)}
+            return result, self._checked({**moments, **update.parameters})
 
     def _task(self, kind: str, request: Request, parameters: Parameters,
               correction: Parameters | None, state: Callable[[], dict[str, Any]]) -> Task:

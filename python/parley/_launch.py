@@ -88,7 +88,8 @@ class Launch:
         if client is not None and isinstance(start, Mapping):
             if not config.model.custom.spec.tensors:  # Otherwise the run file names the tensors.
                 shares = only_adapters and can_share(config)
-                start = with_moments(without_moments(start), client.adaptive() if shares else ())
+                learned = client.adaptive(config.local.HasField("adam_w")) if shares else ()
+                start = with_moments(without_moments(start), learned)
         private: dict[str, object] = {}
         if client is not None and client.private is not None and protects_rows(config):
             private, start = client.private.complete_run(config, start)
@@ -198,8 +199,8 @@ def _own_steps_sets(config: Any, folder: pathlib.Path) -> dict[str, object]:
     """Returns the settings for clients that do not take equal steps."""
     if config.equal_steps:
         raise ValueError("the run file sets equal_steps, but the clients train for whole epochs, "
-                         "because they have the argument epochs, Opacus or a linear estimator; "
-                         "remove equal_steps")
+                         "because they have the argument epochs, Opacus or an estimator without "
+                         "a step size; remove equal_steps")
     stored = _stored_text(folder)  # A resumed run keeps the settings that it began with.
     return {"equal_steps": False} if stored is None or "equal_steps: false" in stored else {}
 

@@ -23,12 +23,12 @@ class Metrics(list[Record]):
 
     @property
     def loss(self) -> float | None:
-        """The latest evaluation loss. Without one, it is the shared model's training loss at the
-        start of the last round, or else the clients' own loss in that round, or None."""
+        """The latest evaluation loss. Without one, it is the last model's loss on the training
+        rows, or else the clients' own loss in that round, or None."""
         evaluated = self.latest("loss")
         if evaluated is not None or not self:
             return evaluated
-        return self[-1].get("metrics.start_loss", self[-1].get("train_loss"))
+        return self[-1].get("metrics.final_loss", self[-1].get("train_loss"))
 
     @property
     def accuracy(self) -> float | None:

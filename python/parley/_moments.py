@@ -61,10 +61,12 @@ def can_share(config: Any) -> bool:
     """Returns whether a run would average the moments faithfully, and says nothing else about
     the optimizer's state. Its defaults need not be filled in."""
     local, aggregation, gossip = config.local, config.aggregation, config.gossip
-    if local.keep_optimizer_state or local.HasField("adam_w"):
+    if local.keep_optimizer_state:
+        return False
+    if local.adam_w.HasField("share_moments") and not local.adam_w.share_moments:
         return False
     if config.model.WhichOneof("kind") not in (None, "custom"):
-        return False
+        return bool(local.adam_w.share_moments)
     # The moments of a tensor that stays at its site must not leave it either.
     rules = [*(merge.rule for merge in config.model.custom.merge),
              *(tensor.merge for tensor in config.model.custom.spec.tensors)]
@@ -114,4 +116,4 @@ class SharedMoments:
             logging.getLogger("parley").warning(
                 "the run's start lacks the moments of %s, so they start anew in each round, and "
                 "the model may never learn what only a small site has; start the run from "
-                "client.parameters", optimizer)
+                "client.parameters of a client that was given this optimizer", optimizer)

@@ -11,7 +11,7 @@ import numpy as np
 
 from ._bridge import Bridge, Call, describe
 from ._dial import Dismissed, Mismatch, Refused, Unreachable
-from ._job import DivergenceError, NoRows, Request, Workbench
+from ._job import FINAL_LOSS, DivergenceError, NoRows, Request, Workbench
 from ._patience import Patience
 from ._private import count_units, work_on_units
 from ._shared_memory import Loan, store
@@ -137,6 +137,9 @@ class NativeSession:
 
 
 def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:
+    if FINAL_LOSS in request.values:
+        with Loan(memory[0], bench.spec, write_through=False) as loan:
+            return bench.run_final_loss(_given(bench, loan), request)
     if bench.evaluate is None:  # Gossip peers are asked even so.
         raise NoRows
     predicted: dict[str, int] = {}

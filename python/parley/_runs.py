@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import html
+import io
 import json
 import os
 import pathlib
@@ -20,7 +22,7 @@ from ._metrics import Metrics, read_metrics
 from ._moments import without_moments
 from ._run_state import RunState, state_of
 from ._summary import Summary, summarize
-from ._tensors import read_notes, read_safetensors
+from ._tensors import notes_in, read_notes, read_safetensors
 from ._types import types_of
 from ._wire import Parameters
 
@@ -62,13 +64,29 @@ class Run:
 
     @property
     def loss(self) -> float | None:
-        """The latest test loss; if there is none, the held-out loss, or else the training loss."""
-        return self.metrics.loss
+        """The test loss of `parameters`; without one, its held-out or else its training loss."""
+        return self._until_result.loss
 
     @property
     def accuracy(self) -> float | None:
-        """The latest test accuracy; if there is none, the held-out accuracy, or else None."""
-        return self.metrics.accuracy
+        """The test accuracy of `parameters`; without one, its held-out accuracy, or else None."""
+        return self._until_result.accuracy
+
+    @functools.cached_property
+    def _until_result(self) -> Metrics:
+        """The metrics up to the round whose model is the run's result."""
+        if self._chooses_best():
+            with contextlib.suppress(FileNotFoundError):  # No round has been evaluated yet.
+                best = int(notes_in(io.BytesIO(self._source.read(_files.BEST)))["parley_round"])
+                return Metrics(record for record in self.metrics if record["round"] <= best)
+        return self.metrics
+
+    def _chooses_best(self) -> bool:
+        """As ChoosesBest in common/config/goals.cc."""
+        checkpoints = self.config.checkpoints
+        return bool(checkpoints.best if checkpoints.HasField("best") else (
+            checkpoints.HasField("best_by_metric") or checkpoints.best_by != 0
+            or self.config.stop.HasField("patience")))
 
     @property
     def parameters(self) -> Parameters:
@@ -80,12 +98,7 @@ class Run:
         Raises:
             FileNotFoundError: If no model has been saved yet.
         """
-        checkpoints = self.config.checkpoints
-        # As ChoosesBest in common/config/goals.cc.
-        chooses_best = checkpoints.best if checkpoints.HasField("best") else (
-            checkpoints.HasField("best_by_metric") or checkpoints.best_by != 0
-            or self.config.stop.HasField("patience"))
-        if chooses_best:
+        if self._chooses_best():
             with contextlib.suppress(FileNotFoundError):  # No round has been evaluated yet.
                 return self._model(_files.BEST)
         return self.latest
@@ -168,7 +181,10 @@ class Run:
     def _summary(self) -> str:
         words = [f"{self.state.name.lower()} after {self.rounds} of "
                  f"{self.config.stop.rounds} rounds"]
-        return ", ".join(words + self.metrics._quality())
+        scored = self._until_result
+        if len(scored) < len(self.metrics) and scored:
+            words.append(f"best round {scored[-1]['round']}")
+        return ", ".join(words + scored._quality())
 
     def __repr__(self) -> str:
         return f"<parley.Run {self.name}: {self._summary()}>"

@@ -16,6 +16,7 @@ _FEWEST_ROWS = 10
 # One column may rightly differ much more between sites than the largest of several.
 _FEWEST_COLUMNS = 3
 _FACTOR_OF_MANY, _FACTOR_OF_FEW = 24, 300
+_FACTOR_OF_TARGETS = 8  # It must hold for both their mean and their deviation.
 
 Sample = Mapping[str, Any]  # Some rows of a client's arrays, by what they are, such as "inputs".
 
@@ -42,9 +43,20 @@ def check_scales(samples: Mapping[str, Sample], setting: str) -> None:
     for (what, factor), by_client in sizes.items():
         order = sorted(by_client, key=by_client.__getitem__)
         low, high = order[0], order[-1]
-        if (ratio := by_client[high] / by_client[low]) > factor:
+        ratio = by_client[high] / by_client[low]
+        if ratio > factor or what == "targets" and _are_scaled(samples[low][what],
+                                                               samples[high][what]):
             raise RuntimeError(
                 f"the clients have different units: the {what} of a typical row are about "
                 f"{ratio:.0f} times as large at {high} as at {low}; scale the data "
                 "of all clients alike or, if it is right, "
                 f"set {setting}.leave_out_outliers to false")
+
+
+def _are_scaled(low: Any, high: Any) -> bool:
+    """Returns whether two clients' targets lie apart, and one's are a multiple of the other's."""
+    if low.size != len(low) or low.std() == 0:
+        return False
+    is_apart = abs(high.mean() - low.mean()) > 1.3 * (low.std() + high.std())
+    return bool(is_apart and abs(high.mean()) > _FACTOR_OF_TARGETS * abs(low.mean())
+                and high.std() > _FACTOR_OF_TARGETS * low.std() and abs(low.mean()) > low.std())

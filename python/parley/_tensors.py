@@ -7,7 +7,7 @@ import math
 import mmap
 import zipfile
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, BinaryIO
 
 import numpy as np
 import numpy.typing as npt
@@ -49,7 +49,11 @@ def _views(data: memoryview) -> Parameters:
 def read_notes(path: Path) -> dict[str, str]:
     """Returns the metadata of a valid .safetensors file."""
     with open(path, "rb") as file:
-        header = json.loads(file.read(int.from_bytes(file.read(8), "little")))
+        return notes_in(file)
+
+
+def notes_in(file: BinaryIO) -> dict[str, str]:
+    header = json.loads(file.read(int.from_bytes(file.read(8), "little")))
     return dict(header.get("__metadata__") or {})
 
 

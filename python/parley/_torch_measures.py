@@ -52,6 +52,7 @@ class Meter:
         self.batches = self.rows = self.labelled = self.examples = self.classes = 0
         self.has_graphs = False
         self._total = self._weight = 0.0
+        self._extra_weight = 0.0  # What class weights add to `examples`, if the smallest is 1.
         self._judges = accuracy  # False once a batch's scores were not the model's own
         self._right: int | None = 0  # None once a batch had no accuracy
         self._predictions: list[torch.Tensor] | None = [] if predicts else None  # the same
@@ -89,6 +90,14 @@ class Meter:
         if self._has_own_scores() and self._right is not None and self.examples:
             metrics["accuracy"] = self._right / self.examples
         return metrics
+
+    def class_weight(self) -> float:
+        """Returns the mean class weight by which the loss has divided, if the smallest is 1.
+
+        That division cancels the weights at a site that has a single class. The pooled loss
+        counts each site by the sum of its rows' weights instead.
+        """
+        return 1 + self._extra_weight / self.examples if self._extra_weight else 1.0
 
     def predictions(self) -> Array | None:
         """Returns the rows that bridge.proto describes, or None if the loss does not tell them."""
@@ -135,6 +144,9 @@ class Meter:
             if given["weight"] is not None and not labels.is_floating_point():
                 counted = labels[labels != given["ignore_index"]]
                 weight = float(given["weight"][counted.long()].sum())
+                if given["reduction"] == "mean" and weight > 0:
+                    unit = float(given["weight"][given["weight"] > 0].min())
+                    self._extra_weight += weight / unit - examples
         if given.get("reduction") == "sum":
             self._total += value
             self._weight += examples

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-import copy
 import itertools
 import math
 from collections.abc import Iterable
@@ -13,12 +11,15 @@ import torch
 
 from ._job import DivergenceError, Task
 from ._torch_measures import Meter
-from ._torch_modes import batch_norms
-from ._torch_objective import Objective, map_tensors
+from ._torch_norms import measure_offsets
+from ._torch_objective import Objective
 from ._torch_state import SharedState
 
-_SETTLING_ROUNDS = 20  # Running statistics lag behind until then.
+SETTLING_ROUNDS = 20  # Running statistics lag behind until then.
 _MOST_BATCHES = 10
+_POOR_BATCH_NORM = (
+    "training diverged: the model is poor at this site, whose batches have other statistics than "
+    "the shared ones. The sites differ too much for BatchNorm; use LayerNorm or GroupNorm instead")
 
 
 def is_judged(task: Task) -> bool:
@@ -29,66 +30,50 @@ def is_judged(task: Task) -> bool:
     return bool(is_guarded and is_last and not config.privacy.HasField("dp"))
 
 
-def check_last_loss(meter: Meter) -> None:
+def check_last_loss(meter: Meter, far_loss: float) -> None:
     """Fails if a classifier ends far worse than a guess at this site.
 
     The updates of Adam have the same size on any data, so they do not show a site with other units.
+    `far_loss` is the result of check_batch_norms. On a hard task, the training's loss is as high.
     """
+    # A user's own loss may be negative, so 0 must not count as twice as much.
+    if far_loss > 0 and far_loss > 2 * meter.metrics().get("loss", math.inf):
+        raise DivergenceError(_POOR_BATCH_NORM)
     if meter.classes >= 2 and meter.metrics().get("loss", 0.0) > 10 * math.log(meter.classes):
         raise DivergenceError(
             "training diverged: this site's last loss is over ten times that of a guess; check "
             "the scale and the units of each site's data, or try a smaller step size")
 
 
-def adapting_norms(model: torch.nn.Module, shared: SharedState, task: Task) -> list[Any]:
-    """Returns the layers for check_batch_norms, which has nothing to do without any."""
-    if task.round < _SETTLING_ROUNDS:
-        return []
-    with shared.in_mode(training=True):
-        return [layer for layer in batch_norms(model)
-                if layer.training and layer.track_running_stats]
-
-
 def check_batch_norms(layers: list[Any], objective: Objective, shared: SharedState,
-                      rows: Iterable[Any]) -> None:
-    """Fails if the loaded model is poor because this site's batches have their own statistics.
+                      rows: Iterable[Any], keeps_offsets: bool) -> float:
+    """Fails if the loaded model is good only with the statistics of this site's batches.
 
-    Each site's training is centred on its own rows, but predictions use the average statistics. So
-    the model is either good only with the former, or has never seen what tells the sites apart.
+    Returns its loss if that is poor and those statistics are far from the shared ones, and else 0.
+    The model may then never have learned what tells the sites apart. Unless the run
+    `keeps_offsets`, it cannot have, and so fails at once.
     """
     batches = list(itertools.islice(rows, _MOST_BATCHES))
-
-    def measure() -> Meter:
-        meter = Meter(objective, accuracy=False)
-        for batch in batches:
-            meter(map_tensors(batch, copy.deepcopy))
-        return meter
-
-    shifts: dict[Any, list[torch.Tensor]] = {}  # Of each batch's means, in shared deviations.
-
-    def note_shift(layer: Any, inputs: Any) -> None:
-        means = inputs[0].transpose(0, 1).flatten(1).mean(1)
-        shift = (means - layer.running_mean) / (layer.running_var + layer.eps).sqrt()
-        shifts.setdefault(layer, []).append(shift)
-
+    offsets, meter = measure_offsets(layers, objective, shared, batches)
+    if meter.classes < 2:
+        return 0
+    own = Meter(objective, accuracy=False)
     with shared.in_mode(training=False), torch.no_grad():
-        with contextlib.ExitStack() as hooks:
-            for layer in layers:
-                hooks.enter_context(layer.register_forward_pre_hook(note_shift))
-            meter = measure()
         try:
             for layer in layers:
                 layer.training, layer.track_running_stats = True, False
-            own_loss = measure().metrics().get("loss", math.inf)
+            for batch in batches:
+                own(batch)
         finally:
             for layer in layers:
                 layer.training, layer.track_running_stats = False, True
-    if meter.classes < 2:
-        return
+    own_loss = own.metrics().get("loss", math.inf)
     loss, guess = meter.metrics().get("loss", 0.0), math.log(meter.classes)
-    is_far = any(torch.stack(own).mean(0).square().mean() > 1 for own in shifts.values())
-    if loss > 2 * own_loss + guess / 4 or (is_far and loss > guess / 2):
-        raise DivergenceError(
-            "training diverged: the model is poor at this site, whose batches have other "
-            "statistics than the shared ones. The sites differ too much for BatchNorm; use "
-            "LayerNorm or GroupNorm instead")
+    if loss > 2 * own_loss + guess / 4:
+        raise DivergenceError(_POOR_BATCH_NORM)
+    is_far = any(one.mean.square().mean() > 1 for one in offsets.values())
+    if not is_far or loss <= guess / 2:
+        return 0
+    if not keeps_offsets:
+        raise DivergenceError(_POOR_BATCH_NORM)
+    return loss

@@ -17,13 +17,14 @@ from sklearn import base, utils
 
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
-from ._job import Evaluation, Task, Update
+from ._job import FINAL_LOSS, Evaluation, Task, Update
 from ._moments import SharedMoments, without_moments
 from ._scales import MOST_ROWS, Sample
 from ._seeds import derive, numpy_seed
 from ._sklearn_measures import measure
 from ._sklearn_network import forget_steps, is_network, train_network, uses_adam
 from ._sklearn_refusals import unsupported
+from ._sklearn_steps import has_step_size, prepare_round, train_linear
 from ._wire import Parameters
 
 # What estimators with partial_fit learn: linear ones, and the layers of an MLP.
@@ -126,19 +127,21 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
 
     def train(parameters: Parameters, task: Task) -> Update:
         own, model = rows(task)[0], model_of(parameters)
+        if FINAL_LOSS in task.values:
+            return Update(parameters, len(own), measure(model, x[own], y[own]))
         # scikit-learn's own estimators only shuffle, but another may add noise for privacy.
         seed = seed_of(task, public=type(model).__module__.startswith("sklearn."))
         model.random_state = np.random.RandomState(numpy_seed(derive(seed, salt)))
-        _advance(model, (task.round - 1) * (epochs or 1) * len(own))
-        moments, steps = SharedMoments(parameters, task.config), 0
+        own_x, own_y = x[own], y[own]
+        steps = prepare_round(model, own_x, task, epochs or 1)
+        moments = SharedMoments(parameters, task.config)
         if is_network(model):
-            steps = train_network(model, x[own], y[own], task, epochs, moments)
+            steps = train_network(model, own_x, own_y, task, epochs, moments)
+            metrics = measure(model, own_x, own_y)
         else:
-            for _ in range(epochs or 1):
-                task.check()
-                model.partial_fit(x[own], y[own])
+            metrics = train_linear(model, own_x, own_y, task, epochs or 1)
         return Update(read(model) | moments.tensors, examples=len(own), local_steps=steps,
-                      metrics=measure(model, x[own], y[own]))
+                      metrics=metrics)
 
     def evaluate(parameters: Parameters, task: Task) -> Evaluation:
         own = rows(task)[1]
@@ -166,10 +169,11 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
                 if isinstance(values, np.ndarray) and values.dtype.kind in "fiu"}
 
     first = start(False)
+    follows_equal_steps = has_step_size(template) or (is_network(template) and epochs is None)
     return Adapter(train, None if held_out == 0 else evaluate, options, parameters=first,
                    start=start, check=check, layout=layout, complete=complete, device="cpu",
-                   adaptive=lambda: list(first) if uses_adam(template) else [], sample=sample,
-                   chooses_steps=epochs is not None or not is_network(template))
+                   adaptive=lambda _: list(first) if uses_adam(template) else [], sample=sample,
+                   chooses_steps=not follows_equal_steps, has_final_loss=True)
 
 
 def _start(estimator: Any, template: Any, columns: list[str] | None) -> Parameters:
@@ -288,14 +292,6 @@ def _prepare(model: Any, parameters: Mapping[str, Any], classes: Any, multilabel
         else:
             model.partial_fit(row, np.zeros((1, outputs) if outputs > 1 else 1))
     del model._optimizer  # It has taken a step on that row.
-
-
-def _advance(model: Any, rows: int) -> None:
-    """Moves the schedule of the step size on by the rows of earlier rounds."""
-    if hasattr(model, "t_"):
-        model.t_ += rows
-    if hasattr(model, "_optimizer"):  # an MLP keeps its step size there
-        model._optimizer.iteration_ends(model.t_)
 
 
 def read(model: Any) -> Parameters:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Literal
@@ -15,16 +16,17 @@ from torch.utils.data import DataLoader
 from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, refuse_unsupported,
                        require_measures, seed_of)
 from ._client import Client
-from ._job import Evaluation, Task, Update, protects_rows
+from ._job import FINAL_LOSS, Evaluation, Task, Update, aims_at_pooled, protects_rows
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
-from ._torch_batches import (Batches, batch_size_of, classes_of, divide, read as read_batches,
-                             sample_of)
+from ._torch_batches import (Batches, batch_size_of, classes_of, divide, is_stream, length_of,
+                             read as read_batches, sample_of)
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
 from ._torch_moments import has_moments, sharing
+from ._torch_norms import adapting_norms, batches_for_offsets, keeping_offsets, measure_offsets
 from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
@@ -34,7 +36,7 @@ from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
                            check_opacus, check_optimizer, check_scaffold, class_of, restoring)
 from ._torch_units import Units
-from ._torch_verdict import adapting_norms, check_batch_norms, check_last_loss, is_judged
+from ._torch_verdict import SETTLING_ROUNDS, check_batch_norms, check_last_loss, is_judged
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
@@ -132,6 +134,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    device="cpu" if device is None else str(torch.device(device)),
                    seeds_itself=True, adaptive=site.adaptive, sample=lambda: sample_of(loader),
                    chooses_steps=epochs is not None or site.adds_noise,
+                   has_final_loss=site.has_final_loss,
                    # Another worker would have to repeat all earlier steps of a scheduler.
                    portable_model=model if _seeks_quickly(loader) and scheduler is None else None)
 
@@ -158,6 +161,8 @@ class _Trainer:
         self.streams = list(streams_in(loader, test, model, loss).values())
         self._noise_streams = list(streams_in(optimizer).values())
         self.adds_noise = adds_noise(loader, model, loss, optimizer)
+        rereads = length_of(loader) is not None and not is_stream(loader)
+        self.has_final_loss = rereads and not self.adds_noise
 
     def check(self, config: Any) -> None:
         refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
@@ -181,8 +186,8 @@ class _Trainer:
             check_opacus(self._model, self._optimizer, config)
         self.shared.check(config)
 
-    def adaptive(self) -> list[str]:
-        if not has_moments(class_of(self._model, self._optimizer)):
+    def adaptive(self, run_has_adam: bool) -> list[str]:
+        if not run_has_adam and not has_moments(class_of(self._model, self._optimizer)):
             return []
         return list(self.shared.trainable().values())
 
@@ -196,6 +201,10 @@ class _Trainer:
     def train(self, parameters: Parameters, task: Task) -> Update:
         self.move()
         moments, parameters = SharedMoments(parameters, task.config), without_moments(parameters)
+        if FINAL_LOSS in task.values:
+            with self._own_attributes(task, trains=False):
+                meter = self._measure(self._loader, parameters, task)
+            return Update(parameters, meter.examples * meter.class_weight(), meter.metrics())
         seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self._own_attributes(task, trains=True))
@@ -209,11 +218,16 @@ class _Trainer:
                 # A secure sum may repeat a secret, but other batches must get other noise.
                 stack.enter_context(self._seeded(derive(seed, plan.start)))
             if task.config.aggregation.HasField("q_fed_avg") or (
-                    _lacks_shared_loss(task) and not self.adds_noise and plan.rereads):
+                    task.round == 1 and self.has_final_loss and _needs_start_loss(task.config)):
                 start = self._measure(self._loader, parameters, task, plan.read_ahead()).metrics()
             judges = is_judged(task) and not self.adds_noise
-            if judges and plan.rereads and not batches.has_lone_row():
-                self._check_batch_norms(parameters, task)
+            adapts = plan.rereads and not batches.has_lone_row() and not self.adds_noise
+            norms, far_loss = adapting_norms(self._model, self.shared) if adapts else [], 0.0
+            count = batches_for_offsets(self._loader, task, plan.expected_steps()) if norms else 0
+            if norms and judges and task.round >= SETTLING_ROUNDS:
+                far_loss = self._check_batch_norms(norms, parameters, task, count > 0)
+            if count > 0:
+                stack.enter_context(self._keeping_offsets(norms, parameters, task, count))
             # One row has no variance, so it is normalized by the running statistics.
             stack.enter_context(self.shared.in_mode(
                 True, batch_norms(self._model) if batches.has_lone_row() else ()))
@@ -228,9 +242,10 @@ class _Trainer:
             with stepper.full_precision():
                 trained = self.shared.trained(parameters, task.config)
         if judges:
-            check_last_loss(meter)
+            check_last_loss(meter, far_loss)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
-        return Update(trained | moments.tensors, examples=plan.weight(meter), metrics=metrics,
+        weight = plan.weight(meter) * (meter.class_weight() if aims_at_pooled(task.config) else 1)
+        return Update(trained | moments.tensors, examples=weight, metrics=metrics,
                       local_steps=meter.batches, step_size=stepper.step_size)
 
     def evaluate(self, parameters: Parameters, task: Task) -> Evaluation:
@@ -247,11 +262,20 @@ class _Trainer:
             require_measures(task.config, measured)
         return Evaluation(meter.examples, meter.metrics())
 
-    def _check_batch_norms(self, parameters: Parameters, task: Task) -> None:
-        if layers := adapting_norms(self._model, self.shared, task):
-            self.shared.load(parameters, task.config)
-            with self._batches(self._loader, task, "evaluate") as batches:
-                check_batch_norms(layers, self._objective, self.shared, batches.epoch(0, 1))
+    def _check_batch_norms(self, layers: list[Any], parameters: Parameters, task: Task,
+                           keeps_offsets: bool) -> float:
+        self.shared.load(parameters, task.config)
+        with self._batches(self._loader, task, "evaluate") as batches:
+            return check_batch_norms(layers, self._objective, self.shared, batches.epoch(0, 1),
+                                     keeps_offsets)
+
+    def _keeping_offsets(self, layers: list[Any], parameters: Parameters, task: Task,
+                         count: int) -> contextlib.AbstractContextManager[None]:
+        self.shared.load(parameters, task.config)
+        with self._batches(self._loader, task, "evaluate") as batches:
+            some = itertools.islice(batches.epoch(0, 1), count)
+            offsets, meter = measure_offsets(layers, self._objective, self.shared, some)
+        return keeping_offsets(offsets, meter.rows)
 
     def _own_attributes(self, task: Task, trains: bool) -> contextlib.AbstractContextManager[None]:
         is_remote = task._secretly is None  # Such a client has the model to itself.
@@ -300,15 +324,12 @@ class _Trainer:
                       cpu_only=self._objective.device().type == "cpu")
 
 
-def _lacks_shared_loss(task: Task) -> bool:
-    """Returns whether this is the last round of a run that never evaluates its shared model."""
-    config = task.config
+def _needs_start_loss(config: Any) -> bool:
+    """Returns whether the run will compare its final loss with it, and is more than a test."""
     evaluation = config.evaluation
-    if evaluation.held_out or evaluation.test_set or evaluation.custom:
+    if config.stop.rounds < 2 or evaluation.held_out or evaluation.test_set or evaluation.custom:
         return False
-    if config.HasField("gossip") or config.HasField("personal"):
-        return False
-    return bool(task.round == config.stop.rounds > 1 and not config.privacy.HasField("dp"))
+    return not config.HasField("personal") and not config.privacy.HasField("dp")
 
 
 def _preload() -> None:

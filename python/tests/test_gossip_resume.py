@@ -110,6 +110,7 @@ def test_patience_and_the_best_model():
                      sets={"evaluation.every": 1})
     assert run.rounds == 5
     np.testing.assert_allclose([run.parameters["w"][0], run.latest["w"][0]], [3, 5])
+    assert "best round 3" in repr(run)
 
 
 def test_a_remote_result_is_sent_unless_the_run_forbids_it(queue, clients):

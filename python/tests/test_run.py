@@ -149,6 +149,19 @@ def test_the_best_model_is_only_one_that_a_measure_chose():
         best_by("dice")
 
 
+def test_the_scores_of_a_run_are_those_of_its_best_round():
+    def climb(parameters, task):
+        return parley.Update({"w": parameters["w"] + 1}, examples=1)
+
+    def score(parameters, task):
+        distance = abs(parameters["w"][0] - 3)
+        return parley.Evaluation(1, {"loss": 1 + distance, "accuracy": 0.9 - distance / 10})
+
+    run = parley.run(climb, score, start={"w": np.zeros(1)}, clients=2, rounds=9, patience=2)
+    assert (run.rounds, run.loss, run.accuracy, run.metrics.loss) == (5, 1, pytest.approx(0.9), 3)
+    assert "best round 3, loss 1," in repr(run)
+
+
 @pytest.mark.parametrize("simulate", [False, True])
 def test_runs_of_built_in_models_need_no_function(simulate):
     (pathlib.Path("ours.textproto")).write_text("""
@@ -156,7 +169,7 @@ def test_runs_of_built_in_models_need_no_function(simulate):
         local { sgd {} step_size { initial: 0.1 } } stop { rounds: 9 }""")
     run = parley.run(run="ours.textproto", clients=2, rounds=2, simulate=simulate)
     assert run.rounds == 2 and run.parameters["weight"].shape == (2, 4)
-    assert run.loss == run.metrics[-1]["metrics.start_loss"] > 0
+    assert run.loss == run.metrics[-1]["metrics.final_loss"] > 0
 
 
 def test_a_warning_reaches_the_caller_and_the_models_file():

@@ -55,6 +55,55 @@ def test_rounds_continue_the_schedule_of_the_step_size():
     np.testing.assert_allclose(parameters["coef_"], estimator.coef_)
 
 
+@pytest.mark.parametrize("options, run", [({}, None), ({"epochs": 2}, "privacy { secure_sum {} }"),
+                                          ({}, "gossip {}")])
+def test_a_regressor_counts_each_row_once_at_unequal_sites(options, run):
+    random, clients = np.random.default_rng(0), []
+    for rows, intercept in (5000, 0), (500, 10), (500, 10):
+        x = random.normal(size=(rows, 2))
+        y = x @ [1, -2] + intercept + random.normal(size=rows)
+        clients.append(parley.sklearn.client(linear.SGDRegressor(), x, y, held_out=0, **options))
+    found = parley.run(clients, rounds=20, run=run).parameters["intercept_"]
+    assert found == pytest.approx(10 / 6, abs=0.1)
+
+
+def test_a_classifier_predicts_the_pooled_risk_at_unequal_sites():
+    random = np.random.default_rng(0)
+    x = random.normal(size=(6000, 2))
+    y = x[:, 0] + random.logistic(size=6000) + np.repeat([-2.5, 1.5], [5000, 1000]) > 0
+    estimator = linear.SGDClassifier("log_loss")
+    clients = [parley.sklearn.client(estimator, *rows, held_out=0)
+               for rows in zip(np.split(x, [5000, 5500]), np.split(y.astype(int), [5000, 5500]))]
+    parley.sklearn.write(estimator, parley.run(clients, rounds=60).parameters)
+    assert estimator.predict_proba(x)[:, 1].mean() == pytest.approx(y.mean(), abs=0.012)
+
+
+def test_a_perceptron_at_sites_with_one_class_is_not_taken_to_diverge():
+    random = np.random.default_rng(0)
+    x = random.normal(size=(1500, 10))
+    y = (2 * x[:, 0] + random.logistic(size=1500) > 1).astype(int)
+    clients = [parley.sklearn.client(linear.Perceptron(), x[y == one], y[y == one], classes=[0, 1])
+               for one in (0, 1)]
+    model = linear.Perceptron()
+    parley.sklearn.write(model, parley.run(clients, rounds=20).parameters)
+    assert model.score(x, y) > 0.7
+
+
+def test_many_small_sites_reach_the_loss_of_the_pooled_rows_with_the_default_schedule():
+    random = np.random.default_rng(0)
+    x = random.normal(size=(2000, 10))
+    y = (x[:, 0] + random.logistic(size=2000) > 1).astype(int)
+    estimator = linear.SGDClassifier("log_loss", random_state=0)
+    run = parley.run(parley.sklearn.client(estimator, x, y, held_out=0), clients=20, rounds=20)
+    pooled = base.clone(estimator)
+    for _ in range(20):
+        pooled.partial_fit(x, y, classes=[0, 1])
+    parley.sklearn.write(estimator, run.parameters)
+    ours, theirs = (-one.predict_log_proba(x)[np.arange(2000), y].mean()
+                    for one in (estimator, pooled))
+    assert ours < 1.1 * theirs
+
+
 def test_held_out_comes_from_the_argument_or_the_run_file():
     def client(**options):
         return parley.sklearn.client(linear.SGDClassifier(), X, Y, **options)

@@ -43,6 +43,51 @@ def test_adam_learns_the_class_of_a_small_site(epochs: int | None) -> None:
         assert (model(x).argmax(1) == y).float().mean() > 0.9
 
 
+def test_the_adam_w_of_a_run_file_equals_a_plain_loop() -> None:
+    model = network()
+    client = parley.torch.client(model, CE, LOADER)
+    result = parley.run(client, clients=1, rounds=4, simulate=True,
+                        run=f"local {{ {STEPS} adam_w {{}} }}\n").parameters
+    optimizer = optim.AdamW(model.parameters(), 0.001, weight_decay=0)
+    for x, y in 4 * list(LOADER):
+        optimizer.zero_grad()
+        CE(model(x), y).backward()
+        optimizer.step()
+    for name, expected in model.state_dict().items():
+        np.testing.assert_allclose(result[name], expected, atol=1e-6)
+
+
+@pytest.mark.parametrize("text", ["", "gossip {}"])
+def test_the_loss_of_a_run_without_test_rows_is_that_of_its_result(text: str) -> None:
+    model = network()
+    clients = [parley.torch.client(model, CE, data.DataLoader(rows, 100), optimizer=optim.Adam)
+               for rows in SITES]
+    run = parley.run(clients, rounds=3, run=text + "\n")
+    model.load_state_dict({name: torch.tensor(values) for name, values in run.parameters.items()})
+    x, y = (torch.cat(parts) for parts in zip(*(rows.tensors for rows in SITES)))
+    assert run.loss == pytest.approx(CE(model(x), y).item(), rel=1e-5)
+
+
+@pytest.mark.parametrize("evaluates", [False, True])
+def test_a_classifier_that_too_large_steps_have_ruined_fails(evaluates: bool) -> None:
+    noise = [data.TensorDataset(torch.randn(200, 3), torch.randint(3, [200])) for _ in range(4)]
+    model = nn.Linear(3, 3)
+    test = data.DataLoader(noise[0], 50) if evaluates else None
+    clients = [parley.torch.client(model, CE, data.DataLoader(rows, 10), test=test,
+                                   optimizer=lambda p: optim.Adam(p, 8)) for rows in noise[1:]]
+    with pytest.raises(RuntimeError, match="useless model"):
+        parley.run(clients, rounds=10)
+
+
+@pytest.mark.parametrize("text", ["", "gossip {}"])
+def test_steps_of_size_0_fail_the_run(text: str) -> None:
+    model = network()
+    clients = [parley.torch.client(model, CE, data.DataLoader(rows, 100),
+                                   optimizer=lambda p: optim.SGD(p, 0)) for rows in SITES]
+    with pytest.raises(RuntimeError, match="has not changed the model"):
+        parley.run(clients, rounds=3, run=text + "\n")
+
+
 @pytest.mark.parametrize("make, tolerance", [
     (optim.Adam, 1e-6), (functools.partial(optim.AdamW, fused=True), 1e-6), (optim.RAdam, 1e-6),
     (optim.Adamax, 1e-6), (optim.Adagrad, 1e-6),

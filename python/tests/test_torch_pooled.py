@@ -42,6 +42,26 @@ def test_every_row_counts_once(run):
     assert result.parameters["bias"].item() == pytest.approx(intercept, abs=0.08)
 
 
+@pytest.mark.parametrize("run", ["", "privacy { secure_sum {} }", "gossip {}"])
+def test_class_weights_count_although_each_site_has_one_class(run):
+    """Without features, the best risk is the classes' share of the weights: 6·64 / 672."""
+    model, loss = nn.Linear(1, 2), nn.CrossEntropyLoss(weight=torch.tensor([0.1, 0.6]))
+    sites = [(torch.zeros(rows, 1), torch.full([rows], label))
+             for rows, label in ((192, 0), (96, 0), (64, 1))]
+    result = parley.run([client_of(model, x, y, loss=loss) for x, y in sites], rounds=40,
+                        run=run or None)
+    parley.torch.write(model, result.parameters)
+    assert model.bias.softmax(0)[1].item() == pytest.approx(384 / 672, abs=0.02)
+    x, y = (torch.cat(part) for part in zip(*sites))
+    assert result.loss == pytest.approx(loss(model(x), y).item(), rel=1e-4)
+
+
+def test_targets_in_another_unit_are_refused():
+    sites = [(x, factor * (y + 6)) for (x, y), factor in zip(unequal_sites(), (1, 1, 18))]
+    with pytest.raises(RuntimeError, match="different units: the targets .* at client-3"):
+        parley.run([client_of(nn.Linear(1, 1), x, y) for x, y in sites], rounds=3)
+
+
 @pytest.mark.parametrize("run", ["", "gossip {}"])
 def test_the_run_states_that_clients_with_epochs_take_unequal_steps(run):
     def train(run, **options):

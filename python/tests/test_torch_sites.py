@@ -207,17 +207,30 @@ def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
         parley.run(clients, rounds=3)
 
 
-@pytest.mark.parametrize("by_class", [False, True])
-def test_batch_norm_fails_only_if_it_has_learned_each_sites_own_statistics(by_class) -> None:
+def test_batch_norm_learns_a_noisy_task_at_sites_with_other_scales() -> None:
     torch.manual_seed(1)
-    y = torch.arange(192) // 64 if by_class else torch.arange(192) % 3
+    x = torch.randn(3, 256, 2) * torch.tensor([1, 0.5, 2]).view(3, 1, 1)
+    x += torch.tensor([0, 3, -3]).view(3, 1, 1)
+    chance = torch.sigmoid(x[..., 0] - x[..., 1])
+    y = torch.bernoulli(chance).long()
+    model = nn.Sequential(nn.BatchNorm1d(2), nn.Linear(2, 2))
+    clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
+        data.TensorDataset(*rows), 32, shuffle=True)) for rows in zip(x, y)]
+    parley.torch.write(model, parley.run(clients, rounds=30).parameters)
+    predicted = model.eval()(x.view(-1, 2)).softmax(1)[:, 1]
+    assert (predicted - chance.view(-1)).abs().mean() < 0.07
+
+
+def test_batch_norm_learns_what_tells_the_sites_apart_or_fails() -> None:
+    torch.manual_seed(1)
+    y = torch.arange(192) // 64
     y = torch.where(torch.arange(192) % 16 == 0, (y + 1) % 3, y)
     x = 4 * torch.eye(3)[y] + torch.randn(192, 3)
     model = nn.Sequential(nn.Linear(3, 16), nn.BatchNorm1d(16), nn.ReLU(), nn.Linear(16, 3))
     clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
         data.TensorDataset(x[rows], y[rows]), 32)) for rows in torch.arange(192).chunk(3)]
-    if by_class:
-        with pytest.raises(Exception, match="use LayerNorm or GroupNorm"):
-            parley.run(clients, rounds=100)
-    else:
-        assert parley.run(clients, rounds=100).rounds == 100
+    with pytest.raises(Exception, match="use LayerNorm or GroupNorm"):
+        parley.run(clients, rounds=100, run="equal_steps: false aggregation { fed_avg {} }")
+    parameters = parley.run(clients, rounds=100).parameters
+    model.load_state_dict({name: torch.tensor(values) for name, values in parameters.items()})
+    assert nn.functional.cross_entropy(model.eval()(x), y) < 0.05

@@ -7,9 +7,12 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/map_lookup.h"
+#include "common/config/goals.h"
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 #include "common/features/client_state.h"
 #include "common/features/rules/strategy_rules.h"
+#include "common/model/shared_loss.h"
 #include "common/wire/protocol.h"
 #include "server/round/totals.h"
 #include "server/strategies/builtin_strategies.h"
@@ -133,13 +136,21 @@ ProgramStep TrainingProgram::Begin(Round& round) {
   AdaptTraining(round, phase);
   NameClientStates(phase);
   if (privacy_) privacy_->Watch(round, phase);
-  evaluating_ = false;
+  evaluating_ = scoring_ = false;
   asynchronous_ = phase.buffering.has_value();
   return phase;
 }
 
 ProgramStep TrainingProgram::AfterPhase(Round& round,
                                         const PhaseOutcome& outcome) {
+  if (scoring_) {
+    // The model is complete, so a site that is lost now costs only the score.
+    if (outcome.last_cause != v1::Cause::DIVERGED) return step::Commit{};
+    return step::End{
+        v1::FAILED,
+        absl::StrCat("round ", round.number, ": ", outcome.last_failure),
+        v1::Cause::DIVERGED};
+  }
   if (!evaluating_) return AfterTraining(round, outcome);
   if (auto end = evaluation_.Finish(round, outcome)) return *std::move(end);
   return step::Commit{};
@@ -161,7 +172,8 @@ std::optional<step::End> TrainingProgram::CheckOutliers(const Round& round) {
         absl::StrCat(
             "round ", round.number, ": ",
             OutlierFailure(outcome.client(), "aggregation.leave_out_outliers"),
-            HowToResume(context_, round.number)),
+            // The latest model is no result, and so is not offered.
+            HowToResume(context_, /*round=*/1)),
         v1::Cause::OUTLIER};
   }
   return std::nullopt;
@@ -231,10 +243,49 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
   return PlanUpdate(round);
 }
 
+ProgramStep TrainingProgram::ScoreLastModel(const Round& round) {
+  const bool is_last =
+      IsLastRound(config_, round.number) || !round.finished.empty();
+  // Devices have left by now, and asynchronous clients are still training.
+  if (!is_last || !NeedsFinalLoss(config_) || context_.fleet || asynchronous_) {
+    return step::Commit{};
+  }
+  // Exact fits and trees have their loss from their own sums.
+  if (WorkloadOf(config_).answers != Workload::Answers::kUpdates) {
+    return step::Commit{};
+  }
+  // These runs measure the logarithm of their loss, which may be far outside
+  // the range of a double.
+  if (config_.diagnostics().has_direction_gap() ||
+      config_.local().has_exact_prox()) {
+    return step::Commit{};
+  }
+  step::RunPhase phase = evaluation_.Plan(round, round.number);
+  phase.members = CountedNames(round.record, v1::TRAIN);
+  const auto can_score = [this](const std::string& name) {
+    const Client* const client = context_.registry.Find(name);
+    return client != nullptr && client->has_final_loss;
+  };
+  if (phase.members.empty() || !std::ranges::all_of(phase.members, can_score)) {
+    return step::Commit{};
+  }
+  // The loss weights the classes as training has done.
+  phase.task.mutable_values()->insert(next_values_.begin(), next_values_.end());
+  (*phase.task.mutable_values())[kFinalLoss] = 1;
+  phase.policy =
+      selector_.PolicyFor(static_cast<int32_t>(phase.members.size()));
+  phase.policy.optional = true;
+  phase.policy.replace = false;
+  NameClientStates(phase);
+  scoring_ = true;
+  return phase;
+}
+
 ProgramStep TrainingProgram::AfterUpdate(Round& round) {
+  if (recorded_ != nullptr) return step::Commit{};
   const bool held_out = config_.evaluation().held_out();
-  if (recorded_ != nullptr || (!held_out && context_.evaluators.empty()) ||
-      !(EvaluationIsDue(config_, round, /*changed=*/true) || BudgetIsSpent())) {
+  if (!held_out && context_.evaluators.empty()) return ScoreLastModel(round);
+  if (!(EvaluationIsDue(config_, round, /*changed=*/true) || BudgetIsSpent())) {
     return step::Commit{};
   }
   const PrivacyBudget* const budget = privacy_ ? &privacy_->budget() : nullptr;

@@ -47,6 +47,9 @@ class TrainingProgram : public RoundProgram {
   std::optional<ProgramStep> SelectCohort(Round& current,
                                           step::RunPhase& phase);
   bool BudgetIsSpent();
+  // Asks the last round's clients for the training loss of the new model, if
+  // the run needs that and all of them can tell it.
+  ProgramStep ScoreLastModel(const Round& round);
   void NameClientStates(step::RunPhase& phase) const;
   // Notes the updates' norms. Returns the end of the run if a client's update
   // keeps being an outlier.
@@ -65,6 +68,7 @@ class TrainingProgram : public RoundProgram {
   std::map<std::string, OutlierRounds> outliers_;
   double largest_norm_ = context_.options.checkpoint.largest_norm();
   ConvergenceWatch convergence_{config_};
+  bool scoring_ = false;  // The phase is that of ScoreLastModel.
   bool evaluating_ = false;
   bool asynchronous_ = false;
   size_t replayed_ = 0;

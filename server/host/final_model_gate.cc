@@ -1,5 +1,6 @@
 #include "server/host/final_model_gate.h"
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/features/rules/wanted_clients.h"
@@ -35,6 +36,9 @@ absl::Status FinalModelGate::Check(const std::string& folder,
   // must get the same.
   if (is_stopped && !gossips_) return NoFinalModel();
   if (site == nullptr) return absl::OkStatus();
+  // The site may have saved a later average, which this would replace.
+  if (absl::StrContains(status->detail(), kEarlierModelNote))
+    return NoFinalModel();
   // Clients choose their own labels, so only the name can exclude one.
   const bool is_member = file == v1::RUN_FILE_FINAL_MODEL &&
                          cohort_.check_in_seconds() > 0 &&

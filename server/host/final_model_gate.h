@@ -18,7 +18,8 @@ class FinalModelGate {
   // model, and if one of its rounds asked `site` or, without rounds, it
   // describes that site. If `site` is null, the caller may read any model, and
   // the run only has to be finished. A fleet's model, but not its results, is
-  // also for every other name that the run's cohort allows.
+  // also for every other name that the run's cohort allows. A stopped gossip
+  // run counts as finished, except for sites if it has only an earlier model.
   absl::Status Check(const std::string& folder, const std::string* site,
                      v1::RunFile file = v1::RUN_FILE_SITE_RESULTS);
   // The error for a run that is missing or has not finished.

@@ -104,7 +104,8 @@ std::string FirstBest(const v1::RunConfig& config, bool over) {
   }
   if (over) {
     return absl::StrCat(
-        "no best model was chosen: either the model has over 64 MiB and the "
+        "no best model was chosen: either the run ended before its first "
+        "evaluation, or the model has over 64 MiB and the "
         "run file lacks checkpoints { best: true }, or ",
         kNoRanking);
   }

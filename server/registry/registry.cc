@@ -20,6 +20,7 @@
 #include "common/config/hooks.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
+#include "common/model/shared_loss.h"
 #include "common/wire/final_model.h"
 #include "common/wire/protocol.h"
 
@@ -231,6 +232,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
                            Has(request, kPartChangeFeature);
   known->wants_final_model = Has(request, kFinalModelFeature);
   known->follows_up_sums = Has(request, kFollowUpSumsFeature);
+  known->has_final_loss = Has(request, kFinalLoss);
   known->kinds.clear();
   for (const int kind : request.kinds()) {
     if (v1::TaskKind_IsValid(kind)) known->kinds.insert(v1::TaskKind(kind));

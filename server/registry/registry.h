@@ -42,6 +42,7 @@ struct Client {
   bool part_may_change = false;
   bool wants_final_model = false;  // It has kFinalModelFeature.
   bool follows_up_sums = false;    // It has kFollowUpSumsFeature.
+  bool has_final_loss = false;     // It has the feature kFinalLoss.
   bool is_device = false;          // It has checked in, and leaves again.
   // Of a device: the latest PrivacyUse.updates since it registered.
   int64_t reported_updates = 0;
@@ -55,6 +56,7 @@ struct Client {
 
   // Refusals and failures in a row, and the back-off that they bring.
   int failures = 0;
+  int divergences = 0;  // The failures in a row that had this cause.
   absl::Time not_before = absl::InfinitePast();
 
   uint64_t serial = 0;  // of its stay in the registry

@@ -165,8 +165,8 @@ void EpochKeeper::StayWith(int staying, int wanted) {
     absl::StrAppend(&stays_, ": the run is too close to its end to add peers");
     return;
   }
-  absl::StrAppend(&stays_, ": cannot continue with ", wanted,
-                  wanted == 1 ? " peer" : " peers", ", because ",
+  absl::StrAppend(&stays_, ": the others go on, but the list cannot have ",
+                  wanted, wanted == 1 ? " peer" : " peers", ", because ",
                   fits.message());
   const int most = std::max(2 * wanted, peers_.peers());
   for (int more = 1; wanted + more <= most; ++more) {

@@ -18,6 +18,10 @@ inline constexpr char kModels[] = "models";
 inline constexpr char kOwnModelsNote[] =
     " (each peer keeps its own model; the first peer's stands for the run)";
 
+// Ends the status of a stopped run in which no peer is done.
+inline constexpr char kNoAverageNote[] =
+    "; no average of the peers has arrived";
+
 // Once some peers are done and all others of the present epoch lost; names all
 // that were lost, in whatever epoch. FAILED: those that are done have several
 // models, unless the algorithm is `robust`, or are fewer than `minimum` and

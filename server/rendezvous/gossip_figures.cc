@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/map_lookup.h"
+#include "common/model/shared_loss.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/run_status.h"
@@ -48,6 +49,7 @@ std::string CaptionOf(const RoundReport& report) {
 void GossipFigures::Take(const RoundReport& report) {
   // Of the local steps until something was evaluated.
   if (report.train_loss) loss_ = report.train_loss;
+  final_loss_ = FindValue(report.metrics, kFinalLoss);
   for (const EvaluationReport* found :
        {&report.held_out, &report.peers, &report.test_set}) {
     for (const auto& [name, value] : NumbersOf(*found)) found_[name] = value;
@@ -75,6 +77,7 @@ void GossipFigures::WriteTo(v1::RunStatus* status) const {
   }
   if (epsilon_) status->set_epsilon(*epsilon_);
   SetEvaluation(EvaluationOf(found_), status);
+  if (final_loss_) status->set_loss(*final_loss_);
   if (distance_) status->set_consensus_distance(*distance_);
   if (contractions_ > 0) {
     status->set_contraction(

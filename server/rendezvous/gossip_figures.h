@@ -24,7 +24,7 @@ class GossipFigures {
  private:
   std::optional<double> loss_;  // of the local steps, until one is evaluated
   std::map<std::string, double> found_;  // by the latest evaluations
-  std::optional<double> distance_, epsilon_;
+  std::optional<double> final_loss_, distance_, epsilon_;
   std::string caption_;
   double log_contraction_ = 0;  // summed up over `contractions_` rounds
   int64_t contractions_ = 0;

@@ -9,6 +9,7 @@ namespace parley {
 
 GossipJudge::GossipJudge(const v1::RunConfig& config, bool of_average)
     : stop_(config.stop()),
+      every_(config.evaluation().has_every() ? config.evaluation().every() : 1),
       of_average_(of_average),
       watch_(config),
       ranking_(config),
@@ -16,8 +17,12 @@ GossipJudge::GossipJudge(const v1::RunConfig& config, bool of_average)
 
 std::string GossipJudge::Add(const RoundReport& report) {
   if (convergence_.Add(report.train_loss)) return kHasConverged;
+  // A stop evaluates its last round too. That must neither use up patience nor
+  // reach a target, or the resumed run would end before an undisturbed one.
+  const bool is_scheduled = report.round == stop_.rounds() ||
+                            (every_ > 0 && report.round % every_ == 0);
   if (!of_average_) {
-    if (report.mean_evaluation().empty()) return "";
+    if (!is_scheduled || report.mean_evaluation().empty()) return "";
     own_models_.Add(report);
     std::string reached = own_models_.Reached(
         stop_, report.round, NumbersOf(report.mean_evaluation()));
@@ -26,6 +31,7 @@ std::string GossipJudge::Add(const RoundReport& report) {
   }
   if (!ScoresAverage(report)) return "";
   ranking_.Add(report);
+  if (!is_scheduled) return "";
   watch_.Add(report);
   std::string reached =
       watch_.sites().Reached(stop_, report.round, NumbersOf(report.quality()));

@@ -28,6 +28,7 @@ class GossipJudge {
 
  private:
   v1::Stop stop_;
+  int64_t every_;
   bool of_average_;
   SameSites own_models_;
   MetricWatch watch_;

@@ -125,6 +125,7 @@ std::string GossipProgress::WaitsFor(size_t registered) const {
     absl::StrAppend(&names, names.empty() ? "" : ", ", entry.name,
                     entry.lost ? " (lost)" : "");
   }
+  if (names.empty()) names = "the result to reach the coordinator";
   return absl::StrCat("round ", round, ": waiting for ", names,
                       more == 0 ? "" : absl::StrCat(" and ", more, " more"),
                       problems_.empty() ? "" : "; " + FirstProblem());

@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "common/model/shared_loss.h"
 #include "common/report/evaluations.h"
 #include "common/report/gossip_watch.h"
 #include "common/wire/peer_metric_names.h"
@@ -22,8 +23,17 @@ void PeerEvaluations::Add(const std::string& peer, const Numbers& test_set,
   add(held_out, rows, held_out_);
 }
 
+void PeerEvaluations::AddFinalLoss(double loss, double rows) {
+  lacks_final_loss_ = lacks_final_loss_ || !(rows > 0);
+  final_loss_sum_ += rows * loss;
+  final_rows_ += rows;
+}
+
 void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
                               RoundReport* report) && {
+  if (final_rows_ > 0 && !lacks_final_loss_) {
+    report->metrics[kFinalLoss] = final_loss_sum_ / final_rows_;
+  }
   if (test_set_.empty() && held_out_.empty()) return;
   report->peers = MeanOf(test_set_);
   report->held_out = MeanOf(held_out_);
@@ -41,7 +51,8 @@ void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
 
 double WeightOfMetric(const std::string& name, v1::Gossip::Weights weights,
                       double rows) {
-  const bool is_loss = name == "loss" || name == "first_loss";
+  const bool is_loss =
+      name == "loss" || name == kFirstLoss || name == kStartLoss;
   return is_loss && weights == v1::Gossip::ROWS ? std::max(rows, 1.0) : 1;
 }
 

@@ -23,12 +23,19 @@ class PeerEvaluations {
   void Add(const std::string& peer, const Numbers& test_set,
            const Numbers& held_out, double rows);
 
+  // Adds the loss of the final model on a peer's training rows. Without rows,
+  // the peer has not told it, and the run then has no kFinalLoss.
+  void AddFinalLoss(double loss, double rows);
+
   // Sets the report's peers, held_out and evaluations, unless nothing was
-  // added. `measures` covers the held-out rows of all peers.
+  // added, and its kFinalLoss. `measures` covers the held-out rows of all
+  // peers.
   void WriteTo(const HeldOutMeasures& measures, RoundReport* report) &&;
 
  private:
   std::vector<ClientEvaluation> test_set_, held_out_;
+  double final_loss_sum_ = 0, final_rows_ = 0;
+  bool lacks_final_loss_ = false;
 };
 
 // Returns a peer's weight in the mean of a training metric. In a loss, it

@@ -193,6 +193,8 @@ void PeerTable::Advance(std::vector<PeerEntry> members, int64_t first_round) {
     v1::Membership::Member& former = *notes_.add_former();
     former.set_name(entry.name);
     if (entry.part) former.set_part(*entry.part);
+    former.set_address(entry.address);
+    former.set_keeps_checkpoints(entry.keeps_checkpoints());
   }
   auto& former = *notes_.mutable_former();
   former.erase(std::remove_if(former.begin(), former.end(),
@@ -234,6 +236,23 @@ void PeerTable::Resume(std::vector<PeerEntry> members,
          notes_.loss().rbegin()->round() > cut.round()) {
     notes_.mutable_loss()->RemoveLast();
   }
+}
+
+void PeerTable::RestoreFirstMembers() {
+  if (!stays_ || notes_.former().empty()) return;
+  std::vector<PeerEntry> members = entries_;
+  for (const v1::Membership::Member& former : notes_.former()) {
+    PeerEntry& member = members.emplace_back();
+    member.name = former.name();
+    member.address = former.address();
+    if (former.has_part()) member.part = former.part();
+    member.status.set_keeps_checkpoints(former.keeps_checkpoints());
+  }
+  std::ranges::sort(members, {}, [](const PeerEntry& member) {
+    return std::pair(member.part.value_or(0), member.name);  // As in Begin.
+  });
+  Advance(std::move(members), /*first_round=*/1);
+  graph_epoch_ = 0;
 }
 
 void PeerTable::EndAfter(int64_t round, std::string reason, bool stopped) {

@@ -81,6 +81,9 @@ class PeerTable {
   // Before the run begins, a peer gets another part. It is not ready until it
   // has loaded that part and registers again.
   void ChangePart(const std::string& name, int32_t part);
+  // If the list of peers `stays`, takes back those that a final average has
+  // gone without, because they could not join a resumed run.
+  void RestoreFirstMembers();
   // Before the beginning it is forgotten, later noted. It may come back.
   void Lose(const std::string& name, const std::string& reason, absl::Time now);
 

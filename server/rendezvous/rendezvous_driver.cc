@@ -279,7 +279,7 @@ void RendezvousDriver::Perform(effect::EndRun& e) {
     // There may be none.
     RenameFile(EarlierPath(*store(), kBestFile), store()->Path(kBestFile))
         .IgnoreError();
-    e.reason += "; the saved model is from before the run was resumed";
+    e.reason += kEarlierModelNote;
   }
   e.reason += advice_;
   BasicDriver::Perform(e);

@@ -129,7 +129,7 @@ void RendezvousMachine::Impl::Reconcile() {
   if (!state_.end) end_watch_.EndIfDiverged();
   if (!state_.end && !keeper_.will_repeat())
     end_watch_.EndIfDone(recorder_.judged());
-  if (!state_.end) end_watch_.EndIfModelIsGone();
+  if (!state_.end) end_watch_.EndIfModelIsGone(keeper_.resumes_soon());
   if (!state_.end) WatchProgress();
 }
 
@@ -139,9 +139,9 @@ void RendezvousMachine::Impl::WatchProgress() {
   watch.OnPosition(state_.ledger.told() + state_.peers.done(), now);
   if (state_.HasTimedPause()) watch.OnWork(now);
   const ProgressWatch::Action action = watch.Poll(now);
-  if (action == ProgressWatch::Action::kNone) return;
   const bool is_paused = !state_.pause.empty();
-  if (action == ProgressWatch::Action::kGiveUp) {
+  if (action == ProgressWatch::Action::kGiveUp ||
+      (is_paused && watch.IsOverdue(now) && keeper_.LacksPeers())) {
     state_.end = {v1::FAILED,
                   absl::StrCat(watch.Describe(now),
                                " (limits.unfit_seconds): ", status_.WaitsFor(),
@@ -149,7 +149,7 @@ void RendezvousMachine::Impl::WatchProgress() {
     return;
   }
   // A pause names the missing peers itself, and only their return can end it.
-  if (is_paused) return;
+  if (is_paused || action == ProgressWatch::Action::kNone) return;
   state_.out.Warn(absl::StrCat(watch.Describe(now), ": ", status_.WaitsFor()));
   if (action == ProgressWatch::Action::kRemind) return publisher_.Repeat();
   if (keeper_.GoBack()) return;
@@ -177,12 +177,19 @@ void RendezvousMachine::Impl::ReconnectPeers() {
 void RendezvousMachine::Impl::On(event::StopRequested& e) {
   if (ended_) return state_.reception.Hurry();
   const PeerTable& peers = state_.peers;
+  const bool is_second = std::exchange(state_.asked_to_stop, true);
   // A run that has stepped aside would not get to its average either.
   const bool is_stuck = state_.watch.steps_aside() && state_.pause.empty();
-  if (e.resumes || e.state != v1::STOPPED || !peers.begun() ||
-      peers.notes().stopped() || is_stuck) {
+  if (e.resumes || e.state != v1::STOPPED || !peers.begun()) {
     state_.end = {e.state, e.reason};
     resumes_ = e.resumes;
+    return;
+  }
+  if (peers.notes().stopped() && !is_second) return;  // It was inherited.
+  const bool has_model = peers.done() > 0 || peers.AnyHasModel();
+  if (is_second || is_stuck || !has_model) {
+    state_.end = {v1::STOPPED,
+                  e.reason + (peers.done() > 0 ? "" : kNoAverageNote)};
     return;
   }
   // Too few peers pause by themselves, before the others count as lost.
@@ -191,6 +198,12 @@ void RendezvousMachine::Impl::On(event::StopRequested& e) {
   });
   const bool trains =
       state_.pause.empty() && present >= state_.Settings().minimum_peers();
+  // A run that has got to its target is about to finish, and must not go on
+  // beyond it when it is resumed.
+  if (trains && peers.last_round() > 0 &&
+      state_.LatestRound() >= peers.last_round()) {
+    return;
+  }
   const int64_t last = trains ? recorder_.SoonestLastRound()
                               : std::max<int64_t>(state_.LatestRound(), 1);
   recorder_.Shorten(std::min(last, state_.LastRound()), e.reason,
@@ -279,7 +292,10 @@ void RendezvousMachine::Impl::EndRun() {
   status_.Report();
   ended_ = true;
   // A run that is resumed goes on beyond the round at which it was stopped.
-  if (state_.peers.notes().stopped() && !resumes_) state_.peers.EndAfter(0);
+  if (state_.peers.notes().stopped() && !resumes_) {
+    state_.peers.EndAfter(0);
+    state_.peers.RestoreFirstMembers();
+  }
   publisher_.Record();
   const auto& [end_state, reason] = *state_.end;
   state_.out.Say(

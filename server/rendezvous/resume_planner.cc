@@ -125,8 +125,11 @@ std::optional<ResumePlanner::Plan> ResumePlanner::Decide(int minimum,
       entry = &at_start.back();
     }
   }
-  if (auto plan = FindWholeCut(present); plan && AllowsRollback(*plan))
+  // A stop may have gone on with too few peers. Their rounds are repeated.
+  if (auto plan = FindWholeCut(present, ending ? 0 : minimum);
+      plan && AllowsRollback(*plan)) {
     return plan;
+  }
 
   const int count = static_cast<int>(present.size());
   if (peers_.AnyHasModel() || ending || count < minimum) return std::nullopt;
@@ -206,19 +209,19 @@ std::optional<ResumePlanner::Plan> ResumePlanner::PlanReturnOfAll() {
     present.push_back(&entry);
   }
   if (config_.gossip().has_ad_psgd()) return PlanOwnCheckpoints(present);
-  std::optional<Plan> plan = FindWholeCut(present);
+  std::optional<Plan> plan = FindWholeCut(present, /*minimum=*/0);
   if (plan && plan->members.size() != present.size()) return std::nullopt;
   return plan;
 }
 
 std::optional<ResumePlanner::Plan> ResumePlanner::FindWholeCut(
-    const Present& present) const {
+    const Present& present, int minimum) const {
   const auto holders = HoldersOfCuts(present);
   for (auto it = holders.rbegin(); it != holders.rend(); ++it) {
     const auto& [id, entries] = *it;
     if (spoiled_ && id.first >= spoiled_->round) continue;
     const v1::PeerCheckpoint& cut = *FindCheckpoint(*entries.front(), id);
-    if (std::ssize(entries) != cut.peers()) continue;
+    if (std::ssize(entries) != cut.peers() || cut.peers() < minimum) continue;
     Plan plan = MakePlan(entries, cut);
     plan.exact = true;
     for (int i = 0; i < cut.peers(); ++i) {

@@ -18,8 +18,9 @@ namespace parley {
 absl::Duration ReturnTime(const v1::RunConfig& config);
 
 // If a peer returns and all peers of some cut are present, they resume from it,
-// which gives the bits of an undisturbed run. If no peer has the model in
-// memory and no cut is whole, those that have returned resume from the best
+// which gives the bits of an undisturbed run. A cut with fewer peers than the
+// run needs, which a stop can leave, does not count. If no peer has the model
+// in memory and no cut is whole, those that have returned resume from the best
 // one, and the rest copy their models. In all other cases a peer that returns
 // joins, which is EpochKeeper's concern. Peers that all keep running go back
 // too, if a round was spoiled. Pure; its caller changes the table.
@@ -64,7 +65,7 @@ class ResumePlanner {
 
   bool CanRepeatRounds() const;
   std::optional<Plan> DecideOnSpoiled(absl::Time now);
-  std::optional<Plan> FindWholeCut(const Present& present) const;
+  std::optional<Plan> FindWholeCut(const Present& present, int minimum) const;
   // Counts a return to `cut` against `cause`, unless it has had its share.
   bool MayReturn(const std::string& cause, const v1::PeerCheckpoint& cut);
   bool AllowsRollback(const Plan& plan);

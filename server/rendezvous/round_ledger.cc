@@ -11,6 +11,7 @@
 #include "common/report/loop_figures.h"
 #include "common/report/measured_peers.h"
 #include "common/report/run_warnings.h"
+#include "common/wire/fingerprint.h"
 #include "common/wire/peer_metric_names.h"
 #include "server/rendezvous/peer_evaluations.h"
 
@@ -157,6 +158,8 @@ bool RoundLedger::AllAwaitVerdict() const {
 std::optional<RoundReport> RoundLedger::TakeLast() {
   if (open_.empty()) return std::nullopt;
   const auto average = open_.extract(rounds_ + 1);
+  // Some peers may have ended later than the others.
+  if (in_step_) open_.erase(open_.upper_bound(rounds_), open_.end());
   std::optional<RoundReport> last;
   if (!open_.empty()) {
     const auto& [round, open] = *open_.rbegin();
@@ -233,6 +236,11 @@ RoundReport RoundLedger::Tell(int64_t round, const OpenRound& open) {
   std::move(evaluations).WriteTo(open.measures, &told);
   for (const auto& [name, sum] : sums) {
     told.metrics[name] = sum.first / sum.second;
+  }
+  if (!absl::c_all_of(all, [](const v1::PeerReport* report) {
+        return report->scalars().contains(kUnchanged);
+      })) {
+    told.metrics.erase(kUnchanged);
   }
   if (const auto loss = told.metrics.find("loss"); loss != told.metrics.end()) {
     told.train_loss = loss->second;

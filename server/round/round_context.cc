@@ -68,8 +68,9 @@ std::string HowToResume(const RoundContext& context, int64_t round) {
   const std::string& folder = context.options.folder;
   if (folder.empty() || WorkloadOf(context.options.config).has_app) return "";
   return absl::StrCat(round > 1 ? ". The run folder has the latest model" : "",
-                      ". To continue once this is resolved, use `parley submit "
-                      "--resume` in a queue, or else run: "
+                      ". To continue once this is resolved, use `parley run "
+                      "--resume` for a local run, "
+                      "`parley submit --resume` in a queue, or else run: "
                       "parley-server --resume --dir ",
                       ShellWord(folder));
 }

@@ -14,6 +14,7 @@
 #include "common/report/evaluations.h"
 #include "common/setup/model_notes.h"
 #include "common/wire/encoding.h"
+#include "common/wire/fingerprint.h"
 #include "common/wire/spec.h"
 #include "server/registry/registry.h"
 #include "server/round/message_relay.h"
@@ -524,9 +525,7 @@ void RoundDriver::Perform(effect::EndRun& e) {
   if (e.state == v1::FINISHED && has_trained_ && !has_moved_ &&
       TrainsSharedModel(config())) {
     e.state = v1::FAILED;
-    e.reason =
-        "training has not changed the model; check the step size, and that the "
-        "clients return their trained parameters";
+    e.reason = kHasNotChanged;
   }
   if (WorkloadOf(config()).is_exact_analysis && e.state != v1::FINISHED)
     notes_[kUnfinishedNote] = kUnfinishedFit;

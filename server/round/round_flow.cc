@@ -10,7 +10,6 @@
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 #include "common/features/client_state.h"
-#include "common/model/start_loss.h"
 #include "common/wire/failure.h"
 #include "server/round/cohort_phase.h"
 #include "server/round/round_summary.h"
@@ -349,7 +348,7 @@ void RoundFlow::Commit() {
       latest_measures_["loss"] = *loss;
   } else if (!HasEvaluation(config_)) {
     const auto means = WeightedMeans(report.round, v1::TRAIN);
-    if (const auto loss = FindValue(means, kStartLoss)) {
+    if (const auto loss = FinalLossOf(report.round)) {
       latest_measures_["loss"] = *loss;
     } else if (const auto local = FindValue(means, "loss")) {
       latest_measures_[kLocalLoss] = *local;

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/model/shared_loss.h"
 #include "common/report/evaluations.h"
 #include "common/wire/failure.h"
 #include "server/round/totals.h"
@@ -99,8 +100,13 @@ RoundReport Summarize(const effect::ReportRound& round,
   for (const auto& [name, value] : round.round.held_out()) {
     held_out[name] = value;
   }
-  report.held_out = EvaluationOf(std::move(held_out), round.held_out_confusion);
-  report.evaluations = Evaluations(round.round, v1::EVALUATE);
+  if (!held_out.contains(kFinalLoss)) {
+    report.held_out =
+        EvaluationOf(std::move(held_out), round.held_out_confusion);
+    report.evaluations = Evaluations(round.round, v1::EVALUATE);
+  } else if (const auto loss = FinalLossOf(round.round)) {
+    report.metrics[kFinalLoss] = *loss;
+  }
   if (round.has_loop) report.training = Evaluations(round.round, v1::TRAIN);
   report.warnings = round.warnings;
   if (!report.held_out.empty() &&

@@ -1,5 +1,6 @@
 #include "server/round/run_model.h"
 
+#include <algorithm>
 #include <filesystem>
 #include <optional>
 #include <utility>
@@ -10,8 +11,11 @@
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
+#include "common/config/workload.h"
 #include "common/features/personal.h"
 #include "common/files/parameter_file.h"
+#include "common/files/safetensors.h"
+#include "common/model/moments.h"
 #include "common/report/round_ranking.h"
 #include "common/setup/earlier_model.h"
 #include "common/setup/load.h"
@@ -32,17 +36,25 @@ absl::StatusOr<ParameterVector> LoadCheckpoint(const std::string& path,
   PARLEY_ASSIGN_OR_RETURN(auto file, FileReader::OpenData(path));
   PARLEY_ASSIGN_OR_RETURN(const auto reader,
                           CheckpointReader::Open(std::move(file)));
-  const ParameterSpec& from = reader->spec();
-  if (from.tensors() != spec.tensors()) {
+  const ParameterSpec& stored = reader->spec();
+  const bool is_same = stored.tensors() == spec.tensors();
+  // Only one of them may have moments. The first round does not read those.
+  const ParameterSpec from = is_same ? stored : WithoutMoments(stored);
+  const bool fits =
+      is_same || (from.tensors() == WithoutMoments(spec).tensors() &&
+                  std::equal(from.tensors().begin(), from.tensors().end(),
+                             spec.tensors().begin()));
+  if (!fits) {
     return absl::InvalidArgumentError(absl::StrCat(
         path, " contains a different model: it has ", from.ToString(),
         ", but the run expects ", spec.ToString()));
   }
-  ParameterVector values(from.dtype(), from.elements());
+  ParameterVector values(stored.dtype(), stored.elements());
   PARLEY_RETURN_IF_ERROR(reader->Read(kModelSection, values));
-  if (from.dtype() == spec.dtype()) return values;
+  if (stored == spec) return values;
+  if (!is_same) values = WithoutMoments(stored, values);
   ParameterVector converted(spec.dtype(), spec.elements());
-  Encode(from.dtype(), values.data(), spec.elements(),
+  Encode(from.dtype(), values.data(), from.elements(),
          NativeEncoding(spec.dtype()), converted.data());
   if (!converted.AllFinite()) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -108,14 +120,23 @@ absl::StatusOr<ParameterVector> LoadRunModel(const std::string& folder,
                                              const ParameterSpec& spec) {
   const std::string best = absl::StrCat(folder, "/", kBestFile);
   const auto run = ReadWrittenRun(absl::StrCat(folder, "/", kRunFile));
-  if (run.ok() && ChoosesBest(run->written) && std::filesystem::exists(best)) {
-    return LoadParameters(best, spec);
+  const std::string model = absl::StrCat(folder, "/", kModelFile);
+  const bool is_best =
+      run.ok() && ChoosesBest(run->written) && std::filesystem::exists(best);
+  // A fit may continue from one that has not finished.
+  if (run.ok() && !WorkloadOf(run->written).is_exact_analysis) {
+    const FileNotes notes =
+        ReadFileNotes(is_best ? best : model).value_or(FileNotes());
+    if (const auto why = notes.find(kUnfinishedNote); why != notes.end()) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("start.run ", folder, ": ", why->second));
+    }
   }
+  if (is_best) return LoadParameters(best, spec);
   for (const std::string& path : ListCheckpoints(folder)) {
     absl::StatusOr<ParameterVector> values = LoadCheckpoint(path, spec);
     if (!absl::IsDataLoss(values.status())) return values;
   }
-  const std::string model = absl::StrCat(folder, "/", kModelFile);
   if (std::filesystem::exists(model)) return LoadParameters(model, spec);
   return absl::NotFoundError(absl::StrCat(
       folder, " has no model: found neither a checkpoint nor ", kModelFile));

@@ -111,7 +111,7 @@ bool StallWatch::NeededSiteDiverges() const {
   return absl::c_any_of(
       context_.pool.Sorted(), [this](const std::string& name) {
         const Client* const client = context_.registry.Find(name);
-        return client != nullptr && client->failures >= kDivergedTries;
+        return client != nullptr && client->divergences >= kDivergedTries;
       });
 }
 

@@ -20,7 +20,9 @@ namespace {
 constexpr absl::Duration kFirstBackOff = absl::Seconds(1);
 constexpr absl::Duration kMaxBackOff = absl::Seconds(30);
 
-void Blame(Client& client, absl::Time now) {
+void Blame(Client& client, v1::Cause::Code cause, absl::Time now) {
+  client.divergences =
+      cause == v1::Cause::DIVERGED ? client.divergences + 1 : 0;
   const int doublings = std::min(client.failures++, 5);
   client.not_before =
       now + std::min(kMaxBackOff, kFirstBackOff * (int64_t{1} << doublings));
@@ -451,7 +453,7 @@ void TaskTable::OnUploaded(size_t i) {
     if (!slot.task->payloads().empty()) {
       client->answered_version = slot.task->model_version();
     }
-    client->failures = 0;
+    client->failures = client->divergences = 0;
     client->not_before = absl::InfinitePast();
     SendVerdict(context_.out, *client, IdOf(i), true, "");
   }
@@ -462,7 +464,7 @@ void TaskTable::Refuse(size_t i, const absl::Status& error) {
   const absl::string_view reason = error.message();
   if (Client* client = context_.registry.Find(slots_[i].client)) {
     SendVerdict(context_.out, *client, IdOf(i), false, reason);
-    Blame(*client, context_.out.now);
+    Blame(*client, CauseOf(error).code(), context_.out.now);
   }
   ++failures_;
   Fail(i, absl::StrCat("its response was rejected: ", reason),
@@ -485,7 +487,7 @@ void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
     }
   }
   if (listener_.Excuse(*i, client, failure)) return;
-  Blame(client, context_.out.now);
+  Blame(client, failure.cause().code(), context_.out.now);
   ++failures_;
   Fail(*i, absl::StrCat("the client failed: ", Printable(failure.reason())),
        failure.cause().code());

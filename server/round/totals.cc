@@ -4,7 +4,9 @@
 #include <cmath>
 #include <utility>
 
+#include "common/base/map_lookup.h"
 #include "common/model/direction.h"
+#include "common/model/shared_loss.h"
 #include "common/report/round_report.h"
 
 namespace parley {
@@ -50,6 +52,16 @@ std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
     means["loss"] = NAN;
   }
   return means;
+}
+
+std::optional<double> FinalLossOf(const v1::RoundCommitted& round) {
+  const std::optional<double> loss =
+      FindValue(WeightedMeans(round, v1::EVALUATE), kFinalLoss);
+  if (loss &&
+      CountedNames(round, v1::EVALUATE) != CountedNames(round, v1::TRAIN)) {
+    return std::nullopt;
+  }
+  return loss;
 }
 
 std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform) {

@@ -19,6 +19,9 @@ const v1::TaskOutcome* TotalOf(const v1::RoundCommitted& round,
 std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
                                             v1::TaskKind kind);
 
+// Returns the round's kFinalLoss, if all clients that counted have told theirs.
+std::optional<double> FinalLossOf(const v1::RoundCommitted& round);
+
 // Returns whether an update of the round has reported steps or metrics.
 bool ReportsTraining(const v1::RoundCommitted& round);
 

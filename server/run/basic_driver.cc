@@ -453,8 +453,11 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
   status_.set_detail(e.reason);
   if (e.state == v1::FAILED) status_.mutable_cause()->set_code(e.cause);
   if (!options_.is_replay) warnings_->FailIfDiverged(status_);
-  if (warnings_->chosen() != nullptr)
+  if (const BestRound* const best = warnings_->chosen()) {
     SetEvaluation(warnings_->scores(), &status_);
+    (*status_.mutable_measures())[kBestRound] =
+        static_cast<double>(best->round);
+  }
   if (awaits_room_) TellWatchers();
 }
 

@@ -67,13 +67,18 @@ void MetricWatch::Add(const RoundReport& report) {
 
 std::optional<std::string> MetricWatch::OutOfPatience() const {
   if (patience_ == 0 || unimproved_ < patience_) return std::nullopt;
+  std::string wanted = "been finite";
+  if (best_round_ > 0) {
+    wanted = absl::StrFormat("improved on round %d (%.4g)", best_round_, best_);
+    // Otherwise a slightly better later round would seem to contradict this.
+    if (min_improvement_ > 0) {
+      absl::StrAppendFormat(&wanted, " by over %g %% (stop.min_improvement)",
+                            100 * min_improvement_);
+    }
+  }
   return absl::StrFormat(
       "stop.patience was reached: %s has not %s for %d evaluation%s",
-      Printable(metric_),
-      best_round_ == 0
-          ? "been finite"
-          : absl::StrFormat("improved on round %d (%.4g)", best_round_, best_),
-      unimproved_, unimproved_ == 1 ? "" : "s");
+      Printable(metric_), wanted, unimproved_, unimproved_ == 1 ? "" : "s");
 }
 
 std::optional<std::string> MetricWatch::Missing() const {

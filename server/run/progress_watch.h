@@ -32,6 +32,11 @@ class ProgressWatch {
   // Returns what is due. The caller must carry it out.
   Action Poll(absl::Time now);
 
+  // Returns whether the run has been idle for limits.unfit_seconds. Poll waits
+  // for the end of a period too, because work shows only in heartbeats.
+  bool IsOverdue(absl::Time now) const {
+    return idle_ + (now - idle_since_) >= limit_;
+  }
   // Returns whether the next run of a queue should start beside this one.
   bool steps_aside() const { return periods_ >= kPeriodsToStepAside; }
   // Returns the beginning of a message, such as "no progress for 1m20s".

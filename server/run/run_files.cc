@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/json.h"
+#include "common/base/map_lookup.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
 #include "common/config/privacy_text.h"
@@ -21,6 +22,7 @@
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
+#include "common/model/shared_loss.h"
 #include "common/report/hooks.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
@@ -28,9 +30,11 @@
 #include "common/report/result_files.h"
 #include "common/report/round_ranking.h"
 #include "common/report/run_status.h"
+#include "common/report/run_warnings.h"
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "common/wire/failure.h"
+#include "common/wire/fingerprint.h"
 #include "common/wire/warnings.h"
 #include "google/protobuf/descriptor.h"
 #include "server/run/changed_rows.h"
@@ -71,6 +75,15 @@ std::string WhyNoResult(const v1::RunConfig& config,
   if (status.cause().code() == v1::Cause::DIVERGED) {
     return "training has diverged, so this model is no result; see the run's "
            "log";
+  }
+  // Either a site's rows are missing, or the first steps of a divergence have
+  // reached the model.
+  if (status.cause().code() == v1::Cause::OUTLIER) {
+    return "the run has failed because a site's updates were far too large, so "
+           "this model is no result; see the run's log";
+  }
+  if (status.detail() == kHasNotChanged) {
+    return "training has not changed this model, so it is no result";
   }
   const bool starts_trained = config.start().has_file() ||
                               config.start().has_run() ||
@@ -287,9 +300,11 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
   status.set_rounds(config.stop().rounds());
   status.set_delta(ModelDelta(config.privacy().dp()));
   const std::string metrics = absl::StrCat(folder, "/", kMetricsFile);
+  RunWarnings warnings(config);
   std::error_code error;
   if (std::filesystem::exists(metrics, error)) {
     PARLEY_RETURN_IF_ERROR(ForEachRound(metrics, [&](const RoundReport& round) {
+      warnings.Add(round);
       status.set_round(round.round);
       status.set_bytes_up(status.bytes_up() + round.bytes_up);
       status.set_bytes_down(status.bytes_down() + round.bytes_down);
@@ -299,9 +314,13 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
       const EvaluationReport& evaluation =
           round.test_set.empty() ? round.held_out : round.test_set;
       SetEvaluation(evaluation, &status);
+      if (const auto loss = FindValue(round.metrics, kFinalLoss))
+        status.set_loss(*loss);
       if (round.epsilon) status.set_epsilon(*round.epsilon);
     }));
   }
+  if (warnings.chosen() != nullptr) SetEvaluation(warnings.scores(), &status);
+  AddPublicWarnings(warnings.Get(), status.mutable_warnings());
   PARLEY_RETURN_IF_ERROR(WriteReport(config, status, folder));
   return ReplaceFile(absl::StrCat(folder, "/", kStatusFile),
                      StatusJson(status));

@@ -13,6 +13,11 @@
 
 namespace parley {
 
+// Is part of the status of a resumed gossip run that has ended without a new
+// model.
+inline constexpr char kEarlierModelNote[] =
+    "; the saved model is from before the run was resumed";
+
 // Sets RunStatus.study if the run belongs to a study.
 void SetStudy(const v1::RunConfig& config, v1::RunStatus* status);
 

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
-#include "common/model/start_loss.h"
+#include "common/model/shared_loss.h"
 #include "server/strategies/builtin_strategies.h"
 
 namespace parley {

@@ -27,6 +27,7 @@ from waiting import wait_until  # noqa: E402
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 README, GOSSIP, UNCERTAINTY = "README.md", "docs/first-gossip.md", "docs/uncertainty.md"
 PRIVACY, STUDY, BY_HAND = "docs/privacy.md", "docs/hospital-study.md", "docs/by-hand.md"
+QUEUE = "docs/queue.md"
 
 
 class WalkthroughTest(unittest.TestCase):
@@ -88,17 +89,6 @@ class WalkthroughTest(unittest.TestCase):
         self.assertGreater(last["held_out"]["accuracy"], 0.85)
         self.assertEqual(last["evaluations"], [])
 
-    def test_three_sites_train_privately_until_a_budget_is_spent(self) -> None:
-        page = Page(PRIVACY)
-        with self.reading(page) as (folder, reader):
-            last = rounds_of(folder / "hub/runs/private-1")[-1]
-            self.assertEqual((last["round"], len(last["counted"])), (20, 3))
-            self.assertTrue(2.9 < last["epsilon"] <= 3)
-            reader.run("parley submit private.textproto")
-            wait_until(lambda: "budget" in reader.run("parley ls"), "the refusal")
-            receipt = reader.run(page.block("parley privacy ledger").text)
-        self.assertRegex(receipt, r"(?is)refused.*budget")
-
     def test_the_study_across_hospitals_finds_the_true_hazard_ratios(self) -> None:
         page = Page(STUDY)
         python, r = (page.block(start).text for start in ("import parley", "library(parley)"))
@@ -135,23 +125,46 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
             self.assertIn('outcomes: "died"\ntimes: "months"\ncovariates: "age"',
                           reader.run("parley study plan a"))
 
-    def test_gossip_makes_one_model_with_a_coordinator(self) -> None:
-        page = Page(GOSSIP)
-        with self.reading(page) as (folder, reader):
-            ring, fast = (rounds_of(folder / "runs" / run)[-1] for run in ("ring", "fast"))
-            self.assertLess(fast["metrics"]["consensus"], ring["metrics"]["consensus"])
-            self.assert_gossip_learns(folder / "hub/runs/ring-1", 200)
-            self.assert_one_model(folder, "north/results/ring-1", "south/results/ring-1", "ring")
+    def test_the_tutorials_follow_one_another(self) -> None:
+        first = Page("docs/consortium.md")
+        del first.blocks[first.blocks.index(first.block("parley pin")):]
+        with TestFolder() as name, Reader(BIN, pathlib.Path(name), first) as reader:
+            reader.run("python3 examples/made_up_patients.py")
+            reader.follow(by="consortium_test.py")
+            self.gossip_and_resume(pathlib.Path(name), reader)
+            reader.follow(page=Page(QUEUE))
+            self.train_privately_until_a_budget_is_spent(pathlib.Path(name), reader)
 
-            long = folder / "hub/runs/long-1"
-            submit, stop, resume = page.block("parley submit").commands()
-            reader.run(submit)
-            wait_until(lambda: rounds_of(long), "the first round")
+    def gossip_and_resume(self, folder: pathlib.Path, reader: Reader) -> None:
+        page = Page(GOSSIP)
+        reader.follow(page=page)
+        ring, fast = (rounds_of(folder / "runs" / run)[-1] for run in ("ring", "fast"))
+        self.assertLess(fast["metrics"]["consensus"], ring["metrics"]["consensus"])
+        rounds = rounds_of(folder / "hub/runs/ring-1")
+        self.assertEqual([len(r["counted"]) for r in rounds], [4] * 200)
+        self.assertLess(rounds[-1]["train_loss"], rounds[0]["train_loss"])
+        self.assert_one_model(folder, "north/results/ring-1", "south/results/ring-1", "ring")
+
+        long = folder / "hub/runs/long-1"
+        submit, stop, resume = page.block("parley submit ring.textproto --name").commands()
+        stopped = 0
+        for start in (submit, resume):
+            reader.run(start)
+            wait_until(lambda stopped=stopped: len(rounds_of(long)) > stopped, "a further round")
             reader.run(stop)
             wait_until(lambda: re.search(r"long-1 +stopped", reader.run("parley ls")), "the stop")
             stopped = len(rounds_of(long))
-            reader.run(resume)
-            wait_until(lambda: len(rounds_of(long)) > stopped, "a further round")
+
+    def train_privately_until_a_budget_is_spent(self, folder: pathlib.Path, reader: Reader) -> None:
+        page = Page(PRIVACY)
+        reader.follow(page=page)
+        last = rounds_of(folder / "hub/runs/private-1")[-1]
+        self.assertEqual((last["round"], len(last["counted"])), (20, 4))
+        self.assertTrue(2.9 < last["epsilon"] <= 3)
+        reader.run("parley submit private.textproto")
+        wait_until(lambda: "budget" in reader.run("parley ls"), "the refusal")
+        receipt = reader.run(page.block("parley privacy ledger").text)
+        self.assertRegex(receipt, r"(?is)refused.*budget")
 
     def test_the_mean_of_the_last_ensemble_is_the_model_of_the_run(self) -> None:
         folder = self.follow(Page(UNCERTAINTY))
@@ -165,7 +178,7 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
 
     def test_the_commands_of_all_other_pages_succeed(self) -> None:
         for page in pages():
-            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY, STUDY, BY_HAND):
+            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY, STUDY, BY_HAND, QUEUE):
                 with self.subTest(page.name):
                     self.follow(page)
 

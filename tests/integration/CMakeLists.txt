@@ -3,7 +3,7 @@
 # Federated runs and queues.
 parley_process_tests(cohort short_runs divergence expected_clients faulty fleet folder memory_limit own_data programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
-parley_process_tests(advice cores reconnect signals)
+parley_process_tests(advice cores reconnect shared_model signals)
 
 # Gossip.
 parley_process_tests(direct gossip gossip_end gossip_stop gossip_failures gossip_nat gossip_outage

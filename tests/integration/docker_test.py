@@ -140,7 +140,7 @@ class DockerTest(unittest.TestCase):
         one_host = self.project(*compose, file=TOP / "docker/compose.yaml")
         one_host("up", "-d")
         one_host.await_coordinator()
-        run = one_host.parley("submit", ".", MIXTURE, *ENDLESS)
+        run = one_host.parley("submit", MIXTURE, ".", *ENDLESS)
         one_host.await_round(2)
         self.check_the_checklist(one_host)
         one_host.parley("stop", ".")
@@ -167,7 +167,7 @@ class DockerTest(unittest.TestCase):
         site("up", "-d")
         client = site.inspect("client")
         self.check_container(client)
-        run = one_host.parley("submit", ".", "own.textproto")
+        run = one_host.parley("submit", "own.textproto", ".")
         approve = ("docker", "exec", client["Id"], "parley", "approve", "--dir", "/state")
         eventually(lambda: run in output_of(*approve))
         output_of(*approve, run, "--yes")
@@ -217,7 +217,7 @@ class DockerTest(unittest.TestCase):
         self.assertIn(("refused", "client-1"), one_host.audit())
         check_live_page(f"localhost:{ports['8080/tcp'][0]['HostPort']}", certificates)
         with self.assertRaisesRegex(RuntimeError, "--data-root"):
-            output_of("docker", "exec", coordinator["Id"], "parley", "submit", ".", MIXTURE,
+            output_of("docker", "exec", coordinator["Id"], "parley", "submit", MIXTURE, ".",
                       "--set", "start.file=/audit/audit.jsonl", stderr=subprocess.STDOUT)
 
     @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
@@ -265,7 +265,7 @@ class DockerTest(unittest.TestCase):
         for mode, rounds in (("", 3000), ("gossip { topology { ring {} } }", 12000)):
             with self.subTest(mode=mode):
                 (one_host.folder / "runs/long.textproto").write_text(LONG.format(mode=mode))
-                words = ("submit", ".", "long.textproto", "--set", f"stop.rounds={rounds}")
+                words = ("submit", "long.textproto", ".", "--set", f"stop.rounds={rounds}")
                 undisturbed = one_host.parley(*words)
                 one_host.parley("watch", ".", "--run", undisturbed)
                 run = one_host.parley(*words)

@@ -177,6 +177,7 @@ class OwnDataTest(PeersTest):
                 self.assertEqual(server.wait(), 1)
                 self.assertIn("the update of client-0003 is far larger",
                               status_of(self.folder / name)["reason"])
+        self.assertIn("no result", self.parley("predict", "secure", "0.csv", code=1))
 
     def test_a_run_that_is_stopped_after_it_has_diverged_predicts_nothing(self):
         for name, more in (("plain", ""), ("secure", "privacy { secure_sum {} }")):

@@ -245,6 +245,25 @@ class QueueTest(unittest.TestCase):
         self.watch("long-1")
         self.assertEqual(self.hashes("long-1"), want)
 
+    def test_a_status_that_a_crash_has_lost_has_the_best_rounds_scores(self):
+        file = self.folder / "best.textproto"
+        file.write_text(RUN.replace("data {", "data { held_out: 0.2").replace("0.05", "0.3")
+                        + "stop { rounds: 200 patience: 2 }")
+        server, _ = self.server(), self.clients()
+        self.await_listening()
+        run = self.submit(file)
+        self.watch(run)
+        server.send_signal(signal.SIGTERM)
+        self.assertEqual(server.wait(PATIENCE), 0)
+        (self.runs / run / "status.json").unlink()
+        (self.runs / "queue").write_text(f"{run}\n")
+        self.server()
+        self.wait_until((self.runs / run / "status.json").exists)
+        losses = [one["held_out"]["loss"] for one in self.metrics(run)]
+        self.assertLess(min(losses), losses[-1])
+        self.assertEqual(json.loads((self.runs / run / "status.json").read_text())["loss"],
+                         min(losses))
+
     def test_stop(self):
         file = self.write("run", 6, 3)
         self.server()

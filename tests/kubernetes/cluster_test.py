@@ -86,7 +86,7 @@ class ClusterTest(unittest.TestCase):
         output_of(*create, "clients", *(f"--from-file={path.parent.name}.{path.name}={path}"
                                         for path in HERE.glob("certificates/client-*/*.pem")))
         apply((RELEASED / "kubernetes.yaml").read_text())
-        return final_hash(output_of(*PARLEY, "submit", ".", *RUN))
+        return final_hash(output_of(*PARLEY, "submit", *RUN, "."))
 
     def interrupt(self, run: str, crash: bool) -> None:
         reached = last_round(run)
@@ -127,7 +127,7 @@ class ClusterTest(unittest.TestCase):
     def test_gossip(self) -> None:
         output_of("sh", TOP / "docker/kubernetes-secrets.sh")
         apply((TOP / "docker/kubernetes.yaml").read_text())
-        run = output_of(*PARLEY, "submit", ".", *RUN, "--set", "stop.rounds=20",
+        run = output_of(*PARLEY, "submit", *RUN, ".", "--set", "stop.rounds=20",
                         "--set", "gossip={topology {ring {}} send_result: true}")
         self.assertTrue(final_hash(run))
         self.assertEqual(last_round(run), 20)
@@ -138,13 +138,13 @@ class ClusterTest(unittest.TestCase):
         output_of("sh", TOP / "docker/kubernetes-secrets.sh")
         apply(output_of("kubectl", "kustomize", TOP / "docker"), ("client",))
         eventually(lambda: answers(*PARLEY, "ls", "."))
-        run = output_of(*PARLEY, "submit", ".", *RUN, "--set", "stop.rounds=1000000")
+        run = output_of(*PARLEY, "submit", *RUN, ".", "--set", "stop.rounds=1000000")
         for how in 3 * (None, signal.SIGKILL, signal.SIGSTOP):
             self.depose(run, how)
         eventually(lambda: answers(*PARLEY, "stop", "."))
         rounds = eventually(lambda: any(HERE.glob(f"volume-*/runs/{run}/status.json"))
                             and last_round(run))
-        calm = output_of(*PARLEY, "submit", ".", *RUN, "--set", f"stop.rounds={rounds}")
+        calm = output_of(*PARLEY, "submit", *RUN, ".", "--set", f"stop.rounds={rounds}")
         output_of(*PARLEY, "watch", ".", "--run", calm)
         self.assertEqual(*(re.findall(r'"model_hash":"\w+"', path.read_text())
                            for name in (run, calm)
@@ -157,12 +157,12 @@ class ClusterTest(unittest.TestCase):
         output_of("sh", TOP / "docker/kubernetes-secrets.sh")
         apply((TOP / "docker/kubernetes.yaml").read_text())
 
-        run = output_of(*PARLEY, "submit", ".", *RUN)
+        run = output_of(*PARLEY, "submit", *RUN, ".")
         for crash in (False, False, False, False, False, True):
             self.interrupt(run, crash)
         self.assertEqual(final_hash(run), expected)
 
-        output_of(*PARLEY, "submit", ".", *RUN, "--set", "stop.rounds=1000000")
+        output_of(*PARLEY, "submit", *RUN, ".", "--set", "stop.rounds=1000000")
         check_site_cannot_operate(BIN, "coordinator:7070",
                                   HERE / "certificates/client-0/client-0.kit")
         output_of(*PARLEY, "stop", ".")

@@ -36,7 +36,7 @@ def make_images(binaries: pathlib.Path, folder: pathlib.Path) -> None:
                           stdout=subprocess.DEVNULL) as imported:
         with tarfile.open(fileobj=imported.stdin, mode="w|") as archive:
             archive.add(folder / "bundle", "opt/parley")
-    text, stages = re.subn(r"^FROM \S+ AS build\n(.+\n)+", f"FROM {IMAGE}-programs AS build\n",
+    text, stages = re.subn(r"^FROM .+ AS build\n(.+\n)+", f"FROM {IMAGE}-programs AS build\n",
                            (TOP / "docker/Dockerfile").read_text(), flags=re.M)
     assert stages == 1
     text = re.sub(r"^FROM \S+ AS tables\n(.+\n)+", "", text, flags=re.M)  # It downloads much.

@@ -71,14 +71,16 @@ class Reader(contextlib.ExitStack):
                                 PARLEY_HOME=str(folder / "analyst"))
         self._invitations: dict[str, str] = {}
         self._joining: list[Terminal] = []
+        self._members: dict[str, Terminal] = {}
         self._ports: dict[str, int] = {}
         self._servers: list[Terminal] = []
         self._clients: list[Terminal] = []
         (folder / "examples").symlink_to(TOP / "examples")
 
-    def follow(self, by: str | None = None) -> None:
-        """Saves the page's files, and runs the blocks that have this `by` mark."""
-        for block in self._page.blocks:
+    def follow(self, by: str | None = None, page: Page | None = None) -> None:
+        """Saves the page's files, and runs the blocks that have this `by` mark. A further `page`
+        finds the consortium of the first."""
+        for block in (page or self._page).blocks:
             if name := block.file_name():
                 (self._folder / name).write_text(self._localized(block.text))
             if block.language != "sh" or "skip" in block.marks or block.marks.get("by") != by:
@@ -136,6 +138,11 @@ class Reader(contextlib.ExitStack):
 
     def _join(self, command: str) -> None:
         """Pastes the invitation. The next command of another kind waits until it has joined."""
+        if running := self._members.get(command.split()[2]):  # The site is started anew.
+            running.process.terminate()
+            running.wait()
+            self._joining.append(self._start(f"exec {command}"))
+            return
         shortened, name = re.findall(r"(parley://(\w+)@…)", command)[0]
         if not self._invitations:
             self._serve_consortium("parley serve hub --address localhost:7070")
@@ -143,8 +150,9 @@ class Reader(contextlib.ExitStack):
             self._join("parley join parley://alice@…")
         if name not in self._invitations:
             self._invite(f"parley invite {name} --dir hub")
-        self._joining.append(
-            self._start(f"exec {command.replace(shortened, self._invitations[name])}"))
+        pasted = command.replace(shortened, self._invitations[name])
+        self._members[name] = self._start(f"exec {pasted}")
+        self._joining.append(self._members[name])
 
     def _finish(self, stop: bool) -> None:
         for terminal in self._clients + self._servers:

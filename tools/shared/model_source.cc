@@ -22,6 +22,7 @@
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
 #include "common/model/model.h"
+#include "common/model/moments.h"
 #include "common/report/description_file.h"
 #include "common/report/metrics_log.h"
 #include "common/setup/build.h"
@@ -105,6 +106,16 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
   return model;
 }
 
+// Only a client of one's own can use the moments that its run has stored.
+void DropMoments(SourcedModel& model) {
+  if (!model.model || model.model->model().has_custom()) return;
+  NamedParameters& all = model.parameters;
+  ParameterSpec weights = WithoutMoments(all.spec);
+  if (weights == all.spec) return;
+  all.values = WithoutMoments(all.spec, all.values);
+  all.spec = std::move(weights);
+}
+
 // Of another machine, or the best one: it comes as a file.
 absl::StatusOr<SourcedModel> ReadSent(RunFiles& files, bool best) {
   std::error_code error;
@@ -139,6 +150,7 @@ absl::StatusOr<SourcedModel> ReadSent(RunFiles& files, bool best) {
         "because the run did not choose a best round; omit --best");
   }
   model.best = model.best || best;
+  DropMoments(model);
   if (model.model && model.model->model().has_exported()) {
     const std::string exported = absl::StrCat(folder, "/", kExportedFile);
     PARLEY_RETURN_IF_ERROR(fetch(v1::RUN_FILE_EXPORTED, exported));
@@ -201,6 +213,7 @@ void CompleteFrom(const std::filesystem::path& folder, SourcedModel* model) {
     const auto run = LoadRunFile((folder / kRunFile).string());
     if (run.ok()) model->model = ModelPart(*run);
   }
+  DropMoments(*model);
   if (!model->model || !model->model->model().has_exported()) return;
   // A run has its own copy of an exported model, wherever that came from.
   // So has a personal model.

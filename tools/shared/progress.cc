@@ -19,6 +19,7 @@
 #include "common/config/goals.h"
 #include "common/measures/personal_measures.h"
 #include "common/report/loop_figures.h"
+#include "common/report/run_status.h"
 
 namespace parley {
 namespace {
@@ -126,6 +127,13 @@ std::string Truncate(const std::string& text, int width) {
   return text;
 }
 
+// Says so if the scores that follow are of an earlier round.
+std::string ScoredRound(const v1::RunStatus& status) {
+  const auto best = FindValue(status.measures(), kBestRound);
+  if (!best || *best == static_cast<double>(status.round())) return "";
+  return absl::StrFormat("best round %.0f:", *best);
+}
+
 // The live line with a bar of so many cells; 0: none.
 std::string Compose(const v1::RunStatus& status, int cells, bool with_phase) {
   std::vector<std::string> parts;
@@ -139,6 +147,8 @@ std::string Compose(const v1::RunStatus& status, int cells, bool with_phase) {
                     std::string(cells - full, '.'), "]");
   }
   parts.push_back(std::move(head));
+  if (std::string scored = ScoredRound(status); !scored.empty())
+    parts.push_back(std::move(scored));
   if (status.has_loss()) {
     parts.push_back("loss " + FormatLoss(status.loss(), MeasuresOf(status)));
   }
@@ -306,10 +316,10 @@ std::string FormatRoundLine(const v1::RunStatus& status) {
   std::string line =
       absl::StrCat("round ", CommittedRounds(status), "/", status.rounds());
   for (const std::string& part :
-       {Quality(status), PersonalQuality(status.measures()),
-        PrivacyLoss(status), Spread(status), Direction(status), Mixing(status),
-        KnownDevices(status), Traffic(status),
-        FormatSpan(absl::Seconds(status.seconds()))}) {
+       {ScoredRound(status), Quality(status),
+        PersonalQuality(status.measures()), PrivacyLoss(status), Spread(status),
+        Direction(status), Mixing(status), KnownDevices(status),
+        Traffic(status), FormatSpan(absl::Seconds(status.seconds()))}) {
     if (!part.empty()) absl::StrAppend(&line, "  ", part);
   }
   return line;

@@ -13,6 +13,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/map_lookup.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/goals.h"
@@ -20,7 +21,7 @@
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/files/private_file.h"
-#include "common/model/start_loss.h"
+#include "common/model/shared_loss.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
 #include "common/setup/load.h"
@@ -185,9 +186,8 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
           run.loss = quality.loss;
           run.accuracy = quality.accuracy;
           run.measures = quality.measures;
-        } else if (!HasEvaluation(config) &&
-                   report.metrics.contains(kStartLoss)) {
-          run.loss = report.metrics.at(kStartLoss);
+        } else if (NeedsFinalLoss(config) && run.held_out.empty()) {
+          run.loss = FindValue(report.metrics, kFinalLoss);
         }
         if (!report.held_out.empty()) run.held_out = report.held_out;
         // Of those the journal has no rounds.

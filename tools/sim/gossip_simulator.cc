@@ -14,9 +14,11 @@
 #include "absl/strings/str_cat.h"
 #include "client/gossip/ensemble.h"
 #include "client/gossip/peer_report.h"
+#include "client/sdk/final_loss.h"
 #include "client/session/private_peer.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
 #include "common/config/measured_rounds.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
@@ -215,6 +217,8 @@ class Recorder {
       last_->report.model_hash = model.Hash();
       if (models_.size() > 1) last_->report.metrics[kModels] = models_.size();
       Evaluate(model, /*on_held_out=*/!robust_, &*last_);
+      if (!robust_ && NeedsFinalLoss(options_.config))
+        Score(model, &last_->report);
       privacy_.Annotate(last_->report, /*is_last=*/true);
       Tell(last_->report);
     }
@@ -289,16 +293,34 @@ class Recorder {
     if (InFull()) report.edges = std::move(last->edges);
   }
 
-  void EvaluateHeldOut(int peer, const ParameterVector& model,
-                       OpenRound* round) {
-    if (!options_.config.evaluation().held_out()) return;
+  Trainer& TrainerOf(int peer) {
     std::unique_ptr<Trainer>& trainer = trainers_[peer];
     // The world has made the same before.
     if (trainer == nullptr) trainer = *make_trainer_(peer);
+    return *trainer;
+  }
+
+  void Score(const ParameterVector& model, RoundReport* report) {
+    PeerEvaluations evaluations;
+    for (int peer = 0; peer < std::ssize(names_); ++peer) {
+      if (IsFaulty(options_.config, peer)) continue;
+      TrainTask task;
+      task.round = report->round;
+      task.client = names_[peer];
+      const FinalLoss scored = ScoreTrainingRows(TrainerOf(peer), task, model);
+      evaluations.AddFinalLoss(scored.loss, scored.rows);
+    }
+    std::move(evaluations).WriteTo({}, report);
+  }
+
+  void EvaluateHeldOut(int peer, const ParameterVector& model,
+                       OpenRound* round) {
+    if (!options_.config.evaluation().held_out()) return;
     TrainTask task;
     task.client = names_[peer];
     if (options_.config.privacy().has_dp()) task.round = round->report.round;
-    const absl::StatusOr<TrainResult> result = trainer->Evaluate(task, model);
+    const absl::StatusOr<TrainResult> result =
+        TrainerOf(peer).Evaluate(task, model);
     if (!result.ok()) return;
     OpenRound::Found& found = round->evaluations[names_[peer]];
     found.held_out = {result->metrics.begin(), result->metrics.end()};

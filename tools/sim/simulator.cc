@@ -337,6 +337,7 @@ absl::Status AddClient(const SimulatorOptions& options,
           .client = member.name,
           .faults = options.faults ? options.faults(index) : nullptr});
   SessionDriverOptions session;
+  session.has_final_loss = true;
   session.incarnation = static_cast<uint64_t>(index) + 1;
   federation->meters.emplace_back();
   PARLEY_ASSIGN_OR_RETURN(

@@ -10,6 +10,7 @@
 #include "client/tasks/failure_marks.h"
 #include "common/config/workload.h"
 #include "common/features/pooled_answer.h"
+#include "common/model/shared_loss.h"
 
 namespace parley::session_internal {
 namespace {
@@ -91,10 +92,10 @@ void TaskRunner::StartJob(v1::Task task) {
                    : "the coordinator sends a model in a run with messages"));
   }
   if (needs_model) {
+    const bool is_for_trainers = is_message || task.kind() == v1::CATCH_UP ||
+                                 task.values().contains(kFinalLoss);
     if (!absl::c_linear_search(run_->client().kinds(),
-                               is_message || task.kind() == v1::CATCH_UP
-                                   ? v1::TRAIN
-                                   : task.kind())) {
+                               is_for_trainers ? v1::TRAIN : task.kind())) {
       return Fail(PublicFailure(absl::StrCat(
           "this client does not support the requested type of task (kind ",
           task.kind(), "); use the same Parley version as the coordinator")));

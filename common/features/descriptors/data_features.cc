@@ -31,8 +31,12 @@ std::string SurveyAnswer(const Request& request) {
 
 std::string ModelUpdate(const Request& request) {
   if (!request.trains) return "";
-  return absl::StrCat("The change to the model's parameters",
-                      UpdateDetails(request));
+  return absl::StrCat(
+      "The change to the model's parameters",
+      request.run.local().adam_w().share_moments()
+          ? " and to the averages of their gradients and squared gradients"
+          : "",
+      UpdateDetails(request));
 }
 
 std::string EvaluationResults(const Request& request) {

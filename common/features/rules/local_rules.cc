@@ -145,7 +145,9 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   if (local.has_lbfgs()) CheckLbfgs(config, complaints);
   CheckClassWeights(config, complaints);
   if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
-    complaints.MissingKind("local", *v1::LocalAlgorithm::descriptor());
+    complaints.Missing(
+        "local",
+        "a method, which is one of gd, sgd, lbfgs, exact_prox and newton");
   }
   if (local.has_exact_prox()) return CheckExactProx(config, complaints);
   if (!local.has_step_size()) {

@@ -4,6 +4,7 @@
 #include "absl/strings/string_view.h"
 #include "common/config/complaints.h"
 #include "common/config/run_queries.h"
+#include "common/config/training_defaults.h"
 #include "common/features/descriptors/aggregation_features.h"
 
 namespace parley {
@@ -74,6 +75,13 @@ void CheckStrategyRules(const v1::RunConfig& config, Complaints& complaints) {
                         "requires class_weight: BALANCED, and must not be true "
                         "with wire.overlap or in a gossip run without "
                         "weights: ROWS");
+  }
+  if (config.local().adam_w().share_moments() && !CanShareMoments(config)) {
+    complaints.Conflict(
+        "local.adam_w.share_moments",
+        "requires a plain mean of the models, and must not be true with "
+        "local.keep_optimizer_state, personal, loop, diagnostics, privacy.dp, "
+        "wire.compress or wire.overlap");
   }
   if (config.has_gossip()) return;  // It refuses every aggregation.
   const v1::Aggregation& aggregation = config.aggregation();

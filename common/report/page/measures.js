@@ -19,6 +19,7 @@ const MEASURES = {
 // The titles of the metrics that Parley's own trainers report. Others keep the names that users gave them.
 const METRIC_TITLES = {
   first_loss: "Loss on the first batch of local training",
+  final_loss: "Loss of the last model on the training rows",
   start_loss: "Loss on the training rows before local training",
   log_loss: "Logarithm of the loss before local training",
   effective_steps: "Effective number of local steps",

@@ -160,9 +160,9 @@ function lineSpecs(runs) {
   return filled;
 }
 
-// The classes' shares and the last round's start_loss make no curve.
+// The classes' shares and the losses of the first and the last model make no curve.
 function isReportedOnce(run, name) {
-  return /^(start_loss|class_share\.\d+)$/.test(name) &&
+  return /^(start_loss|final_loss|class_share\.\d+)$/.test(name) &&
     (own(run.metrics, name) ?? []).filter((value) => value !== null).length < 2;
 }
 

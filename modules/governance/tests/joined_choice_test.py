@@ -128,6 +128,7 @@ class JoinedChoiceTest(ConsortiumCase):
         score, low, high = map(float, re.search(r"accuracy (\S+) % \((\S+) to (\S+)\)",
                                                 result["text"]).groups())
         self.assertGreater(score - low, high - score + 3)
+        self.assertIn("without up to 5.0 % of the rows", result["text"])
 
     def test_the_totals_of_pinned_sites_decide_on_rare_values(self):
         self.write_rare_values([150, 90, 24], [4, 3, 2])
@@ -237,7 +238,7 @@ class JoinedChoiceTest(ConsortiumCase):
         self.begin(site_file, pins=True)
         result, _ = self.submit("--target y")
         self.assertEqual(result["model"], "linear")
-        self.assertEqual("95 % intervals" in result["text"], not site_file)
+        self.assertNotIn("95 % intervals", result["text"])
         return result["scores"]
 
     def test_copies_of_a_row_are_held_out_together(self):

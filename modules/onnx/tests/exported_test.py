@@ -57,6 +57,18 @@ class ExportedTest(unittest.TestCase):
         self.addCleanup(lambda: client.poll() is None and client.kill())
         return client
 
+    def test_exported_weights_of_a_run_with_moments_can_predict(self):
+        self.parley("run", "run.textproto", "--dir", "adam", "--set", "local.adam_w={}",
+                    "--set", "local.step_size.initial=0.01")
+        self.parley("model", "export", "adam", "mine.safetensors")
+        # The log follows the 200 rows and their header.
+        expected = self.parley("predict", "adam", "arrays:pictures").splitlines()[:201]
+        shutil.rmtree(self.folder / "adam")
+        (self.folder / "picture.onnx").unlink()
+        said = self.parley("predict", "mine.safetensors", "arrays:pictures")
+        self.assertEqual(said.splitlines()[:201], expected)
+        self.assertNotIn(b"parley.moments", (self.folder / "mine.safetensors").read_bytes())
+
     def same(self, one, other, file="model.safetensors"):
         self.assertEqual((self.folder / one / file).read_bytes(),
                          (self.folder / other / file).read_bytes())

@@ -130,6 +130,10 @@ std::string HeldOutScore::ToText(std::optional<double> independent) const {
     absl::StrAppendFormat(&text, ", log loss %.3f", numbers.at("loss"));
     if (const auto auc = FindValue(numbers, "auc"))
       absl::StrAppendFormat(&text, ", AUC %.3f", *auc);
+    if (lacking > 0) {
+      absl::StrAppendFormat(&text, ", without up to %.1f %% of the rows",
+                            100 * lacking);
+    }
     return text;
   }
   const double rmse = std::sqrt(2 * numbers.at("loss"));

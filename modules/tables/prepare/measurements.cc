@@ -53,7 +53,8 @@ Measurement Measurement::WithoutLog(bool log, const std::string& column) const {
   return {rows, std::exp(mean) - (log ? 1 : 0), std::exp(mean) * deviation};
 }
 
-Mismatch CompareMeasurements(const Measurement& own, const Measurement& usual) {
+Mismatch CompareMeasurements(const Measurement& own, const Measurement& usual,
+                             bool is_outcome) {
   if (AreCelsiusAndFahrenheit(own, usual) ||
       AreCelsiusAndFahrenheit(usual, own)) {
     return {Mismatch::kFahrenheit, true};
@@ -74,8 +75,17 @@ Mismatch CompareMeasurements(const Measurement& own, const Measurement& usual) {
     const bool is_apart = apart > (Times(factor) > 6 ? 0.5 : 1.5);
     const bool is_strong =
         (Times(factor) > 1.9 && reshaped < 1.4 && is_apart) ||
-        Times(factor) > 300;
+        Times(factor) > 300 ||
+        (is_outcome && apart > 1.3 &&
+         std::min(Times(factor), Times(spread)) > 4);
     return {Mismatch::kUnit, is_strong, factor};
+  }
+  // Other patients and another unit together change the shape too.
+  const double least = std::min(Times(factor), Times(spread));
+  const bool scales_both = factor > 0 && (factor > 1) == (spread > 1) &&
+                           HasClearMean(own) && HasClearMean(usual);
+  if (scales_both && least > (apart > 1.3 ? 4 : 100)) {
+    return {Mismatch::kUnit, least > 100 || is_outcome, spread};
   }
   // In a column that is centred near 0, only the deviations show the unit.
   if (Times(spread) > 30) return {Mismatch::kUnit, false, spread};

@@ -42,7 +42,9 @@ struct Mismatch {
   double factor = 1;       // For kUnit, what converts to the usual unit.
 };
 
-Mismatch CompareMeasurements(const Measurement& own, const Measurement& usual);
+// Another unit in an outcome ruins the whole model, so less evidence is enough.
+Mismatch CompareMeasurements(const Measurement& own, const Measurement& usual,
+                             bool is_outcome = false);
 
 }  // namespace parley
 

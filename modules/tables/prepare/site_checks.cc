@@ -245,7 +245,7 @@ bool IsConfirmed(const std::vector<std::string>& confirmed,
 
 Warnings CheckSites(const v1::PreparedColumn& as,
                     const std::vector<ClientColumn>& sites,
-                    const ColumnOrigins& origins) {
+                    const ColumnOrigins& origins, bool is_outcome) {
   std::vector<ClientColumn> listed = sites;
   // Numbers are compared like words only if they are a pair of codes.
   std::erase_if(listed, [&as](const ClientColumn& site) {
@@ -261,7 +261,8 @@ Warnings CheckSites(const v1::PreparedColumn& as,
       warnings.push_back(CheckSpellings(site, usual, as.text(), origins));
     }
   } else {
-    for (Warning& found : CheckSiteNumbers(sites, as.number().log(), origins)) {
+    for (Warning& found :
+         CheckSiteNumbers(sites, as.number().log(), origins, is_outcome)) {
       warnings.push_back(std::move(found));
     }
   }

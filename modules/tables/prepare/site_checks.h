@@ -25,12 +25,13 @@ inline constexpr char kSitesDisagree[] = "sites_disagree";
 // `sites` matters only for ties. A single site is checked by itself.
 Warnings CheckSites(const v1::PreparedColumn& as,
                     const std::vector<ClientColumn>& sites,
-                    const ColumnOrigins& origins = ColumnOrigins());
+                    const ColumnOrigins& origins = ColumnOrigins(),
+                    bool is_outcome = false);
 
 // The part of CheckSites for measurements. With `log`, the summaries are those
 // of ln(1 + x).
 Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
-                          const ColumnOrigins& origins);
+                          const ColumnOrigins& origins, bool is_outcome);
 
 // Returns how much larger a measurement is at `site` than at `other`, or 1 if
 // its size and its deviation disagree. Returns nothing for other columns.

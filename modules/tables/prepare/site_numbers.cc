@@ -85,12 +85,16 @@ Warning CheckConstant(const SiteNumbers& own, const SiteNumbers& usual,
 }
 
 Warning CheckUnit(const SiteNumbers& site, const SiteNumbers& other, bool log,
-                  const ColumnOrigins& origins) {
-  if (!site.IsMeasurement()) return {};
+                  const ColumnOrigins& origins, bool is_outcome) {
   const std::string& name = site.site.summary->name();
   const Measurement own = site.WithoutLog(log, name);
   const Measurement usual = other.WithoutLog(log, name);
-  const Mismatch found = CompareMeasurements(own, usual);
+  const Mismatch found = CompareMeasurements(own, usual, is_outcome);
+  // A few values may be codes or doses, unless all are many times the others'.
+  constexpr double kClearFactor = 6;
+  const bool is_clear = found.kind == Mismatch::kUnit && found.is_strong &&
+                        std::max(found.factor, 1 / found.factor) > kClearFactor;
+  if (!site.IsMeasurement() && !is_clear) return {};
   // A few extreme values distort the deviation, and have their own warning.
   if (found.kind == Mismatch::kNone ||
       (site.HasExtremeValues() && !found.is_strong)) {
@@ -104,6 +108,27 @@ Warning CheckUnit(const SiteNumbers& site, const SiteNumbers& other, bool log,
           usual.deviation, Printable(other.site.client),
           found.Advice(name, origins, /*tells_factor=*/true)),
       found.is_strong);
+}
+
+// Returns the site with measurements that is nearest to the median of the
+// means, or null. Of two in the middle, it is the larger, or else the first.
+// Sites with few values count for the median, or the odd site could be chosen.
+const SiteNumbers* FindUsualSite(const std::vector<SiteNumbers>& all) {
+  std::vector<double> means;
+  std::vector<const SiteNumbers*> measured;
+  for (const SiteNumbers& site : all) {
+    if (site.HasExtremeValues() || !std::isfinite(site.mean)) continue;
+    means.push_back(site.mean);
+    if (site.IsMeasurement()) measured.push_back(&site);
+  }
+  if (measured.empty()) return nullptr;
+  std::ranges::sort(means);
+  const double low = means[(means.size() - 1) / 2];
+  const double high = means[means.size() / 2];
+  return *std::ranges::min_element(measured, {}, [&](const SiteNumbers* site) {
+    return std::pair(std::max({0.0, low - site->mean, site->mean - high}),
+                     -site->rows);
+  });
 }
 
 }  // namespace
@@ -152,7 +177,7 @@ Warnings CheckSiteEvents(const std::vector<ClientColumn>& sites) {
 }
 
 Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
-                          const ColumnOrigins& origins) {
+                          const ColumnOrigins& origins, bool is_outcome) {
   Warnings warnings;
   std::vector<SiteNumbers> all;
   for (const ClientColumn& site : sites) {
@@ -168,23 +193,11 @@ Warnings CheckSiteNumbers(const std::vector<ClientColumn>& sites, bool log,
             ColumnAtSite(site), all.back().low, all.back().high,
             origins.Advise(site.summary->name(), "replace", {"CODE=NA"}))));
   }
-  // The sites are compared with the one that has the median mean; of two in the
-  // middle, with the larger one, or else the first.
-  std::vector<const SiteNumbers*> measured;
-  for (const SiteNumbers& numbers : all) {
-    if (numbers.IsMeasurement() && !numbers.HasExtremeValues() &&
-        std::isfinite(numbers.mean)) {
-      measured.push_back(&numbers);
-    }
-  }
-  if (measured.empty()) return warnings;
-  std::ranges::stable_sort(measured, {}, &SiteNumbers::mean);
-  const auto [first, second] = std::minmax(measured[(measured.size() - 1) / 2],
-                                           measured[measured.size() / 2]);
-  const SiteNumbers& usual = second->rows > first->rows ? *second : *first;
+  const SiteNumbers* const usual = FindUsualSite(all);
+  if (usual == nullptr) return warnings;
   for (const SiteNumbers& own : all) {
-    warnings.push_back(CheckConstant(own, usual, log, origins));
-    warnings.push_back(CheckUnit(own, usual, log, origins));
+    warnings.push_back(CheckConstant(own, *usual, log, origins));
+    warnings.push_back(CheckUnit(own, *usual, log, origins, is_outcome));
   }
   std::erase_if(warnings, [](const Warning& w) { return w.text.empty(); });
   return warnings;

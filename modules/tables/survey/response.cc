@@ -70,7 +70,8 @@ Warnings CheckResponses(const std::vector<ClientSummary>& sites,
     const bool labels =
         name.empty() && TargetKindOf(model) != TargetKind::kReal;
     for (Warning& warning : labels ? CheckVocabularies(column, origins)
-                                   : CheckSites({}, column, origins)) {
+                                   : CheckSites({}, column, origins,
+                                                /*is_outcome=*/name.empty())) {
       warnings.push_back(std::move(warning));
     }
   }

@@ -12,6 +12,7 @@
 #include "common/setup/sources.h"
 #include "common/wire/checksum.h"
 #include "common/wire/warnings.h"
+#include "modules/tables/csv/person_columns.h"
 #include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/sources/column_types.h"
 #include "modules/tables/survey/bad_values.h"
@@ -86,9 +87,15 @@ Warnings TableWarnings(CsvOptions csv, const v1::RunConfig& config,
                                      " is a copy of this site's file, and is "
                                      "left out so that no row counts twice"));
   }
+  // A choice holds out such rows together, so its scores rest on fewer persons.
+  if (config.has_choice() && !config.has_describe() && person == names.end() &&
+      read.ok()) {
+    const PersonColumn found = FindPersonColumn(csv, *read);
+    repeats = found.index || found.has_copies;
+  }
   if (repeats && config.local().newton().cluster().empty()) {
     warnings.push_back(PublicWarning(
-        kRepeatedPersons, *person,
+        kRepeatedPersons, person == names.end() ? "" : *person,
         config.has_choice()
             ? "the table has several rows for one person, which are held out "
               "together"

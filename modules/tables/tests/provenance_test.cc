@@ -208,6 +208,24 @@ TEST_F(ProvenanceTest, ComparesTimesAndExposures) {
   }
 }
 
+TEST_F(ProvenanceTest, BlamesTheOddSiteEvenIfOneHasOnlyAFewValues) {
+  // The last site has three values, with the others' mean and deviation.
+  for (const auto& [first, last] : {std::pair(0.1, 1.0), {1.0, 12.0}}) {
+    sites_.clear();
+    for (const double unit : {first, 1.0}) {
+      AddRows("x,y", [unit](int i) {
+        return absl::StrCat((20 + i * 7 % 50) * unit, ",", i % 2);
+      });
+    }
+    AddRows("x,y", [unit = last](int i) {
+      return absl::StrCat((27 + i % 3 * 18) * unit, ",", i % 2);
+    });
+    EXPECT_THAT(WarningsOfRun(kLogistic),
+                ElementsAre(HasSubstr(last == 1 ? "x at site0 has the"
+                                                : "x at site2 has the")));
+  }
+}
+
 TEST_F(ProvenanceTest, SendsNoStatisticsOfAHiddenColumn) {
   for (int site = 0; site < 3; ++site) {
     AddRows(

@@ -144,12 +144,8 @@ absl::Status RunQueue::Restore() {
       const RunPtr run =
           HostedRun::Queued(std::move(config), FolderOf(name),
                             /*resume=*/true, folder_->SubmitterOf(name));
-      // A gossip run has the request in its journal, and would take a second
-      // one for the order to end without an average.
-      if (!run->config.has_gossip()) {
-        run->stop_reason =
-            ReadWhole(absl::StrCat(run->folder, "/", kStopFile)).value_or("");
-      }
+      run->stop_reason =
+          ReadWhole(absl::StrCat(run->folder, "/", kStopFile)).value_or("");
       runs_->Add(run);
     }
   }

@@ -83,7 +83,9 @@ absl::Status RunSupervisor::Launch(const RunPtr& run,
 }
 
 absl::StatusOr<std::string> RunSupervisor::Stop(const std::string& name,
-                                                const std::string& reason) {
+                                                const std::string& given) {
+  // An empty reason would count as no stop.
+  const std::string reason = given.empty() ? "stopped" : given;
   RunPtr run;
   bool must_note = false;
   {
@@ -93,11 +95,9 @@ absl::StatusOr<std::string> RunSupervisor::Stop(const std::string& name,
                 run->stage != RunStage::kEnded;
   }
   // A queue that is restarted before the run has ended would resume it.
-  if (must_note) {
-    const absl::Status noted =
-        ReplaceFile(absl::StrCat(run->folder, "/", kStopFile), reason);
-    if (!noted.ok()) LogWarning(noted.message());
-  }
+  const absl::Status noted =
+      must_note ? ReplaceFile(absl::StrCat(run->folder, "/", kStopFile), reason)
+                : absl::OkStatus();
   MutexLock lock(*mu_);
   switch (run->stage) {
     case RunStage::kQueued:
@@ -119,7 +119,12 @@ absl::StatusOr<std::string> RunSupervisor::Stop(const std::string& name,
       if (!options_->has_queue()) run->driver->Stop(reason);
       break;
   }
-  return run->name;
+  if (noted.ok()) return run->name;
+  return absl::FailedPreconditionError(absl::StrCat(
+      "run ", run->name,
+      " is stopping, but a coordinator that is restarted before it has ended "
+      "would resume it: ",
+      noted.message()));
 }
 
 void RunSupervisor::Suspend(const std::string& reason) {

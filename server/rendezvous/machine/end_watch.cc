@@ -10,6 +10,7 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/run_gossip.h"
 #include "server/rendezvous/gossip_end.h"
+#include "server/rendezvous/resume_planner.h"
 
 namespace parley::rendezvous_parts {
 
@@ -21,7 +22,7 @@ void EndWatch::EndIfDone(int64_t judged) {
   // Peers of ad_psgd that end early do so after different steps.
   const int64_t last = state_.peers.last_round() > 0 && state_.has_pairs()
                            ? judged
-                           : state_.LastRound();
+                           : state_.CompletedRound();
   if (!end || state_.HasTimedPause()) {
     // A peer that cannot finish must not keep the result from the analyst.
     const auto holders =
@@ -67,21 +68,30 @@ void EndWatch::EndIfDiverged() {
       absl::c_count_if(state_.peers.entries(), [this](const PeerEntry& entry) {
         return entry.has_model() && !state_.diverged.contains(entry.name);
       });
-  const v1::PeerSettings unless_stopped =
-      PeerSettingsOf(state_.config(), data.partition().parts());
-  if (usable >= unless_stopped.minimum_peers()) return;
+  if (usable >= state_.MinimumToTrain()) return;
   state_.end = {v1::FAILED,
                 absl::StrCat("too few peers remain: ", SayLost(state_.peers))};
+}
+
+// After a crash during a stop, the peers resume from their checkpoints and
+// complete it. Some of them may have saved the average already.
+bool EndWatch::MayCompleteStop() const {
+  const absl::Time since = state_.now() - ReturnTime(state_.config());
+  return absl::c_any_of(state_.peers.entries(), [since](const PeerEntry& peer) {
+    return peer.keeps_checkpoints() && peer.process != PeerEntry::kLeft &&
+           peer.lost_at > since;
+  });
 }
 
 // Peers that were replaced get some time to take their names back, and those
 // that are joining to report a round. Without the model they cannot do that,
 // and while the run is paused they may never end by themselves.
-void EndWatch::EndIfModelIsGone() {
+void EndWatch::EndIfModelIsGone(bool resumes_soon) {
   if (state_.peers.begun() && state_.peers.notes().stopped() &&
       state_.peers.done() == 0 && !state_.peers.AnyHasModel()) {
-    state_.end = {v1::STOPPED, state_.peers.notes().end_reason() +
-                                   "; no average of the peers has arrived"};
+    if (resumes_soon || MayCompleteStop()) return;
+    state_.end = {v1::STOPPED,
+                  state_.peers.notes().end_reason() + kNoAverageNote};
     return;
   }
   const bool on_disk =

@@ -17,10 +17,14 @@ class EndWatch {
 
   // Also fetches the result. `judged` is the latest round that was judged.
   void EndIfDone(int64_t judged);
-  void EndIfModelIsGone();
+  // `resumes_soon` says that peers have returned with their checkpoints, and
+  // only wait a while for the others.
+  void EndIfModelIsGone(bool resumes_soon);
   void EndIfDiverged();
 
  private:
+  bool MayCompleteStop() const;
+
   RunState& state_;
   ResultCollector& result_;
   absl::Time model_gone_at_ = absl::InfiniteFuture();

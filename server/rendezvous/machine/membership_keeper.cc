@@ -7,6 +7,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 #include "common/report/divergence_watch.h"
 #include "server/rendezvous/gossip_end.h"
 #include "server/rendezvous/peer_evaluations.h"
@@ -42,6 +43,37 @@ std::optional<std::string> FindDivergence(const v1::RunConfig& config,
   return watch.HasDiverged() ? watch.Verdict() : std::nullopt;
 }
 
+int64_t CountConnected(const PeerTable& peers) {
+  return absl::c_count_if(peers.entries(), [](const PeerEntry& entry) {
+    return entry.connected && !entry.lost;
+  });
+}
+
+// Names the peers that have not returned. Those that have count as lost too
+// until the run resumes, but nobody awaits them. `can_resume` says whether the
+// returned ones' checkpoints would do.
+std::string SayAwaited(const PeerTable& peers, int minimum, bool can_resume) {
+  std::string absent;
+  const auto add = [&](const std::string& name, const std::string& reason) {
+    if (peers.Waits(name)) return;
+    absl::StrAppend(&absent, absent.empty() ? ": " : "; ", name, " ", reason);
+  };
+  for (const PeerEntry& entry : peers.entries()) {
+    if (entry.lost || !entry.connected)
+      add(entry.name, entry.lost ? entry.reason : "has not reconnected");
+  }
+  for (const auto& [name, reason] : peers.gone()) add(name, reason);
+  const int64_t present = CountConnected(peers) + std::ssize(peers.waiting());
+  if (can_resume && present >= minimum && !absent.empty()) {
+    return absl::StrCat(
+        "enough peers have returned; waiting briefly for the others",
+        Printable(absent));
+  }
+  return absl::StrCat("waiting for peers to return with their checkpoints (",
+                      present, " present, at least ", minimum, " needed)",
+                      Printable(absent));
+}
+
 }  // namespace
 
 void MembershipKeeper::BeginIfReady() {
@@ -68,6 +100,7 @@ void MembershipKeeper::BeginIfReady() {
 void MembershipKeeper::Reconcile() {
   ResumeIfDue();
   if (state_.end) return;
+  HastenStop();
   UpdatePause();
   ChangeEpochIfDue();
   UpdatePause();
@@ -100,10 +133,10 @@ bool MembershipKeeper::GoBack() {
 }
 
 void MembershipKeeper::ResumeIfDue() {
-  // If no peer is left to complete that stop, the run is meant to continue.
-  if (inherited_stop_ && state_.peers.done() == 0 &&
-      !state_.peers.AnyHasModel()) {
-    inherited_stop_ = false;
+  // The previous coordinator died during a stop, and the user has resumed the
+  // run. If no peer is left to complete that stop, it is meant to continue.
+  if (state_.peers.notes().stopped() && !state_.asked_to_stop &&
+      state_.peers.done() == 0 && !state_.peers.AnyHasModel()) {
     state_.EndAfter(0);
   }
   std::optional<ResumePlanner::Plan> plan =
@@ -117,6 +150,9 @@ void MembershipKeeper::Resume(ResumePlanner::Plan plan) {
   // The run may reach its target in another round this time.
   if (!peers.notes().stopped() && round < peers.last_round())
     state_.EndAfter(0);
+  // A stop's round follows from the reports, and checkpoints can be later.
+  if (peers.notes().stopped() && round > peers.last_round())
+    state_.EndAfter(round, peers.notes().end_reason(), /*stopped=*/true);
   // The reports of the last moments before a crash are routinely lost.
   const int64_t reported = state_.LatestRound();
   constexpr int64_t kFewRounds = 20;
@@ -133,10 +169,15 @@ void MembershipKeeper::Resume(ResumePlanner::Plan plan) {
       return;
     }
   }
-  // The last round is written together with the final average.
-  const int64_t kept = std::min(round, state_.LastRound() - 1);
+  // The last round is written together with the final average. If a stop has
+  // done so, only that report says which peers the round lacked.
+  const bool keeps_last = (peers.notes().stopped() || !peers.gone().empty()) &&
+                          state_.ledger.told() >= round;
+  const int64_t kept =
+      keeps_last ? round : std::min(round, state_.LastRound() - 1);
   state_.ledger.EndAfter(kept + 1);
   recorder_.WriteIncompleteRounds();
+  state_.ledger.EndAfter(state_.LastRound());
   state_.out.Add(effect::RollBack{kept});
   recorder_.Restart(kept);
   peers.Resume(std::move(plan.members), plan.cut, plan.exact);
@@ -162,6 +203,19 @@ void MembershipKeeper::Resume(ResumePlanner::Plan plan) {
   }
 }
 
+// A run that is being stopped never pauses, so its last rounds would move the
+// model away from the peers that it needs and has lost.
+void MembershipKeeper::HastenStop() {
+  const PeerTable& peers = state_.peers;
+  if (!peers.notes().stopped() || peers.done() > 0 ||
+      peers.peers() - peers.lost() >= state_.MinimumToTrain()) {
+    return;
+  }
+  const int64_t latest = std::max<int64_t>(state_.LatestRound(), 1);
+  if (latest < peers.last_round())
+    recorder_.Shorten(latest, peers.notes().end_reason(), /*stopped=*/true);
+}
+
 // Returns an empty string if the peers may train.
 std::string MembershipKeeper::WhyPaused() {
   state_.pause_ends = absl::InfiniteFuture();
@@ -175,23 +229,35 @@ std::string MembershipKeeper::WhyPaused() {
   const int minimum = ending ? 0 : state_.Settings().minimum_peers();
   const int staying = state_.peers.peers() - state_.peers.lost();
   const int present = staying + static_cast<int>(state_.peers.waiting().size());
+  awaited_ = std::max(minimum - present, 0);
+  if (!ending && !state_.peers.AnyHasModel()) {
+    awaited_ = std::max(awaited_, 1);
+    if (!planner_.obstacle().empty()) return planner_.obstacle();
+    return SayAwaited(state_.peers, minimum, resumes_soon());
+  }
   std::string lost = SayLost(state_.peers);
   for (const PeerEntry& entry : state_.peers.entries()) {
     if (!entry.lost && !entry.connected)
       absl::StrAppend(&lost, "; ", entry.name, " has not reconnected");
   }
-  awaited_ = std::max(minimum - present, 0);
-  if (!ending && !state_.peers.AnyHasModel()) {
-    awaited_ = std::max(awaited_, 1);
-    if (!planner_.obstacle().empty()) return planner_.obstacle();
-    return absl::StrCat("waiting for peers to return with their checkpoints (",
-                        present, " present, at least ", minimum,
-                        " needed): ", lost);
-  }
   if (const absl::Time until = ReturnDeadline(); state_.now() < until) {
     state_.pause_ends = until;
   }
   if (staying < minimum) {
+    const auto is_present = [this](const PeerEntry& entry) {
+      return entry.lost ? state_.peers.Waits(entry.name) : entry.connected;
+    };
+    if (present >= minimum &&
+        absl::c_all_of(state_.peers.entries(), is_present)) {
+      return "paused while the peers that have returned are taken back";
+    }
+    // After a resume, those that are staying have merely not been lost yet.
+    const std::vector<PeerEntry>& returned = state_.peers.waiting();
+    if (!returned.empty() && CountConnected(state_.peers) == 0) {
+      return SayAwaited(
+          state_.peers, minimum,
+          absl::c_all_of(returned, std::mem_fn(&PeerEntry::has_checkpoints)));
+    }
     return absl::StrCat(
         "paused, because only ", staying, " of the ", minimum,
         " peers that the run needs remain (cohort.min_to_continue): ", lost);
@@ -258,6 +324,10 @@ bool MembershipKeeper::RoundsAreOver() const {
 
 void MembershipKeeper::ChangeEpochIfDue() {
   if (state_.HasTimedPause()) return;
+  // After a crash during a stop, the peers that have returned must not be
+  // dropped in favour of those that may be dead.
+  if (state_.peers.notes().stopped() && CountConnected(state_.peers) == 0)
+    return;
   // Under ad_psgd, peers that are told to end do so at once.
   const bool over =
       RoundsAreOver() || (state_.has_pairs() && state_.peers.last_round() > 0);
@@ -280,7 +350,9 @@ void MembershipKeeper::ChangeEpochIfDue() {
     recorder_.NoteContraction(next->first_round);
     state_.out.Say(absl::StrCat(
         "peers joined or left; using peer list version ", state_.peers.epoch(),
-        " from round ", next->first_round, ": ", state_.peers.peers(), " peer",
+        over ? " for the final average"
+             : absl::StrCat(" from round ", next->first_round),
+        ": ", state_.peers.peers(), " peer",
         state_.peers.peers() == 1 ? "" : "s", "; ", next->what));
     state_.pause.clear();
   }

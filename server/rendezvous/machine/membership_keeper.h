@@ -32,6 +32,11 @@ class MembershipKeeper {
 
   // Returns whether the run is about to repeat rounds, and so must not end.
   bool will_repeat() const { return planner_.will_repeat(); }
+  // Returns whether enough peers have returned, and the run will resume even if
+  // the others do not.
+  bool resumes_soon() const {
+    return planner_.wake_at() != absl::InfiniteFuture();
+  }
   // Returns the number of peers whose return would end the pause.
   int awaited() const { return awaited_; }
   // Returns whether a paused run needs peers that have declined it or have been
@@ -42,6 +47,7 @@ class MembershipKeeper {
  private:
   void ResumeIfDue();
   void Resume(ResumePlanner::Plan plan);
+  void HastenStop();
   void UpdatePause();
   std::string WhyPaused();
   absl::Time ReturnDeadline() const;
@@ -54,11 +60,6 @@ class MembershipKeeper {
   EpochKeeper epochs_{state_.config(), &state_.peers};
   ResumePlanner planner_{&state_.config(), &state_.peers};
   int awaited_ = 0;
-  // The previous coordinator died while the run was being stopped, and the user
-  // has asked to resume. A queue, which outlives its runs, resumes them
-  // unasked.
-  bool inherited_stop_ =
-      state_.peers.notes().stopped() && state_.options.awaits_downloads;
   std::string stays_;  // Why the members stay as they are, as was logged last.
 };
 

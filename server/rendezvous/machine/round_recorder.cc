@@ -12,6 +12,7 @@
 #include "common/features/run_gossip.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/gossip_watch.h"
+#include "common/report/run_warnings.h"
 #include "common/topology/topology.h"
 #include "common/wire/failure.h"
 #include "server/rendezvous/gossip_end.h"
@@ -119,6 +120,7 @@ void RoundRecorder::WriteIncompleteRounds() {
 
 void RoundRecorder::WriteLastRound() {
   if (!state_.peers.begun()) return;
+  state_.ledger.EndAfter(state_.CompletedRound());
   WriteIncompleteRounds();
   // Without any peer's result, the run has not reached its last round.
   if (state_.peers.done() == 0) return;
@@ -182,7 +184,7 @@ void RoundRecorder::Annotate(RoundReport& report) {
   }
   for (const std::string& name : report.asked) {
     if (absl::c_linear_search(report.counted, name)) continue;
-    std::string reason = "sent no report for this round";
+    std::string reason = kSentNoReport;
     if (const int index = state_.peers.IndexOf(name); index >= 0) {
       if (state_.peers.entries()[index].lost)
         reason = state_.peers.entries()[index].reason;
@@ -226,7 +228,18 @@ void RoundRecorder::Judge(const RoundReport& report) {
   if (report.round <= judged_) return;
   judged_ = report.round;
   const std::string reached = judge_.Add(report);
-  if (reached.empty() || state_.end || state_.peers.last_round() > 0) return;
+  if (reached.empty() || state_.end) return;
+  const PeerTable& peers = state_.peers;
+  // A run that gets to its own end during a stop finishes there. Otherwise it
+  // would train on, and end with another model once it is resumed.
+  const bool ends_here =
+      state_.ledger.AllAwaitVerdict() || report.round == peers.last_round();
+  if (peers.notes().stopped() && ends_here && !state_.has_pairs() &&
+      report.round <= peers.last_round() && peers.lost() == 0 &&
+      peers.peers() >= state_.MinimumToTrain()) {
+    return Shorten(report.round, reached, /*stopped=*/false);
+  }
+  if (peers.last_round() > 0) return;
   const int64_t last =
       state_.ledger.AllAwaitVerdict() ? report.round : SoonestLastRound();
   if (last < state_.rounds) Shorten(last, reached, /*stopped=*/false);
@@ -241,11 +254,16 @@ void RoundRecorder::SendVerdicts() {
     return;
   }
   for (PeerEntry& entry : entries) {
-    if (entry.lost || !entry.awaits_verdict || *entry.awaits_verdict > judged_)
-      continue;
+    if (entry.lost || !entry.awaits_verdict) continue;
+    const int64_t round = *entry.awaits_verdict;
+    // A stop can reach a peer in a later round than the last, which is never
+    // judged.
+    const bool is_late =
+        state_.peers.notes().stopped() && round > state_.LastRound();
+    if (round > judged_ && !is_late) continue;
     entry.awaits_verdict.reset();
     v1::ServerMessage message;
-    message.mutable_peer_verdict()->set_round(judged_);
+    message.mutable_peer_verdict()->set_round(std::max(round, judged_));
     message.mutable_peer_verdict()->set_best_round(judge_.best_round());
     const Client& client = *state_.registry.Find(entry.name);
     state_.reception.PayForTask(client.session);

@@ -69,9 +69,22 @@ v1::PeerSettings RunState::Settings() const {
   return settings;
 }
 
+int RunState::MinimumToTrain() const {
+  return MinimumPeers(config(), config().data().partition().parts());
+}
+
 // Peers that exchange in pairs end early after different steps.
 int64_t RunState::LastRound() const {
   return peers.last_round() > 0 && !has_pairs() ? peers.last_round() : rounds;
+}
+
+int64_t RunState::CompletedRound() const {
+  if (has_pairs() || peers.done() == 0) return LastRound();
+  int64_t completed = rounds;
+  for (const PeerEntry& entry : peers.entries()) {
+    if (entry.done) completed = std::min(completed, entry.done->last_round());
+  }
+  return std::max(completed, LastRound());
 }
 
 int64_t RunState::LatestRound() const {

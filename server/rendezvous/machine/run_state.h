@@ -29,7 +29,12 @@ struct RunState {
   // Returns whether the peers exchange in pairs, and so share no rounds.
   bool has_pairs() const { return config().gossip().has_ad_psgd(); }
   v1::PeerSettings Settings() const;
+  // Returns the minimum of Settings as it is without a stop.
+  int MinimumToTrain() const;
   int64_t LastRound() const;
+  // Returns the last round that all finished peers have completed. A stop can
+  // reach them after they have begun a round beyond LastRound.
+  int64_t CompletedRound() const;
   // Returns the median of the rounds that the present peers have reported, so
   // that neither a late report nor an exaggerated one moves anybody.
   int64_t LatestRound() const;
@@ -56,6 +61,9 @@ struct RunState {
   std::string pause;  // Why the peers must not train, or empty if they may.
   absl::Time pause_ends = absl::InfiniteFuture();
   std::set<std::string> diverged;  // The peers that have left for that reason.
+  // Whether this coordinator has been asked to stop the run. The journal may
+  // also hold a stop that the previous one did not complete.
+  bool asked_to_stop = false;
   std::optional<RunEnd> end;
 };
 

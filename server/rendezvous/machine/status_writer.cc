@@ -86,7 +86,7 @@ v1::RunStatus StatusWriter::Status() const {
       if (client.state() != "lost") client.set_state("paused");
     }
   } else if (state_.peers.notes().stopped()) {
-    status.set_detail("stopping: the peers are computing their average");
+    status.set_detail("stopping: waiting for the peers' average");
   }
   if (!holds_.empty()) {
     status.set_detail(misfits.Explain(status.detail()));

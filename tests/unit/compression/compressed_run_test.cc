@@ -314,6 +314,7 @@ TEST(CompressedRun, SendsAChainOrTheWholeModelToClientsThatMissedRounds) {
   int too_old = 0;
   for (const RoundReport& round : seen.rounds) {
     EXPECT_TRUE(round.refused.empty());
+    if (round.round == 50) break;  // Its client also scores the final model.
     const int64_t last =
         std::exchange(last_round[round.counted.at(0)], round.round);
     const auto missed = static_cast<double>(round.round - last);
@@ -399,10 +400,10 @@ TEST(CompressedRun, ReplaysBitForBitWithOtherSettings) {
 
 TEST(CompressedRun, CompressesTheDownloadsOfASecureSum) {
   SimulatorOptions options =
-      OptionsOf(kSoftmaxRun, {"wire.compress.direction=DOWN", "stop.rounds=3",
+      OptionsOf(kSoftmaxRun, {"wire.compress.direction=DOWN", "stop.rounds=4",
                               "privacy.secure_sum={}"});
   const Observed seen = Observe(options);
-  ASSERT_EQ(seen.rounds.size(), 3);
+  ASSERT_EQ(seen.rounds.size(), 4);
   EXPECT_EQ(seen.rounds[2].counted.size(), 6);
   EXPECT_LT(seen.rounds[2].bytes_down, 6 * 4040 / 10);
   EXPECT_GE(seen.rounds[2].bytes_up, 6 * 4040);

@@ -230,7 +230,7 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       // Every client of this protocol applies these.
       "equal_steps", "gossip.weights", "gossip.send_result",
       "gossip.leave_out_outliers", "gossip.gradient_tracking.order",
-      "local.pooled_classes"};
+      "local.pooled_classes", "local.adam_w.share_moments"};
   const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);

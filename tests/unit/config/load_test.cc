@@ -197,8 +197,8 @@ TEST(LoadTest, MissingFieldsHaveTheLineOfTheMessageAroundThem) {
             "embedding_mlp, trees, exported, custom");
   EXPECT_EQ(
       ErrorsWith("sgd {} ", ""),
-      "x.textproto:6: local is missing: must have one of gd, sgd, exact_prox, "
-      "newton");
+      "x.textproto:6: local is missing: a method, which is one of gd, sgd, "
+      "lbfgs, exact_prox and newton");
   EXPECT_EQ(ErrorsWith("mixture { rows: 100 features: 5 }", "libsvm {}"),
             "x.textproto:3: data.train.libsvm.path is missing or empty");
   EXPECT_EQ(

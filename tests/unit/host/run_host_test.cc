@@ -502,7 +502,8 @@ TEST_F(RunHostTest, AFullDiskFailsNoRunOfTheQueue) {
   Await("one-1", v1::WAITING);
   disk.SetRoom(0);
   // Its place is the next one's, which cannot begin.
-  *host_->Stop("three-1", "not wanted");
+  EXPECT_THAT(host_->Stop("three-1", "not wanted").status(),
+              StatusIs(absl::StatusCode::kFailedPrecondition, "is stopping"));
   const auto client = Train("a");
   const std::string waits =
       "waiting for disk space in " + (folder_ / "one-1").string();
@@ -552,7 +553,7 @@ TEST_F(RunHostTest, ARunThatCannotSayThatItFailedStaysInTheQueue) {
   SubmitOk("two", 1);
   Await("one-1", v1::WAITING);
   disk.Fail("one-1", EIO);
-  *host_->Stop("one-1", "enough");
+  EXPECT_FALSE(host_->Stop("one-1", "enough").ok());
   EXPECT_THAT(Await("one-1", v1::FAILED).detail(), HasSubstr("one-1"));
   const auto client = Train("a");
   Await("two-1", v1::FINISHED);

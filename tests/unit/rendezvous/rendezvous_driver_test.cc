@@ -11,8 +11,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
+#include "common/files/safetensors.h"
 #include "common/setup/load.h"
 #include "common/wire/protocol.h"
+#include "server/host/final_model_gate.h"
 #include "server/store/recorded_run.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/support/status_matchers.h"
@@ -137,11 +139,29 @@ TEST_F(RendezvousDriverTest, ARunEndsAsItsFilesSay) {
   driver_->Stop("enough");  // The first one waits for the peers' average.
   ASSERT_NO_FATAL_FAILURE(RunToTheEnd());
   EXPECT_EQ(end_->state(), v1::STOPPED);
-  EXPECT_EQ(end_->detail(), "enough");
+  EXPECT_EQ(end_->detail(), "enough; no average of the peers has arrived");
   EXPECT_EQ(StateOfFile(), "stopped");
   ASSERT_OK_AND_ASSIGN(const RecordedRun run, ReadRecordedRun(folder_));
   EXPECT_EQ(run.ended->state(), "STOPPED");
   EXPECT_EQ(run.membership->member_size(), 2);
+}
+
+// A site may have saved a later average, which that model would replace.
+TEST_F(RendezvousDriverTest, SitesGetNoModelFromBeforeTheRunWasResumed) {
+  const auto stop = [this] {
+    for (int i = 0; i < 2; ++i) driver_->Stop("enough");
+    RunToTheEnd();
+  };
+  const std::string site = "a";
+  Join("a");
+  Join("b");
+  stop();
+  ASSERT_OK(WriteSafetensors(absl::StrCat(folder_, "/", kModelFile), {}, {}));
+  EXPECT_OK(FinalModelGate().Check(folder_, &site));
+  Open(/*resume=*/true);
+  stop();
+  EXPECT_TRUE(absl::IsNotFound(FinalModelGate().Check(folder_, &site)));
+  EXPECT_OK(FinalModelGate().Check(folder_, /*site=*/nullptr));
 }
 
 TEST_F(RendezvousDriverTest, SeveralModelsAreToldWithWhatMakesOneOfThem) {

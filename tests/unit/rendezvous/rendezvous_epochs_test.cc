@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/rendezvous/epoch_keeper.h"
+#include "server/rendezvous/gossip_judge.h"
 #include "tests/unit/rendezvous/rendezvous_world.h"
 
 namespace parley::rendezvous_epochs_test {
@@ -107,6 +108,106 @@ TEST_F(RendezvousEpochsTest, StopDoesNotTrainBelowMinimum) {
   for (const char* name : {"b", "c"}) world.Break(name);
   world.Step(event::StopRequested{"enough"});
   EXPECT_TRUE(world.Said("the peers will stop after round 10"));
+}
+
+TEST_F(RendezvousEpochsTest, StopEndsSoonerIfNeededPeersAreLostMeanwhile) {
+  RendezvousWorld& world = Begin(3);
+  world.Step(event::StopRequested{"enough"});
+  EXPECT_GT(world.peer("a").memberships.back().last_round(), 10);
+  for (const char* name : {"b", "c"}) world.Leave(name, "Terminated");
+  EXPECT_EQ(world.peer("a").memberships.back().last_round(), 10);
+}
+
+TEST_F(RendezvousEpochsTest, PeersBeyondTheLastRoundOfAStopGetAVerdict) {
+  RendezvousWorld& world = Begin(3);
+  world.Step(event::StopRequested{"enough"});
+  for (const char* name : {"b", "c"}) world.Leave(name, "Terminated");
+  v1::ClientMessage message;
+  v1::PeerReport& report = *message.mutable_peer_reports()->add_report();
+  report.set_round(11);
+  report.set_awaits_verdict(true);
+  world.Say("a", message);
+  EXPECT_EQ(world.peer("a").verdict, 11);
+}
+
+TEST_F(RendezvousEpochsTest, ARunThatReachesItsTargetAroundAStopFinishesThere) {
+  for (const bool stops_first : {true, false}) {
+    v1::RunConfig config = GossipRun(2, kRounds);
+    config.mutable_stop()->set_accuracy(0.9);
+    config.mutable_evaluation()->set_test_set(true);
+    names_.clear();
+    RendezvousWorld& world = Begin(config);
+    if (stops_first) world.Step(event::StopRequested{"enough"});
+    v1::ClientMessage message;
+    v1::PeerReport& report = *message.mutable_peer_reports()->add_report();
+    report.set_round(11);
+    report.set_omega(1);
+    report.set_awaits_verdict(true);
+    (*report.mutable_average()->mutable_test_set())["loss"] = 0.1;
+    (*report.mutable_average()->mutable_test_set())["accuracy"] = 0.95;
+    for (const std::string& name : names_) world.Say(name, message);
+    if (!stops_first) world.Step(event::StopRequested{"enough"});
+    EXPECT_THAT(world.said,
+                testing::Contains(testing::EndsWith("stop after round 11")));
+    for (const std::string& name : names_) world.Done(name);
+    ASSERT_TRUE(world.end);
+    EXPECT_EQ(world.end->state, v1::FINISHED);
+  }
+}
+
+TEST(GossipJudgeTest, TheEvaluationOfAStopNeitherUsesPatienceNorMeetsATarget) {
+  v1::RunConfig config = GossipRun(2, kRounds);
+  config.mutable_stop()->set_patience(2);
+  config.mutable_stop()->set_loss(0.1);
+  config.mutable_evaluation()->set_test_set(true);
+  config.mutable_evaluation()->set_every(4);
+  GossipJudge judge(config, /*of_average=*/true);
+  const auto add = [&judge](int64_t round, double loss) {
+    RoundReport report;
+    report.round = round;
+    report.test_set.loss = loss;
+    return judge.Add(report);
+  };
+  EXPECT_EQ(add(4, 1), "");
+  EXPECT_EQ(add(5, 0.05), "");
+  EXPECT_EQ(add(8, 1), "");
+  EXPECT_EQ(add(9, 1), "");
+  EXPECT_THAT(add(12, 1), HasSubstr("stop.patience"));
+}
+
+TEST_F(RendezvousEpochsTest, AStopEndsWithTheRoundThatAllPeersHaveCompleted) {
+  for (const int64_t of_b : {11, 12}) {
+    names_.clear();
+    RendezvousWorld& world = Begin(4);
+    for (const char* name : {"c", "d"}) world.Leave(name, "Terminated");
+    world.Break("b");
+    world.Step(event::StopRequested{"enough"});
+    ASSERT_TRUE(world.Said("the peers will stop after round 10"));
+    world.Join("b", "h:2");
+    for (const auto& [name, last] :
+         {std::pair("a", int64_t{11}), {"b", of_b}}) {
+      // The report after the last round is that of the average.
+      for (int64_t round = 11; round <= last + 1; ++round)
+        world.Report(name, round);
+      v1::ClientMessage message;
+      message.mutable_peer_done()->set_averaged(true);
+      message.mutable_peer_done()->set_last_round(last);
+      world.Say(name, message);
+    }
+    ASSERT_TRUE(world.end);
+    EXPECT_EQ(world.status->round(), 11);
+    EXPECT_EQ(world.reports.back().round, 11);
+  }
+}
+
+TEST_F(RendezvousEpochsTest, ARepeatedStopIsNoSecondOneAfterARestart) {
+  RendezvousWorld& world = Begin(2);
+  world.Step(event::StopRequested{"enough"});
+  world.Resume(10);
+  world.Step(event::StopRequested{"enough"});
+  EXPECT_FALSE(world.end);
+  world.Step(event::StopRequested{"enough"});
+  EXPECT_TRUE(world.end);
 }
 
 TEST_F(RendezvousEpochsTest, SilentPeersAreWaitedForUntilOthersHaveTheirNames) {

@@ -311,6 +311,38 @@ TEST(RendezvousMachineTest, LetsTheNextRunStartIfItNeedsASiteThatHasDeclined) {
   EXPECT_TRUE(world.status->blocked());
 }
 
+TEST(RendezvousMachineTest, AResumedRunNamesOnlyThePeersThatItAwaits) {
+  for (const int minimum : {2, 3}) {
+    v1::RunConfig config = GossipRun(3, 50);
+    config.mutable_cohort()->set_min_to_continue(minimum);
+    RendezvousWorld world(config);
+    ResumeTwoOfThree(world, {"a", "b", "c"});
+    world.AdvanceWith(absl::Seconds(1), {"a", "b"});
+    EXPECT_FALSE(world.Said("was restarted"));
+    EXPECT_THAT(
+        world.status->detail(),
+        testing::EndsWith(minimum == 2
+                              ? "for the others: c has not reconnected"
+                              : "at least 3 needed): c has not reconnected"));
+  }
+}
+
+TEST(RendezvousMachineTest, ARunThatLacksANeededSiteFailsAtItsOwnLimit) {
+  v1::RunConfig config = GossipRun(3, 50);
+  config.mutable_cohort()->set_min_to_continue(3);
+  config.mutable_gossip()->set_edge_seconds(60);
+  config.mutable_limits()->set_unfit_seconds(20);
+  RendezvousWorld world(config);
+  world.works = false;
+  ResumeTwoOfThree(world, {"a", "b", "c"});
+  Decline(world, "c", /*is_too_old=*/false);
+  world.AdvanceWith(absl::Seconds(15), {"a", "b"});
+  EXPECT_FALSE(world.end);
+  world.AdvanceWith(absl::Seconds(15), {"a", "b"});
+  ASSERT_TRUE(world.end);
+  EXPECT_THAT(world.end->reason, HasSubstr("limits.unfit_seconds"));
+}
+
 TEST(RendezvousMachineTest, SurplusClientStaysConnectedUntilTheRunBegins) {
   RendezvousWorld world(GossipRun(2, 5));
   for (const char* name : {"a", "b", "c"}) world.Join(name, world.Hello(name));

@@ -46,6 +46,8 @@ void RendezvousWorld::Step(RendezvousEvent event) {
         if (e->message.has_reports_taken()) {
           peer.taken = e->message.reports_taken().round();
         }
+        if (e->message.has_peer_verdict())
+          peer.verdict = e->message.peer_verdict().round();
         peer.notices += e->message.has_notice();
         peer.asked_for_result |= e->message.has_result_request();
         if (e->message.has_goodbye()) peer.goodbye = e->message.goodbye();
@@ -103,6 +105,7 @@ v1::Register RendezvousWorld::Hello(const std::string& name) const {
   hello.set_incarnation(1);
   hello.add_kinds(v1::TRAIN);
   hello.add_features("gossip");
+  hello.add_features("stop.accuracy");
   hello.set_wants_part(options_.config.data().has_train());
   return hello;
 }

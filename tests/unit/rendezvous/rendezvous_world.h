@@ -23,6 +23,7 @@ struct FakePeer {
   std::optional<v1::Registered> welcome;
   std::vector<v1::Membership> memberships;
   int64_t taken = 0;
+  int64_t verdict = 0;  // The round of the latest one.
   int notices = 0;
   bool asked_for_result = false;
   std::optional<v1::Goodbye> goodbye;

@@ -40,6 +40,73 @@ TEST(RunWarningsTest, ComparesRegressionWithTheMean) {
               testing::HasSubstr("constant predictor: its R² is -2"));
 }
 
+TEST(RunWarningsTest, ComparesTheFinalLossOnlyWithThatOfTheSameSites) {
+  for (const bool joins : {false, true}) {
+    v1::RunConfig config;
+    config.mutable_model()->mutable_linear_regression();
+    RunWarnings warnings(config);
+    RoundReport report;
+    report.round = 1;
+    report.counted = {"a", "b"};
+    report.metrics = {{"start_loss", 1}};
+    warnings.Add(report);
+    report.round = 2;
+    report.counted = {"b", "a"};
+    if (joins) report.counted.emplace_back("c");
+    report.metrics = {{"final_loss", 1.1}};
+    warnings.Add(report);
+    for (const v1::RunState state : {v1::FINISHED, v1::STOPPED}) {
+      v1::RunStatus status;
+      status.set_state(state);
+      warnings.FailIfDiverged(status);
+      EXPECT_EQ(status.cause().code() == v1::Cause::DIVERGED, !joins);
+    }
+  }
+}
+
+TEST(RunWarningsTest, FailsIfTheLossHasNotRecoveredFromAnExplosion) {
+  for (const double last : {70.0, 260.0}) {
+    v1::RunConfig config;
+    config.mutable_gossip();
+    RunWarnings warnings(config);
+    std::vector<double> losses = {578, 63, 697, 248014};
+    losses.resize(20, last);
+    RoundReport report;
+    for (const double loss : losses) {
+      ++report.round;
+      report.train_loss = loss;
+      warnings.Add(report);
+    }
+    v1::RunStatus status;
+    status.set_state(v1::FINISHED);
+    warnings.FailIfDiverged(status);
+    EXPECT_EQ(status.state(), last < 100 ? v1::FINISHED : v1::FAILED);
+  }
+}
+
+TEST(RunWarningsTest, FailsIfTheLossOfLeastSquaresHasJumpedInTheLastRounds) {
+  for (const int jump : {2, 10, 18}) {
+    v1::RunConfig config;
+    config.mutable_gossip();
+    config.mutable_model()->mutable_linear_regression();
+    RunWarnings warnings(config);
+    RoundReport report;
+    for (report.round = 1; report.round <= 20; ++report.round) {
+      report.train_loss = report.round == 1 ? 363 : 57;
+      if (report.round == jump) report.train_loss = 1306;
+      warnings.Add(report);
+    }
+    v1::RunStatus status;
+    status.set_state(v1::FINISHED);
+    warnings.FailIfDiverged(status);
+    EXPECT_EQ(status.state(), jump > 10 ? v1::FAILED : v1::FINISHED) << jump;
+    v1::RunStatus stopped;
+    stopped.set_state(v1::STOPPED);
+    warnings.FailIfDiverged(stopped);
+    EXPECT_EQ(stopped.cause().code() == v1::Cause::DIVERGED, jump > 10);
+  }
+}
+
 TEST(RunWarningsTest, FailsIfTrainingHasMadeTheModelWorseThanAConstant) {
   const auto state_after = [](double later_loss, double r2) {
     v1::RunConfig config;
@@ -138,7 +205,7 @@ std::string WarningsOfPeers(const std::vector<std::string>& peers,
 
 TEST(RunWarningsTest, CountsTheRoundsThatNoPeerHasReported) {
   v1::RunConfig config;
-  config.mutable_gossip();
+  config.mutable_gossip()->mutable_ad_psgd();
   RunWarnings warnings(config);
   for (const int64_t round : {1, 2, 8}) {
     RoundReport report;
@@ -147,6 +214,23 @@ TEST(RunWarningsTest, CountsTheRoundsThatNoPeerHasReported) {
   }
   EXPECT_THAT(TextsOf(warnings.Get()),
               testing::Contains(testing::HasSubstr("lack 5 rounds")));
+}
+
+TEST(RunWarningsTest, NamesOnlyTheLostPeersOfARunWithPairs) {
+  v1::RunConfig config;
+  config.mutable_gossip()->mutable_ad_psgd();
+  RunWarnings warnings(config);
+  RoundReport report;
+  report.asked = report.counted = {"a", "b", "c"};
+  for (report.round = 1; report.round <= 5; ++report.round) {
+    if (report.round == 3) {
+      report.counted = {"a"};
+      report.refused = {{"b", kSentNoReport, ""}, {"c", "is lost", ""}};
+    }
+    warnings.Add(report);
+  }
+  EXPECT_THAT(TextsOf(warnings.Get()),
+              testing::Contains(testing::EndsWith("of the 5 rounds: c (2)")));
 }
 
 TEST(RunWarningsTest, SaysWhatAGossipRunHasLeftOut) {

@@ -52,6 +52,28 @@ TEST(Stall, DivergenceAtMostClientsEndsTheRunWithinMinutes) {
   EXPECT_EQ(world.end->cause, v1::Cause::DIVERGED);
 }
 
+TEST(Stall, OnlyDivergencesCountAsTheTriesOfANeededSite) {
+  v1::RunConfig config = SmallRun(2);
+  config.mutable_cohort()->clear_too_few();
+  config.mutable_data()->clear_train();
+  RoundWorld world(config);
+  for (const char* name : {"a", "b"}) world.Join(name);
+  world.Answer("a");
+  const auto fail = [&world](v1::Cause::Code cause) {
+    world.Fail("b", "it failed", cause);
+    const int tasks = world.client("b").tasks;
+    for (int i = 0; i < 60 && !world.end; ++i) {
+      if (world.client("b").tasks > tasks) break;
+      world.Advance(absl::Seconds(1), {"a", "b"});
+    }
+  };
+  for (int i = 0; i < 2; ++i) fail(v1::Cause::OTHER);
+  for (int i = 0; i < 2; ++i) fail(v1::Cause::DIVERGED);
+  EXPECT_FALSE(world.end);
+  fail(v1::Cause::DIVERGED);
+  EXPECT_TRUE(world.end);
+}
+
 TEST(Stall, ASlowClientThatWorksIsWaitedFor) {
   RoundWorld world(SmallRun(2));
   for (const char* name : {"a", "b"}) world.Join(name);

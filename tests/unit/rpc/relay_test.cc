@@ -94,12 +94,16 @@ TEST(RelayRoutesTest, StopsWaitingForACoordinatorThatDoesNotRelay) {
     routes.Tick({});
     absl::SleepFor(absl::Milliseconds(10));
   }
-  for (int i = 0; i < 30 * RelayRoutes::kTicksPerSecond; ++i)
+  // A call that is just ending has no refusal yet, and restarts the count.
+  int ticks = 0;
+  absl::Duration before;
+  do {
+    ASSERT_LT(++ticks, 100'000);
+    before = routes.outage();
+    absl::SleepFor(absl::Milliseconds(1));
     routes.Tick({"south"});
-  const absl::Duration outage = routes.outage();
-  EXPECT_GT(outage, absl::ZeroDuration());
-  routes.Tick({"south"});
-  EXPECT_EQ(routes.outage(), outage);
+  } while (routes.outage() > before);
+  EXPECT_GT(ticks, 29 * RelayRoutes::kTicksPerSecond);
 }
 
 class RunRelayTest : public ::testing::Test {

@@ -49,6 +49,30 @@ std::string Descent(int64_t steps) {
   return absl::StrCat("gd { steps: ", steps, " } step_size { initial: 0.1 }");
 }
 
+TEST(LocalAlgorithmsTest, OnlyARunThatNeedsItGetsTheLossOnTheTrainingRows) {
+  for (const bool holds_out : {false, true}) {
+    ASSERT_OK_AND_ASSIGN(
+        const v1::RunConfig config,
+        LoadRunText(
+            absl::StrCat("model { logistic { bias: false } features: 3 } "
+                         "precision: FLOAT64 "
+                         "data { train { separable { rows: 50 features: 3 } } "
+                         "partition { parts: 1 } ",
+                         holds_out ? "held_out: 0.2" : "",
+                         " } stop { rounds: 2 } local { ", Descent(1), " }"),
+            "x.textproto"));
+    ASSERT_OK_AND_ASSIGN(const auto trainer, MakeConfigTrainer(config, 0, ""));
+    TrainTask task;
+    task.values["final_loss"] = 1;
+    const auto result =
+        trainer->Evaluate(task, ParameterVector(DType::kFloat64, 3));
+    ASSERT_EQ(result.ok(), !holds_out);
+    if (result.ok()) {
+      EXPECT_NEAR(result->metrics.at("final_loss"), 0.693147, 1e-6);
+    }
+  }
+}
+
 TEST(LocalAlgorithmsTest, EachKindMovesTheModelInItsOwnWay) {
   const auto& kinds =
       *v1::LocalAlgorithm::descriptor()->FindOneofByName("kind");
@@ -105,8 +129,8 @@ TEST(LocalAlgorithmsTest, EachOptionChangesTheSteps) {
       local.mutable_gd()->set_steps(3);
       local.mutable_adam_w();
       EXPECT_FALSE(IsPlainDescent(SolverOptionsOf(local)));
-      const std::vector<double> w =
-          TrainedBy(absl::StrCat(Descent(3), " adam_w {}"));
+      const std::vector<double> w = TrainedBy(
+          absl::StrCat(Descent(3), " adam_w { share_moments: false }"));
       ASSERT_EQ(w.size(), 3u);
       EXPECT_GT(Distance(w, plain), 1e-3);
       continue;

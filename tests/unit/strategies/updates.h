@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/base/random.h"
-#include "common/model/start_loss.h"
+#include "common/model/shared_loss.h"
 #include "parley/v1/coordinator.pb.h"
 #include "server/aggregators/strategy_aggregator.h"
 #include "server/strategies/builtin_strategies.h"

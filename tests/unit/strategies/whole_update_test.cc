@@ -11,7 +11,7 @@
 #include "common/config/local_options.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/model/local_solver.h"
-#include "common/model/start_loss.h"
+#include "common/model/shared_loss.h"
 #include "server/strategies/builtin_strategies.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"

@@ -127,6 +127,7 @@ class HostedClients final : public LocalClients {
     options.log = std::bind_front(&HostedClients::Report, this, client.name());
     if (is_built_in()) {
       options.wants_part = true;
+      options.has_final_loss = true;
       options.part = index;
       return options;
     }

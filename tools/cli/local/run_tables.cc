@@ -45,6 +45,14 @@ absl::Status TakeSiteFiles(const std::string& target,
   options->sets.push_back(
       absl::StrCat("site_files=[", absl::StrJoin(files, ",", quote), "]"));
   options->sets.push_back(absl::StrCat("cohort.min=", sites.size()));
+  // A run that takes its columns from an earlier model has no survey, which
+  // would show that all sites have the same outcome.
+  const v1::Data& data = run.written.data();
+  if ((run.written.start().has_run() || run.written.start().has_file()) &&
+      !target.empty() && data.outcome().empty() && data.formula().empty()) {
+    options->sets.push_back(
+        absl::StrCat("data.outcome=\"", absl::CEscape(target), "\""));
+  }
   return absl::OkStatus();
 }
 

@@ -20,7 +20,7 @@
 #include "common/config/workload.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
-#include "common/model/start_loss.h"
+#include "common/model/shared_loss.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/metrics_log.h"
 #include "common/report/result_files.h"
@@ -39,7 +39,7 @@ namespace {
 std::string RoundLine(const RoundReport& round, int64_t rounds) {
   EvaluationReport quality = round.quality();
   if (quality.empty()) {
-    quality.loss = FindValue(round.metrics, kStartLoss);
+    quality.loss = FindValue(round.metrics, kFinalLoss);
     if (round.train_loss) quality.measures[kLocalLoss] = *round.train_loss;
   }
   const std::string direction =

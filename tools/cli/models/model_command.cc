@@ -302,6 +302,18 @@ int Export(int argc, const char* const* argv) {
   if (const absl::Status whole = CheckWholeModel(*model); !whole.ok()) {
     LogWarning(whole.message());
   }
+  // The weights of an exported model predict only together with its graph.
+  if (model->model && model->model->model().has_exported() &&
+      path.ends_with(".safetensors")) {
+    const auto graph = ReadWhole(model->model->model().exported().path());
+    if (graph.ok()) {
+      const absl::Status written = ReplaceFile(path + ".onnx", *graph);
+      if (!written.ok()) return Complain(written);
+      absl::PrintF("wrote %s.onnx, which must stay beside the weights\n", path);
+    } else {
+      LogWarning("writing only the weights: ", graph.status().message());
+    }
+  }
   return Save(path, model->parameters.spec, model->parameters.values,
               NotesToExport(*model));
 }

@@ -1,0 +1,122 @@
+"""Lets BatchNorm layers learn from sites whose rows differ.
+
+Such a layer centres each batch, and so removes what tells one site's rows from another's. But
+predictions use the shared mean, and keep it. A site that differs therefore restores its own mean
+and deviation while it trains, as in batch renormalization (Ioffe 2017). This offset is constant in
+a round, because training on frozen statistics diverges at step sizes that suit BatchNorm.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import functools
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+import torch
+from torch.utils import data
+
+from ._job import Task, aims_at_pooled
+from ._torch_batches import length_of
+from ._torch_measures import Meter
+from ._torch_modes import batch_norms
+from ._torch_objective import Objective, map_tensors
+from ._torch_state import SharedState
+
+_FIRST_ROUND = 6  # Until then, the shared statistics are mostly the initial ones.
+_MOST_BATCHES = 4
+_MOST_ROUNDS_OF_READING = 4
+_RANDOM_SAMPLERS = (data.RandomSampler, data.SubsetRandomSampler, data.WeightedRandomSampler)
+# Of a layer's mean squared offset. Alike sites stay below it, and train as in plain PyTorch.
+_LEAST_SQUARE = 0.04
+_MOST_OFFSET, _MOST_RATIO = 5, 3  # As in the paper.
+
+
+class Offset(NamedTuple):
+    """How a layer's inputs at this site differ from the shared statistics, by channel."""
+
+    mean: torch.Tensor  # The difference of the means, in shared deviations.
+    ratio: torch.Tensor  # The ratio of the deviations.
+
+
+Offsets = dict[Any, Offset]
+
+
+def adapting_norms(model: torch.nn.Module, shared: SharedState) -> list[Any]:
+    """Returns the layers that train with a batch's statistics, and predict with shared ones."""
+    layers = batch_norms(model)
+    if not layers:
+        return []
+    with shared.in_mode(training=True):
+        return [layer for layer in layers if layer.training and layer.track_running_stats]
+
+
+def batches_for_offsets(loader: Any, task: Task, steps: int) -> int:
+    """Returns how many batches a round of so many steps measures, which may be none."""
+    config = task.config
+    has_others = config.cohort.min > 1 or config.HasField("gossip")
+    if task.round < _FIRST_ROUND or not aims_at_pooled(config) or not has_others:
+        return 0
+    sampler = getattr(getattr(loader, "batch_sampler", None), "sampler", None)
+    if isinstance(sampler, _RANDOM_SAMPLERS) or getattr(sampler, "shuffle", False):
+        return min(_MOST_BATCHES, max(1, steps // 2))
+    # The first rows of a file need not be typical of it, so all are measured if that is cheap.
+    batches = length_of(loader) or 0
+    clients = task.parts  # They share the loader's rows.
+    return batches if batches <= _MOST_ROUNDS_OF_READING * steps * clients else 0
+
+
+def measure_offsets(layers: list[Any], objective: Objective, shared: SharedState,
+                    batches: Iterable[Any]) -> tuple[Offsets, Meter]:
+    """Evaluates the loaded model on the batches."""
+    moments: dict[Any, list[torch.Tensor]] = {}
+
+    def note(layer: Any, inputs: Any) -> None:
+        values = inputs[0].transpose(0, 1).flatten(1).float()
+        variance, mean = torch.var_mean(values, 1, correction=0)
+        count = torch.full_like(mean, values.shape[1])
+        moments.setdefault(layer, []).append(torch.stack([count, mean, variance]))
+
+    meter = Meter(objective, accuracy=False)
+    with shared.in_mode(training=False), torch.no_grad(), contextlib.ExitStack() as hooks:
+        for layer in layers:
+            hooks.enter_context(layer.register_forward_pre_hook(note))
+        for batch in batches:
+            meter(map_tensors(batch, copy.deepcopy))  # A model may change its input in place.
+    offsets = {}
+    for layer, own in moments.items():
+        counts, means, variances = torch.stack(own, 1)
+        mean = (counts * means).sum(0) / counts.sum(0)
+        variance = (counts * (variances + (means - mean).square())).sum(0) / counts.sum(0)
+        deviation = (layer.running_var + layer.eps).sqrt()
+        offsets[layer] = Offset((mean - layer.running_mean) / deviation,
+                                (variance + layer.eps).sqrt() / deviation)
+    return offsets, meter
+
+
+@contextlib.contextmanager
+def keeping_offsets(offsets: Offsets, rows: float) -> Iterator[None]:
+    """Adds the offsets to their layers' outputs, if so many rows show that this site differs."""
+    # The mean of a few rows is off by chance alone.
+    least = _LEAST_SQUARE + 2 / max(1, rows)
+    with contextlib.ExitStack() as hooks:
+        if any(offset.mean.square().mean() > least for offset in offsets.values()):
+            for layer, (mean, ratio) in offsets.items():
+                # A subclass may apply an activation too, which the offset would have to precede.
+                if type(layer).forward is not torch.nn.BatchNorm1d.forward:
+                    continue
+                bounded = Offset(mean.clamp(-_MOST_OFFSET, _MOST_OFFSET),
+                                 ratio.clamp(1 / _MOST_RATIO, _MOST_RATIO))
+                hooks.enter_context(layer.register_forward_hook(
+                    functools.partial(_restore, bounded), prepend=True))
+        yield
+
+
+def _restore(offset: Offset, layer: Any, _: Any, output: torch.Tensor) -> torch.Tensor:
+    """Gives the layer's normalized values this site's mean and deviation."""
+    shift = offset.mean if layer.weight is None else offset.mean * layer.weight
+    if layer.bias is not None:
+        shift = shift + (1 - offset.ratio) * layer.bias
+    shape = (-1, *[1] * (output.dim() - 2))
+    return output * offset.ratio.to(output.dtype).view(shape) + shift.to(output.dtype).view(shape)

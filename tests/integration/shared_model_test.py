@@ -1,0 +1,154 @@
+#!/usr/bin/python3
+"""The saved model is the pooled one with AdamW too, and its own loss is printed and judged.
+
+usage: shared_model_test.py BIN_DIR
+"""
+
+import json
+import pathlib
+import re
+import sys
+import unittest
+
+import numpy as np
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from site_case import SiteCase  # noqa: E402
+
+SiteCase.bin = pathlib.Path(sys.argv.pop(1)).resolve()
+TABLES = {"north.csv": (600, 0.1), "south.csv": (300, 0.1), "west.csv": (100, 0.9)}
+KINDS = ("", "gossip {}", "privacy { secure_sum {} }")
+ADAM = "local { gd { steps: 3 } adam_w { %s } step_size { initial: 0.02 } } stop { rounds: 100 } "
+
+
+class SharedModelTest(SiteCase):
+    def setUp(self):
+        """The sites' risks differ, and their only feature does not tell why."""
+        super().setUp()
+        random, self.rows = np.random.default_rng(1), []
+        for table, (count, risk) in TABLES.items():
+            rows = np.column_stack([random.normal(size=count), np.arange(count) < risk * count])
+            np.savetxt(self.folder / table, rows, "%.6f,%d", header="x,y", comments="")
+            self.rows.append(rows)
+        self.runs = 0
+
+    def train(self, text, model="logistic {}", code=0):
+        self.runs += 1
+        self.result = f"runs/r{self.runs}"
+        self.write("run.textproto", f"model {{ {model} }} {text}")
+        return self.parley("run", "run.textproto", *TABLES, "--target", "y", "--dir", self.result,
+                           code=code)
+
+    def predictions(self):
+        self.parley("model", "export", self.result, "model.npz")
+        with np.load(self.folder / "model.npz") as model:
+            self.assertEqual(sorted(model), ["bias", "weight"])
+            x, y = np.concatenate(self.rows).T
+            return 1 / (1 + np.exp(-x * model["weight"].item() - model["bias"].item())), y
+
+    def test_adam_w_reaches_the_pooled_risk(self):
+        for kind in KINDS:
+            with self.subTest(kind):
+                self.train(ADAM % "" + kind)
+                self.assertAlmostEqual(self.predictions()[0].mean(), 0.18, delta=0.015)
+        # With moments of their own, the two large sites outvote the small one.
+        self.train(ADAM % "share_moments: false")
+        self.assertLess(self.predictions()[0].mean(), 0.13)
+
+    def test_a_model_with_moments_and_one_without_start_each_other(self):
+        plain = "local { gd {} step_size { initial: 0.001 } } stop { rounds: 1 } "
+        self.train(ADAM % "")
+        self.assertNotIn("warning", self.train(plain + f'start {{ run: "{self.result}" }}'))
+        self.train((ADAM % "").replace("100", "1") + f'start {{ run: "{self.result}" }}')
+        self.assertAlmostEqual(self.predictions()[0].mean(), 0.18, delta=0.02)
+        self.assertEqual(len(self.parley("predict", self.result, "west.csv").splitlines()), 101)
+
+    def test_moments_are_not_shared_where_they_would_not_be_averaged(self):
+        said = self.train(ADAM % "share_moments: true" + "aggregation { median {} }", code=2)
+        self.assertIn("share_moments", said)
+
+    def test_the_printed_loss_is_that_of_the_saved_model(self):
+        for kind in KINDS:
+            with self.subTest(kind):
+                said = self.train("local { gd {} step_size { initial: 1 } } stop { rounds: 2 } "
+                                  + kind)
+                risk, y = self.predictions()
+                loss = -np.log(np.where(y == 1, risk, 1 - risk)).mean()
+                self.assertAlmostEqual(float(re.findall(r"(?<!local) loss (\d\.\d+)", said)[-1]),
+                                       loss, delta=1e-4)
+                self.assertRegex(self.parley("ls", "runs"), rf"r{self.runs} .* {loss:.4f}"[:-1])
+                lines = (self.folder / self.result / "metrics.jsonl").read_text().splitlines()
+                self.assertNotIn("held_out", json.loads(lines[-1]))
+
+    def test_a_model_that_the_last_step_has_ruined_is_no_result(self):
+        """Each site's own steps are good, and only the coordinator's step overshoots."""
+        steps = ("local { gd {} step_size { initial: 0.5 } } stop { rounds: 1 } "
+                 "aggregation { plain { step_size: %d } }")
+        for model in ("logistic {}", "linear_regression {}"):
+            with self.subTest(model):
+                self.assertIn("useless model", self.train(steps % 50, model, code=1))
+                self.parley("predict", self.result, "west.csv", code=1)
+                self.train(steps % 1, model)
+
+    def test_a_run_cannot_start_from_a_model_that_is_no_result(self):
+        steps = "local { gd {} step_size { initial: 0.5 } } stop { rounds: 1 } "
+        self.train(steps + "aggregation { plain { step_size: 50 } }", code=1)
+        self.assertIn("no result", self.train(steps + f'start {{ run: "{self.result}" }}', code=1))
+
+    def test_steps_that_are_too_small_to_matter_give_no_result(self):
+        for kind in ("", "gossip {}"):
+            with self.subTest(kind):
+                said = self.train("local { sgd {} step_size { initial: 1e-12 } } "
+                                  "stop { rounds: 3 } " + kind, code=1)
+                self.assertIn("has not changed the model", said)
+                self.parley("predict", self.result, "west.csv", code=1)
+
+    def test_class_weights_may_raise_the_loss_of_a_healthy_run(self):
+        self.train("local { gd {} step_size { initial: 0.1 } class_weights: [1, 10] } "
+                   "stop { rounds: 12 }")
+
+    def test_gossip_weights_unequal_steps_as_a_coordinator_does(self):
+        for steps in ("", "epochs: 1"):
+            with self.subTest(steps):
+                risks = []
+                for kind in ("", "gossip {}"):
+                    self.train(f"local {{ sgd {{ {steps} }} momentum: 0.9 step_size "
+                               "{ initial: 0.01 } } stop { rounds: 3 } " + kind)
+                    risks.append(self.predictions()[0])
+                np.testing.assert_allclose(*risks, atol=1e-5)
+
+    def test_the_last_line_says_that_its_scores_are_the_best_rounds(self):
+        said = self.train("local { sgd {} step_size { initial: 1 } } data { held_out: 0.3 } "
+                          "stop { rounds: 200 patience: 3 min_improvement: 0.000001 }")
+        self.assertRegex(said, r"round \d+/200  best round \d+:  loss")
+        self.assertIn("by over 0.0001 % (stop.min_improvement)", " ".join(said.split()))
+
+    def test_another_unit_in_the_outcome_of_a_site_with_other_patients_is_refused(self):
+        for factor, code in ((1, 0), (10, 1), (1000, 1), (0.001, 1)):
+            for table, (count, _) in TABLES.items():
+                is_odd, random = table == "west.csv", np.random.default_rng(count)
+                x = random.normal(size=count)
+                y = (1700 if is_odd else 3500) + 600 * x + random.normal(0, 400, count)
+                np.savetxt(self.folder / table, np.column_stack([x, y * factor ** is_odd]), "%.7g",
+                           ",", header="x,y", comments="")
+            with self.subTest(factor):
+                said = self.train("local { sgd {} step_size { initial: 0.05 } } "
+                                  "data { prepare { auto {} } } stop { rounds: 9 }",
+                                  "linear_regression {}", code)
+                self.assertEqual("different units" in " ".join(said.split()), code == 1)
+
+    def test_a_classifier_that_ends_clearly_worse_than_a_guess_is_no_result(self):
+        for table in TABLES:
+            random = np.random.default_rng(len(table) + TABLES[table][0])
+            rows = np.column_stack([random.normal(size=(300, 8)), random.integers(2, size=300)])
+            np.savetxt(self.folder / table, rows, "%.4g", ",", header="a,b,c,d,e,f,g,h,y",
+                       comments="")
+        steps = "local { sgd {} step_size { initial: %g } } stop { rounds: 12 } "
+        for more in ("", "gossip {}", "data { held_out: 0.3 }"):
+            with self.subTest(more):
+                self.assertIn("useless model", self.train(steps % 11 + more, code=1))
+                self.train(steps % 0.1 + more)
+
+
+if __name__ == "__main__":
+    unittest.main()
