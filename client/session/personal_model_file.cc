@@ -49,6 +49,10 @@ absl::Status KeepBestPersonalModel(const std::string& path,
 
 absl::Status RestoreBestPersonalModel(const std::string& path,
                                       int64_t best_round) {
+  // A client that was killed while it saved has left half a model, which no
+  // later round replaces now.
+  RemoveFile(path + ".part").IgnoreError();
+  RemoveFile(KeptPath(path) + ".part").IgnoreError();
   const std::optional<int64_t> latest = RoundOf(path);
   const std::optional<int64_t> kept = RoundOf(KeptPath(path));
   if (!latest || *latest <= best_round)

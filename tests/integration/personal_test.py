@@ -325,6 +325,8 @@ class PersonalTest(GuardTest):
             best = self.notes_and_tensors(folder / "best.safetensors")[0]["parley_round"]
             (model,) = self.cwd.glob(f"{name}/personal-*.safetensors")
             self.assertNotEqual(self.notes_and_tensors(model)[0]["parley_round"], best)
+            # The kill may come while the site saves its model.
+            self.write(f"{model}.part", "half a model")
             site = self.client(address, "b", f"--state {name}")
             self.wait_until(lambda: "saved the results" in self.read("b.log"))
             self.assertEqual(self.notes_and_tensors(model)[0]["parley_round"], best)
