@@ -124,18 +124,19 @@ class SharedModelTest(SiteCase):
         self.assertIn("by over 0.0001 % (stop.min_improvement)", " ".join(said.split()))
 
     def test_another_unit_in_the_outcome_of_a_site_with_other_patients_is_refused(self):
-        for factor, code in ((1, 0), (10, 1), (1000, 1), (0.001, 1)):
+        for factor, code in ((1, 0), (10, 1), (1000, 1), (0.1, 1)):
             for table, (count, _) in TABLES.items():
                 is_odd, random = table == "west.csv", np.random.default_rng(count)
                 x = random.normal(size=count)
                 y = (1700 if is_odd else 3500) + 600 * x + random.normal(0, 400, count)
                 np.savetxt(self.folder / table, np.column_stack([x, y * factor ** is_odd]), "%.7g",
                            ",", header="x,y", comments="")
-            with self.subTest(factor):
-                said = self.train("local { sgd {} step_size { initial: 0.05 } } "
-                                  "data { prepare { auto {} } } stop { rounds: 9 }",
-                                  "linear_regression {}", code)
-                self.assertEqual("different units" in " ".join(said.split()), code == 1)
+            prepared = "data { prepare { auto {} } } "
+            for more in (prepared, "", "gossip {}", KINDS[2], prepared + KINDS[2]):
+                with self.subTest(factor=factor, more=more):
+                    said = self.train("local { sgd {} step_size { initial: 0.05 } } "
+                                      "stop { rounds: 9 } " + more, "linear_regression {}", code)
+                    self.assertEqual("different units" in " ".join(said.split()), code == 1)
 
     def test_a_classifier_that_ends_clearly_worse_than_a_guess_is_no_result(self):
         for table in TABLES:

@@ -14,6 +14,7 @@
 #include "common/config/survey_needs.h"
 #include "common/privacy/tally.h"
 #include "modules/tables/prepare/fit.h"
+#include "modules/tables/survey/magnitudes.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 #include "parley/v1/survey.pb.h"
@@ -49,8 +50,8 @@ class Questionnaire {
   // Adds any other results to `config`, and returns warnings about them.
   virtual Warnings Complete(v1::RunConfig&) const { return {}; }
 
-  // Returns the sites' DataSummary.magnitude, for CheckMagnitudes.
-  virtual std::map<int, std::string> Magnitudes() const { return {}; }
+  // Returns the sites' magnitudes, if the answers have them.
+  virtual Magnitudes SummedMagnitudes() const { return {}; }
 };
 
 // The largest answer for so many columns takes 3.6 MB.

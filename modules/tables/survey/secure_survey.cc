@@ -121,10 +121,7 @@ absl::StatusOr<Tally> TallyTotals(
   Tally tally;
   tally.SetCounts("rows", {summary.rows()});
   tally.SetCounts("relying", {summary.relies_on_pool() ? 1 : 0});
-  std::vector<int64_t> magnitudes(2 * kMostMagnitude + 1);
-  if (summary.has_magnitude())
-    magnitudes[summary.magnitude() + kMostMagnitude] = 1;
-  tally.SetCounts("magnitudes", magnitudes);
+  tally.SetCounts("magnitudes", Magnitudes::CountsOf(summary));
   tally.SetCounts("counts", counts);
   tally.SetReals("sums", sums);
   std::vector<int64_t> sizes;
@@ -243,7 +240,7 @@ class SecureQuestionnaire final : public Questionnaire {
     return warnings;
   }
 
-  std::map<int, std::string> Magnitudes() const override { return magnitudes_; }
+  Magnitudes SummedMagnitudes() const override { return magnitudes_; }
 
   const v1::RowFlow* Flow() const override { return flow_ ? &*flow_ : nullptr; }
 
@@ -290,11 +287,7 @@ class SecureQuestionnaire final : public Questionnaire {
     }
     PARLEY_RETURN_IF_ERROR(CheckSizeOfPool(sum));
     sizes_ = sum.Counts("sizes");
-    int magnitude = -kMostMagnitude;
-    for (const int64_t sites : sum.Counts("magnitudes")) {
-      if (sites != 0) magnitudes_[magnitude] = "";
-      ++magnitude;
-    }
+    magnitudes_ = Magnitudes(sum.Counts("magnitudes"));
     v1::SurveyQuestion next;
     next.set_flow(true);
     next.set_as_written(!ways_.empty());
@@ -441,7 +434,7 @@ class SecureQuestionnaire final : public Questionnaire {
 
   bool sites_rely_on_pool_ = false;  // For DataSummary.relies_on_pool of any.
   std::vector<int64_t> sizes_;
-  std::map<int, std::string> magnitudes_;
+  Magnitudes magnitudes_;
   v1::DataSummary labels_;
   DeclaredOrder label_order_;
   std::optional<v1::RowFlow> flow_;

@@ -30,6 +30,7 @@
 #include "modules/tables/csv/csv_rows.h"
 #include "modules/tables/prepare/column_summarizer.h"
 #include "modules/tables/prepare/declared_order.h"
+#include "modules/tables/prepare/site_checks.h"
 #include "modules/tables/survey/dp_counts.h"
 #include "modules/tables/survey/magnitudes.h"
 #include "modules/tables/survey/response.h"
@@ -213,6 +214,9 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
             [](const auto* a, const auto* b) { return a->name() < b->name(); });
   if (layout.target) summary.set_outcome(layout.names[*layout.target]);
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
+  if (!IsConfirmed(csv.confirmed, summary.outcome())) {
+    MeasureOutcome(targets.values, config, summary);
+  }
   PlaceLevels(csv, layout, summary);
   return summary;
 }
@@ -239,6 +243,9 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
   summary.set_rows(trains_on_all ? std::ssize(targets.values)
                                  : std::ssize(split.first));
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
+  if (!IsConfirmed(csv.confirmed, summary.outcome())) {
+    MeasureOutcome(targets.values, config, summary);
+  }
   PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
   PlaceLevels(csv, layout, summary);
   return summary;
@@ -294,6 +301,7 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
   summary.set_rows(static_cast<int64_t>(targets.values.size()));
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split, SplitOwn(config, targets));
   SummarizeTargets(targets, std::ssize(split.first), config.model(), &summary);
+  MeasureOutcome(targets.values, config, summary);
   return summary;
 }
 

@@ -337,16 +337,9 @@ absl::Status CheckUnits(const std::vector<ClientSummary>& clients,
       Printable(clients[usual].client), "; ", UnitAdvice(config.has_gossip())));
 }
 
-std::map<int, std::string> MagnitudesOf(
-    const std::vector<ClientSummary>& clients) {
-  std::map<int, std::string> sites;
-  for (const auto& [client, summary] : clients) {
-    if (summary.has_magnitude()) {
-      sites.emplace(
-          std::clamp(summary.magnitude(), -kMostMagnitude, kMostMagnitude),
-          client);
-    }
-  }
+Magnitudes MagnitudesOf(const std::vector<ClientSummary>& clients) {
+  Magnitudes sites;
+  for (const auto& [client, summary] : clients) sites.Add(client, summary);
   return sites;
 }
 
@@ -433,9 +426,6 @@ absl::StatusOr<SurveyNotes> StateColumns(
   SurveyNotes notes;
   PARLEY_ASSIGN_OR_RETURN(const ColumnsByName columns, ColumnsOf(clients));
   if (!data->has_prepare()) {
-    PARLEY_RETURN_IF_ERROR(CheckMagnitudes(
-        answered != nullptr ? answered->Magnitudes() : MagnitudesOf(clients),
-        *config));
     const std::vector<std::string> order = OrderOf(columns, *data);
     data->mutable_columns()->Assign(order.begin(), order.end());
     return notes;
@@ -555,6 +545,10 @@ absl::StatusOr<SurveyNotes> ApplySurvey(std::vector<ClientSummary> clients,
     return SurveyNotes{answered->Complete(*config)};
   }
   PARLEY_ASSIGN_OR_RETURN(const bool named, HaveNames(clients));
+  const Magnitudes magnitudes = answered != nullptr
+                                    ? answered->SummedMagnitudes()
+                                    : MagnitudesOf(clients);
+  PARLEY_RETURN_IF_ERROR(magnitudes.Check(*config));
   SurveyNotes notes;
   int64_t features = 0;
   if (named) {

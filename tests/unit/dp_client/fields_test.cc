@@ -120,7 +120,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"DataSummary", "outcome", kOpen},  // A column's name.
       {"DataSummary",
        "response label_levels flow label_rows relies_on_pool rare_rows "
-       "magnitude",
+       "magnitude outcome_size outcome_spread",
        kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},
