@@ -72,8 +72,10 @@ class BuiltinTrainer final : public Trainer {
       }
       PARLEY_ASSIGN_OR_RETURN(const double loss,
                               TrainingLoss<T>(options_, task, w));
-      return TrainResult{.examples = static_cast<double>(options_.train.rows()),
-                         .metrics = {{kFinalLoss, loss}}};
+      return TrainResult{
+          .examples = static_cast<double>(options_.train.rows()) *
+                      RowWeight(options_.loss_classes, task),
+          .metrics = {{kFinalLoss, loss}}};
     }
     const Dataset<T>& data = options_.held_out;
     if (data.rows() == 0) {

@@ -52,7 +52,8 @@ struct BuiltinTrainerOptions {
   // Whether class weights change the size of the update rather than of its
   // steps.
   bool weighs_update = false;
-  bool evaluate_on_train = false;  // In place of `held_out`.
+  WeightedClasses loss_classes = {};  // Of `train`, for RowWeight.
+  bool evaluate_on_train = false;     // In place of `held_out`.
   // The noised steps of a round with row-level differential privacy, or 0. If
   // it is set, the trainer works only through AsPrivate, and needs no rows.
   int64_t private_steps = 0;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <functional>
+#include <limits>
 #include <numeric>
 #include <optional>
 #include <string>
@@ -26,6 +27,27 @@ namespace parley {
 namespace {
 
 constexpr char kStepSize[] = "step_size";
+
+// A site's rules may forbid it to tell a count below `min_rows`. The largest
+// class makes up the difference, or else the total would reveal that count.
+std::vector<double> SharesToTell(std::vector<int64_t> counts,
+                                 int64_t min_rows) {
+  int64_t& largest = *std::ranges::max_element(counts);
+  for (int64_t& count : counts) {
+    if (&count == &largest || count >= min_rows) continue;
+    largest += count - min_rows / 2;
+    count = min_rows / 2;
+  }
+  if (largest < min_rows) std::ranges::fill(counts, 1);
+  const auto rows = static_cast<double>(
+      std::accumulate(counts.begin(), counts.end(), int64_t{0}));
+  std::vector<double> shares;
+  shares.reserve(counts.size());
+  for (const int64_t count : counts) {
+    shares.push_back(static_cast<double>(count) / rows);
+  }
+  return shares;
+}
 
 // GD or SGD on any model.
 template <typename T>
@@ -79,8 +101,10 @@ class Steps final : public LocalMethod<T> {
         TrainResult result,
         ResultOfSteps<T>(local, source_.rows(), step_size, w));
     result.step_size = step_size;
+    result.examples *= RowWeight(options_.loss_classes, task);
     if (options_.pools_classes && ClassSharesIn(task.values).empty()) {
-      AddClassShares(OwnShares(task.min_batch_rows), result.metrics);
+      AddClassShares(SharesToTell(class_rows_, task.min_batch_rows),
+                     result.metrics);
     }
     return result;
   }
@@ -99,27 +123,6 @@ class Steps final : public LocalMethod<T> {
                                 return weight * static_cast<double>(rows);
                               }) /
            static_cast<double>(source_.rows());
-  }
-
-  // A site's rules may forbid it to tell a count below `min_rows`. The largest
-  // class makes up the difference, or else the total would reveal that count.
-  std::vector<double> OwnShares(int64_t min_rows) const {
-    std::vector<int64_t> counts = class_rows_;
-    int64_t& largest = *std::ranges::max_element(counts);
-    for (int64_t& count : counts) {
-      if (&count == &largest || count >= min_rows) continue;
-      largest += count - min_rows / 2;
-      count = min_rows / 2;
-    }
-    if (largest < min_rows) std::ranges::fill(counts, 1);
-    const auto rows = static_cast<double>(
-        std::accumulate(counts.begin(), counts.end(), int64_t{0}));
-    std::vector<double> shares;
-    shares.reserve(counts.size());
-    for (const int64_t count : counts) {
-      shares.push_back(static_cast<double>(count) / rows);
-    }
-    return shares;
   }
 
   absl::StatusOr<LocalResult> Take(const TrainTask& task,
@@ -208,6 +211,20 @@ template absl::StatusOr<double> TrainingLoss(
 template absl::StatusOr<double> TrainingLoss(
     const BuiltinTrainerOptions<double>&, const TrainTask&,
     absl::Span<const double>);
+
+double RowWeight(const WeightedClasses& classes, const TrainTask& task) {
+  if (std::reduce(classes.targets.begin(), classes.targets.end()) == 0)
+    return 1;
+  const std::vector<double> shares =
+      SharesToTell(classes.targets, task.min_batch_rows);
+  double mean = 0, smallest = std::numeric_limits<double>::infinity();
+  for (size_t i = 0; i < shares.size(); ++i) {
+    mean += shares[i] * classes.weights[i];
+    if (classes.weights[i] > 0)
+      smallest = std::min(smallest, classes.weights[i]);
+  }
+  return mean / smallest;
+}
 
 std::vector<double> ClassWeightsIn(const TrainTask& task,
                                    std::vector<double> own) {

@@ -97,6 +97,24 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFor(const v1::RunConfig& config,
     }
     options.pools_classes = true;
   }
+  const bool aims_at_pooled =
+      options.weighs_update || config.gossip().weights() == v1::Gossip::ROWS;
+  if (aims_at_pooled && options.train.rows() > 0) {
+    options.loss_classes = options.model->WeighClasses(options.train.All());
+  }
+  // A few rows matter little, and may lack a class by chance.
+  constexpr int64_t kFewRows = 30;
+  const bool must_count = own && aims_at_pooled && !SamplesClients(config) &&
+                          !config.has_personal() &&
+                          !config.privacy().has_dp() &&
+                          !config.evaluation().only();
+  if (must_count && options.train.rows() > kFewRows &&
+      options.model->LosesTheClassOf(options.train.All())) {
+    return absl::InvalidArgumentError(
+        "all of this site's rows have one class, which the model's BatchNorm "
+        "layers would hide by centring each batch; export the model with "
+        "LayerNorm or GroupNorm, or train it with parley.torch.client");
+  }
   // A fleet's rows change all the time, and with privacy.dp a refusal would
   // reveal something about them.
   if (!own || !RestsOnFirstRows(config) || ChecksIn(config) ||
@@ -240,9 +258,7 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   options.measures = Measures(config);
   options.seed = config.seed();
   options.start_loss = config.aggregation().has_q_fed_avg();
-  options.initial_loss = NeedsFinalLoss(config) &&
-                         !config.diagnostics().has_direction_gap() &&
-                         !options.exact_prox;
+  options.initial_loss = NeedsFinalLoss(config);
   // The coordinator cannot see a loss grow in a single round.
   options.checks_loss = config.stop().rounds() == 1 &&
                         !config.data().has_train() && !config.has_personal() &&

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/config/dp_target.h"
+#include "common/config/workload.h"
 
 namespace parley {
 namespace {
@@ -99,6 +100,20 @@ bool ChoosesBest(const v1::RunConfig& config) {
 
 bool EvaluatesCentrally(const v1::RunConfig& config) {
   return config.evaluation().test_set() || config.evaluation().custom();
+}
+
+bool NeedsFinalLoss(const v1::RunConfig& config) {
+  // Exact fits and trees have their loss from their own sums.
+  const bool is_trained =
+      WorkloadOf(config).answers == Workload::Answers::kUpdates;
+  // These runs measure the logarithm of their loss, which may be far outside
+  // the range of a double.
+  const bool has_log_loss = config.diagnostics().has_direction_gap() ||
+                            config.local().has_exact_prox();
+  // A loop's rows have no end, and a private run's loss would need a budget.
+  return is_trained && !has_log_loss && !HasEvaluation(config) &&
+         !config.has_personal() && !config.has_loop() &&
+         !config.privacy().has_dp();
 }
 
 void HideCoordinatorSettings(v1::RunConfig* config) {

@@ -60,12 +60,8 @@ inline bool HasEvaluation(const v1::RunConfig& config) {
 }
 
 // Returns whether the run's last model is scored on the training rows, because
-// nothing else would tell how good it is. A loop's rows have no end, and the
-// loss of a private run would need a budget.
-inline bool NeedsFinalLoss(const v1::RunConfig& config) {
-  return !HasEvaluation(config) && !config.has_personal() &&
-         !config.has_loop() && !config.privacy().has_dp();
-}
+// nothing else would tell how good it is.
+bool NeedsFinalLoss(const v1::RunConfig& config);
 
 // Returns whether the held-out rows rank the rounds in place of a test set.
 inline bool PrefersHeldOut(const v1::RunConfig& config) {

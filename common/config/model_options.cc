@@ -173,11 +173,7 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
   return options;
 }
 
-std::vector<ElementRange> BuffersOf(const v1::RunConfig& config,
-                                    int64_t elements) {
-  if (config.model().has_exported()) {
-    return {{config.model().exported().learned(), elements}};
-  }
+std::vector<ElementRange> BuffersOf(const v1::RunConfig& config) {
   std::vector<ElementRange> buffers;
   int64_t next = 0;
   for (const v1::TensorSpec& tensor :

@@ -55,10 +55,9 @@ DType DTypeOf(const v1::RunConfig& config);
 absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
                                             const DataFacts& facts);
 
-// Returns which of the transmitted parameters are buffers (merged by BUFFER, or
-// an exported model's), as disjoint ranges in ascending order.
-std::vector<ElementRange> BuffersOf(const v1::RunConfig& config,
-                                    int64_t elements);
+// Returns which of a custom model's transmitted parameters are merged by
+// BUFFER, as disjoint ranges in ascending order.
+std::vector<ElementRange> BuffersOf(const v1::RunConfig& config);
 
 // Returns whether the model is a general learner for the rows of a table, whose
 // outcome may be a class or, with the squared loss, a number.

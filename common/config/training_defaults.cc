@@ -30,6 +30,16 @@ bool MayEvenOutSteps(const v1::RunConfig& config) {
          !config.wire().overlap();
 }
 
+// With equal steps, `pooled` is the plain mean. But it also tells the clients
+// of a user's model to make up for its class weights and BatchNorm layers.
+bool MayNeedOtherCorrections(const v1::RunConfig& config) {
+  const v1::LocalAlgorithm& local = config.local();
+  const bool is_users =
+      config.model().has_custom() || config.model().has_exported();
+  return is_users && (local.has_gd() || local.sgd().has_steps()) &&
+         !local.has_lbfgs() && !config.has_loop() && !config.privacy().has_dp();
+}
+
 // The first round must show all sites' counts, and the second must get them.
 void PoolClasses(v1::RunConfig* config) {
   if (config->local().class_weight() == v1::LocalAlgorithm::BALANCED &&
@@ -44,7 +54,8 @@ void OverrideForCoordinator(v1::RunConfig* config) {
   v1::Aggregation* const aggregation = config->mutable_aggregation();
   const bool is_open =
       aggregation->strategy_case() == v1::Aggregation::STRATEGY_NOT_SET;
-  if (is_open && StepsCanDiffer(*config) &&
+  if (is_open &&
+      (StepsCanDiffer(*config) || MayNeedOtherCorrections(*config)) &&
       !config->diagnostics().has_direction_gap()) {
     aggregation->mutable_pooled();
   }

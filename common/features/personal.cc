@@ -132,7 +132,7 @@ ParameterVector SharedPart(const ParameterSpec& spec,
 std::vector<ElementRange> SharedBuffersOf(const v1::RunConfig& config,
                                           const ParameterSpec& spec) {
   const int64_t shared = TravellingSpec(spec).elements();
-  if (config.model().has_custom()) return BuffersOf(config, shared);
+  if (config.model().has_custom()) return BuffersOf(config);
   if (!config.model().has_exported()) {
     if (!config.local().adam_w().share_moments()) return {};
     return {{WithoutMoments(spec).elements(), shared}};

@@ -33,7 +33,7 @@ ParameterVector LocalPart(const ParameterSpec& spec,
 ParameterVector SharedPart(const ParameterSpec& spec,
                            const ParameterVector& all);
 
-// Returns BuffersOf the tensors of the run's `spec` that are not LOCAL.
+// Returns which of the transmitted elements of the run's `spec` are buffers.
 std::vector<ElementRange> SharedBuffersOf(const v1::RunConfig& config,
                                           const ParameterSpec& spec);
 

@@ -47,6 +47,13 @@ struct EvalSums {
   }
 };
 
+// For each class, its weight in a loss and the number of its targets that
+// count.
+struct WeightedClasses {
+  std::vector<double> weights;
+  std::vector<int64_t> targets;
+};
+
 // What a model says of some rows.
 template <typename T>
 struct Predictions {
@@ -152,6 +159,14 @@ class Model {
   // Returns false if the loss ignores every target of the batch. Its mean is
   // then undefined, although LossAndGradient still writes a gradient.
   virtual bool HasLoss(const Batch<T>&) const { return true; }
+
+  // Returns an empty value unless the loss divides by the sum of its targets'
+  // class weights.
+  virtual WeightedClasses WeighClasses(const Batch<T>&) const { return {}; }
+
+  // Returns true if all rows have one class and the model has BatchNorm, which
+  // removes what the rows of a batch have in common.
+  virtual bool LosesTheClassOf(const Batch<T>&) const { return false; }
 
   // Returns the model's per-row gradient clipping, or null if it has none.
   virtual const ClippingModel<T>* clipping() const { return nullptr; }

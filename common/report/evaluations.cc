@@ -70,7 +70,19 @@ EvaluationReport MeanOf(const std::vector<ClientEvaluation>& evaluations) {
   for (const auto& [name, sum] : measures) {
     if (const auto value = MeanOf(sum)) mean.measures[name] = *value;
   }
-  return mean;
+  std::map<std::string, double> numbers = NumbersOf(mean);
+  WeighLossByClasses(numbers);
+  return EvaluationOf(std::move(numbers), {});
+}
+
+void WeighLossByClasses(std::map<std::string, double>& means) {
+  const std::optional<double> weight = Take("mean_class_weight", means);
+  const std::optional<double> product = Take("class_weighted_loss", means);
+  const auto loss = means.find("loss");
+  if (product && weight > 0 && loss != means.end() &&
+      std::isfinite(loss->second)) {
+    loss->second = *product / *weight;
+  }
 }
 
 }  // namespace parley

@@ -20,7 +20,8 @@ ClientEvaluation EvaluationBy(std::string client, double examples,
 // The other way round.
 std::map<std::string, double> NumbersOf(const EvaluationReport& report);
 
-// Returns whether the quality() of a gossip round is that of the peers' average.
+// Returns whether the quality() of a gossip round is that of the peers'
+// average.
 inline bool ScoresAverage(const RoundReport& report) {
   return !report.test_set.empty() ||
          (report.peers.empty() && report.metrics.contains(kHeldOutOfAverage));
@@ -29,6 +30,10 @@ inline bool ScoresAverage(const RoundReport& report) {
 // The means by `examples`, each over those that have the number. Of measures
 // that are no means of rows, such as "auc", it is that of the clients'.
 EvaluationReport MeanOf(const std::vector<ClientEvaluation>& evaluations);
+
+// A client whose loss divides by its class weights also reports their mean, and
+// that times its loss. Replaces the means of these two by the pooled "loss".
+void WeighLossByClasses(std::map<std::string, double>& means);
 
 }  // namespace parley
 

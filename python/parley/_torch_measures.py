@@ -50,7 +50,7 @@ class Meter:
         self._is_plain = (not accuracy and self._device.type == "cpu"
                           and _is_plain_criterion(objective.loss))
         self.batches = self.rows = self.labelled = self.examples = self.classes = 0
-        self.has_graphs = False
+        self.has_graphs = self._has_class_weights = False
         self._total = self._weight = 0.0
         self._extra_weight = 0.0  # What class weights add to `examples`, if the smallest is 1.
         self._judges = accuracy  # False once a batch's scores were not the model's own
@@ -99,6 +99,13 @@ class Meter:
         """
         return 1 + self._extra_weight / self.examples if self._extra_weight else 1.0
 
+    def weighting(self) -> dict[str, float]:
+        """Returns the metrics from which the coordinator gets the loss of the pooled rows."""
+        if not self._has_class_weights:
+            return {}
+        return {"mean_class_weight": self.class_weight(),
+                "class_weighted_loss": self.class_weight() * self._total / self._weight}
+
     def predictions(self) -> Array | None:
         """Returns the rows that bridge.proto describes, or None if the loss does not tell them."""
         if not (self._has_own_scores() and self._predictions):
@@ -145,6 +152,7 @@ class Meter:
                 counted = labels[labels != given["ignore_index"]]
                 weight = float(given["weight"][counted.long()].sum())
                 if given["reduction"] == "mean" and weight > 0:
+                    self._has_class_weights = True
                     unit = float(given["weight"][given["weight"] > 0].min())
                     self._extra_weight += weight / unit - examples
         if given.get("reduction") == "sum":

@@ -4,6 +4,9 @@ Such a layer centres each batch, and so removes what tells one site's rows from 
 predictions use the shared mean, and keep it. A site that differs therefore restores its own mean
 and deviation while it trains, as in batch renormalization (Ioffe 2017). This offset is constant in
 a round, because training on frozen statistics diverges at step sizes that suit BatchNorm.
+
+At a site with a single class, only that offset has anything to learn, so frozen statistics remain
+the one way. Layers over the positions of a picture do not need them, as patterns survive centring.
 """
 
 from __future__ import annotations
@@ -21,12 +24,13 @@ from ._job import Task, aims_at_pooled
 from ._torch_batches import length_of
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
-from ._torch_objective import Objective, map_tensors
+from ._torch_objective import Objective, labels_in, map_tensors
 from ._torch_state import SharedState
 
 _FIRST_ROUND = 6  # Until then, the shared statistics are mostly the initial ones.
 _MOST_BATCHES = 4
 _MOST_ROUNDS_OF_READING = 4
+_ROWS_OF_SAMPLE = 1000  # A class that so many random rows lack is in hardly any batch.
 _RANDOM_SAMPLERS = (data.RandomSampler, data.SubsetRandomSampler, data.WeightedRandomSampler)
 # Of a layer's mean squared offset. Alike sites stay below it, and train as in plain PyTorch.
 _LEAST_SQUARE = 0.04
@@ -38,6 +42,7 @@ class Offset(NamedTuple):
 
     mean: torch.Tensor  # The difference of the means, in shared deviations.
     ratio: torch.Tensor  # The ratio of the deviations.
+    has_positions: bool = False  # Whether a row has several values in each channel.
 
 
 Offsets = dict[Any, Offset]
@@ -52,14 +57,21 @@ def adapting_norms(model: torch.nn.Module, shared: SharedState) -> list[Any]:
         return [layer for layer in layers if layer.training and layer.track_running_stats]
 
 
-def batches_for_offsets(loader: Any, task: Task, steps: int) -> int:
-    """Returns how many batches a round of so many steps measures, which may be none."""
+def corrects_norms(task: Task) -> bool:
+    """Returns whether a site makes up for the way in which its rows differ in this round."""
     config = task.config
     has_others = config.cohort.min > 1 or config.HasField("gossip")
-    if task.round < _FIRST_ROUND or not aims_at_pooled(config) or not has_others:
-        return 0
+    return task.round >= _FIRST_ROUND and aims_at_pooled(config) and has_others
+
+
+def _is_shuffled(loader: Any) -> bool:
     sampler = getattr(getattr(loader, "batch_sampler", None), "sampler", None)
-    if isinstance(sampler, _RANDOM_SAMPLERS) or getattr(sampler, "shuffle", False):
+    return isinstance(sampler, _RANDOM_SAMPLERS) or bool(getattr(sampler, "shuffle", False))
+
+
+def batches_for_offsets(loader: Any, task: Task, steps: int) -> int:
+    """Returns how many batches a round of so many steps measures, which may be none."""
+    if _is_shuffled(loader):
         return min(_MOST_BATCHES, max(1, steps // 2))
     # The first rows of a file need not be typical of it, so all are measured if that is cheap.
     batches = length_of(loader) or 0
@@ -67,13 +79,30 @@ def batches_for_offsets(loader: Any, task: Task, steps: int) -> int:
     return batches if batches <= _MOST_ROUNDS_OF_READING * steps * clients else 0
 
 
+def has_one_class(loader: Any, batches: Iterable[Any]) -> bool:
+    """Returns whether all rows have the same target. It reads only until it finds another."""
+    first, rows = None, 0
+    for batch in batches:
+        if (labels := labels_in(batch)) is None:
+            return False
+        first = labels[:1] if first is None else first
+        if (labels != first).any():
+            return False
+        rows += len(labels)
+        if rows >= _ROWS_OF_SAMPLE and _is_shuffled(loader):
+            break
+    return first is not None
+
+
 def measure_offsets(layers: list[Any], objective: Objective, shared: SharedState,
                     batches: Iterable[Any]) -> tuple[Offsets, Meter]:
     """Evaluates the loaded model on the batches."""
     moments: dict[Any, list[torch.Tensor]] = {}
+    has_positions: dict[Any, bool] = {}
 
     def note(layer: Any, inputs: Any) -> None:
         values = inputs[0].transpose(0, 1).flatten(1).float()
+        has_positions[layer] = values.shape[1] > len(inputs[0])
         variance, mean = torch.var_mean(values, 1, correction=0)
         count = torch.full_like(mean, values.shape[1])
         moments.setdefault(layer, []).append(torch.stack([count, mean, variance]))
@@ -91,7 +120,7 @@ def measure_offsets(layers: list[Any], objective: Objective, shared: SharedState
         variance = (counts * (variances + (means - mean).square())).sum(0) / counts.sum(0)
         deviation = (layer.running_var + layer.eps).sqrt()
         offsets[layer] = Offset((mean - layer.running_mean) / deviation,
-                                (variance + layer.eps).sqrt() / deviation)
+                                (variance + layer.eps).sqrt() / deviation, has_positions[layer])
     return offsets, meter
 
 
@@ -102,7 +131,7 @@ def keeping_offsets(offsets: Offsets, rows: float) -> Iterator[None]:
     least = _LEAST_SQUARE + 2 / max(1, rows)
     with contextlib.ExitStack() as hooks:
         if any(offset.mean.square().mean() > least for offset in offsets.values()):
-            for layer, (mean, ratio) in offsets.items():
+            for layer, (mean, ratio, _) in offsets.items():
                 # A subclass may apply an activation too, which the offset would have to precede.
                 if type(layer).forward is not torch.nn.BatchNorm1d.forward:
                     continue

@@ -28,6 +28,18 @@ class Call(NamedTuple):
     targets: Sequence[Any] = ()
 
 
+def labels_in(batch: Any) -> torch.Tensor | None:
+    """Returns a batch's targets, if they are in the usual place and there is one for each row."""
+    labels = None
+    if isinstance(batch, Mapping):
+        labels = next((batch[name] for name in TARGET_NAMES if name in batch), None)
+    elif _is_list(batch) and len(batch) > 1:
+        labels = batch[-1]
+    if isinstance(labels, torch.Tensor) and labels.numel() == rows_of(batch):
+        return labels.flatten()
+    return None
+
+
 class Objective:
     """Computes the loss of a batch, by the rules in python/TORCH.md."""
 

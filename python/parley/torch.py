@@ -26,7 +26,8 @@ from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
 from ._torch_moments import has_moments, sharing
-from ._torch_norms import adapting_norms, batches_for_offsets, keeping_offsets, measure_offsets
+from ._torch_norms import (adapting_norms, batches_for_offsets, corrects_norms, has_one_class,
+                           keeping_offsets, measure_offsets)
 from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
@@ -223,14 +224,14 @@ class _Trainer:
             judges = is_judged(task) and not self.adds_noise
             adapts = plan.rereads and not batches.has_lone_row() and not self.adds_noise
             norms, far_loss = adapting_norms(self._model, self.shared) if adapts else [], 0.0
-            count = batches_for_offsets(self._loader, task, plan.expected_steps()) if norms else 0
+            count = self._batches_for_offsets(task, plan.expected_steps()) if norms else 0
             if norms and judges and task.round >= SETTLING_ROUNDS:
                 far_loss = self._check_batch_norms(norms, parameters, task, count > 0)
-            if count > 0:
-                stack.enter_context(self._keeping_offsets(norms, parameters, task, count))
             # One row has no variance, so it is normalized by the running statistics.
-            stack.enter_context(self.shared.in_mode(
-                True, batch_norms(self._model) if batches.has_lone_row() else ()))
+            frozen = batch_norms(self._model) if batches.has_lone_row() else []
+            if count > 0:
+                frozen = stack.enter_context(self._keeping_offsets(norms, parameters, task, count))
+            stack.enter_context(self.shared.in_mode(True, frozen))
             self.shared.load(parameters, task.config)
             stepper = Stepper(self._model, self._optimizer, task, plan.steps, parameters)
             stack.callback(stepper.clear_gradients)
@@ -260,7 +261,7 @@ class _Trainer:
                 predict(rows)
         if meter.examples:
             require_measures(task.config, measured)
-        return Evaluation(meter.examples, meter.metrics())
+        return Evaluation(meter.examples, meter.metrics() | meter.weighting())
 
     def _check_batch_norms(self, layers: list[Any], parameters: Parameters, task: Task,
                            keeps_offsets: bool) -> float:
@@ -269,13 +270,30 @@ class _Trainer:
             return check_batch_norms(layers, self._objective, self.shared, batches.epoch(0, 1),
                                      keeps_offsets)
 
+    def _batches_for_offsets(self, task: Task, steps: int) -> int:
+        if not corrects_norms(task):
+            return 0
+        # Any batch of a single class is typical, also if the loader does not shuffle.
+        return batches_for_offsets(self._loader, task, steps) or int(self._has_one_class(task))
+
+    def _has_one_class(self, task: Task) -> bool:
+        with self._batches(self._loader, task, "evaluate") as batches:
+            return has_one_class(self._loader, batches.epoch(0, 1))
+
+    @contextlib.contextmanager
     def _keeping_offsets(self, layers: list[Any], parameters: Parameters, task: Task,
-                         count: int) -> contextlib.AbstractContextManager[None]:
+                         count: int) -> Iterator[list[Any]]:
+        """Yields the layers that must use the shared statistics instead."""
         self.shared.load(parameters, task.config)
         with self._batches(self._loader, task, "evaluate") as batches:
             some = itertools.islice(batches.epoch(0, 1), count)
             offsets, meter = measure_offsets(layers, self._objective, self.shared, some)
-        return keeping_offsets(offsets, meter.rows)
+        flat = [layer for layer, offset in offsets.items() if not offset.has_positions]
+        frozen = flat if flat and self._has_one_class(task) else []
+        for layer in frozen:
+            del offsets[layer]
+        with keeping_offsets(offsets, meter.rows):
+            yield frozen
 
     def _own_attributes(self, task: Task, trains: bool) -> contextlib.AbstractContextManager[None]:
         is_remote = task._secretly is None  # Such a client has the model to itself.

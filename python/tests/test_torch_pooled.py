@@ -42,7 +42,8 @@ def test_every_row_counts_once(run):
     assert result.parameters["bias"].item() == pytest.approx(intercept, abs=0.08)
 
 
-@pytest.mark.parametrize("run", ["", "privacy { secure_sum {} }", "gossip {}"])
+@pytest.mark.parametrize("run", ["", "privacy { secure_sum {} }", "gossip {}",
+                                 "local { sgd { steps: 6 } step_size { initial: 0.02 } }"])
 def test_class_weights_count_although_each_site_has_one_class(run):
     """Without features, the best risk is the classes' share of the weights: 6·64 / 672."""
     model, loss = nn.Linear(1, 2), nn.CrossEntropyLoss(weight=torch.tensor([0.1, 0.6]))
@@ -52,6 +53,18 @@ def test_class_weights_count_although_each_site_has_one_class(run):
                         run=run or None)
     parley.torch.write(model, result.parameters)
     assert model.bias.softmax(0)[1].item() == pytest.approx(384 / 672, abs=0.02)
+    x, y = (torch.cat(part) for part in zip(*sites))
+    assert result.loss == pytest.approx(loss(model(x), y).item(), rel=1e-4)
+
+
+@pytest.mark.parametrize("run", ["", "privacy { secure_sum {} }", "gossip {}"])
+def test_the_held_out_loss_has_the_class_weights_of_the_pooled_rows(run):
+    model, loss = nn.Linear(1, 2), nn.CrossEntropyLoss(weight=torch.tensor([0.1, 0.6]))
+    sites = [(torch.zeros(rows, 1), torch.full([rows], label))
+             for rows, label in ((192, 0), (96, 0), (64, 1))]
+    clients = [client_of(model, x, y, loss=loss, test=[(x, y)]) for x, y in sites]
+    result = parley.run(clients, rounds=40, run=run or None)
+    parley.torch.write(model, result.parameters)
     x, y = (torch.cat(part) for part in zip(*sites))
     assert result.loss == pytest.approx(loss(model(x), y).item(), rel=1e-4)
 

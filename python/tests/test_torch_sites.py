@@ -221,6 +221,20 @@ def test_batch_norm_learns_a_noisy_task_at_sites_with_other_scales() -> None:
     assert (predicted - chance.view(-1)).abs().mean() < 0.07
 
 
+@pytest.mark.parametrize("run", ["", "gossip {}"])
+def test_batch_norm_learns_from_sites_that_each_have_one_class(run) -> None:
+    torch.manual_seed(1)
+    y = (torch.arange(640) >= 480).long()
+    x = torch.randn(640, 16)
+    x[:, 0] = x[:, 0] / 2 + y  # The best accuracy is 87 %, and a constant has 75 %.
+    model = nn.Sequential(nn.Linear(16, 8), nn.BatchNorm1d(8), nn.ReLU(), nn.Linear(8, 2))
+    clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
+        data.TensorDataset(x[rows], y[rows]), 32, shuffle=True))
+        for rows in torch.arange(640).chunk(4)]
+    parley.torch.write(model, parley.run(clients, rounds=60, run=run or None).parameters)
+    assert (model.eval()(x).argmax(1) == y).float().mean() > 0.85
+
+
 def test_batch_norm_learns_what_tells_the_sites_apart_or_fails() -> None:
     torch.manual_seed(1)
     y = torch.arange(192) // 64

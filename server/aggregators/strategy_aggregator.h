@@ -26,8 +26,8 @@ namespace parley {
 class StrategyAggregator final : public Aggregator {
  public:
   // `spec` has no LOCAL tensors. If `executor` is null, no threads are used.
-  // `buffers` are as BuffersOf returns them. If `max_norm` is not 0, longer
-  // updates are scaled down to it before the strategy sees them.
+  // `buffers` are as SharedBuffersOf returns them. If `max_norm` is not 0,
+  // longer updates are scaled down to it before the strategy sees them.
   StrategyAggregator(const Strategy* strategy, const ParameterSpec& spec,
                      Executor* executor,
                      absl::Span<const ElementRange> buffers = {},

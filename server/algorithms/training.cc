@@ -250,16 +250,6 @@ ProgramStep TrainingProgram::ScoreLastModel(const Round& round) {
   if (!is_last || !NeedsFinalLoss(config_) || context_.fleet || asynchronous_) {
     return step::Commit{};
   }
-  // Exact fits and trees have their loss from their own sums.
-  if (WorkloadOf(config_).answers != Workload::Answers::kUpdates) {
-    return step::Commit{};
-  }
-  // These runs measure the logarithm of their loss, which may be far outside
-  // the range of a double.
-  if (config_.diagnostics().has_direction_gap() ||
-      config_.local().has_exact_prox()) {
-    return step::Commit{};
-  }
   step::RunPhase phase = evaluation_.Plan(round, round.number);
   phase.members = CountedNames(round.record, v1::TRAIN);
   const auto can_score = [this](const std::string& name) {

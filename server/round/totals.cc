@@ -7,6 +7,7 @@
 #include "common/base/map_lookup.h"
 #include "common/model/direction.h"
 #include "common/model/shared_loss.h"
+#include "common/report/evaluations.h"
 #include "common/report/round_report.h"
 
 namespace parley {
@@ -31,7 +32,10 @@ bool ReportsTraining(const v1::RoundCommitted& round) {
 std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
                                             v1::TaskKind kind) {
   if (const v1::TaskOutcome* total = TotalOf(round, kind)) {
-    return {total->scalars().begin(), total->scalars().end()};
+    std::map<std::string, double> means(total->scalars().begin(),
+                                        total->scalars().end());
+    WeighLossByClasses(means);
+    return means;
   }
   std::map<std::string, std::pair<double, double>> sums;
   bool lacks_loss = false;
@@ -51,6 +55,7 @@ std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
   if (lacks_loss && kind == v1::EVALUATE && means.contains("loss")) {
     means["loss"] = NAN;
   }
+  WeighLossByClasses(means);
   return means;
 }
 

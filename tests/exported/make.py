@@ -74,6 +74,11 @@ def binary():
         said[:, 0], y), (torch.randn(ROWS, 3), torch.randint(0, 2, (ROWS,)).float())
 
 
+def centred():
+    model = nn.Sequential(nn.Linear(3, 4), nn.BatchNorm1d(4), nn.ReLU(), nn.Linear(4, 2))
+    return model, nn.CrossEntropyLoss(), (torch.randn(ROWS, 3), torch.randint(0, 2, (ROWS,)))
+
+
 def main():
     for make in (globals()[name] for name in sys.argv[1:]):
         torch.manual_seed(5)

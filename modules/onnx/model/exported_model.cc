@@ -124,6 +124,33 @@ class Exported final : public Model<float> {
     return false;
   }
 
+  WeightedClasses WeighClasses(const Batch<float>& batch) const override {
+    const LossFacts& facts = file_->loss();
+    if (!facts.mean_over_targets || facts.class_weights.empty()) return {};
+    WeightedClasses classes = {
+        facts.class_weights, std::vector<int64_t>(facts.class_weights.size())};
+    Workspace<float> workspace;
+    for (int64_t r = 0; r < batch.rows; ++r) {
+      CountTargets(*file_, Targets(RowRange(batch, r, r + 1), workspace),
+                   classes.targets);
+    }
+    return classes;
+  }
+
+  bool LosesTheClassOf(const Batch<float>& batch) const override {
+    const bool has_batch_norm =
+        fewest_rows() > 1 && learned() < spec().elements();
+    // After a convolution, a pattern over the positions survives the centring.
+    const bool has_convolution = std::ranges::any_of(
+        spec().tensors(),
+        [](const TensorSpec& tensor) { return tensor.shape.size() > 2; });
+    const bool has_one_label =
+        file_->classes() > 0 && file_->targets().elements == 1;
+    if (!has_batch_norm || has_convolution || !has_one_label) return false;
+    return std::count(batch.target, batch.target + batch.rows,
+                      batch.target[0]) == batch.rows;
+  }
+
   double LossAndGradient(absl::Span<const float> w, const Batch<float>& batch,
                          absl::Span<float> gradient,
                          Workspace<float>& workspace) const override {

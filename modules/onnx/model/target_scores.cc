@@ -36,6 +36,15 @@ double LossWeight(const ExportedFile& file, absl::Span<const float> targets) {
   return weight / static_cast<double>(file.targets().elements);
 }
 
+void CountTargets(const ExportedFile& file, absl::Span<const float> targets,
+                  std::vector<int64_t>& counts) {
+  for (int64_t i = 0; i < std::ssize(targets); ++i) {
+    if (Counts(file, targets, i) && IsClass(file, targets[i])) {
+      ++counts[static_cast<size_t>(targets[i])];
+    }
+  }
+}
+
 EvalSums ScoreTargets(const ExportedFile& file, absl::Span<const float> targets,
                       double loss, const float* predictions,
                       PredictionSink<float>* sink) {

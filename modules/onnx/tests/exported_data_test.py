@@ -97,6 +97,40 @@ class ExportedDataTest(unittest.TestCase):
         self.assertIn("skip (ignore_index) every label in it",
                       self.refusal(exported("next_token"), x=x, y=np.full_like(y, -100)))
 
+    def train_at_sites(self, model, sites, more, fails=False):
+        """Each site is a table whose last column is the target."""
+        files = [f"site{i}.csv" for i in range(len(sites))]
+        for file, rows in zip(files, sites):
+            header = ",".join("abcdefg"[:rows.shape[1] - 1] + "y")
+            np.savetxt(self.folder / file, rows, "%.4g", ",", header=header, comments="")
+        (self.folder / "run.textproto").write_text(f"model {{ {exported(model)} }} {more}")
+        self.runs += 1
+        self.run_folder = self.folder / f"run{self.runs}"
+        return self.parley("run", "run.textproto", *files, "--target", "y",
+                           "--dir", self.run_folder, fails=fails)
+
+    def test_class_weights_count_although_each_site_has_one_class(self):
+        """With one symbol as input, the best prediction is the classes' share of the weights."""
+        counts = np.array([60, 30, 40, 10])
+        sites = [np.hstack([np.zeros((rows, 4)), np.full((rows, 4), label)])
+                 for label, rows in enumerate(counts)]
+        steps = "local { gd { steps: 1 } step_size { initial: 2 } } stop { rounds: 60 } "
+        for more in ("", "gossip {}", "privacy { secure_sum {} }"):
+            with self.subTest(more):
+                self.train_at_sites("next_token", sites, steps + more)
+                odds = np.exp(self.parameters()["weight"][0])
+                np.testing.assert_allclose(odds / odds.sum(), counts * CLASS_WEIGHTS / 220,
+                                           atol=0.01)
+
+    def test_batch_norm_is_refused_at_a_site_with_one_class(self):
+        mixed, ill = (np.column_stack([self.rng.normal(size=(80, 3)), y])
+                      for y in (np.arange(80) % 2, np.ones(80)))
+        steps = "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 2 } "
+        for more in ("", "gossip {}"):
+            self.train_at_sites("centred", [mixed, ill], steps + more, fails=True)
+            self.assertIn("have one class", (self.run_folder / "site1.log").read_text())
+        self.train_at_sites("centred", [mixed, ill[:20]], steps)
+
     def test_one_ignored_target_a_row_in_a_file_without_a_record(self):
         x, y = self.rng.normal(size=(90, 2)).round(2), self.rng.choice([-100, 0, 1], 90)
         np.savetxt(self.folder / "rows.csv", np.c_[x, y], "%g", ",", header="a,b,y", comments="")

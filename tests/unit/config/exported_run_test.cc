@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/model_options.h"
+#include "common/features/personal.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"
@@ -50,7 +51,10 @@ TEST(ExportedRunTest, BuffersAreNotStepped) {
   ASSERT_OK_AND_ASSIGN(const v1::RunConfig config,
                        LoadRunText(RunOf("picture.onnx"), "x.textproto"));
   const int64_t learned = config.model().exported().learned();
-  const auto buffers = BuffersOf(config, learned + 9);
+  ASSERT_OK_AND_ASSIGN(
+      const ParameterSpec spec,
+      ParameterSpec::Create(DType::kFloat32, {{"all", {learned + 9}}}));
+  const auto buffers = SharedBuffersOf(config, spec);
   ASSERT_EQ(buffers.size(), 1u);
   EXPECT_EQ(buffers[0].begin, learned);
   EXPECT_EQ(buffers[0].end, learned + 9);
