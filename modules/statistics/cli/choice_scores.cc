@@ -35,15 +35,17 @@ std::string ScoreText(double x) {
 }
 
 // Returns how many rows with normal errors would give as precise an RMSE. Long
-// tails lower the MAE's ratio to it. The kurtosis that follows is 3 for normal
-// errors, and about the true 6 for Laplace's.
+// tails lower the MAE's ratio to it, from which a kurtosis follows. A sample
+// mostly lacks the worst errors, and a small one more so. The constants keep
+// the coverage above 90 % for exponential errors and those of t with 4 degrees.
 double AsNormalRows(const HeldOutScore& score, double rmse) {
   const auto rows = static_cast<double>(score.rows);
   const double mae = FindValue(score.numbers, "mae").value_or(0);
   if (!(mae > 0)) return rows;
   const double normal_ratio = std::sqrt(2 / std::numbers::pi);
-  const double kurtosis =
-      3 * std::pow(std::max(normal_ratio * rmse / mae, 1.0), 6);
+  const double tails =
+      std::max(normal_ratio * rmse / mae, 1.0) * (1 + 0.3 / std::sqrt(rows));
+  const double kurtosis = 3 * std::pow(tails, 10);
   return std::max(2 * rows / (kurtosis - 1), 2.0);
 }
 

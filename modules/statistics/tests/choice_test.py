@@ -216,7 +216,7 @@ class ChoiceTest(SiteCase):
         def skewed(random, rows):
             return random.lognormal(size=rows)
 
-        self.assertGreater(width(skewed), 1.5 * width(normal))
+        self.assertGreater(width(skewed), 2.5 * width(normal))
 
     def test_a_target_that_orders_the_file_is_no_person(self):
         def repeat(frame):
