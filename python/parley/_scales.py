@@ -16,7 +16,10 @@ _FEWEST_ROWS = 10
 # One column may rightly differ much more between sites than the largest of several.
 _FEWEST_COLUMNS = 3
 _FACTOR_OF_MANY, _FACTOR_OF_FEW = 24, 300
-_FACTOR_OF_TARGETS = 8  # It must hold for both their mean and their deviation.
+# Other rows change the size or the spread of targets, and another unit changes both.
+_FACTOR_OF_SIZE, _FACTOR_OF_SPREAD = 4, 8
+# A standardized row's largest input is below the first, and hardly ever reaches the second.
+_STANDARDIZED, _UNSCALED = 4, 16
 
 Sample = Mapping[str, Any]  # Some rows of a client's arrays, by what they are, such as "inputs".
 
@@ -44,19 +47,21 @@ def check_scales(samples: Mapping[str, Sample], setting: str) -> None:
         order = sorted(by_client, key=by_client.__getitem__)
         low, high = order[0], order[-1]
         ratio = by_client[high] / by_client[low]
-        if ratio > factor or what == "targets" and _are_scaled(samples[low][what],
-                                                               samples[high][what]):
+        if what == "targets":
+            is_odd = ratio > _FACTOR_OF_SIZE and _spreads_differ(samples[low][what],
+                                                                 samples[high][what])
+        else:
+            is_odd = (factor == _FACTOR_OF_MANY and by_client[low] < _STANDARDIZED
+                      and by_client[high] >= _UNSCALED)
+        if ratio > factor or is_odd:
             raise RuntimeError(
-                f"the clients have different units: the {what} of a typical row are about "
+                f"the clients seem to have different units: the {what} of a typical row are about "
                 f"{ratio:.0f} times as large at {high} as at {low}; scale the data "
                 "of all clients alike or, if it is right, "
                 f"set {setting}.leave_out_outliers to false")
 
 
-def _are_scaled(low: Any, high: Any) -> bool:
-    """Returns whether two clients' targets lie apart, and one's are a multiple of the other's."""
-    if low.size != len(low) or low.std() == 0:
-        return False
-    is_apart = abs(high.mean() - low.mean()) > 1.3 * (low.std() + high.std())
-    return bool(is_apart and abs(high.mean()) > _FACTOR_OF_TARGETS * abs(low.mean())
-                and high.std() > _FACTOR_OF_TARGETS * low.std() and abs(low.mean()) > low.std())
+def _spreads_differ(low: Any, high: Any) -> bool:
+    """Returns whether the interquartile range of one client's targets is many times another's."""
+    narrow, wide = (float(np.ptp(np.quantile(rows, [0.25, 0.75]))) for rows in (low, high))
+    return low.size == len(low) and 0 < _FACTOR_OF_SPREAD * narrow < wide

@@ -69,8 +69,10 @@ def test_the_held_out_loss_has_the_class_weights_of_the_pooled_rows(run):
     assert result.loss == pytest.approx(loss(model(x), y).item(), rel=1e-4)
 
 
-def test_targets_in_another_unit_are_refused():
-    sites = [(x, factor * (y + 6)) for (x, y), factor in zip(unequal_sites(), (1, 1, 18))]
+@pytest.mark.parametrize("offset, shift", [(6, 0), (0, 120)])
+def test_targets_in_another_unit_are_refused(offset, shift):
+    sites = [(x, y + offset) for x, y in unequal_sites()]
+    sites[2] = sites[2][0], 18 * sites[2][1] + shift
     with pytest.raises(RuntimeError, match="different units: the targets .* at client-3"):
         parley.run([client_of(nn.Linear(1, 1), x, y) for x, y in sites], rounds=3)
 

@@ -186,6 +186,16 @@ def test_tensors_on_another_scale_are_refused_before_the_first_round() -> None:
         parley.run(scaled_clients(data.TensorDataset), rounds=3)
 
 
+def test_one_column_that_a_client_has_not_standardized_is_refused() -> None:
+    x, model = X.clone(), nn.Linear(4, 2)
+    x[80:, 0] = 25 + 5 * x[80:, 0]
+    clients = [parley.torch.client(model, nn.CrossEntropyLoss(),
+                                   data.DataLoader(data.TensorDataset(x[rows], TWO[rows]), 8))
+               for rows in torch.arange(120).chunk(3)]
+    with pytest.raises(RuntimeError, match="different units: the inputs .* at client-3 as at"):
+        parley.run(clients, rounds=3)
+
+
 def test_a_loss_that_sums_many_outputs_is_not_taken_for_divergence() -> None:
     loader = data.DataLoader(data.TensorDataset(X, TWO[:, None].repeat(1, 40).float()), 8)
     client = parley.torch.client(nn.Linear(4, 40), nn.BCEWithLogitsLoss(reduction="sum"), loader,

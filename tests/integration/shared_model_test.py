@@ -138,6 +138,28 @@ class SharedModelTest(SiteCase):
                                       "stop { rounds: 9 } " + more, "linear_regression {}", code)
                     self.assertEqual("different units" in " ".join(said.split()), code == 1)
 
+    def test_outcomes_that_no_unit_would_explain_are_accepted(self):
+        for table, (count, _) in TABLES.items():
+            x, noise = np.random.default_rng(count).normal(size=(2, count))
+            y = 100 + noise if table == "west.csv" else 20 + 10 * (x + noise)
+            np.savetxt(self.folder / table, np.column_stack([x, y]), "%.7g", ",", header="x,y",
+                       comments="")
+        for more in KINDS:
+            self.train("local { lbfgs {} } " + more, "linear_regression {}")
+
+    def test_one_column_that_a_site_has_not_standardized_is_refused(self):
+        for table, (count, _) in TABLES.items():
+            random = np.random.default_rng(count)
+            rows = np.column_stack([random.normal(size=(count, 8)), random.integers(2, size=count)])
+            if table == "south.csv":
+                rows[:, 0] = 25 + 5 * rows[:, 0]
+            np.savetxt(self.folder / table, rows, "%.4g", ",", header="a,b,c,d,e,f,g,h,y",
+                       comments="")
+        for more in (*KINDS, "data { prepare { auto {} } }"):
+            with self.subTest(more):
+                said = " ".join(self.train("local { lbfgs {} } " + more, code=1).split())
+                self.assertRegex(said, "different units|seems to be standardized")
+
     def test_a_classifier_that_ends_clearly_worse_than_a_guess_is_no_result(self):
         for table in TABLES:
             random = np.random.default_rng(len(table) + TABLES[table][0])

@@ -26,6 +26,13 @@ bool AreCelsiusAndFahrenheit(const Measurement& c, const Measurement& f) {
          std::abs(1.8 * c.mean + 32 - f.mean) < 6;
 }
 
+// Among standardized rows, hardly any can be this far out, let alone a site.
+bool IsUnscaledBeside(const Measurement& raw, const Measurement& scaled) {
+  const bool is_standardized =
+      std::abs(scaled.mean) < 0.5 && Times(scaled.deviation) < 1.4;
+  return is_standardized && std::hypot(raw.mean, raw.deviation) > 8;
+}
+
 }  // namespace
 
 bool IsMissingCode(double x) {
@@ -58,6 +65,9 @@ Mismatch CompareMeasurements(const Measurement& own, const Measurement& usual,
   if (AreCelsiusAndFahrenheit(own, usual) ||
       AreCelsiusAndFahrenheit(usual, own)) {
     return {Mismatch::kFahrenheit, true};
+  }
+  if (IsUnscaledBeside(own, usual) || IsUnscaledBeside(usual, own)) {
+    return {Mismatch::kStandardized, true};
   }
   const double factor = usual.mean / own.mean;
   const double spread = usual.deviation / own.deviation;
@@ -102,6 +112,9 @@ std::string Mismatch::Advice(const std::string& column,
     case kSerialDates:
       return "one of them may have serial numbers in place of dates, as a "
              "spreadsheet writes them; export dates as 2026-12-23";
+    case kStandardized:
+      return "only one of them seems to be standardized; export the same "
+             "values at all sites";
     case kUnit:
       return absl::StrCat(
           "they may use different units",

@@ -31,7 +31,7 @@ struct Measurement {
 
 // How a measurement differs from the usual one.
 struct Mismatch {
-  enum Kind { kNone, kUnit, kFahrenheit, kSerialDates, kScale };
+  enum Kind { kNone, kUnit, kFahrenheit, kSerialDates, kScale, kStandardized };
 
   // Returns the likely cause and its remedy, as the end of a sentence.
   std::string Advice(const std::string& column, const ColumnOrigins& origins,

@@ -16,7 +16,7 @@ namespace parley {
 namespace {
 
 // Magnitudes are from -kMostMagnitude to kMostMagnitude.
-constexpr int kMostMagnitude = 64;
+constexpr int kMostMagnitude = 128;
 constexpr int kMagnitudes = 2 * kMostMagnitude + 1;
 constexpr size_t kFewestRows = 10;
 
@@ -101,14 +101,16 @@ std::vector<int64_t> Magnitudes::CountsOf(const v1::DataSummary& summary) {
 }
 
 void Magnitudes::Add(const std::string& site, const v1::DataSummary& summary) {
-  const auto add = [&](Kind kind, int magnitude) {
-    sites_[kind].emplace(std::clamp(magnitude, -kMostMagnitude, kMostMagnitude),
-                         site);
+  const auto add = [&](Kind kind, int64_t magnitude) {
+    sites_[kind].emplace(
+        std::clamp<int64_t>(magnitude, -kMostMagnitude, kMostMagnitude), site);
   };
   if (summary.has_magnitude()) add(kFeatures, summary.magnitude());
   if (summary.has_outcome_size()) {
     add(kOutcomeSize, summary.outcome_size());
     add(kOutcomeSpread, summary.outcome_spread());
+    add(kOutcomeProduct,
+        int64_t{summary.outcome_size()} + summary.outcome_spread());
   }
 }
 
@@ -132,13 +134,20 @@ absl::Status Magnitudes::Check(const v1::RunConfig& config) const {
   constexpr int kLeastSizeGap = 4, kLeastSpreadGap = 6;
   if (!ComparesUnits(config)) return absl::OkStatus();
   std::string difference;
-  if (Gap(kFeatures) >= kLeastFeatureGap) {
+  // A standardized row's largest feature is below 4, and hardly ever 16.
+  const std::map<int, std::string>& features = sites_[kFeatures];
+  const bool is_partly_scaled = !features.empty() &&
+                                features.begin()->first <= 1 &&
+                                features.rbegin()->first >= 4;
+  if (Gap(kFeatures) >= kLeastFeatureGap || is_partly_scaled) {
     difference =
         absl::StrCat("a typical row's largest feature is about ",
                      std::exp2(Gap(kFeatures)), WhereLarger(kFeatures));
   } else if (Gap(kOutcomeSize) >= kLeastSizeGap &&
-             Gap(kOutcomeSpread) >= kLeastSpreadGap) {
-    // Other patients change the size or the spread, and another unit both.
+             Gap(kOutcomeSpread) >= kLeastSpreadGap &&
+             Gap(kOutcomeProduct) >= kLeastSizeGap + kLeastSpreadGap) {
+    // Other patients change the size or the spread, and another unit changes
+    // both in the same direction.
     difference = absl::StrCat("a typical outcome is about ",
                               std::round(std::exp2(Gap(kOutcomeSize) / 2.0)),
                               WhereLarger(kOutcomeSize));
@@ -146,7 +155,7 @@ absl::Status Magnitudes::Check(const v1::RunConfig& config) const {
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
-      absl::StrCat("the sites have different units: ", difference, "; ",
+      absl::StrCat("the sites seem to have different units: ", difference, "; ",
                    UnitAdvice(config.has_gossip())));
 }
 

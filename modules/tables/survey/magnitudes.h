@@ -40,7 +40,13 @@ class Magnitudes {
   absl::Status Check(const v1::RunConfig& config) const;
 
  private:
-  enum Kind { kFeatures, kOutcomeSize, kOutcomeSpread, kKinds };
+  enum Kind {
+    kFeatures,
+    kOutcomeSize,
+    kOutcomeSpread,
+    kOutcomeProduct,
+    kKinds
+  };
 
   int Gap(Kind kind) const;
   std::string WhereLarger(Kind kind) const;

@@ -125,6 +125,25 @@ void SummarizeTargets(const SourceTargets& targets, int64_t used,
                    std::ssize(targets.values));
 }
 
+void MeasureOutcomeIfAllowed(const CsvOptions& csv,
+                             const SourceTargets& targets,
+                             const v1::RunConfig& config,
+                             const Declarations* site,
+                             v1::DataSummary& summary) {
+  if (TargetKindOf(config.model()) != TargetKind::kReal ||
+      IsConfirmed(csv.confirmed, summary.outcome())) {
+    return;
+  }
+  if (site != nullptr) {
+    RowList nonzero;
+    for (int64_t row = 0; row < std::ssize(targets.values); ++row) {
+      if (targets.values[row] != 0) nonzero.push_back(row);
+    }
+    if (!site->IsLarge(nonzero, site->options().threshold.min_rows)) return;
+  }
+  MeasureOutcome(targets.values, config, summary);
+}
+
 // Reads only the beginning of the file.
 absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
   PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
@@ -214,9 +233,7 @@ absl::StatusOr<v1::DataSummary> SummarizeRows(const CsvOptions& csv,
             [](const auto* a, const auto* b) { return a->name() < b->name(); });
   if (layout.target) summary.set_outcome(layout.names[*layout.target]);
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
-  if (!IsConfirmed(csv.confirmed, summary.outcome())) {
-    MeasureOutcome(targets.values, config, summary);
-  }
+  MeasureOutcomeIfAllowed(csv, targets, config, site, summary);
   PlaceLevels(csv, layout, summary);
   return summary;
 }
@@ -243,9 +260,7 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
   summary.set_rows(trains_on_all ? std::ssize(targets.values)
                                  : std::ssize(split.first));
   SummarizeTargets(targets, summary.rows(), config.model(), &summary);
-  if (!IsConfirmed(csv.confirmed, summary.outcome())) {
-    MeasureOutcome(targets.values, config, summary);
-  }
+  MeasureOutcomeIfAllowed(csv, targets, config, site, summary);
   PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
   PlaceLevels(csv, layout, summary);
   return summary;
