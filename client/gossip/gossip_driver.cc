@@ -272,8 +272,8 @@ class GossipDriver::Impl {
       absl::StatusOr<TrainResult> result = state_->Train(seams_.trainer, task);
       if (result.ok()) state_->LimitStep(has_changed ? 1 : 4);
       const uint64_t fingerprint = state_->Fingerprint(task.round);
-      if (result.ok() && result->examples > 0 && fingerprint == 0 &&
-          HasFingerprints(task.round)) {
+      if (result.ok() && result->examples > 0 && HasFingerprints(task.round) &&
+          (fingerprint == 0 || state_->HasOnlyMovedStatistics())) {
         result->metrics[kUnchanged] = 1;
       }
       return [this, fingerprint, norms = state_->norms(),

@@ -113,6 +113,16 @@ uint64_t PeerState::Fingerprint(int64_t round) const {
   return trained_sum_ == 0 ? 0 : FingerprintOf(round, delta_);
 }
 
+bool PeerState::HasOnlyMovedStatistics() const {
+  if (statistics_.empty() || omega_ == 0) return false;
+  const ParameterVector& x = traits_.pairs ? base_ : x_;
+  const double least = kNegligibleChange * NormIn(x, learned_) / omega_;
+  if (!fused_ || omega_ != 1) return NormIn(delta_, learned_) <= least;
+  ParameterVector change = delta_.Clone();  // It is the trained model.
+  SubtractRounded(1, x, &change);
+  return NormIn(change, learned_) <= least;
+}
+
 void PeerState::LimitStep(double factor) {
   if (factor * omega_ < 0.99) ScaleBy(factor * omega_, &delta_);
 }

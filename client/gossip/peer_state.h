@@ -64,6 +64,8 @@ class PeerState {
   void LimitStep(double factor);
   // Of the latest Train; call it before the next one or Prepare.
   uint64_t Fingerprint(int64_t round) const;
+  // Returns whether it has moved nothing but the model's running statistics.
+  bool HasOnlyMovedStatistics() const;
 
   void Weigh(const gossip_effect::Weigh& weigh);
 

@@ -72,10 +72,11 @@ class BuiltinTrainer final : public Trainer {
       }
       PARLEY_ASSIGN_OR_RETURN(const double loss,
                               TrainingLoss<T>(options_, task, w));
-      return TrainResult{
-          .examples = static_cast<double>(options_.train.rows()) *
-                      RowWeight(options_.loss_classes, task),
+      TrainResult result = {
+          .examples = static_cast<double>(options_.train.rows()),
           .metrics = {{kFinalLoss, loss}}};
+      WeighRows(options_.loss_classes, task, result);
+      return result;
     }
     const Dataset<T>& data = options_.held_out;
     if (data.rows() == 0) {

@@ -52,7 +52,7 @@ struct BuiltinTrainerOptions {
   // Whether class weights change the size of the update rather than of its
   // steps.
   bool weighs_update = false;
-  WeightedClasses loss_classes = {};  // Of `train`, for RowWeight.
+  WeightedClasses loss_classes = {};  // Of `train`, for WeighRows.
   bool evaluate_on_train = false;     // In place of `held_out`.
   // The noised steps of a round with row-level differential privacy, or 0. If
   // it is set, the trainer works only through AsPrivate, and needs no rows.

@@ -101,7 +101,7 @@ class Steps final : public LocalMethod<T> {
         TrainResult result,
         ResultOfSteps<T>(local, source_.rows(), step_size, w));
     result.step_size = step_size;
-    result.examples *= RowWeight(options_.loss_classes, task);
+    WeighRows(options_.loss_classes, task, result);
     if (options_.pools_classes && ClassSharesIn(task.values).empty()) {
       AddClassShares(SharesToTell(class_rows_, task.min_batch_rows),
                      result.metrics);
@@ -212,9 +212,9 @@ template absl::StatusOr<double> TrainingLoss(
     const BuiltinTrainerOptions<double>&, const TrainTask&,
     absl::Span<const double>);
 
-double RowWeight(const WeightedClasses& classes, const TrainTask& task) {
-  if (std::reduce(classes.targets.begin(), classes.targets.end()) == 0)
-    return 1;
+void WeighRows(const WeightedClasses& classes, const TrainTask& task,
+               TrainResult& result) {
+  if (std::reduce(classes.targets.begin(), classes.targets.end()) == 0) return;
   const std::vector<double> shares =
       SharesToTell(classes.targets, task.min_batch_rows);
   double mean = 0, smallest = std::numeric_limits<double>::infinity();
@@ -223,7 +223,8 @@ double RowWeight(const WeightedClasses& classes, const TrainTask& task) {
     if (classes.weights[i] > 0)
       smallest = std::min(smallest, classes.weights[i]);
   }
-  return mean / smallest;
+  result.metrics[kRowWeight] = mean / smallest;
+  result.examples *= mean / smallest;
 }
 
 std::vector<double> ClassWeightsIn(const TrainTask& task,

@@ -71,10 +71,11 @@ struct TrainerHooks {
       make_linear_method;
 };
 
-// Returns what each training row counts in the site's weight. A loss that
-// divides by its class weights cancels them at a site with a single class, so
-// this is their mean, where the smallest counts as 1.
-double RowWeight(const WeightedClasses& classes, const TrainTask& task);
+// Multiplies the result's weight by the rows' mean class weight, where the
+// smallest counts as 1. A loss that divides by its class weights would
+// otherwise cancel them at a site with a single class.
+void WeighRows(const WeightedClasses& classes, const TrainTask& task,
+               TrainResult& result);
 
 // Returns the weights that balance the pooled classes if the task has their
 // shares, and otherwise the client's `own`.

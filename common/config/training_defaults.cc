@@ -37,7 +37,8 @@ bool MayNeedOtherCorrections(const v1::RunConfig& config) {
   const bool is_users =
       config.model().has_custom() || config.model().has_exported();
   return is_users && (local.has_gd() || local.sgd().has_steps()) &&
-         !local.has_lbfgs() && !config.has_loop() && !config.privacy().has_dp();
+         !local.has_lbfgs() && !local.step_size().has_loss_normalised() &&
+         !config.has_loop() && !config.privacy().has_dp();
 }
 
 // The first round must show all sites' counts, and the second must get them.

@@ -8,6 +8,10 @@
 
 namespace parley {
 
+// A change whose norm is less than this share of the model's is below the
+// precision of its weights.
+inline constexpr double kNegligibleChange = 1e-7;
+
 // Returns the Euclidean norm of the elements in `ranges`. It is finite if they
 // are.
 double NormIn(const ParameterVector& values,

@@ -18,6 +18,10 @@ inline constexpr char kFirstLoss[] = "first_loss";
 // client that can answer has a feature of this name.
 inline constexpr char kFinalLoss[] = "final_loss";
 
+// What each row counts in a client's weight, if class weights make that differ
+// from 1. A site's rules need it to tell the number of rows.
+inline constexpr char kRowWeight[] = "row_weight";
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_MODEL_SHARED_LOSS_H_

@@ -387,14 +387,15 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
         "training has diverged: its loss has risen, and the model is worse "
         "than a constant predictor: ",
         CompareWithConstant(), "; try a smaller step size"));
-  } else if (const std::string how = CompareWithStart(); !how.empty()) {
-    status.set_detail(absl::StrCat(
-        "training has ended at a useless model: ", how,
-        "; try a smaller step size, and check the scale of the features"));
   } else if (HasChangedNothing()) {
     status.set_detail(kHasNotChanged);
     status.set_state(v1::FAILED);
     return;
+  } else if (const std::string how = CompareWithStart(); !how.empty()) {
+    status.set_detail(absl::StrCat(
+        "training has ended at a useless model: ", how, "; try a ",
+        final_loss_ && final_loss_ < start_loss_ ? "different" : "smaller",
+        " step size, and check the scale of the features"));
   } else {
     return;
   }

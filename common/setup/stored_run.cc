@@ -134,6 +134,10 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
   if (!stored.has_equal_steps() && !now.has_equal_steps()) {
     config->clear_equal_steps();
   }
+  if (config->aggregation().has_pooled() &&
+      !stored.aggregation().has_pooled() && !now.aggregation().has_pooled()) {
+    config->mutable_aggregation()->mutable_fed_avg();
+  }
   if (config->has_aggregation() &&
       !stored.aggregation().has_leave_out_outliers() &&
       !now.aggregation().has_leave_out_outliers()) {
@@ -214,9 +218,6 @@ void KeepDefaultsOf01(const v1::RunConfig& now, v1::RunConfig* config) {
     *config = now;
     config->set_precision(v1::FLOAT32);
     CompleteRun(config);
-  }
-  if (config->aggregation().has_pooled() && !now.aggregation().has_pooled()) {
-    config->mutable_aggregation()->mutable_fed_avg();
   }
   if (config->gossip().has_d_sgd() && now.gossip().d_sgd().order() == 0) {
     config->mutable_gossip()->mutable_d_sgd()->set_order(

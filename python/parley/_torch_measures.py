@@ -99,6 +99,10 @@ class Meter:
         """
         return 1 + self._extra_weight / self.examples if self._extra_weight else 1.0
 
+    def row_weight(self) -> dict[str, float]:
+        """Returns the metric by which a site's rules get the rows behind a weight."""
+        return {"row_weight": self.class_weight()} if self._has_class_weights else {}
+
     def weighting(self) -> dict[str, float]:
         """Returns the metrics from which the coordinator gets the loss of the pooled rows."""
         if not self._has_class_weights:

@@ -205,7 +205,8 @@ class _Trainer:
         if FINAL_LOSS in task.values:
             with self._own_attributes(task, trains=False):
                 meter = self._measure(self._loader, parameters, task)
-            return Update(parameters, meter.examples * meter.class_weight(), meter.metrics())
+            return Update(parameters, meter.examples * meter.class_weight(),
+                          meter.metrics() | meter.row_weight())
         seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self._own_attributes(task, trains=True))
@@ -245,7 +246,10 @@ class _Trainer:
         if judges:
             check_last_loss(meter, far_loss)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
-        weight = plan.weight(meter) * (meter.class_weight() if aims_at_pooled(task.config) else 1)
+        weight = plan.weight(meter)
+        if aims_at_pooled(task.config):
+            weight *= meter.class_weight()
+            metrics |= meter.row_weight()
         return Update(trained | moments.tensors, examples=weight, metrics=metrics,
                       local_steps=meter.batches, step_size=stepper.step_size)
 
@@ -343,7 +347,10 @@ class _Trainer:
 
 
 def _needs_start_loss(config: Any) -> bool:
-    """Returns whether the run will compare its final loss with it, and is more than a test."""
+    """Returns whether the run will compare its final loss with it, and is more than a test.
+
+    The first part is NeedsFinalLoss in common/config/goals.cc.
+    """
     evaluation = config.evaluation
     if config.stop.rounds < 2 or evaluation.held_out or evaluation.test_set or evaluation.custom:
         return False

@@ -88,6 +88,16 @@ def test_steps_of_size_0_fail_the_run(text: str) -> None:
         parley.run(clients, rounds=3, run=text + "\n")
 
 
+@pytest.mark.parametrize("text", ["", "gossip {}", "privacy { secure_sum {} }"])
+@pytest.mark.parametrize("make", [lambda p: optim.SGD(p, 0), lambda p: optim.Adam(p, 1e-12)])
+def test_statistics_and_moments_that_move_are_no_training(text: str, make) -> None:
+    model = nn.Sequential(nn.BatchNorm1d(SITES[0][0][0].shape[0]), network())
+    clients = [parley.torch.client(model, CE, data.DataLoader(rows, 100), optimizer=make)
+               for rows in SITES]
+    with pytest.raises(RuntimeError, match="has not changed the model"):
+        parley.run(clients, rounds=3, run=text + "\n")
+
+
 @pytest.mark.parametrize("make, tolerance", [
     (optim.Adam, 1e-6), (functools.partial(optim.AdamW, fused=True), 1e-6), (optim.RAdam, 1e-6),
     (optim.Adamax, 1e-6), (optim.Adagrad, 1e-6),

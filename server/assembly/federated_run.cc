@@ -108,6 +108,10 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
                               : MakeStrategy(aggregation, options.strategies));
   const Strategy* const strategy = pipeline.strategy.get();
   pipeline.buffers = SharedBuffersOf(config, model.spec);
+  if (const SumLayout layout = SumLayoutOf(config, model.spec);
+      !RangesOf(layout, /*learned=*/false).empty()) {
+    pipeline.watched = RangesOf(layout, /*learned=*/true);
+  }
   pipeline.fragments = FragmentsOf(config, model.spec);
   const std::vector<std::string> states = StateTensorsOf(config);
   auto& aggregators = pipeline.aggregators;

@@ -26,7 +26,8 @@ ModelStore::ModelStore(ParameterSpec spec, ParameterVector start,
                        AggregationPipeline pipeline)
     : spec_(std::move(spec)),
       pipeline_(std::move(pipeline)),
-      model_(std::make_shared<ParameterVector>(std::move(start))) {
+      model_(std::make_shared<ParameterVector>(std::move(start))),
+      learning_(*model_, pipeline_.watched) {
   for (const auto& [name, aggregator] : pipeline_.aggregators) {
     if (name == kModelPayload) continue;
     states_[name] =
@@ -200,6 +201,7 @@ absl::StatusOr<uint64_t> ModelStore::Aggregate(
                          "local.step_size or server optimizer step size"),
                      v1::Cause::DIVERGED);
   }
+  learning_.See(*model_);
   return model_->Hash();
 }
 

@@ -16,6 +16,7 @@
 #include "common/model/parameters.h"
 #include "server/aggregators/aggregator.h"
 #include "server/aggregators/step_filter.h"
+#include "server/round/learning_watch.h"
 #include "server/round/round_events.h"
 #include "server/strategies/server_optimizer.h"
 #include "server/transfer/staging.h"
@@ -34,6 +35,8 @@ struct AggregationPipeline {
   // These elements bypass the optimizer and are averaged, because momentum
   // could make a running variance negative.
   std::vector<ElementRange> buffers;
+  // The learned elements, unless the model has no others.
+  std::vector<ElementRange> watched = {};
   // Only the last one's encoding of a step is used.
   std::vector<std::unique_ptr<StepFilter>> filters;
   // If there are several fragments, `filters` is empty or has one for each,
@@ -58,6 +61,8 @@ class ModelStore {
   SharedTensors Tensors(const std::vector<std::string>& names) const;
   // Returns false once Aggregate has left a model that is not finite.
   bool whole() const { return whole_; }
+  // Returns whether the model has buffers, and only those have changed.
+  bool is_stuck() const { return learning_.is_stuck(); }
 
   // Returns the update's change of the model, as the strategy weighs it.
   UpdateView View(const StagedUpdate& update) const;
@@ -107,6 +112,7 @@ class ModelStore {
   const AggregationPipeline pipeline_;
   std::shared_ptr<ParameterVector> model_;
   std::map<std::string, std::shared_ptr<ParameterVector>> states_;
+  LearningWatch learning_;
   std::string step_;
   std::string warning_;
   bool whole_ = true;

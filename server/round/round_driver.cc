@@ -280,7 +280,8 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         aggregate_.round = 0;
         aggregating_ = false;
         ++aggregations_;
-        has_moved_ = has_moved_ || !hash->ok() || **hash != start_hash_;
+        has_moved_ = has_moved_ || !hash->ok() ||
+                     (**hash != start_hash_ && !model_->is_stuck());
         if (!model_->warning().empty() &&
             !std::exchange(warned_of_model_, true))
           unreported_.push_back(

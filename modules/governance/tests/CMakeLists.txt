@@ -5,7 +5,7 @@ parley_test(offer_test TSAN MACHINES
   LIBS parley_client_session parley_client_state parley_test_support)
 
 parley_test(disclosure_test TSAN
-  SOURCES column_checks_test.cc planted_patient_test.cc study_plan_test.cc
+  SOURCES column_checks_test.cc gated_trainer_test.cc planted_patient_test.cc study_plan_test.cc
   LIBS parley_client_session parley_client_state parley_test_support)
 target_compile_definitions(disclosure_test PRIVATE
   PARLEY_FIELD_CLASSES="${CMAKE_CURRENT_SOURCE_DIR}/field_classes.txt")

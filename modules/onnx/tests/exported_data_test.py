@@ -202,7 +202,8 @@ class ExportedDataTest(unittest.TestCase):
         def loss(x):
             self.write(exported("picture"), ARRAYS, x=x, y=y)
             line = self.parley("simulate", "run.textproto", "--json", "--set",
-                               "local.sgd.batch_size=4").splitlines()[0]
+                               "local.sgd.batch_size=4", "--set",
+                               "local.step_size.initial=0.01").splitlines()[0]
             return json.loads(line)["test_set"]["loss"]
         for same in (x[:, 0], x.reshape(8, 64), np.asfortranarray(x)):
             self.assertEqual(loss(same), loss(x))

@@ -88,6 +88,20 @@ TEST(EarlierDefaultsTest, GossipKeepsTheAlgorithmThatItWasStoredWith) {
   EXPECT_EQ(PrintRun(run.config), PrintRun(stored.config));
 }
 
+TEST(EarlierDefaultsTest, ARunThatHasNotBegunKeepsItsStrategy) {
+  constexpr char kText[] =
+      "model { logistic {} } cohort { min: 2 } stop { rounds: 2 } "
+      "local { sgd { epochs: 1 } step_size { initial: 0.1 } } ";
+  WrittenRun run = Load(kText);
+  ASSERT_TRUE(run.config.aggregation().has_pooled());
+  DropNewDefaults(run.config, run.written, &run.config);
+  EXPECT_TRUE(run.config.aggregation().has_pooled());
+  const WrittenRun stored =
+      Load(absl::StrCat(kText, "aggregation { fed_avg {} }"));
+  DropNewDefaults(stored.config, run.written, &run.config);
+  EXPECT_TRUE(run.config.aggregation().has_fed_avg());
+}
+
 TEST(EarlierDefaultsTest, WhatSomebodyWritesHolds) {
   constexpr char kOthers[] =
       "seed: 7 aggregation { adam { beta1: 0.5 beta2: 0.6 } } limits { "

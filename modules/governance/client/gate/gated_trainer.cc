@@ -1,12 +1,16 @@
 #include "modules/governance/client/gate/gated_trainer.h"
 
+#include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "client/sdk/forwarding_trainer.h"
 #include "client/sdk/sum_trainer.h"
 #include "client/session/site.h"
+#include "common/base/map_lookup.h"
 #include "common/base/status_macros.h"
+#include "common/model/shared_loss.h"
 #include "modules/statistics/fit/fit_declaration.h"
 
 namespace parley {
@@ -28,13 +32,13 @@ class GatedTrainer final : public ForwardingTrainer, private SumTrainer {
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
-    TrainTask limited = task;
-    limited.min_batch_rows = min_batch_rows_;
-    return Checked(ForwardingTrainer::Train(limited, parameters), "update");
+    return Checked(ForwardingTrainer::Train(Limited(task), parameters),
+                   "update");
   }
   absl::StatusOr<TrainResult> Evaluate(
       const TrainTask& task, const ParameterVector& parameters) override {
-    return Checked(ForwardingTrainer::Evaluate(task, parameters), "evaluation");
+    return Checked(ForwardingTrainer::Evaluate(Limited(task), parameters),
+                   "evaluation");
   }
   SumTrainer* AsSums() override { return sums_ != nullptr ? this : nullptr; }
 
@@ -56,11 +60,22 @@ class GatedTrainer final : public ForwardingTrainer, private SumTrainer {
     return answer;
   }
 
+  TrainTask Limited(TrainTask task) const {
+    task.min_batch_rows = min_batch_rows_;
+    return task;
+  }
+
+  // With class weights, the weight of an update is more than its rows.
+  static double RowsBehind(const TrainResult& result) {
+    const double factor = FindValue(result.metrics, kRowWeight).value_or(1);
+    return std::round(result.examples / std::max(factor, 1.0));
+  }
+
   absl::StatusOr<TrainResult> Checked(absl::StatusOr<TrainResult> result,
                                       const char* what) const {
     if (!rules_.apply || rules_.pools_model || !result.ok() ||
         result->examples == 0 ||
-        result->examples >= static_cast<double>(rules_.min_persons))
+        RowsBehind(*result) >= static_cast<double>(rules_.min_persons))
       return result;
     return RefusedBySite(
         absl::StrCat("this site's ", what, " would cover ", rules_.TooFew()),
