@@ -187,10 +187,12 @@ class BridgeTrainer final : public Trainer,
     message.set_client(task.client);
     message.mutable_values()->insert(task.values.begin(), task.values.end());
     ParameterVector copy;
-    if (task.gradient_correction != nullptr) {
-      message.set_has_correction(true);
+    message.set_has_correction(task.gradient_correction != nullptr);
+    message.set_has_shift(task.shift != nullptr);
+    if (const ParameterVector* const second =
+            task.shift != nullptr ? task.shift : task.gradient_correction) {
       PARLEY_ASSIGN_OR_RETURN(memory.emplace_back(),
-                              SharedOrCopy(*task.gradient_correction, copy));
+                              SharedOrCopy(*second, copy));
     }
     const absl::StatusOr<v1::BridgeResult> result =
         bridge_->Call(request, {.memory = memory,
@@ -207,7 +209,8 @@ class BridgeTrainer final : public Trainer,
         .local_steps = result->local_steps(),
         .metrics = {result->metrics().begin(), result->metrics().end()},
         .step_size = result->step_size(),
-        .state_lost = result->state_lost()};
+        .state_lost = result->state_lost(),
+        .took_shift = result->took_shift()};
     // A script's loss may treat a built-in classifier as a regression.
     if (request.has_evaluate() && measures_ && result->prediction_rows() > 0 &&
         (!width_ || *width_ == result->prediction_width())) {

@@ -26,6 +26,7 @@
 #include "client/session/private_peer.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
+#include "client/tasks/drift_correction.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -496,7 +497,8 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   PARLEY_RETURN_IF_ERROR(made.status());
   const std::unique_ptr<Clock> clock = MakeRealClock();
   std::unique_ptr<Trainer> trainer =
-      TrainWithin(part.site, clock.get(), *std::move(made));
+      TrainWithin(part.site, clock.get(),
+                  WithDriftCorrection(*std::move(made), part.config));
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
   PARLEY_RETURN_IF_ERROR(trainer->Begin(
       {.spec = run.spec, .state_folder = part.folder + "/trainer"}));

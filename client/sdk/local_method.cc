@@ -87,10 +87,15 @@ class Steps final : public LocalMethod<T> {
     PARLEY_ASSIGN_OR_RETURN(const double step_size,
                             TaskStepSize(options_, task, steps));
     Rng rng(options_.seed, task.client, task.round, "batches");
+    SolverContext<T> context;
+    if (task.shift != nullptr && steps > 0) {
+      context.shift = task.shift->As<T>().data();
+      context.shift_factor = 1 / (mean_weight * static_cast<double>(steps));
+    }
     int64_t taken = 0;
     PARLEY_ASSIGN_OR_RETURN(
         LocalResult local,
-        Take(task, solver, step_size, rng, w,
+        Take(task, solver, context, step_size, rng, w,
              [&task, &taken, steps] { return GoesOn(task, taken++, steps); }));
     for (size_t i = 0; i < start.size(); ++i) {
       w[i] = start[i] + static_cast<T>(mean_weight) * (w[i] - start[i]);
@@ -101,6 +106,7 @@ class Steps final : public LocalMethod<T> {
         TrainResult result,
         ResultOfSteps<T>(local, source_.rows(), step_size, w));
     result.step_size = step_size;
+    result.took_shift = context.shift != nullptr;
     WeighRows(options_.loss_classes, task, result);
     if (options_.pools_classes && ClassSharesIn(task.values).empty()) {
       AddClassShares(SharesToTell(class_rows_, task.min_batch_rows),
@@ -126,14 +132,14 @@ class Steps final : public LocalMethod<T> {
   }
 
   absl::StatusOr<LocalResult> Take(const TrainTask& task,
-                                   LocalSolverOptions solver, double step_size,
+                                   LocalSolverOptions solver,
+                                   SolverContext<T> context, double step_size,
                                    Rng& rng, absl::Span<T> w,
                                    absl::FunctionRef<bool()> keep_going) {
     const T* correction = task.gradient_correction == nullptr
                               ? nullptr
                               : task.gradient_correction->As<T>().data();
     solver.min_batch_rows = task.min_batch_rows;
-    SolverContext<T> context;
     if (task.pull_towards != nullptr) {
       solver.proximal = task.pull;
       context.anchor = task.pull_towards->As<T>().data();

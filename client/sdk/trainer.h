@@ -35,6 +35,10 @@ struct TrainTask {
   // If it is not null (aggregation.scaffold), add it to the gradient of every
   // local step, and report TrainResult::step_size. It has the parameters' size.
   const ParameterVector* gradient_correction = nullptr;
+  // If it is not null (correct_drift), a trainer may add it to the learned
+  // parameters, in equal parts after each step, and then sets `took_shift`.
+  const ParameterVector* shift = nullptr;
+  bool was_left_out = false;  // A peer has discarded its last round's change.
   // If it is not null (personal.ditto), the parameters are the client's
   // personal model v, and this is the shared model w. Add `pull`·(v − w) to the
   // gradient of every local step, in place of local.proximal's term.
@@ -64,6 +68,7 @@ struct TrainResult {
   // The size of each local step, if TrainTask::gradient_correction was applied.
   double step_size = 0;
   bool state_lost = false;  // That of TrainTask::state_round is missing.
+  bool took_shift = false;
 };
 
 // What a trainer learns about a run before its first task.

@@ -14,6 +14,7 @@
 #include "client/session/site.h"
 #include "client/stages/stage_table.h"
 #include "client/state/local_tensors.h"
+#include "client/tasks/drift_correction.h"
 #include "client/tasks/held_model.h"
 #include "client/tasks/loop_model.h"
 #include "common/base/printable.h"
@@ -207,6 +208,7 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
         bench->model_file->path());
   }
   PARLEY_ASSIGN_OR_RETURN(bench->trainer, factory(config, part));
+  bench->trainer = WithDriftCorrection(std::move(bench->trainer), config);
   PARLEY_RETURN_IF_ERROR(bench->trainer->Accepts(spec));
   if (config.has_loop() && bench->trainer->AsLoop() == nullptr) {
     return absl::FailedPreconditionError(

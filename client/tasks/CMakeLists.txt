@@ -1,5 +1,6 @@
 add_library(parley_client_tasks STATIC
   ditto.cc
+  drift_correction.cc
   held_model.cc
   loop_model.cc
   message.cc

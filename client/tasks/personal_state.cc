@@ -36,10 +36,10 @@ absl::StatusOr<TrainResult> TrainWithOptimizerState(
     TaskInput& input, TrainTask task, const std::string& name,
     ParameterVector& parameters) {
   Trainer& trainer = *input.bench.trainer;
+  task.state_round = input.task.state_round();
+  task.keep_state_rounds.assign(input.task.keep_state_rounds().begin(),
+                                input.task.keep_state_rounds().end());
   if (trainer.KeepsOptimizerState()) {
-    task.state_round = input.task.state_round();
-    task.keep_state_rounds.assign(input.task.keep_state_rounds().begin(),
-                                  input.task.keep_state_rounds().end());
     PARLEY_ASSIGN_OR_RETURN(TrainResult result,
                             trainer.Train(task, parameters));
     input.state_lost |= result.state_lost;

@@ -13,6 +13,8 @@ namespace {
 
 // Above this, a complete graph costs too much traffic and memory.
 constexpr int kMaxPeersOfCompleteGraph = 16;
+// It is the same, so that `gossip {}` gives the scores of a federated run.
+constexpr int kMaxSitesWithDrift = kMaxPeersOfCompleteGraph;
 
 // Returns whether the clients' steps may depend on their rows, and so make
 // their changes differ in size. A trainer without `local` may take any steps.
@@ -207,6 +209,29 @@ bool CanShareMoments(const v1::RunConfig& config) {
   return averages && !aggregation.has_max_update_norm();
 }
 
+bool CanCorrectDrift(const v1::RunConfig& config) {
+  const v1::Wire& wire = config.wire();
+  const bool is_exact = !wire.has_compress() &&
+                        wire.up() != v1::ENCODING_BFLOAT16 &&
+                        wire.down() != v1::ENCODING_BFLOAT16;
+  if (!config.equal_steps() || !is_exact || config.data().has_train() ||
+      config.has_personal() || config.has_faults() ||
+      config.has_diagnostics()) {
+    return false;
+  }
+  if (config.has_gossip()) {
+    return config.gossip().has_exact_average() && !config.gossip().has_outer();
+  }
+  const v1::Aggregation& aggregation = config.aggregation();
+  const bool is_plain =
+      aggregation.has_plain()
+          ? !aggregation.plain().has_step_size() ||
+                aggregation.plain().step_size() == 1
+          : aggregation.optimizer_case() == v1::Aggregation::OPTIMIZER_NOT_SET;
+  return aggregation.has_pooled() && is_plain && !aggregation.has_schedule() &&
+         !aggregation.has_max_update_norm() && !SamplesClients(config);
+}
+
 void OverrideForTraining(v1::RunConfig* config) {
   if (config->local().has_lbfgs()) OverrideForLbfgs(config);
   const Workload& workload = WorkloadOf(*config);
@@ -217,6 +242,13 @@ void OverrideForTraining(v1::RunConfig* config) {
     OverrideForCoordinator(config);
   } else {
     return;
+  }
+  // Many clients would need much memory. Momentum starts anew in each round,
+  // and with it the correction has done harm as well as good.
+  const int sites = config->cohort().min();
+  if (CanCorrectDrift(*config) && NeedsItsSites(*config) && sites >= 2 &&
+      sites <= kMaxSitesWithDrift && config->local().momentum() == 0) {
+    DEFAULT(config, correct_drift, true);
   }
   if (config->local().has_adam_w() && CanShareMoments(*config)) {
     DEFAULT(config->mutable_local()->mutable_adam_w(), share_moments, true);

@@ -15,6 +15,10 @@ void OverrideForTraining(v1::RunConfig* config);
 // says nothing else about the optimizer's state.
 bool CanShareMoments(const v1::RunConfig& config);
 
+// Returns whether the run's next model is the mean of equally many steps at its
+// sites, from which a site can tell how far it has drifted.
+bool CanCorrectDrift(const v1::RunConfig& config);
+
 // Chooses the rows that rank the rounds, after the defaults of `evaluation`.
 void DeriveBestRound(v1::RunConfig* config);
 

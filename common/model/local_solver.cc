@@ -104,8 +104,8 @@ class Mover {
   const int64_t n_;
   T* const w_;
   std::vector<ParameterVector> held_;
-  T* v_ = nullptr;      // momentum's velocity, or AdamW's squares
-  T* m_ = nullptr;      // AdamW's mean
+  T* v_ = nullptr;            // momentum's velocity, or AdamW's squares
+  T* m_ = nullptr;            // AdamW's mean
   const T* start_ = nullptr;  // what the proximal term pulls towards
   int64_t step_;
 };
@@ -160,6 +160,10 @@ absl::Status TakeSteps(
   for (int64_t step = 0; step < steps; ++step) {
     PARLEY_RETURN_IF_ERROR(gradient_at(step, gradient));
     mover.Step(gradient.data());
+    if (context.shift != nullptr) {
+      KernelsFor<T>().axpy(learned, static_cast<T>(context.shift_factor),
+                           context.shift, w.data());
+    }
     std::copy(gradient.begin() + learned, gradient.end(), w.begin() + learned);
   }
   return absl::OkStatus();

@@ -92,6 +92,10 @@ struct SolverContext {
   // vectors of w's size, and updates them. Otherwise it starts from zeros.
   T* moments = nullptr;
   int64_t earlier_steps = 0;  // Those that `moments` result from.
+  // If it is not null, `shift_factor` times it is added to the learned
+  // parameters after each step.
+  const T* shift = nullptr;
+  double shift_factor = 0;
 };
 
 struct LocalResult {

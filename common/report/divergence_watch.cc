@@ -10,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "common/base/map_lookup.h"
 #include "common/measures/personal_measures.h"
+#include "common/model/shared_loss.h"
 
 namespace parley {
 namespace {
@@ -95,6 +96,7 @@ DivergenceWatch::DivergenceWatch(const v1::RunConfig& config)
       // A network's loss may jump and recover, as may that of a few batches.
       is_steady_(config.model().has_linear_regression() &&
                  !config.local().sgd().has_steps()),
+      corrects_drift_(config.correct_drift()),
       advice_(DivergenceAdvice(config)) {}
 
 std::optional<std::string> DivergenceWatch::Add(const RoundReport& report) {
@@ -103,7 +105,15 @@ std::optional<std::string> DivergenceWatch::Add(const RoundReport& report) {
     most_clients_ = report.clients;
     if (!Verdict()) losses_.clear();
   }
-  AddLoss(kTrainingLoss, report.train_loss, report.round);
+  std::optional<double> training = report.train_loss;
+  // Until the correction takes hold, each site fits its own rows far better
+  // than a shared model can. The start's loss is then the one that must not be
+  // passed.
+  if (corrects_drift_ && training && !losses_.contains(kTrainingLoss)) {
+    training = std::max(
+        *training, FindValue(report.metrics, kFirstLoss).value_or(*training));
+  }
+  AddLoss(kTrainingLoss, training, report.round);
   AddLoss("test loss", report.test_set.loss, report.round);
   AddLoss("peers' test loss", report.peers.loss, report.round);
   if (!report.epsilon) {  // Otherwise the clients' evaluations are noised.

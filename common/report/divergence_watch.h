@@ -71,6 +71,7 @@ class DivergenceWatch {
 
   const bool gossips_;
   const bool is_steady_;  // Stable steps never make the training loss jump.
+  const bool corrects_drift_;
   const std::string advice_;
   std::map<std::string, Loss> losses_;  // By their names in messages.
   std::deque<double> distances_;        // Squared, between the peers' models.

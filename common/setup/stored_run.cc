@@ -134,6 +134,9 @@ void DropNewDefaults(const v1::RunConfig& stored, const v1::RunConfig& now,
   if (!stored.has_equal_steps() && !now.has_equal_steps()) {
     config->clear_equal_steps();
   }
+  if (!stored.has_correct_drift() && !now.has_correct_drift()) {
+    config->clear_correct_drift();
+  }
   if (config->aggregation().has_pooled() &&
       !stored.aggregation().has_pooled() && !now.aggregation().has_pooled()) {
     config->mutable_aggregation()->mutable_fed_avg();

@@ -43,11 +43,13 @@ class NoRows(Exception):
 
 @dataclass
 class StateRounds:
-    """A task's state_round and keep_state_rounds, and its answer's state_lost."""
+    """A task's state_round, keep_state_rounds and shift, and what its answer says of them."""
 
     start: int = 0
     keep: Collection[int] = ()
+    shift: Optional[Mapping[str, Array]] = None  # As in client/sdk/trainer.h.
     lost: bool = False
+    took_shift: bool = False
 
 
 @dataclass(frozen=True)
@@ -220,6 +222,7 @@ class Request(NamedTuple):
     state_round: int = 0
     keep_state_rounds: Collection[int] = ()
     predict: Optional[Callable[[Array], None]] = None
+    shift: Optional[Mapping[str, Array]] = None
 
 
 @dataclass(frozen=True)
@@ -316,6 +319,8 @@ class Workbench:
             result = _result(update.examples, update.metrics)
             result.update(local_steps=int(update.local_steps), step_size=float(update.step_size),
                           state_lost=task._rounds.lost)
+            if task._rounds.took_shift:
+                result.update(took_shift=True)
             if correction is not None and not (result["local_steps"] > 0 < result["step_size"]):
                 raise ValueError("in a run with aggregation.scaffold, train must apply "
                                  "task.correction, and report local_steps and step_size")
@@ -328,11 +333,13 @@ class Workbench:
 
     def _task(self, kind: str, request: Request, parameters: Parameters,
               correction: Parameters | None, state: Callable[[], dict[str, Any]]) -> Task:
-        secret = (self._repeatable_secret(kind, request, parameters, correction or {})
+        secret = (self._repeatable_secret(kind, request, parameters,
+                                          correction or request.shift or {})
                   if self.config.privacy.HasField("secure_sum") else _new_secret())
         task = Task(request.round, request.client, request.values, self.config, request.cancelled,
                     request.progress, *self.part, self.rows, correction, state, secret, None,
-                    self.state, StateRounds(request.state_round, request.keep_state_rounds),
+                    self.state,
+                    StateRounds(request.state_round, request.keep_state_rounds, request.shift),
                     request.predict)
         task.check()
         return task

@@ -115,7 +115,7 @@ class NativeSession:
         bench = self._runs[task.run]
         request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress,
                           task.state_round, task.keep_state_rounds)
-        work = _train if call.kind == "train" else _evaluate
+        work = functools.partial(_train, task.has_shift) if call.kind == "train" else _evaluate
         self._attempt(call, functools.partial(work, bench, request, call.memory))
 
     def _attempt(self, call: Call, work: Callable[[], Mapping[str, Any]]) -> None:
@@ -156,9 +156,13 @@ def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict
         return bench.run_evaluate(_given(bench, loan), request) | predicted
 
 
-def _train(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:
+def _train(has_shift: bool, bench: Workbench, request: Request,
+           memory: Sequence[int]) -> dict[str, Any]:
+    correction = _correction(bench, memory[1:])
+    if has_shift:
+        request, correction = request._replace(shift=correction), None
     with Loan(memory[0], bench.spec, write_through=True) as loan:
-        ready, changed = _train_in_place(bench, request, loan, _correction(bench, memory[1:]))
+        ready, changed = _train_in_place(bench, request, loan, correction)
     # Only now, because the function may have kept the arrays that it received.
     store(memory[0], bench.spec, changed)
     return ready

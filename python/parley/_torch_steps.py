@@ -16,9 +16,11 @@ import torch
 
 from . import _proto
 from ._job import Task
+from ._moments import without_moments
 from ._torch_batches import Batches, is_stream, length_of, no_batch
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
+from ._torch_moments import has_moments
 from ._torch_objective import map_tensors
 from ._torch_precision import FullPrecision
 from ._torch_schedule import check_unscheduled
@@ -291,7 +293,8 @@ class Stepper:
         self.follow(groups)
         self._learned = [p for p in self._parameters if p.requires_grad]
         self._start = [p.detach().clone() for p in self._learned if self._proximal]
-        self._correction = _correction(model, task)
+        self._correction = _by_parameter(model, task.correction)
+        self._shift: dict[torch.Tensor, torch.Tensor] = {}
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
         self._needs_closure = type(self.optimizer) is not Sgd and _needs_closure(self.optimizer)
         # These optimizers compute gradients within their step, in the model's own types.
@@ -306,6 +309,15 @@ class Stepper:
             if self._rate is not None:
                 initial = self._initial_rate
                 group["lr"] = self._rate * (own["lr"] / initial) if initial else self._rate
+
+    def take_shift(self, task: Task, steps: int) -> None:
+        """Spreads the correction of this site's drift over the round's steps, if there is one."""
+        kind, groups = _kind_of(self.optimizer), self.optimizer.param_groups
+        is_plain = kind is torch.optim.SGD and not any(group["momentum"] for group in groups)
+        if task._rounds.shift is not None and steps > 0 and (is_plain or has_moments(kind)):
+            whole = _by_parameter(self._model, task._rounds.shift)
+            self._shift = {parameter: shift / steps for parameter, shift in whole.items()}
+            task._rounds.took_shift = True
 
     def clear_gradients(self) -> None:
         for parameter in self._parameters:
@@ -324,6 +336,9 @@ class Stepper:
             self._differentiate(first())
             with self.full_precision():
                 self.optimizer.step()
+                if self._shift:
+                    with torch.no_grad():
+                        torch._foreach_add_(list(self._shift), list(self._shift.values()))
 
     def _differentiate(self, loss: torch.Tensor) -> torch.Tensor:
         if type(self.optimizer) is Sgd:
@@ -350,13 +365,14 @@ def _kind_of(optimizer: Any) -> Any:
     return torch.optim.SGD if type(optimizer) is Sgd else type(optimizer)
 
 
-def _correction(model: torch.nn.Module, task: Task) -> dict[torch.Tensor, torch.Tensor]:
-    """Returns what SCAFFOLD adds to the gradient of each trainable parameter."""
-    if task.correction is None:
+def _by_parameter(model: torch.nn.Module,
+                  arrays: Mapping[str, Any] | None) -> dict[torch.Tensor, torch.Tensor]:
+    """Returns the array of each trainable parameter, as a tensor like that parameter."""
+    if arrays is None:
         return {}
     tensors = Tensors(model)
-    own = {name: tensors.dense[tensors.keys[name]] for name in task.correction}
-    return {p: tensor_like(p, task.correction[name]).to(p.device, p.dtype)
+    own = {name: tensors.dense[tensors.keys[name]] for name in without_moments(arrays)}
+    return {p: tensor_like(p, arrays[name]).to(p.device, p.dtype)
             for name, p in own.items() if p.requires_grad}
 
 

@@ -236,16 +236,20 @@ class _Trainer:
             self.shared.load(parameters, task.config)
             stepper = Stepper(self._model, self._optimizer, task, plan.steps, parameters)
             stack.callback(stepper.clear_gradients)
+            if self._epochs is None and not self.adds_noise:  # Its steps are the others'.
+                stepper.take_shift(task, plan.expected_steps())
             if has_moments(type(stepper.optimizer)):
                 stack.enter_context(sharing(stepper.optimizer, self.shared.trainable(), moments,
                                             task, plan.expected_steps()))
             with continuing(stepper.optimizer, task):
-                meter = self._take_steps(plan, stepper, task)
+                meter, first = self._take_steps(plan, stepper, task)
             with stepper.full_precision():
                 trained = self.shared.trained(parameters, task.config)
         if judges:
             check_last_loss(meter, far_loss)
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
+        if task.config.correct_drift and "loss" in metrics:
+            metrics["first_loss"] = first.get("loss", metrics["loss"])
         weight = plan.weight(meter)
         if aims_at_pooled(task.config):
             weight *= meter.class_weight()
@@ -305,15 +309,19 @@ class _Trainer:
             return contextlib.nullcontext()
         return self.shared.attributes().of_client(task, trains)
 
-    def _take_steps(self, plan: Plan, stepper: Stepper, task: Task) -> Meter:
-        meter = Meter(self._objective, accuracy=False)
+    def _take_steps(self, plan: Plan, stepper: Stepper,
+                    task: Task) -> tuple[Meter, dict[str, float]]:
+        """Also returns the metrics of the first batch, which are those of the shared model."""
+        meter, first = Meter(self._objective, accuracy=False), dict[str, float]()
         settings = None if self._interval is None else map(
             Schedule.of(self._scheduler, task).settings, plan.scheduler_steps(self._interval))
 
         def error_of(batch: Any) -> torch.Tensor:
             error = meter(batch)
-            if meter.batches == 1 and self._objective.may_have_parameters():
-                check_loss_parameters(self._model, self._loss, error)
+            if meter.batches == 1:
+                first.update(meter.metrics())
+                if self._objective.may_have_parameters():
+                    check_loss_parameters(self._model, self._loss, error)
             return error
 
         for batch in plan:
@@ -322,7 +330,7 @@ class _Trainer:
                 stepper.follow(next(settings))
             stepper.step(functools.partial(error_of, batch),
                          functools.partial(self._objective, batch, contextlib.nullcontext()))
-        return meter
+        return meter, first
 
     def _measure(self, rows: Iterable[Any] | None, parameters: Parameters, task: Task,
                  only: Iterable[Any] | None = None, judges: bool = False) -> Meter:

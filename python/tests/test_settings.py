@@ -72,6 +72,7 @@ TABLE = {
     "data.held_out_by_class": alike("data { held_out: 0.5 held_out_by_class: true }",
                                     "data.held_out_by_class"),
     "data.prepare": alike("data { prepare { auto {} } }", "data.prepare"),
+    "correct_drift": alike("correct_drift: false", lambda run, _: not run.config.correct_drift),
     "equal_steps": alike("equal_steps: false", lambda run, _: not run.config.equal_steps),
     "aggregation": alike("aggregation { median {} }", other_model),
     "aggregation.scaffold": (f"aggregation {{ scaffold {{}} }} local {{ {STEPS} }}",

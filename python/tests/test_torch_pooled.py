@@ -69,6 +69,19 @@ def test_the_held_out_loss_has_the_class_weights_of_the_pooled_rows(run):
     assert result.loss == pytest.approx(loss(model(x), y).item(), rel=1e-4)
 
 
+@pytest.mark.parametrize("optimizer", [lambda p: torch.optim.SGD(p, 0.1),
+                                       lambda p: torch.optim.Adam(p, 0.03)])
+@pytest.mark.parametrize("run", ["", "gossip {}"])
+def test_sites_with_one_class_each_reach_the_pooled_risk(run, optimizer):
+    """Their own losses are near 0 at first and then rise, which is no divergence."""
+    model = nn.Linear(1, 2)
+    clients = [parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
+        data.TensorDataset(torch.randn(rows, 1), torch.full([rows], label)), 8, shuffle=True),
+        optimizer=optimizer) for rows, label in ((480, 0), (320, 0), (200, 1))]
+    parley.torch.write(model, parley.run(clients, rounds=50, run=run or None).parameters)
+    assert model.bias.softmax(0)[1].item() == pytest.approx(0.2, abs=0.03)
+
+
 @pytest.mark.parametrize("offset, shift", [(6, 0), (0, 120)])
 def test_targets_in_another_unit_are_refused(offset, shift):
     sites = [(x, y + offset) for x, y in unequal_sites()]

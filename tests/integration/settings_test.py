@@ -68,6 +68,7 @@ SETTINGS = [
     ('name="other"', stored("status.json", '"run":"other"'), ()),
     ('tags=["a"]', stored("run.textproto", 'tags: "a"'), ()),
     ("equal_steps=false", stored("run.textproto", "equal_steps: false"), ()),
+    ("correct_drift=false", stored("run.textproto", "correct_drift: false"), ()),
     ("model.features=7", None, ALL),
     ("model.classes=3", model, EXPORTS),
     ('model.positive_class="0"', model, EXPORTS),

@@ -55,6 +55,28 @@ class SharedModelTest(SiteCase):
         self.train(ADAM % "share_moments: false")
         self.assertLess(self.predictions()[0].mean(), 0.13)
 
+    def test_many_steps_per_round_reach_the_pooled_risk(self):
+        """In a round, each site gets far towards its own risk, and the mean of logits is lower."""
+        steps = "local { sgd { batch_size: 8 } step_size { initial: 0.1 } } stop { rounds: 60 } "
+        risks = []
+        for kind in KINDS:
+            self.assertNotIn("diverg", self.train(steps + kind))
+            risks.append(self.predictions()[0].mean())
+        self.assertAlmostEqual(risks[0], 0.18, delta=0.006)
+        np.testing.assert_allclose(risks, risks[0], atol=1e-3)
+        self.train(steps + "correct_drift: false")
+        self.assertLess(self.predictions()[0].mean(), 0.172)
+
+    def test_a_resumed_run_corrects_the_same_drift(self):
+        steps = "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 12 } "
+        for kind in KINDS:
+            with self.subTest(kind):
+                self.train(steps + kind)
+                whole = self.predictions()[0]
+                self.train(steps.replace("12", "7") + kind)
+                self.parley("run", "--resume", self.result, "--set", "stop.rounds=12")
+                np.testing.assert_array_equal(self.predictions()[0], whole)
+
     def test_a_model_with_moments_and_one_without_start_each_other(self):
         plain = "local { gd {} step_size { initial: 0.001 } } stop { rounds: 1 } "
         self.train(ADAM % "")

@@ -333,6 +333,15 @@ std::vector<Feature> AggregationFeatures() {
               {kNoiselessReports, "it needs each client's own number of steps"},
           }),
 
+      {.setting = {"correct_drift", [](Run r) { return r.correct_drift(); }},
+       .needs = Claims{{kModelUpdates, "it concerns local training"},
+                       {kCarriedState, "a round starts from an earlier state"}},
+       .removes = kNone,
+       .capability = kNone,
+       .sends = kNone,
+       .keeps_state = Always,
+       .cost = Cost{.client_models = 2}},
+
       {.setting = {"aggregation.custom",
                    [](Run r) {
                      return r.aggregation().custom().name() == kScriptStrategy;

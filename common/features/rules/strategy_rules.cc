@@ -64,6 +64,12 @@ void CheckStrategyRules(const v1::RunConfig& config, Complaints& complaints) {
                         "must not be true with loop, with wire.overlap, or in "
                         "a gossip run without weights: ROWS");
   }
+  if (config.correct_drift() && !CanCorrectDrift(config)) {
+    complaints.Conflict("correct_drift",
+                        "requires equal_steps at sites with their own data, "
+                        "and an exact mean of all their models, as with "
+                        "aggregation.pooled or gossip.exact_average");
+  }
   const bool weighs_peers = config.gossip().weights() == v1::Gossip::ROWS;
   if (config.gossip().leave_out_outliers() && !weighs_peers) {
     complaints.Conflict("gossip.leave_out_outliers", "requires weights: ROWS");

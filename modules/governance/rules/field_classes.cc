@@ -41,7 +41,7 @@ constexpr std::pair<FieldClass, const char*> kFieldClasses[] = {
      "model.custom.params"},
     {{FieldClass::kListed, true},
      "model data local aggregation cohort evaluation stop start seed precision "
-     "wire privacy describe personal equal_steps"},
+     "wire privacy describe personal equal_steps correct_drift"},
     {{FieldClass::kListed, false},
      "model.exported model.custom aggregation.custom data.train data.test "
      "data.partition data.images"},

@@ -228,7 +228,7 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.held_out_by_content", "model.class_names", "data.columns",
       "data.by_name",
       // Every client of this protocol applies these.
-      "equal_steps", "gossip.weights", "gossip.send_result",
+      "equal_steps", "correct_drift", "gossip.weights", "gossip.send_result",
       "gossip.leave_out_outliers", "gossip.gradient_tracking.order",
       "local.pooled_classes", "local.adam_w.share_moments"};
   const std::vector<std::string>& features = ClientFeatureNames();

@@ -139,6 +139,8 @@ const std::map<std::string, Texts>& Examples() {
       {"local.pooled_classes",
        {"local { class_weight: BALANCED pooled_classes: true }"}},
       {"equal_steps", {"equal_steps: true local { sgd {} }"}},
+      {"correct_drift",
+       {"correct_drift: true equal_steps: true local { sgd {} }"}},
       {"aggregation.max_update_norm", {"aggregation { max_update_norm: 1 }"}},
       {"aggregation.plain", {"aggregation { plain { step_size: 0.5 } }"}},
       {"aggregation.q_fed_avg", {"aggregation { q_fed_avg { lipschitz: 1 } }"}},

@@ -29,6 +29,7 @@ const std::map<std::string, Use>& Uses() {
   static const auto& uses = *new std::map<std::string, Use>{
       {"name", kHonoured},
       {"equal_steps", kHonoured},
+      {"correct_drift", kHonoured},
       {"local.pooled_classes", kHonoured},
       {"checkpoints.best_by_held_out", kHonoured},
       {"gossip.leave_out_outliers", kHonoured},

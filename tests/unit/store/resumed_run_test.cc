@@ -141,6 +141,7 @@ TEST_F(ResumedRunTest, ParleyOPointOneWaitsAsItDid) {
   run.config.mutable_aggregation()->mutable_fed_avg();
   run.config.mutable_aggregation()->clear_leave_out_outliers();
   run.config.clear_equal_steps();
+  run.config.clear_correct_drift();
   Begin(run.config, "");
   // Its own file names it, and somebody's own does not.
   ASSERT_OK_AND_ASSIGN(v1::RunConfig config, Resume(folder_ + "/" + kRunFile));
