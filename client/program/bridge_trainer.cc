@@ -188,7 +188,8 @@ class BridgeTrainer final : public Trainer,
     message.mutable_values()->insert(task.values.begin(), task.values.end());
     ParameterVector copy;
     message.set_has_correction(task.gradient_correction != nullptr);
-    message.set_has_shift(task.shift != nullptr);
+    if (task.shift != nullptr)
+      message.set_shift_step_size(task.shift_step_size);
     if (const ParameterVector* const second =
             task.shift != nullptr ? task.shift : task.gradient_correction) {
       PARLEY_ASSIGN_OR_RETURN(memory.emplace_back(),

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/sdk/dead_network.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/local_options.h"
@@ -90,7 +91,8 @@ class Steps final : public LocalMethod<T> {
     SolverContext<T> context;
     if (task.shift != nullptr && steps > 0) {
       context.shift = task.shift->As<T>().data();
-      context.shift_factor = 1 / (mean_weight * static_cast<double>(steps));
+      context.shift_factor = task.ShareOfShift(step_size) /
+                             (mean_weight * static_cast<double>(steps));
     }
     int64_t taken = 0;
     PARLEY_ASSIGN_OR_RETURN(
@@ -198,6 +200,10 @@ absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
   const int64_t piece = RowsPerEvaluation(*options.model, train.rows(), 1024);
   Workspace<T> workspace;
   EvalSums sums;
+  DeadNetworkCheck<T> check(train.All());
+  // A linear model has no more than a weight and a bias.
+  const bool is_checked = task.values.contains(kFinalLoss) &&
+                          options.model->spec().tensors().size() > 2;
   for (int64_t row = 0; row < train.rows(); row += piece) {
     if (!GoesOn(task, 0, 1)) {
       return absl::CancelledError("the task was cancelled");
@@ -206,9 +212,11 @@ absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
         train.Slice(row, std::min(row + piece, train.rows()));
     Batch<T> batch = rows.All();
     if (!class_weights.empty()) batch.class_weight = class_weights.data();
-    sums.Add(options.model->Evaluate(w, batch, workspace));
+    sums.Add(options.model->Evaluate(w, batch, workspace,
+                                     is_checked ? &check : nullptr));
     PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
   }
+  PARLEY_RETURN_IF_ERROR(check.Verdict(sums.loss / sums.LossWeight()));
   return sums.loss / sums.LossWeight();
 }
 template absl::StatusOr<double> TrainingLoss(

@@ -36,9 +36,11 @@ struct TrainTask {
   // local step, and report TrainResult::step_size. It has the parameters' size.
   const ParameterVector* gradient_correction = nullptr;
   // If it is not null (correct_drift), a trainer may add it to the learned
-  // parameters, in equal parts after each step, and then sets `took_shift`.
+  // parameters, in equal parts after each step, each multiplied by
+  // ShareOfShift. It then reports `took_shift` and its mean `step_size`.
   const ParameterVector* shift = nullptr;
-  bool was_left_out = false;  // A peer has discarded its last round's change.
+  double shift_step_size = 0;  // That of the round for which `shift` is right.
+  bool was_left_out = false;   // A peer has discarded its last round's change.
   // If it is not null (personal.ditto), the parameters are the client's
   // personal model v, and this is the shared model w. Add `pull`·(v − w) to the
   // gradient of every local step, in place of local.proximal's term.
@@ -55,6 +57,12 @@ struct TrainTask {
   // The site's rules forbid smaller batches, so skip an epoch's last batch if
   // it has fewer rows.
   int64_t min_batch_rows = 1;
+
+  // Smaller steps drift less. Larger ones need not drift more, as a site may
+  // already have reached its own optimum.
+  double ShareOfShift(double step_size) const {
+    return step_size < shift_step_size ? step_size / shift_step_size : 1;
+  }
 };
 
 struct TrainResult {

@@ -20,13 +20,16 @@
 namespace parley {
 namespace {
 
-// A gain of 1 makes convolutional networks oscillate.
-constexpr double kGain = 0.5;
-// A lost state or a missed round leaves a mean other than 0, which must fade.
-constexpr double kMemory = 0.97;
+// A higher gain helps more with small step sizes, but makes a convolutional
+// network oscillate with large ones. These values remove up to three quarters
+// of the drift. The mean that a lost state or a missed round leaves in h fades
+// too.
+constexpr double kGain = 0.15;
+constexpr double kMemory = 0.95;
 // The sites' steps are equal only from this round on.
 constexpr int64_t kFirstRound = 2;
-// The state is kMemory·h − kGain·y, so that one vector is enough.
+// The state is kMemory·h − kGain·y, so that one vector is enough. A last
+// element holds the round's step size.
 constexpr char kStateName[] = "shift";
 
 // Sets x = a·x + b·y.
@@ -34,10 +37,25 @@ void Blend(double a, ParameterVector& x, double b, const ParameterVector& y) {
   const auto blend = [&]<typename T>(absl::Span<T> values) {
     const absl::Span<const T> others = y.As<T>();
     for (size_t i = 0; i < values.size(); ++i) {
-      values[i] = static_cast<T>(a * values[i] + b * others[i]);
+      // Rounding each term makes h exactly 0 where nothing has moved.
+      const auto term = static_cast<T>(b * others[i]);
+      values[i] = static_cast<T>(a * values[i] + term);
     }
   };
   x.dtype() == DType::kFloat32 ? blend(x.As<float>()) : blend(x.As<double>());
+}
+
+double LastOf(const ParameterVector& x) {
+  return x.dtype() == DType::kFloat32 ? x.As<float>().back()
+                                      : x.As<double>().back();
+}
+
+void SetLast(double value, ParameterVector& x) {
+  if (x.dtype() == DType::kFloat32) {
+    x.As<float>().back() = static_cast<float>(value);
+  } else {
+    x.As<double>().back() = value;
+  }
 }
 
 class DriftCorrection final : public ForwardingTrainer {
@@ -58,13 +76,19 @@ class DriftCorrection final : public ForwardingTrainer {
       return ForwardingTrainer::Train(task, parameters);
     }
     DropOldStates(task);
-    ParameterVector shift(parameters.dtype(), parameters.elements());
-    const absl::Status read = ReadShift(task, parameters, shift);
+    const int64_t size = parameters.elements();
+    const auto state =
+        std::make_shared<ParameterVector>(parameters.dtype(), size + 1);
+    ParameterVector shift = ParameterVector::Slice(state, 0, size);
+    const absl::StatusOr<bool> found = ReadState(task, *state);
+    const absl::Status& read = found.status();
     if (!read.ok() && !absl::IsNotFound(read) && !absl::IsDataLoss(read)) {
       return read;
     }
+    if (found.value_or(false)) Blend(1, shift, kGain, parameters);
     TrainTask shifted = task;
     shifted.shift = &shift;
+    shifted.shift_step_size = LastOf(*state);
     PARLEY_ASSIGN_OR_RETURN(TrainResult result,
                             ForwardingTrainer::Train(shifted, parameters));
     is_ignored_ = !result.took_shift;
@@ -73,13 +97,15 @@ class DriftCorrection final : public ForwardingTrainer {
       LogWarning("this client's correction of its drift starts anew: ",
                  read.message());
     }
-    Blend(kMemory, shift, -kGain, parameters);
+    Blend(kMemory * shifted.ShareOfShift(result.step_size), shift, -kGain,
+          parameters);
+    SetLast(result.step_size, *state);
     const auto wait_for_disk_space = [&task] {
       absl::SleepFor(absl::Seconds(1));
       return task.cancelled == nullptr || !*task.cancelled;
     };
-    PARLEY_RETURN_IF_ERROR(state_.Write(kStateName, task.round,
-                                        std::move(shift), wait_for_disk_space));
+    PARLEY_RETURN_IF_ERROR(state_.Write(
+        kStateName, task.round, std::move(*state), wait_for_disk_space));
     return result;
   }
 
@@ -90,19 +116,17 @@ class DriftCorrection final : public ForwardingTrainer {
     state_.KeepOnly(keep);
   }
 
-  // `shift` stays 0 unless the site's last steps are a part of `start`.
-  absl::Status ReadShift(const TrainTask& task, const ParameterVector& start,
-                         ParameterVector& shift) const {
+  // `state` stays 0 unless the site's last steps are a part of the task's
+  // model.
+  absl::StatusOr<bool> ReadState(const TrainTask& task,
+                                 ParameterVector& state) const {
     const bool has_counted =
         gossips_ ? !task.was_left_out : task.state_round == task.round - 1;
-    if (task.round == kFirstRound || !has_counted) return absl::OkStatus();
-    const absl::Status read = state_.Read(kStateName, task.round - 1, shift);
-    if (read.ok()) {
-      Blend(1, shift, kGain, start);
-    } else {
-      std::fill_n(shift.data(), shift.bytes(), 0);
-    }
-    return read;
+    if (task.round == kFirstRound || !has_counted) return false;
+    ParameterVector stored(state.dtype(), state.elements());
+    PARLEY_RETURN_IF_ERROR(state_.Read(kStateName, task.round - 1, stored));
+    std::copy_n(stored.data(), stored.bytes(), state.data());
+    return true;
   }
 
   const bool gossips_;

@@ -223,7 +223,7 @@ std::string RunWarnings::CompareWithConstant() const {
 
 std::string RunWarnings::CompareWithStart() const {
   if (final_loss_ && !std::isfinite(*final_loss_))
-    return "its loss is not finite";
+    return "its loss is not finite, or it predicts the same for all rows";
   // The rows of a few clients may be harder than those of the first round.
   if (samples_clients_) return "";
   // Overfitting explains a high loss on other rows, and chance explains one in

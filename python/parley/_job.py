@@ -41,13 +41,20 @@ class NoRows(Exception):
     """This client has nothing to evaluate on."""
 
 
+class Shift(NamedTuple):
+    """The correction of a site's drift, as in client/sdk/trainer.h."""
+
+    tensors: Mapping[str, Array]
+    step_size: float
+
+
 @dataclass
 class StateRounds:
     """A task's state_round, keep_state_rounds and shift, and what its answer says of them."""
 
     start: int = 0
     keep: Collection[int] = ()
-    shift: Optional[Mapping[str, Array]] = None  # As in client/sdk/trainer.h.
+    shift: Optional[Shift] = None
     lost: bool = False
     took_shift: bool = False
 
@@ -222,7 +229,7 @@ class Request(NamedTuple):
     state_round: int = 0
     keep_state_rounds: Collection[int] = ()
     predict: Optional[Callable[[Array], None]] = None
-    shift: Optional[Mapping[str, Array]] = None
+    shift: Optional[Shift] = None
 
 
 @dataclass(frozen=True)
@@ -333,8 +340,8 @@ class Workbench:
 
     def _task(self, kind: str, request: Request, parameters: Parameters,
               correction: Parameters | None, state: Callable[[], dict[str, Any]]) -> Task:
-        secret = (self._repeatable_secret(kind, request, parameters,
-                                          correction or request.shift or {})
+        added = request.shift.tensors if request.shift else correction
+        secret = (self._repeatable_secret(kind, request, parameters, added or {})
                   if self.config.privacy.HasField("secure_sum") else _new_secret())
         task = Task(request.round, request.client, request.values, self.config, request.cancelled,
                     request.progress, *self.part, self.rows, correction, state, secret, None,

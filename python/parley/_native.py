@@ -11,7 +11,7 @@ import numpy as np
 
 from ._bridge import Bridge, Call, describe
 from ._dial import Dismissed, Mismatch, Refused, Unreachable
-from ._job import FINAL_LOSS, DivergenceError, NoRows, Request, Workbench
+from ._job import FINAL_LOSS, DivergenceError, NoRows, Request, Shift, Workbench
 from ._patience import Patience
 from ._private import count_units, work_on_units
 from ._shared_memory import Loan, store
@@ -115,7 +115,9 @@ class NativeSession:
         bench = self._runs[task.run]
         request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress,
                           task.state_round, task.keep_state_rounds)
-        work = functools.partial(_train, task.has_shift) if call.kind == "train" else _evaluate
+        if task.HasField("shift_step_size"):
+            request = request._replace(shift=Shift({}, task.shift_step_size))
+        work = _train if call.kind == "train" else _evaluate
         self._attempt(call, functools.partial(work, bench, request, call.memory))
 
     def _attempt(self, call: Call, work: Callable[[], Mapping[str, Any]]) -> None:
@@ -156,11 +158,11 @@ def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict
         return bench.run_evaluate(_given(bench, loan), request) | predicted
 
 
-def _train(has_shift: bool, bench: Workbench, request: Request,
-           memory: Sequence[int]) -> dict[str, Any]:
+def _train(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:
     correction = _correction(bench, memory[1:])
-    if has_shift:
-        request, correction = request._replace(shift=correction), None
+    if request.shift is not None and correction is not None:
+        request = request._replace(shift=request.shift._replace(tensors=correction))
+        correction = None
     with Loan(memory[0], bench.spec, write_through=True) as loan:
         ready, changed = _train_in_place(bench, request, loan, correction)
     # Only now, because the function may have kept the arrays that it received.

@@ -295,6 +295,7 @@ class Stepper:
         self._start = [p.detach().clone() for p in self._learned if self._proximal]
         self._correction = _by_parameter(model, task.correction)
         self._shift: dict[torch.Tensor, torch.Tensor] = {}
+        self._shift_step_size, self._steps = 0.0, 1
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
         self._needs_closure = type(self.optimizer) is not Sgd and _needs_closure(self.optimizer)
         # These optimizers compute gradients within their step, in the model's own types.
@@ -314,10 +315,20 @@ class Stepper:
         """Spreads the correction of this site's drift over the round's steps, if there is one."""
         kind, groups = _kind_of(self.optimizer), self.optimizer.param_groups
         is_plain = kind is torch.optim.SGD and not any(group["momentum"] for group in groups)
-        if task._rounds.shift is not None and steps > 0 and (is_plain or has_moments(kind)):
-            whole = _by_parameter(self._model, task._rounds.shift)
-            self._shift = {parameter: shift / steps for parameter, shift in whole.items()}
+        shift = task._rounds.shift
+        if shift is not None and steps > 0 and (is_plain or has_moments(kind)):
+            self._shift = _by_parameter(self._model, shift.tensors)
+            self._shift_step_size, self._steps = shift.step_size, steps
             task._rounds.took_shift = True
+
+    def _add_shift(self) -> None:
+        """Also sums up the mean step size. The rule is TrainTask::ShareOfShift."""
+        rate = max(float(group["lr"]) for group in self.optimizer.param_groups)
+        self.step_size += rate / self._steps
+        share = rate / self._shift_step_size if rate < self._shift_step_size else 1
+        with torch.no_grad():
+            torch._foreach_add_(list(self._shift), list(self._shift.values()),
+                                alpha=share / self._steps)
 
     def clear_gradients(self) -> None:
         for parameter in self._parameters:
@@ -337,8 +348,7 @@ class Stepper:
             with self.full_precision():
                 self.optimizer.step()
                 if self._shift:
-                    with torch.no_grad():
-                        torch._foreach_add_(list(self._shift), list(self._shift.values()))
+                    self._add_shift()
 
     def _differentiate(self, loss: torch.Tensor) -> torch.Tensor:
         if type(self.optimizer) is Sgd:

@@ -17,6 +17,7 @@ from ._torch_state import SharedState
 
 SETTLING_ROUNDS = 20  # Running statistics lag behind until then.
 _MOST_BATCHES = 10
+_FEWEST_ROWS = 16
 _POOR_BATCH_NORM = (
     "training diverged: the model is poor at this site, whose batches have other statistics than "
     "the shared ones. The sites differ too much for BatchNorm; use LayerNorm or GroupNorm instead")
@@ -43,6 +44,35 @@ def check_last_loss(meter: Meter, far_loss: float) -> None:
         raise DivergenceError(
             "training diverged: this site's last loss is over ten times that of a guess; check "
             "the scale and the units of each site's data, or try a smaller step size")
+
+
+class DeadNetworkCheck:
+    """A forward hook that recognizes a network whose units have died, as dead_network.h does."""
+
+    def __init__(self) -> None:
+        self._first: tuple[torch.Tensor, torch.Tensor] | None = None
+        self._inputs_differ, self._is_constant = False, True
+
+    def __call__(self, _: Any, inputs: Any, output: Any) -> None:
+        given = inputs[0] if inputs else None
+        if not (self._is_constant and torch.is_tensor(given) and torch.is_tensor(output)
+                and not given.is_sparse and given.ndim and output.shape[:1] == given.shape[:1]):
+            self._is_constant = False
+            return
+        self._first = self._first or (given[:1].clone(), output[:1].clone())
+        first_input, first_output = self._first
+        self._is_constant = (given.shape[1:] == first_input.shape[1:]
+                             and output.shape[1:] == first_output.shape[1:]
+                             and torch.allclose(output, first_output, rtol=1e-6, atol=0))
+        self._inputs_differ |= self._is_constant and bool((given != first_input).any())
+
+    def verdict(self, meter: Meter) -> None:
+        """A site of one class may rightly get one prediction, but then has a low loss."""
+        is_poor = meter.metrics().get("loss", 0.0) > math.log(max(1, meter.classes)) / 2
+        if self._is_constant and self._inputs_differ and meter.rows >= _FEWEST_ROWS and is_poor:
+            raise DivergenceError(
+                "training diverged: the model predicts the same for all rows, because its units "
+                "have died; try a smaller step size, and check the scale of each site's data")
 
 
 def check_batch_norms(layers: list[Any], objective: Objective, shared: SharedState,

@@ -37,7 +37,8 @@ from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
                            check_opacus, check_optimizer, check_scaffold, class_of, restoring)
 from ._torch_units import Units
-from ._torch_verdict import SETTLING_ROUNDS, check_batch_norms, check_last_loss, is_judged
+from ._torch_verdict import (SETTLING_ROUNDS, DeadNetworkCheck, check_batch_norms, check_last_loss,
+                             is_judged)
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
@@ -203,10 +204,7 @@ class _Trainer:
         self.move()
         moments, parameters = SharedMoments(parameters, task.config), without_moments(parameters)
         if FINAL_LOSS in task.values:
-            with self._own_attributes(task, trains=False):
-                meter = self._measure(self._loader, parameters, task)
-            return Update(parameters, meter.examples * meter.class_weight(),
-                          meter.metrics() | meter.row_weight())
+            return self._score(parameters, task)
         seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self._own_attributes(task, trains=True))
@@ -270,6 +268,19 @@ class _Trainer:
         if meter.examples:
             require_measures(task.config, measured)
         return Evaluation(meter.examples, meter.metrics() | meter.weighting())
+
+    def _score(self, parameters: Parameters, task: Task) -> Update:
+        """Measures a run's last model on the training rows."""
+        check = DeadNetworkCheck()
+        with self._own_attributes(task, trains=False), contextlib.ExitStack() as hooks:
+            # A script takes no hooks, and a compiled model would be compiled again.
+            is_script = isinstance(self._model, torch.jit.ScriptModule)
+            if not is_script and not hasattr(self._model, "_orig_mod"):
+                hooks.enter_context(self._model.register_forward_hook(check))
+            meter = self._measure(self._loader, parameters, task)
+        check.verdict(meter)
+        return Update(parameters, meter.examples * meter.class_weight(),
+                      meter.metrics() | meter.row_weight())
 
     def _check_batch_norms(self, layers: list[Any], parameters: Parameters, task: Task,
                            keeps_offsets: bool) -> float:

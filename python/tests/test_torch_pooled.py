@@ -82,6 +82,27 @@ def test_sites_with_one_class_each_reach_the_pooled_risk(run, optimizer):
     assert model.bias.softmax(0)[1].item() == pytest.approx(0.2, abs=0.03)
 
 
+def test_the_correction_of_drift_shrinks_with_a_scheduler():
+    """The sites' own losses would explode if it went on while their steps have stopped."""
+    model, clients = nn.Linear(1, 1), []
+    for x, y in unequal_sites():
+        optimizer = torch.optim.SGD(model.parameters(), 0.2)
+        clients.append(parley.torch.client(
+            model, nn.MSELoss(), data.DataLoader(data.TensorDataset(x, y), 4, shuffle=True),
+            scheduler=torch.optim.lr_scheduler.StepLR(optimizer, 25, 1e-4),
+            scheduler_interval="epoch"))
+    result = parley.run(clients, rounds=28)
+    assert result.metrics[-1]["train_loss"] == pytest.approx(result.loss, rel=0.1)
+
+
+@pytest.mark.parametrize("run", ["", "gossip {}"])
+def test_a_network_whose_units_have_died_is_no_result(run):
+    model = nn.Sequential(nn.Linear(1, 2), nn.ReLU(), nn.Linear(2, 1))
+    nn.init.constant_(model[0].bias, -20)
+    with pytest.raises(Exception, match="units have died"):
+        parley.run([client_of(model, x, y) for x, y in unequal_sites()], rounds=5, run=run or None)
+
+
 @pytest.mark.parametrize("offset, shift", [(6, 0), (0, 120)])
 def test_targets_in_another_unit_are_refused(offset, shift):
     sites = [(x, y + offset) for x, y in unequal_sites()]

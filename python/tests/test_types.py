@@ -16,6 +16,7 @@ def test_a_start_file_gives_clients_its_types(serve, clients, tmp_path):
     def train(parameters, task):
         assert parameters["m"].tolist() == [True, False]
         parameters["n"] += 1
+        parameters["w"] += 1
         return parley.Update(parameters, 1)
 
     clients.start(parley.Client(train, name="p1", parameters=start), server.address)

@@ -76,6 +76,20 @@ class SharedModelTest(SiteCase):
                 self.train(steps.replace("12", "7") + kind)
                 self.parley("run", "--resume", self.result, "--set", "stop.rounds=12")
                 np.testing.assert_array_equal(self.predictions()[0], whole)
+        self.train(steps)
+        self.parley("run", "--resume", self.result, "--set", "stop.rounds=14",
+                    "--set", "cohort.min_to_continue=2")
+
+    def test_a_network_whose_units_have_died_is_no_result(self):
+        np.savez(self.folder / "dead.npz", **{
+            "layer0.weight": np.ones((2, 1), "f4"), "layer0.bias": np.full(2, -20, "f4"),
+            "layer1.weight": np.ones((2, 2), "f4"), "layer1.bias": np.zeros(2, "f4")})
+        steps = 'local { sgd {} step_size { initial: 0.1 } } stop { rounds: 5 } '
+        for kind in KINDS:
+            with self.subTest(kind):
+                said = self.train(steps + 'start { file: "dead.npz" } ' + kind,
+                                  "mlp { hidden: 2 }", code=1)
+                self.assertRegex(" ".join(said.split()), "units have died|useless model")
 
     def test_a_model_with_moments_and_one_without_start_each_other(self):
         plain = "local { gd {} step_size { initial: 0.001 } } stop { rounds: 1 } "
@@ -181,6 +195,11 @@ class SharedModelTest(SiteCase):
             with self.subTest(more):
                 said = " ".join(self.train("local { lbfgs {} } " + more, code=1).split())
                 self.assertRegex(said, "different units|seems to be standardized")
+        for kind in KINDS:
+            with self.subTest("the survey only compares names " + kind):
+                said = self.train("local { lbfgs {} } " + kind, "logistic {} features: 8 "
+                                  'class_names: ["0", "1"]', code=1)
+                self.assertIn("different units", " ".join(said.split()))
 
     def test_a_classifier_that_ends_clearly_worse_than_a_guess_is_no_result(self):
         for table in TABLES:

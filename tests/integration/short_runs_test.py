@@ -55,7 +55,7 @@ class ShortRunsTest(SiteCase):
                       self.parley("run", "run.textproto", *TABLES, "--target", "y", code=1))
 
     def test_a_site_that_is_left_out_of_a_short_run_fails_it(self):
-        self.write_tables(outcome_scale=10_000)
+        self.write_tables(columns=2, scale=100)  # The survey compares no two columns.
         self.assertIn("the model lacks the rows of west", self.run_with(0.1, 2))
         self.assertIn("the model lacks the rows of west",
                       self.run_with(0.1, 2, "data { held_out: 0.2 } checkpoints { best: true }"))

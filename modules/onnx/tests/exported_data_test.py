@@ -131,6 +131,14 @@ class ExportedDataTest(unittest.TestCase):
             self.assertIn("have one class", (self.run_folder / "site1.log").read_text())
         self.train_at_sites("centred", [mixed, ill[:20]], steps)
 
+    def test_a_site_with_unscaled_pixels_is_refused(self):
+        sites = [np.column_stack([scale * self.rng.integers(1, 17, (40, 3)), np.arange(40) % 2])
+                 for scale in (1 / 16, 1 / 16, 2)]
+        steps = "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 2 } "
+        for more in ("", "privacy { secure_sum {} }"):
+            self.train_at_sites("centred", sites, steps + more, fails=True)
+            self.assertIn("different units", (self.run_folder / "status.json").read_text())
+
     def test_one_ignored_target_a_row_in_a_file_without_a_record(self):
         x, y = self.rng.normal(size=(90, 2)).round(2), self.rng.choice([-100, 0, 1], 90)
         np.savetxt(self.folder / "rows.csv", np.c_[x, y], "%g", ",", header="a,b,y", comments="")

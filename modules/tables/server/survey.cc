@@ -17,6 +17,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
+#include "common/features/outliers.h"
 #include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 #include "common/wire/warnings.h"
@@ -142,7 +143,9 @@ class Survey final : public Inquiry {
     if (config_.local().newton().lacking() != 0) {
       PARLEY_RETURN_IF_ERROR(AddLackingColumns(config_.data(), summaries_));
     }
-    if (!config_.has_privacy() || names_only_) return absl::OkStatus();
+    questions_.reset();
+    if (!config_.has_privacy() || (names_only_ && !SumsMagnitudes()))
+      return absl::OkStatus();
     PARLEY_ASSIGN_OR_RETURN(questions_, MakeQuestionnaire(summaries_, config_));
     return absl::OkStatus();
   }
@@ -175,6 +178,7 @@ class Survey final : public Inquiry {
                       v1::RunConfig& config) override {
     PARLEY_ASSIGN_OR_RETURN(const SurveyNotes notes,
                             ApplySurvey(summaries_, &config, questions_.get()));
+    if (names_only_) questions_.reset();
     if (config_.model().has_custom()) {  // The survey has only counted rows.
       out_.Say(absl::StrCat(
           "starting the run: the noisy count gives privacy.dp.rows ",
@@ -195,6 +199,17 @@ class Survey final : public Inquiry {
   }
 
  private:
+  // Returns whether a comparison of names is followed by a sum, of which only
+  // the magnitudes mean anything.
+  bool SumsMagnitudes() const {
+    const auto has_table = [](const ClientSummary& one) {
+      return !one.summary.column().empty();
+    };
+    return config_.privacy().has_secure_sum() && !config_.privacy().has_dp() &&
+           ComparesUnits(config_) && !ChecksIn(config_) &&
+           absl::c_all_of(summaries_, has_table);
+  }
+
   // Logs what the survey has found, and writes it to the run's folder. Fails
   // instead if that is a strong sign of bad data.
   absl::Status Record(const RollCall::Absences& absent,

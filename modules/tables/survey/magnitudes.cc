@@ -43,8 +43,11 @@ std::optional<int> MagnitudeOf(const CsvOptions& csv) {
     double& size = largest.emplace_back();
     for (const size_t column : rows->layout().features) {
       double x = 0;
-      if (rows->row()[column].ToNumber(x) == nullptr)
+      // A row of an exported model may have targets, of which PyTorch ignores
+      // -100.
+      if (rows->row()[column].ToNumber(x) == nullptr && x != -100) {
         size = std::max(size, std::abs(x));
+      }
     }
   }
   if (largest.size() < kFewestRows) return std::nullopt;

@@ -13,11 +13,13 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
+#include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/config/workload.h"
 #include "common/data/spelling.h"
 #include "common/data/splits/stable_split.h"
 #include "common/features/dp_plan.h"
+#include "common/features/outliers.h"
 #include "common/features/rules/image_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/privacy/noise.h"
@@ -268,7 +270,8 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
 
 // The answer to a run that ComparesColumns: empty unless the data is CSV.
 absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
-                                            const v1::RunConfig& config) {
+                                            const v1::RunConfig& config,
+                                            const Declarations* site) {
   if (!std::holds_alternative<CsvOptions>(source.kind)) {
     return v1::DataSummary();
   }
@@ -277,6 +280,16 @@ absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
   csv.by_name = !config.model().has_exported();
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
   PARLEY_RETURN_IF_ERROR(CheckFacts(config, names.column_size(), 0));
+  if (!ComparesUnits(config) || config.privacy().has_dp() || ChecksIn(config)) {
+    return names;
+  }
+  if (const std::optional<int> magnitude = MagnitudeOf(csv)) {
+    names.set_magnitude(*magnitude);
+  }
+  if (TargetKindOf(config.model()) == TargetKind::kReal) {
+    PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadCsvTargets(csv));
+    MeasureOutcomeIfAllowed(csv, targets, config, site, names);
+  }
   return names;
 }
 
@@ -393,7 +406,7 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
                           SurveyedSource(spec, config));
   v1::DataSummary summary;
   if (ComparesColumns(config)) {
-    PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));
+    PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config, site));
   } else if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
     PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config, site));
   } else {

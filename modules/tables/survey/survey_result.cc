@@ -535,6 +535,10 @@ absl::StatusOr<SurveyNotes> ApplySurvey(std::vector<ClientSummary> clients,
             [](const ClientSummary& a, const ClientSummary& b) {
               return a.client < b.client;
             });
+  const Magnitudes magnitudes = answered != nullptr
+                                    ? answered->SummedMagnitudes()
+                                    : MagnitudesOf(clients);
+  PARLEY_RETURN_IF_ERROR(magnitudes.Check(*config));
   if (ComparesColumns(*config)) {
     PARLEY_RETURN_IF_ERROR(StateSharedNames(std::move(clients), config));
     return SurveyNotes();
@@ -545,10 +549,6 @@ absl::StatusOr<SurveyNotes> ApplySurvey(std::vector<ClientSummary> clients,
     return SurveyNotes{answered->Complete(*config)};
   }
   PARLEY_ASSIGN_OR_RETURN(const bool named, HaveNames(clients));
-  const Magnitudes magnitudes = answered != nullptr
-                                    ? answered->SummedMagnitudes()
-                                    : MagnitudesOf(clients);
-  PARLEY_RETURN_IF_ERROR(magnitudes.Check(*config));
   SurveyNotes notes;
   int64_t features = 0;
   if (named) {

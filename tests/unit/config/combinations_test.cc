@@ -140,7 +140,9 @@ const std::map<std::string, Texts>& Examples() {
        {"local { class_weight: BALANCED pooled_classes: true }"}},
       {"equal_steps", {"equal_steps: true local { sgd {} }"}},
       {"correct_drift",
-       {"correct_drift: true equal_steps: true local { sgd {} }"}},
+       {"correct_drift: true local { sgd {} } data { dataset: 'd' }",
+        "correct_drift: true local { sgd {} } data { dataset: 'd' } gossip { "
+        "exact_average {} }"}},
       {"aggregation.max_update_norm", {"aggregation { max_update_norm: 1 }"}},
       {"aggregation.plain", {"aggregation { plain { step_size: 0.5 } }"}},
       {"aggregation.q_fed_avg", {"aggregation { q_fed_avg { lipschitz: 1 } }"}},

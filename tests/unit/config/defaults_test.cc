@@ -108,6 +108,7 @@ std::map<std::string, const char*> MeansSomething() {
           {"checkpoints.best", "it is kept of models up to 64 MiB"},
           {"checkpoints.best_by", "the loss"},
           {"checkpoints.best_by_held_out", "there is nothing to choose from"},
+          {"correct_drift", "the run is of a kind that does not"},
           {"local.pooled_classes", "there are no counts to pool"},
           {"gossip.leave_out_outliers", "the peers exchange no sizes"},
           {"loop.stall_seconds", "two minutes, or the round's deadline"},
