@@ -243,11 +243,10 @@ void OverrideForTraining(v1::RunConfig* config) {
   } else {
     return;
   }
-  // Many clients would need much memory. Momentum starts anew in each round,
-  // and with it the correction has done harm as well as good.
+  // Many clients would need much memory.
   const int sites = config->cohort().min();
   if (CanCorrectDrift(*config) && NeedsItsSites(*config) && sites >= 2 &&
-      sites <= kMaxSitesWithDrift && config->local().momentum() == 0) {
+      sites <= kMaxSitesWithDrift) {
     DEFAULT(config, correct_drift, true);
   }
   if (config->local().has_adam_w() && CanShareMoments(*config)) {

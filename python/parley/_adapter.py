@@ -45,7 +45,7 @@ class Adapter(Client):
                  device: str | None = None, portable_model: object = None,
                  exclusive: object = None, seeds_itself: bool = False,
                  adaptive: Callable[[bool], Sequence[str]] = lambda _: (),
-                 chooses_steps: bool = False, sample: Callable[[], Sample] = dict,
+                 chooses_steps: bool = False, sample: Callable[[bool], Sample] = lambda _: {},
                  has_final_loss: bool = False, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
@@ -70,7 +70,7 @@ class Adapter(Client):
             whether the run file has local.adam_w.
         has_final_loss: as in Workbench.
         chooses_steps: `train` ignores the run's equal_steps.
-        sample: returns some of the rows' real numbers, if they can be read without side effects.
+        sample: returns some of the rows' real numbers, given whether that may take a while.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:

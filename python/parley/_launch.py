@@ -26,7 +26,7 @@ from ._run_file import Asked, RunFile
 from ._run_scope import advance_generation, run_scope
 from ._run_state import RunState
 from ._runs import Run, load_run
-from ._scales import check_scales, is_guarded
+from ._scales import MOST_SLOW_CLIENTS, check_scales, is_guarded
 from ._strategy import CoordinatorFunctions
 from ._tensors import write_start
 from .config import Message, as_sets
@@ -74,7 +74,8 @@ class Launch:
         config = self.asked.with_sets({**self._arguments, **self._sets})
         # Clients that divide one data set are alike.
         if len(set(map(id, adapters.values()))) > 1 and is_guarded(config):
-            check_scales({name: one.sample() for name, one in adapters.items()},
+            are_few = len(adapters) <= MOST_SLOW_CLIENTS
+            check_scales({name: one.sample(are_few) for name, one in adapters.items()},
                          "gossip" if self.gossips else "aggregation")
 
     def own_model(self, folder: pathlib.Path, start: Mapping[str, Any] | None,

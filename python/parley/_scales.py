@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 
 MOST_ROWS = 50  # This is enough for a median, and quick for many clients.
+MOST_SLOW_CLIENTS = 32  # Of more, only the rows that are in arrays are compared.
 _FEWEST_ROWS = 10
 # One column may rightly differ much more between sites than the largest of several.
 _FEWEST_COLUMNS = 3

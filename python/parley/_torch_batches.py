@@ -18,7 +18,6 @@ from torch.utils.data._utils import collate
 
 from ._job import Task
 from ._run_scope import at_end_of_run
-from ._scales import MOST_ROWS, Sample
 from ._seeds import Secret, Stream, derive, seeded
 from ._torch_objective import rebuilt, rows_of
 
@@ -194,18 +193,6 @@ def is_plain_table(loader: Any) -> bool:
             and collate.default_collate_fn_map.get(torch.Tensor) is collate.collate_tensor_fn
             and all(type(one) is torch.Tensor and one.layout == torch.strided and not one.is_nested
                     for one in dataset.tensors))
-
-
-def sample_of(loader: Any) -> Sample:
-    """Returns evenly spaced rows of a plain table's real inputs and targets."""
-    if type(loader) is not data.DataLoader or not is_plain_table(loader):
-        return {}
-    whole: Any = loader.dataset
-    count = len(whole)
-    dataset, rows = source_of(whole, range(0, count, 1 + count // MOST_ROWS))
-    return {what: tensor.detach()[list(rows)].cpu().float().numpy()
-            for what, tensor in zip(("inputs", "targets"), dataset.tensors)
-            if tensor.is_floating_point()}
 
 
 def source_of(dataset: Any, rows: Sequence[Any]) -> tuple[Any, Sequence[Any]]:

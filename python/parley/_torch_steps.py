@@ -313,10 +313,8 @@ class Stepper:
 
     def take_shift(self, task: Task, steps: int) -> None:
         """Spreads the correction of this site's drift over the round's steps, if there is one."""
-        kind, groups = _kind_of(self.optimizer), self.optimizer.param_groups
-        is_plain = kind is torch.optim.SGD and not any(group["momentum"] for group in groups)
-        shift = task._rounds.shift
-        if shift is not None and steps > 0 and (is_plain or has_moments(kind)):
+        kind, shift = _kind_of(self.optimizer), task._rounds.shift
+        if shift is not None and steps > 0 and (kind is torch.optim.SGD or has_moments(kind)):
             self._shift = _by_parameter(self._model, shift.tensors)
             self._shift_step_size, self._steps = shift.step_size, steps
             task._rounds.took_shift = True

@@ -162,7 +162,7 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
             template.t_ = estimator.t_
         return _start(estimator, template, names)
 
-    def sample() -> Sample:
+    def sample(_: bool) -> Sample:
         rows = slice(None, None, 1 + len(y) // MOST_ROWS)
         arrays = {"features": x} if base.is_classifier(template) else {"features": x, "targets": y}
         return {what: values[rows].astype(float) for what, values in arrays.items()

@@ -21,7 +21,7 @@ from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import (Batches, batch_size_of, classes_of, divide, is_stream, length_of,
-                             read as read_batches, sample_of)
+                             read as read_batches)
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_modes import batch_norms
@@ -32,6 +32,7 @@ from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
 from ._torch_reach import check_loss_parameters
+from ._torch_sample import sample_of
 from ._torch_schedule import Schedule, check_schedulable, check_scheduler
 from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
@@ -134,7 +135,8 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    adds_noise=site.adds_noise, private=rows, preload=_preload if preloads else None,
                    sgd={name: value for name, value in sgd.items() if value is not None},
                    device="cpu" if device is None else str(torch.device(device)),
-                   seeds_itself=True, adaptive=site.adaptive, sample=lambda: sample_of(loader),
+                   seeds_itself=True, adaptive=site.adaptive,
+                   sample=functools.partial(sample_of, loader),
                    chooses_steps=epochs is not None or site.adds_noise,
                    has_final_loss=site.has_final_loss,
                    # Another worker would have to repeat all earlier steps of a scheduler.

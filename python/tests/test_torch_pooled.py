@@ -70,6 +70,7 @@ def test_the_held_out_loss_has_the_class_weights_of_the_pooled_rows(run):
 
 
 @pytest.mark.parametrize("optimizer", [lambda p: torch.optim.SGD(p, 0.1),
+                                       lambda p: torch.optim.SGD(p, 0.01, momentum=0.9),
                                        lambda p: torch.optim.Adam(p, 0.03)])
 @pytest.mark.parametrize("run", ["", "gossip {}"])
 def test_sites_with_one_class_each_reach_the_pooled_risk(run, optimizer):

@@ -181,9 +181,10 @@ def scaled_clients(dataset):
             for rows, scale in zip(torch.arange(120).chunk(3), (1, 1, 1000))]
 
 
-def test_tensors_on_another_scale_are_refused_before_the_first_round() -> None:
+@pytest.mark.parametrize("dataset", [data.TensorDataset, lambda x, y: list(zip(x, y))])
+def test_tensors_on_another_scale_are_refused_before_the_first_round(dataset) -> None:
     with pytest.raises(RuntimeError, match="different units: the inputs .* at client-3 as at"):
-        parley.run(scaled_clients(data.TensorDataset), rounds=3)
+        parley.run(scaled_clients(dataset), rounds=3)
 
 
 def test_one_column_that_a_client_has_not_standardized_is_refused() -> None:
@@ -212,7 +213,7 @@ def test_arrays_of_scikit_learn_on_another_scale_are_refused() -> None:
 
 
 def test_a_site_with_unscaled_rows_fails_the_run_even_with_adam() -> None:
-    clients = scaled_clients(lambda x, y: list(zip(x, y)))
+    clients = scaled_clients(lambda x, y: [{"input": a, "y": b} for a, b in zip(x, y)])
     with pytest.raises(Exception, match="over ten times that of a guess"):
         parley.run(clients, rounds=3)
 

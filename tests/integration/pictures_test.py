@@ -314,6 +314,15 @@ class PicturesTest(unittest.TestCase):
         self.train_at_sites(f"{CNN} {NAMES}", f"{IMAGES} held_out: 0.25")
         self.train_at_sites(f"{CNN} classes: 3", f"{TEST} {IMAGES}")  # The test set names them.
 
+    def test_a_local_run_takes_a_folder_for_each_site(self) -> None:
+        self.make_set("north", "grey", "light")
+        self.make_set("south", "dark", "light")
+        run = self.write(f"softmax {{}} {NAMES}", IMAGES)
+        self.parley("run", run, "north", "images:south", "--dir", "out")
+        self.parley("run", "--resume", "out", "--set", "stop.rounds=32")
+        self.assertEqual(rounds_of(self.folder / "out")[-1]["clients"], 2)
+        self.assertIn("named twice", self.parley("run", run, "north", "north/", fails=True))
+
     def test_resume(self) -> None:
         for model in (f"{CNN} {NAMES}", "softmax {}"):  # The survey finds the latter's classes.
             self.train_at_sites(model, IMAGES)

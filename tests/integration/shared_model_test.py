@@ -80,6 +80,19 @@ class SharedModelTest(SiteCase):
         self.parley("run", "--resume", self.result, "--set", "stop.rounds=14",
                     "--set", "cohort.min_to_continue=2")
 
+    def test_a_resumed_run_ends_if_a_site_has_changed_its_data(self):
+        steps = ("local { sgd {} step_size { initial: 0.1 } } stop { rounds: 5 } "
+                 "data { prepare { auto {} } } ")
+        folders = []
+        for kind in KINDS[:2]:
+            self.train(steps + kind)
+            folders.append(self.result)
+        np.savetxt(self.folder / "west.csv", self.rows[2] * [-1, 1], "%.6f,%d", header="x,y",
+                   comments="")
+        for folder in folders:
+            said = self.parley("run", "--resume", folder, "--set", "stop.rounds=9", code=1)
+            self.assertIn("data has changed", " ".join(said.split()))
+
     def test_a_network_whose_units_have_died_is_no_result(self):
         np.savez(self.folder / "dead.npz", **{
             "layer0.weight": np.ones((2, 1), "f4"), "layer0.bias": np.full(2, -20, "f4"),

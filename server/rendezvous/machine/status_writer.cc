@@ -83,7 +83,10 @@ v1::RunStatus StatusWriter::Status() const {
     status.set_awaited(keeper_.awaited());
     if (keeper_.LacksPeers()) status.set_blocked(true);
     for (v1::ClientStatus& client : *status.mutable_client()) {
-      if (client.state() != "lost") client.set_state("paused");
+      // A peer that has returned counts as lost until the run goes on.
+      if (client.state() != "lost" || state_.peers.Waits(client.name())) {
+        client.set_state("paused");
+      }
     }
   } else if (state_.peers.notes().stopped()) {
     status.set_detail("stopping: waiting for the peers' average");
