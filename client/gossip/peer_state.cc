@@ -116,7 +116,7 @@ uint64_t PeerState::Fingerprint(int64_t round) const {
 bool PeerState::HasOnlyMovedStatistics() const {
   if (statistics_.empty() || omega_ == 0) return false;
   const ParameterVector& x = traits_.pairs ? base_ : x_;
-  const double least = kNegligibleChange * NormIn(x, learned_) / omega_;
+  const double least = NegligibleChange(NormIn(x, learned_) / omega_);
   if (!fused_ || omega_ != 1) return NormIn(delta_, learned_) <= least;
   ParameterVector change = delta_.Clone();  // It is the trained model.
   SubtractRounded(1, x, &change);

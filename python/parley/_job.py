@@ -44,7 +44,7 @@ class NoRows(Exception):
 class Shift(NamedTuple):
     """The correction of a site's drift, as in client/sdk/trainer.h."""
 
-    tensors: Mapping[str, Array]
+    tensors: Parameters
     step_size: float
 
 

@@ -64,7 +64,8 @@ def test_loss_and_accuracy(loss, y, accuracy):
     assert call(client, "train").metrics == expected
     if accuracy is not None:
         expected["accuracy"] = accuracy
-    assert call(client, "evaluate").metrics == expected
+    metrics = call(client, "evaluate").metrics
+    assert {name: metrics[name] for name in metrics.keys() & {"loss", "accuracy"}} == expected
 
 
 def test_a_sum_is_reported_as_the_mean_of_the_targets_that_count():

@@ -19,7 +19,7 @@ class LearningWatch {
   LearningWatch(const ParameterVector& start, std::vector<ElementRange> learned)
       : learned_(std::move(learned)),
         start_(Project(start)),
-        least_change_(kNegligibleChange * NormIn(start, learned_)) {}
+        least_change_(NegligibleChange(NormIn(start, learned_))) {}
 
   void See(const ParameterVector& model) {
     if (is_stuck() && std::abs(Project(model) - start_) > least_change_) {
