@@ -107,7 +107,8 @@ class DecentralizationExportedTest(unittest.TestCase):
     def test_peers_start_from_permutations_of_the_exported_weights(self):
         self.assertIn("start.random.per_peer requires gossip",
                       self.parley("simulate", "run.textproto", code=2))
-        gossip = ("--set=gossip={topology {ring {}} keep_ensemble: true}", "--set=stop.rounds=1")
+        gossip = ("--set=gossip={topology {ring {}} keep_ensemble: true}", "--set=stop.rounds=1",
+                  "--set=local.step_size.initial=1e-4")  # A run that changes no weight fails.
         self.parley("simulate", "run.textproto", "--dir", "common", *gossip,
                     "--set=start.random.per_peer=false")
         self.parley("run", "run.textproto", "--dir", "own", *gossip)
@@ -115,9 +116,9 @@ class DecentralizationExportedTest(unittest.TestCase):
         common, own, simulated = (tensors(self.folder / name / "model.safetensors")
                                   for name in ("common", "own", "simulated"))
         np.testing.assert_array_equal(own["5.weight"], simulated["5.weight"])
-        np.testing.assert_allclose(own["1.weight"], 1)
+        np.testing.assert_allclose(own["1.weight"], 1, atol=1e-3)
         # The mean of four permutations keeps a tensor's sum, and has half of its deviation.
-        self.assertAlmostEqual(own["5.weight"].sum(), common["5.weight"].sum(), places=4)
+        self.assertAlmostEqual(own["5.weight"].sum(), common["5.weight"].sum(), places=3)
         self.assertAlmostEqual(own["5.weight"].std() / common["5.weight"].std(), 0.5, delta=0.1)
 
     def test_refusals(self):
