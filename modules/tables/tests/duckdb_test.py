@@ -124,9 +124,11 @@ class DuckDbTest(QuerySitesCase):
                 dataset {{ name: "t" data: "csv:data/t.csv,type=person_id:text,type=died:boolean" }}
                 dataset {{ name: "concept" data: "csv:data/concept.csv" }}
                 dataset {{ name: "cohort" duckdb: "{sql}" }}""")
-        for command in ("fit age~died", "describe --column age"):
+        # A fit clusters a person's rows instead of warning of them.
+        for command, of_persons in (("fit age~died", "180 clusters of person_id"),
+                                    ("describe --column age", "several rows for one")):
             said = " ".join(self.parley(f"{command} {self.address} --dataset cohort").split())
-            for text in ("sites a, b: t: left out 1 row of totals", "several rows for one"):
+            for text in ("sites a, b: t: left out 1 row of totals", of_persons):
                 self.assertEqual(said.count(text), 1, said)
             self.assertNotIn("4684", said)
         self.assertIn("only a query can read it",
