@@ -5,8 +5,9 @@ predictions use the shared mean, and keep it. A site that differs therefore rest
 and deviation while it trains, as in batch renormalization (Ioffe 2017). This offset is constant in
 a round, because training on frozen statistics diverges at step sizes that suit BatchNorm.
 
-At a site with a single class, only that offset has anything to learn, so frozen statistics remain
-the one way. Layers over the positions of a picture do not need them, as patterns survive centring.
+A site with a single class differs from the others only by that offset, through which no gradient
+passes. It therefore trains its flat layers with the shared statistics. Layers after a convolution
+do not need that, because a pattern over the positions survives the centring.
 """
 
 from __future__ import annotations
