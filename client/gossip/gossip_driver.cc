@@ -259,7 +259,6 @@ class GossipDriver::Impl {
     if (options_.algorithm.equal_steps && common_.steps > 0)
       task.values[kEqualStepsValue] = common_.steps;
     AddClassShares(common_.class_shares, task.values);
-    task.was_left_out = was_left_out_;
     if (seams_.checkpoints != nullptr) {
       task.state_round = round - 1;
       task.keep_state_rounds = {machine_.checkpoint_round(), last_saved_,
@@ -319,7 +318,7 @@ class GossipDriver::Impl {
                   e.rows != round_.trained.examples;
     if (!rows_vary_) e.rows = 0;
     common_ = e.common;
-    round_.left_out = was_left_out_ = e.left_out;
+    round_.left_out = e.left_out;
     ChangeState([this, e] { state_->Weigh(e); });
   }
   void Perform(gossip_effect::Fold& e) {
@@ -518,7 +517,6 @@ class GossipDriver::Impl {
   absl::Time round_began_;
   int64_t last_saved_ = 0;  // It may not be in the store yet.
   bool rows_vary_ = false;
-  bool was_left_out_ = false;                      // As in TrainTask.
   CommonValues common_ = options_.machine.common;  // As in the latest Weigh.
   absl::Time now_ =
       absl::InfinitePast();  // The machines' time, without outages.

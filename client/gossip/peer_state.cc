@@ -50,6 +50,7 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
       x_(std::move(start)),
       delta_(x_.dtype(), x_.elements()) {
   if (options.equal_steps) equal_steps_ = 0;
+  if (options.corrects_drift) was_left_out_ = 0;
   if (options.lbfgs) lbfgs_.emplace(*options.lbfgs, x_.elements());
   class_shares_.resize(options.pooled_classes);
   added_ = balance();
@@ -75,8 +76,7 @@ void PeerState::TakeSnapshot() {
   if (traits_.pairs) CopyInto(x_, &base_);
 }
 
-absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
-                                             const TrainTask& task) {
+absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer, TrainTask task) {
   const ParameterVector& x = traits_.pairs ? base_ : x_;
   if (omega_ == 0) {  // it has joined, and has no model yet
     SetZero(&delta_);
@@ -87,6 +87,7 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
     ScaleInto(1 / omega_, x, &delta_);
   }
   if (measures_norms_) norms_.model = NormIn(delta_, learned_);
+  task.was_left_out = was_left_out_ == 1;
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
                           trainer->Train(task, delta_));
   if (delta_.dtype() != x_.dtype() || delta_.elements() != x_.elements()) {
@@ -130,6 +131,7 @@ void PeerState::LimitStep(double factor) {
 void PeerState::Weigh(const gossip_effect::Weigh& weigh) {
   rows_ = weigh.rows;
   largest_norm_ = weigh.largest_norm;
+  if (was_left_out_) was_left_out_ = weigh.left_out ? 1 : 0;
   if (equal_steps_) equal_steps_ = weigh.common.steps;
   if (weigh.common.class_shares.size() == class_shares_.size()) {
     class_shares_ = weigh.common.class_shares;
@@ -480,6 +482,7 @@ void PeerState::Visit(StateVisitor& visitor) {
   if (equal_steps_) visitor.Number(&*equal_steps_);
   for (double& share : class_shares_) visitor.Number(&share);
   if (measures_norms_) visitor.Number(&largest_norm_);
+  if (was_left_out_) visitor.Number(&*was_left_out_);
   visitor.Number(&best_round_);
   visitor.Vector(&x_);
   algorithm_->Visit(visitor);

@@ -58,7 +58,7 @@ class PeerState {
   void TakeSnapshot();
   // Runs the local steps at z = x/ω. Errors: what the trainer said; Internal:
   // numbers that are infinite or none.
-  absl::StatusOr<TrainResult> Train(Trainer* trainer, const TrainTask& task);
+  absl::StatusOr<TrainResult> Train(Trainer* trainer, TrainTask task);
   // Push-sum divides a change by ω, which falls if transfers are lost or peers
   // join. Call this after Train, so that the step grows by at most `factor`.
   void LimitStep(double factor);
@@ -228,6 +228,8 @@ class PeerState {
   std::vector<double>
       class_shares_;  // Likewise; all are 0 until they are known.
   double largest_norm_ = 0;
+  // With correct_drift, it is 1 if the last change was discarded, and else 0.
+  std::optional<int64_t> was_left_out_;
   Norms norms_;
   std::shared_ptr<ParameterVector> average_, best_;
   int64_t best_round_ = 0;

@@ -505,7 +505,8 @@ absl::StatusOr<Ledger::Outcome> DpClient::Charge(const v1::LedgerCharge& charge,
         return outcome.status();
       },
       [&] {
-        return waits_for_disk_ && input != nullptr && input->WaitForDiskSpace();
+        return waits_for_disk_ && input != nullptr &&
+               WaitForDiskSpace(input->for_trainer);
       })));
   return outcome;
 }

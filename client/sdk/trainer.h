@@ -37,7 +37,8 @@ struct TrainTask {
   const ParameterVector* gradient_correction = nullptr;
   // If it is not null (correct_drift), a trainer may add it to the learned
   // parameters, in equal parts after each step, each multiplied by
-  // ShareOfShift. It then reports `took_shift` and its mean `step_size`.
+  // ShareOfShift. It subtracts their sum again at the end, and reports
+  // `took_shift` and its mean `step_size`.
   const ParameterVector* shift = nullptr;
   double shift_step_size = 0;  // That of the round for which `shift` is right.
   bool was_left_out = false;   // A peer has discarded its last round's change.

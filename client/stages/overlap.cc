@@ -70,7 +70,7 @@ absl::StatusOr<TaskOutput> Overlap::TrainFrom(ParameterVector& start,
     if (prepared->local.elements() > 0) {
       PARLEY_RETURN_IF_ERROR(input.bench.local.Keep(
           round, std::move(prepared->local),
-          [&input] { return input.WaitForDiskSpace(); }));
+          [&input] { return WaitForDiskSpace(input.for_trainer); }));
     }
     if (prepared->personal_model.elements() > 0) {
       input.bench.personal.save(prepared->personal_model, round);

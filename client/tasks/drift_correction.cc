@@ -1,49 +1,54 @@
-// A site's steps end at y, and the next round starts from the mean x of all
-// sites. The site sums the differences, h = kMemory·h + kGain·(x − y), and adds
-// h to its next steps. The sites' h have the mean 0, so they do not move the
-// shared model. But they keep each site near it, where the mean of the sites'
-// gradients is that of the pooled rows. This is the correction of VRL-SGD
-// (Liang et al. 2019), damped, and applied to the parameters so that it suits
-// Adam too.
+// A site adds a shift h to its steps, which then end at y + h, and reports y.
+// The next round starts from the mean x of all sites' y, and the site sets h =
+// memory·h + gain·(x − y − h). This keeps each site near the shared model,
+// where the mean of the sites' gradients is that of the pooled rows. It is the
+// correction of VRL-SGD (Liang et al. 2019), damped, and applied to the
+// parameters so that it suits Adam too. Because y lacks h, the mean of the
+// sites' h returns to 0 within a few rounds if one of them has lost its own or
+// missed a round.
 #include "client/tasks/drift_correction.h"
 
 #include <algorithm>
 #include <set>
 #include <utility>
 
-#include "absl/time/clock.h"
+#include "absl/strings/match.h"
 #include "client/sdk/forwarding_trainer.h"
 #include "client/state/versioned_state.h"
+#include "client/tasks/combine.h"
+#include "client/tasks/task_handler.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/model/moments.h"
 
 namespace parley {
 namespace {
 
-// A higher gain helps more with small step sizes, but makes a convolutional
-// network oscillate with large ones. These values remove up to three quarters
-// of the drift. The mean that a lost state or a missed round leaves in h fades
-// too.
-constexpr double kGain = 0.15;
-constexpr double kMemory = 0.95;
+// The correction removes up to gain / (gain + 1 − memory) of the drift.
+struct Strength {
+  double gain;
+  double memory;
+};
+
+// A high gain makes convolutional and recurrent networks oscillate, and is
+// untried on deep ones. Linear models and small perceptrons stay stable.
+Strength StrengthFor(const ParameterSpec& spec) {
+  constexpr Strength kStrong = {0.35, 0.97}, kGentle = {0.15, 0.95};
+  constexpr int kMostMatrices = 3;
+  int matrices = 0;
+  for (const TensorSpec& tensor : spec.tensors()) {
+    const bool is_recurrent = absl::StrContains(tensor.name, "weight_hh");
+    if (tensor.shape.size() > 2 || is_recurrent) return kGentle;
+    if (tensor.shape.size() == 2 && !IsMoment(tensor.name)) ++matrices;
+  }
+  return matrices <= kMostMatrices ? kStrong : kGentle;
+}
+
 // The sites' steps are equal only from this round on.
 constexpr int64_t kFirstRound = 2;
-// The state is kMemory·h − kGain·y, so that one vector is enough. A last
-// element holds the round's step size.
+// The state is (memory − gain)·h / gain − y, so that one vector is enough, and
+// h is 0 where nothing has moved. A last element holds the round's step size.
 constexpr char kStateName[] = "shift";
-
-// Sets x = a·x + b·y.
-void Blend(double a, ParameterVector& x, double b, const ParameterVector& y) {
-  const auto blend = [&]<typename T>(absl::Span<T> values) {
-    const absl::Span<const T> others = y.As<T>();
-    for (size_t i = 0; i < values.size(); ++i) {
-      // Rounding each term makes h exactly 0 where nothing has moved.
-      const auto term = static_cast<T>(b * others[i]);
-      values[i] = static_cast<T>(a * values[i] + term);
-    }
-  };
-  x.dtype() == DType::kFloat32 ? blend(x.As<float>()) : blend(x.As<double>());
-}
 
 double LastOf(const ParameterVector& x) {
   return x.dtype() == DType::kFloat32 ? x.As<float>().back()
@@ -64,6 +69,7 @@ class DriftCorrection final : public ForwardingTrainer {
       : ForwardingTrainer(std::move(inner)), gossips_(gossips) {}
 
   absl::Status Begin(const TrainerStart& start) override {
+    strength_ = StrengthFor(start.spec);
     if (!start.state_folder.empty()) {
       state_ = VersionedState(start.state_folder + "/drift");
     }
@@ -76,6 +82,7 @@ class DriftCorrection final : public ForwardingTrainer {
       return ForwardingTrainer::Train(task, parameters);
     }
     DropOldStates(task);
+    const auto [gain, memory] = strength_;
     const int64_t size = parameters.elements();
     const auto state =
         std::make_shared<ParameterVector>(parameters.dtype(), size + 1);
@@ -85,7 +92,7 @@ class DriftCorrection final : public ForwardingTrainer {
     if (!read.ok() && !absl::IsNotFound(read) && !absl::IsDataLoss(read)) {
       return read;
     }
-    if (found.value_or(false)) Blend(1, shift, kGain, parameters);
+    if (found.value_or(false)) Combine(gain, shift, gain, parameters, shift);
     TrainTask shifted = task;
     shifted.shift = &shift;
     shifted.shift_step_size = LastOf(*state);
@@ -97,15 +104,12 @@ class DriftCorrection final : public ForwardingTrainer {
       LogWarning("this client's correction of its drift starts anew: ",
                  read.message());
     }
-    Blend(kMemory * shifted.ShareOfShift(result.step_size), shift, -kGain,
-          parameters);
+    Combine((memory - gain) * shifted.ShareOfShift(result.step_size) / gain,
+            shift, -1, parameters, shift);
     SetLast(result.step_size, *state);
-    const auto wait_for_disk_space = [&task] {
-      absl::SleepFor(absl::Seconds(1));
-      return task.cancelled == nullptr || !*task.cancelled;
-    };
-    PARLEY_RETURN_IF_ERROR(state_.Write(
-        kStateName, task.round, std::move(*state), wait_for_disk_space));
+    PARLEY_RETURN_IF_ERROR(
+        state_.Write(kStateName, task.round, std::move(*state),
+                     [&task] { return WaitForDiskSpace(task); }));
     return result;
   }
 
@@ -130,6 +134,7 @@ class DriftCorrection final : public ForwardingTrainer {
   }
 
   const bool gossips_;
+  Strength strength_ = {};
   VersionedState state_;
   bool is_ignored_ = false;  // The trainer cannot apply a shift.
 };

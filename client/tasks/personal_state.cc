@@ -28,8 +28,9 @@ absl::Status KeepLocalTensors(TaskInput& input, ParameterVector local) {
   if (input.bench.personal.versioned_layers) {
     return input.WriteState(kPersonalState, std::move(local));
   }
-  return input.bench.local.Keep(input.task.task().round(), std::move(local),
-                                [&input] { return input.WaitForDiskSpace(); });
+  return input.bench.local.Keep(
+      input.task.task().round(), std::move(local),
+      [&input] { return WaitForDiskSpace(input.for_trainer); });
 }
 
 absl::StatusOr<TrainResult> TrainWithOptimizerState(

@@ -4,6 +4,7 @@
 // c_i += (x - y)/(Kη) - c. It sends the changes of y and of c_i.
 #include <utility>
 
+#include "client/tasks/combine.h"
 #include "client/tasks/task_handler.h"
 #include "common/base/status_macros.h"
 #include "common/privacy/tally.h"
@@ -11,20 +12,6 @@
 
 namespace parley {
 namespace {
-
-// Sets out = a·x + b·y on the first out.elements() elements.
-void Combine(double a, const ParameterVector& x, double b,
-             const ParameterVector& y, ParameterVector& out) {
-  const auto combine = [&]<typename T>(absl::Span<T> result) {
-    const absl::Span<const T> xs = x.As<T>();
-    const absl::Span<const T> ys = y.As<T>();
-    for (size_t i = 0; i < result.size(); ++i) {
-      result[i] = static_cast<T>(a * xs[i] + b * ys[i]);
-    }
-  };
-  out.dtype() == DType::kFloat32 ? combine(out.As<float>())
-                                 : combine(out.As<double>());
-}
 
 // In a secure sum, the coordinator cannot follow the client's weight. So the
 // client sends it the first time, and reports a change as a lost state.

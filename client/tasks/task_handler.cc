@@ -11,9 +11,9 @@
 
 namespace parley {
 
-bool TaskInput::WaitForDiskSpace() const {
+bool WaitForDiskSpace(const TrainTask& task) {
   absl::SleepFor(absl::Seconds(1));
-  return !*for_trainer.cancelled;
+  return task.cancelled == nullptr || !*task.cancelled;
 }
 
 absl::StatusOr<bool> TaskInput::ReadState(const std::string& name,
@@ -31,7 +31,7 @@ absl::StatusOr<bool> TaskInput::ReadState(const std::string& name,
 absl::Status TaskInput::WriteState(const std::string& name,
                                    ParameterVector values) {
   return bench.state.Write(name, task.task().round(), std::move(values),
-                           [this] { return WaitForDiskSpace(); });
+                           [this] { return WaitForDiskSpace(for_trainer); });
 }
 
 void TaskInput::DropOldStates() {

@@ -78,6 +78,9 @@ struct TaskHandler {
   absl::StatusOr<TaskOutput> (*run)(TaskInput& input) = nullptr;
 };
 
+// Sleeps for a second, and returns whether the task is still wanted.
+bool WaitForDiskSpace(const TrainTask& task);
+
 struct TaskInput {
   const v1::Task& task;
   // Before you pass one to a trainer, see TaskJob::TakeChunks on alignment.
@@ -95,9 +98,6 @@ struct TaskInput {
   bool noised = false;  // The result gets noise, and no failure may show in it.
   bool masked = false;  // The coordinator sees the result only in a sum.
   NoiseSharing sharing = {};  // Among the clients of that sum.
-
-  // Sleeps for a second, and returns whether the task is still wanted.
-  bool WaitForDiskSpace() const;
 
   // Fills `values` with the named state from which the task starts. Returns
   // false if there is none yet or if it is lost; a loss is logged, and reported

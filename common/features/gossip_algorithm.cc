@@ -129,6 +129,7 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config,
   options.learned = RangesOf(layout, /*learned=*/true);
   options.statistics = RangesOf(layout, /*learned=*/false);
   options.leaves_out_outliers = config.gossip().leave_out_outliers();
+  options.corrects_drift = config.correct_drift();
   if (config.local().pooled_classes()) {
     options.pooled_classes = StatedFacts(config.model()).classes;
   }

@@ -49,6 +49,7 @@ struct AlgorithmOptions {
   std::function<double(double steps)> reach = std::identity();
   bool equal_steps = false;
   bool leaves_out_outliers = false;
+  bool corrects_drift = false;
   int64_t pooled_classes = 0;  // Their number, with local.pooled_classes.
   // The ranges of the learned parameters, and of the running statistics and
   // counters. The former may be empty if the latter are.

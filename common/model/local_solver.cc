@@ -166,6 +166,11 @@ absl::Status TakeSteps(
     }
     std::copy(gradient.begin() + learned, gradient.end(), w.begin() + learned);
   }
+  if (context.shift != nullptr) {
+    const double added = context.shift_factor * static_cast<double>(steps);
+    KernelsFor<T>().axpy(learned, static_cast<T>(-added), context.shift,
+                         w.data());
+  }
   return absl::OkStatus();
 }
 

@@ -93,7 +93,7 @@ struct SolverContext {
   T* moments = nullptr;
   int64_t earlier_steps = 0;  // Those that `moments` result from.
   // If it is not null, `shift_factor` times it is added to the learned
-  // parameters after each step.
+  // parameters after each step, and all of that is subtracted again at the end.
   const T* shift = nullptr;
   double shift_factor = 0;
 };

@@ -46,7 +46,8 @@ class Adapter(Client):
                  exclusive: object = None, seeds_itself: bool = False,
                  adaptive: Callable[[bool], Sequence[str]] = lambda _: (),
                  chooses_steps: bool = False, sample: Callable[[bool], Sample] = lambda _: {},
-                 has_final_loss: bool = False, **own: Any) -> None:
+                 has_final_loss: bool = False, corrects_drift: bool = False,
+                 **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -69,6 +70,7 @@ class Adapter(Client):
         adaptive: returns the names of the tensors whose optimizer has moments to share, given
             whether the run file has local.adam_w.
         has_final_loss: as in Workbench.
+        corrects_drift: `train` applies the run's correct_drift.
         chooses_steps: `train` ignores the run's equal_steps.
         sample: returns some of the rows' real numbers, given whether that may take a while.
         """
@@ -85,6 +87,7 @@ class Adapter(Client):
         self.device, self.portable_model = device, portable_model
         self.exclusive, self.seeds_itself = exclusive, seeds_itself
         self.adaptive, self.chooses_steps, self.sample = adaptive, chooses_steps, sample
+        self.corrects_drift = corrects_drift
         self._bench = dataclasses.replace(
             self._bench, select=select, private=private, has_final_loss=has_final_loss,
             check=functools.partial(_check_layout, self.layout, self._bench.check))

@@ -102,6 +102,8 @@ class Launch:
         sets = self.asked.sets(file, clients, self.gossips, evaluates)
         if only_adapters and all(one.chooses_steps for one in adapters):
             sets.update(_own_steps_sets(config, folder))
+        if like and not any(one.corrects_drift for one in adapters):
+            sets.update(_uncorrected_sets(config, folder))
         if client is not None:
             sets.update(self.asked.sgd_sets(client.sgd, self._sets))
             if self.asked.config.model.WhichOneof("kind") in (None, "custom"):
@@ -202,8 +204,20 @@ def _own_steps_sets(config: Any, folder: pathlib.Path) -> dict[str, object]:
         raise ValueError("the run file sets equal_steps, but the clients train for whole epochs, "
                          "because they have the argument epochs, Opacus or an estimator without "
                          "a step size; remove equal_steps")
+    return _turned_off("equal_steps", folder)
+
+
+def _uncorrected_sets(config: Any, folder: pathlib.Path) -> dict[str, object]:
+    """Returns the settings for clients that cannot correct their drift."""
+    if config.correct_drift:
+        raise ValueError("the run file sets correct_drift, which among Python clients only "
+                         "parley.torch.client applies; remove correct_drift")
+    return _turned_off("correct_drift", folder)
+
+
+def _turned_off(setting: str, folder: pathlib.Path) -> dict[str, object]:
     stored = _stored_text(folder)  # A resumed run keeps the settings that it began with.
-    return {"equal_steps": False} if stored is None or "equal_steps: false" in stored else {}
+    return {setting: False} if stored is None or f"{setting}: false" in stored else {}
 
 
 def _make_folder(asked: Path | None, name: str) -> pathlib.Path:

@@ -296,6 +296,7 @@ class Stepper:
         self._correction = _by_parameter(model, task.correction)
         self._shift: dict[torch.Tensor, torch.Tensor] = {}
         self._shift_step_size, self._steps = 0.0, 1
+        self._shifted = 0.0  # The share of the shift that the parameters have got.
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
         self._needs_closure = type(self.optimizer) is not Sgd and _needs_closure(self.optimizer)
         # These optimizers compute gradients within their step, in the model's own types.
@@ -324,9 +325,17 @@ class Stepper:
         rate = max(float(group["lr"]) for group in self.optimizer.param_groups)
         self.step_size += rate / self._steps
         share = rate / self._shift_step_size if rate < self._shift_step_size else 1
+        self._move(share / self._steps)
+
+    def remove_shift(self) -> None:
+        """Leaves only the optimizer's steps in the parameters. Call it within full_precision."""
+        if self._shift:
+            self._move(-self._shifted)
+
+    def _move(self, share: float) -> None:
+        self._shifted += share
         with torch.no_grad():
-            torch._foreach_add_(list(self._shift), list(self._shift.values()),
-                                alpha=share / self._steps)
+            torch._foreach_add_(list(self._shift), list(self._shift.values()), alpha=share)
 
     def clear_gradients(self) -> None:
         for parameter in self._parameters:

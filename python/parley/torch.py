@@ -138,7 +138,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    seeds_itself=True, adaptive=site.adaptive,
                    sample=functools.partial(sample_of, loader),
                    chooses_steps=epochs is not None or site.adds_noise,
-                   has_final_loss=site.has_final_loss,
+                   has_final_loss=site.has_final_loss, corrects_drift=True,
                    # Another worker would have to repeat all earlier steps of a scheduler.
                    portable_model=model if _seeks_quickly(loader) and scheduler is None else None)
 
@@ -244,6 +244,7 @@ class _Trainer:
             with continuing(stepper.optimizer, task):
                 meter, first = self._take_steps(plan, stepper, task)
             with stepper.full_precision():
+                stepper.remove_shift()
                 trained = self.shared.trained(parameters, task.config)
         if judges:
             check_last_loss(meter, far_loss)

@@ -226,3 +226,13 @@ def test_a_loaded_runs_paths_start_at_its_folder(tmp_path):
     folder.mkdir(parents=True)
     (folder / "run.textproto").write_text('name: "second" start { run: "../first" }')
     assert parley.load_run(folder).config.start.run == str(tmp_path.resolve() / "runs/first")
+
+
+def test_a_run_does_not_claim_to_correct_the_drift_of_functions():
+    def train(parameters, task):
+        return parley.Update({"w": parameters["w"] + 1}, 1, local_steps=1)
+
+    clients = [parley.Client(train, parameters={"w": np.zeros(1)}) for _ in range(2)]
+    assert not parley.run(clients, rounds=2).config.correct_drift
+    with pytest.raises(ValueError, match="only parley.torch.client applies"):
+        parley.run(clients, rounds=2, run="correct_drift: true\n")

@@ -80,7 +80,7 @@ def test_sites_with_one_class_each_reach_the_pooled_risk(run, optimizer):
         data.TensorDataset(torch.randn(rows, 1), torch.full([rows], label)), 8, shuffle=True),
         optimizer=optimizer) for rows, label in ((480, 0), (320, 0), (200, 1))]
     parley.torch.write(model, parley.run(clients, rounds=50, run=run or None).parameters)
-    assert model.bias.softmax(0)[1].item() == pytest.approx(0.2, abs=0.03)
+    assert model.bias.softmax(0)[1].item() == pytest.approx(0.2, abs=0.02)
 
 
 def test_the_correction_of_drift_shrinks_with_a_scheduler():

@@ -80,6 +80,30 @@ class SharedModelTest(SiteCase):
         self.parley("run", "--resume", self.result, "--set", "stop.rounds=14",
                     "--set", "cohort.min_to_continue=2")
 
+    def test_a_site_that_has_lost_its_correction_recovers(self):
+        steps = "local { sgd { batch_size: 8 } step_size { initial: 0.1 } } stop { rounds: 20 } "
+        for kind in KINDS:
+            with self.subTest(kind):
+                self.train(steps + kind)
+                lost = [one for one in (self.folder / self.result).rglob("shift-*")
+                        if "west" in str(one.relative_to(self.folder))]
+                self.assertTrue(lost)
+                for state in lost:
+                    state.unlink()
+                self.parley("run", "--resume", self.result, "--set", "stop.rounds=45")
+                self.assertIn("starts anew", (self.folder / self.result / "west.log").read_text())
+                self.assertAlmostEqual(self.predictions()[0].mean(), 0.18, delta=0.008)
+
+    def test_a_local_run_takes_arrays_and_libsvm_files_as_sites(self):
+        for name, rows in zip("abc", self.rows):
+            np.savez(self.folder / f"{name}.npz", x=rows[:, :1], y=rows[:, 1].astype(int))
+            self.write(f"{name}.txt", "".join(f"{y:.0f} 1:{x:.6f}\n" for x, y in rows))
+        self.write("run.textproto", "model { logistic {} } local { lbfgs {} }")
+        for self.result, form in (("runs/arrays", "%s.npz"), ("runs/libsvm", "libsvm:%s.txt")):
+            self.parley("run", "run.textproto", *(form % name for name in "abc"),
+                        "--dir", self.result)
+            self.assertAlmostEqual(self.predictions()[0].mean(), 0.18, delta=0.001)
+
     def test_a_resumed_run_ends_if_a_site_has_changed_its_data(self):
         steps = ("local { sgd {} step_size { initial: 0.1 } } stop { rounds: 5 } "
                  "data { prepare { auto {} } } ")

@@ -386,7 +386,9 @@ class SiteOversight final : public Oversight {
     if (!review_->needs_approval() && !is_held_) return;
     const session_event::Reviewed verdict = CheckOffer(reviewed_offer_);
     // Even if held rows are approved, the next review must record them first.
-    ApplyVerdict(Admits(verdict) && is_held_ ? hold : verdict);
+    const session_event::Reviewed recording = {
+        reviewed_offer_, "checking its rows again", options_.wall_clock()};
+    ApplyVerdict(Admits(verdict) && is_held_ ? recording : verdict);
   }
 
   const SessionDriverOptions& options_;

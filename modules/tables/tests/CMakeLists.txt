@@ -5,7 +5,7 @@ parley_test(prepare_test
   SOURCES prepare_test.cc quantiles_test.cc set_sketch_test.cc site_checks_test.cc
   LIBS parley_prepare parley_base)
 parley_test(private_survey_test
-  SOURCES class_labels_test.cc codes_test.cc declared_order_test.cc dp_survey_test.cc
+  SOURCES class_labels_test.cc codes_test.cc declared_order_test.cc magnitudes_test.cc dp_survey_test.cc
           provenance_test.cc secure_survey_test.cc
   LIBS parley_survey parley_test_support)
 parley_test(question_test PARSERS SOURCES formula_test.cc question_test.cc survey_test.cc

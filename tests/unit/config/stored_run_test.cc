@@ -102,6 +102,20 @@ TEST(EarlierDefaultsTest, ARunThatHasNotBegunKeepsItsStrategy) {
   EXPECT_TRUE(run.config.aggregation().has_fed_avg());
 }
 
+TEST(EarlierDefaultsTest, ARunOf06GetsNeitherSharedMomentsNorACorrection) {
+  WrittenRun run = Load(
+      "model { logistic {} } cohort { min: 2 } stop { rounds: 2 } "
+      "local { sgd {} adam_w {} step_size { initial: 0.1 } }");
+  ASSERT_TRUE(run.config.correct_drift());
+  ASSERT_TRUE(run.config.local().adam_w().share_moments());
+  v1::RunConfig stored = run.written;
+  stored.mutable_aggregation()->mutable_fed_avg();
+  DropNewDefaults(stored, run.written, &run.config);
+  EXPECT_FALSE(run.config.correct_drift());
+  EXPECT_FALSE(run.config.local().adam_w().share_moments());
+  EXPECT_OK(CheckRun(run.config));
+}
+
 TEST(EarlierDefaultsTest, WhatSomebodyWritesHolds) {
   constexpr char kOthers[] =
       "seed: 7 aggregation { adam { beta1: 0.5 beta2: 0.6 } } limits { "

@@ -142,6 +142,46 @@ TEST(PeerStateTest, FusedAverageHasTheBitsOfSeparatePasses) {
   }
 }
 
+TEST(PeerStateTest, ACheckpointKnowsThatTheLastChangeWasDiscarded) {
+  struct Tape final : StateVisitor {
+    void Bytes(char* data, size_t size) override {
+      if (!plays) return (void)bytes.append(data, size);
+      bytes.copy(data, size);
+      bytes.erase(0, size);
+    }
+    std::string bytes;
+    bool plays = false;
+  };
+  struct Listener final : Trainer {
+    absl::StatusOr<TrainResult> Train(const TrainTask& task,
+                                      ParameterVector&) override {
+      was_left_out = task.was_left_out;
+      return TrainResult{.examples = 1};
+    }
+    absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
+                                         const ParameterVector&) override {
+      return TrainResult();
+    }
+    bool was_left_out = false;
+  };
+  AlgorithmOptions options;
+  options.corrects_drift = true;
+  for (const bool left_out : {false, true}) {
+    PeerState before(options, ParameterVector(DType::kFloat32, 2), 0, 3, false);
+    PeerState after(options, ParameterVector(DType::kFloat32, 2), 0, 3, false);
+    gossip_effect::Weigh weigh = {};
+    weigh.left_out = left_out;
+    before.Weigh(weigh);
+    Tape tape;
+    before.Visit(tape);
+    tape.plays = true;
+    after.Visit(tape);
+    Listener trainer;
+    ASSERT_OK(after.Train(&trainer, {}));
+    EXPECT_EQ(trainer.was_left_out, left_out);
+  }
+}
+
 TEST(PeerStateTest, FusedAverageDetectsDivergence) {
   const auto make = [] {
     return PeerState({.kind = "exact_average"},
