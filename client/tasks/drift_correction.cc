@@ -82,31 +82,22 @@ class DriftCorrection final : public ForwardingTrainer {
       return ForwardingTrainer::Train(task, parameters);
     }
     DropOldStates(task);
-    const auto [gain, memory] = strength_;
-    const int64_t size = parameters.elements();
-    const auto state =
-        std::make_shared<ParameterVector>(parameters.dtype(), size + 1);
-    ParameterVector shift = ParameterVector::Slice(state, 0, size);
-    const absl::StatusOr<bool> found = ReadState(task, *state);
-    const absl::Status& read = found.status();
-    if (!read.ok() && !absl::IsNotFound(read) && !absl::IsDataLoss(read)) {
-      return read;
+    const auto state = std::make_shared<ParameterVector>(
+        parameters.dtype(), parameters.elements() + 1);
+    absl::StatusOr<bool> found = ReadState(task, *state);
+    if (absl::IsNotFound(found.status()) || absl::IsDataLoss(found.status())) {
+      PARLEY_RETURN_IF_ERROR(Rebuild(task, parameters, state));
+      if (!is_ignored_) {
+        LogWarning(
+            "this client has computed the correction of its drift again: ",
+            found.status().message());
+      }
+      found = !is_ignored_;
     }
-    if (found.value_or(false)) Combine(gain, shift, gain, parameters, shift);
-    TrainTask shifted = task;
-    shifted.shift = &shift;
-    shifted.shift_step_size = LastOf(*state);
+    PARLEY_RETURN_IF_ERROR(found.status());
     PARLEY_ASSIGN_OR_RETURN(TrainResult result,
-                            ForwardingTrainer::Train(shifted, parameters));
-    is_ignored_ = !result.took_shift;
-    if (is_ignored_ || parameters.bytes() != shift.bytes()) return result;
-    if (!read.ok()) {
-      LogWarning("this client's correction of its drift starts anew: ",
-                 read.message());
-    }
-    Combine((memory - gain) * shifted.ShareOfShift(result.step_size) / gain,
-            shift, -1, parameters, shift);
-    SetLast(result.step_size, *state);
+                            TrainShifted(task, parameters, state, *found));
+    if (is_ignored_) return result;
     PARLEY_RETURN_IF_ERROR(
         state_.Write(kStateName, task.round, std::move(*state),
                      [&task] { return WaitForDiskSpace(task); }));
@@ -114,6 +105,43 @@ class DriftCorrection final : public ForwardingTrainer {
   }
 
  private:
+  // Replaces `state`, which is 0 unless `has_state`, with that after this
+  // round.
+  absl::StatusOr<TrainResult> TrainShifted(
+      TrainTask task, ParameterVector& parameters,
+      const std::shared_ptr<ParameterVector>& state, bool has_state) {
+    const auto [gain, memory] = strength_;
+    ParameterVector shift =
+        ParameterVector::Slice(state, 0, parameters.elements());
+    if (has_state) Combine(gain, shift, gain, parameters, shift);
+    task.shift = &shift;
+    task.shift_step_size = LastOf(*state);
+    PARLEY_ASSIGN_OR_RETURN(TrainResult result,
+                            ForwardingTrainer::Train(task, parameters));
+    is_ignored_ = !result.took_shift || parameters.bytes() != shift.bytes();
+    if (is_ignored_) return result;
+    Combine((memory - gain) * task.ShareOfShift(result.step_size) / gain, shift,
+            -1, parameters, shift);
+    SetLast(result.step_size, *state);
+    return result;
+  }
+
+  // Without its shift, this site's update would not balance the others', and
+  // the model would jump. Repeating the round from `start` gives about the same
+  // shift.
+  absl::Status Rebuild(TrainTask task, const ParameterVector& start,
+                       const std::shared_ptr<ParameterVector>& state) {
+    constexpr int64_t kMostRepeats = 30;
+    task.optimizer_state = nullptr;  // Only the real round may advance it.
+    const int64_t repeats = std::min(task.round - kFirstRound, kMostRepeats);
+    for (int64_t i = 0; i < repeats && !is_ignored_; ++i) {
+      ParameterVector parameters = start.Clone();
+      PARLEY_RETURN_IF_ERROR(
+          TrainShifted(task, parameters, state, /*has_state=*/i > 0).status());
+    }
+    return absl::OkStatus();
+  }
+
   void DropOldStates(const TrainTask& task) {
     std::set<int64_t> keep = {task.round - 1, task.round};
     keep.insert(task.keep_state_rounds.begin(), task.keep_state_rounds.end());

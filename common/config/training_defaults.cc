@@ -5,6 +5,7 @@
 #include "common/config/default_macros.h"
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
+#include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 
@@ -217,6 +218,12 @@ bool CanCorrectDrift(const v1::RunConfig& config) {
   if (!config.equal_steps() || !is_exact || config.data().has_train() ||
       config.has_personal() || config.has_faults() ||
       config.has_diagnostics()) {
+    return false;
+  }
+  // A regression's gradient has no bound. A site that is held where its errors
+  // are large can therefore diverge. A PyTorch client checks its own loss.
+  if (!config.model().has_custom() &&
+      TargetKindOf(config.model()) == TargetKind::kReal) {
     return false;
   }
   if (config.has_gossip()) {

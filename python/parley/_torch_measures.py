@@ -42,6 +42,7 @@ class Meter:
         labelled: The rows that have a target. Of graphs, these are the labelled nodes.
         examples: The labelled rows, or for a loss over classes the targets that count.
         has_graphs: Whether a batch was a graph.
+        classifies: Whether the loss is any known cross-entropy.
         classes: Those of a known cross-entropy, or 0.
     """
 
@@ -50,7 +51,7 @@ class Meter:
         self._is_plain = (not accuracy and self._device.type == "cpu"
                           and _is_plain_criterion(objective.loss))
         self.batches = self.rows = self.labelled = self.examples = self.classes = 0
-        self.has_graphs = self._has_class_weights = False
+        self.has_graphs = self.classifies = self._has_class_weights = False
         self._total = self._weight = 0.0
         self._extra_weight = 0.0  # What class weights add to `examples`, if the smallest is 1.
         self._judges = accuracy  # False once a batch's scores were not the model's own
@@ -125,7 +126,7 @@ class Meter:
         criterion: Any = self._objective.loss
         scores = scores_in(self._objective.model(inputs))
         value = criterion(scores, labels)
-        self.classes = scores.shape[_class_axis(scores)]
+        self.classes, self.classifies = scores.shape[_class_axis(scores)], True
         rows = labels.shape[0]
         targets = rows - labels.tolist().count(criterion.ignore_index)
         self.batches += 1
@@ -139,6 +140,7 @@ class Meter:
 
     def _add(self, value: float, rows: int, targets: int, function: Any,
              given: dict[str, Any]) -> None:
+        self.classifies |= function in _OF_CLASSES or function in _OF_TWO_CLASSES
         examples = rows
         weight: float = rows  # what the loss has divided by, if it is a mean
         if function in _OF_ELEMENTS and given.get("weight") is None:

@@ -236,8 +236,6 @@ class _Trainer:
             self.shared.load(parameters, task.config)
             stepper = Stepper(self._model, self._optimizer, task, plan.steps, parameters)
             stack.callback(stepper.clear_gradients)
-            if self._epochs is None and not self.adds_noise:  # Its steps are the others'.
-                stepper.take_shift(task, plan.expected_steps())
             if has_moments(type(stepper.optimizer)):
                 stack.enter_context(sharing(stepper.optimizer, self.shared.trainable(), moments,
                                             task, plan.expected_steps()))
@@ -334,6 +332,9 @@ class _Trainer:
             error = meter(batch)
             if meter.batches == 1:
                 first.update(meter.metrics())
+                # CanCorrectDrift in common/config/training_defaults.cc has the reasons.
+                if meter.classifies and self._epochs is None and not self.adds_noise:
+                    stepper.take_shift(task, plan.expected_steps())
                 if self._objective.may_have_parameters():
                     check_loss_parameters(self._model, self._loss, error)
             return error

@@ -83,13 +83,22 @@ def test_sites_with_one_class_each_reach_the_pooled_risk(run, optimizer):
     assert model.bias.softmax(0)[1].item() == pytest.approx(0.2, abs=0.02)
 
 
+def test_a_regression_takes_no_correction_of_its_drift():
+    model = nn.Linear(1, 1)
+    clients = [client_of(model, x, y) for x, y in unequal_sites()]
+    default, off = (parley.run(clients, rounds=6, run=run).parameters["bias"]
+                    for run in (None, "correct_drift: false\n"))
+    assert default == off
+
+
 def test_the_correction_of_drift_shrinks_with_a_scheduler():
     """The sites' own losses would explode if it went on while their steps have stopped."""
-    model, clients = nn.Linear(1, 1), []
-    for x, y in unequal_sites():
+    model, clients = nn.Linear(1, 2), []
+    for rows, label in ((160, 0), (120, 0), (80, 1)):
         optimizer = torch.optim.SGD(model.parameters(), 0.2)
+        own = data.TensorDataset(torch.randn(rows, 1), torch.full([rows], label))
         clients.append(parley.torch.client(
-            model, nn.MSELoss(), data.DataLoader(data.TensorDataset(x, y), 4, shuffle=True),
+            model, nn.CrossEntropyLoss(), data.DataLoader(own, 4, shuffle=True),
             scheduler=torch.optim.lr_scheduler.StepLR(optimizer, 25, 1e-4),
             scheduler_interval="epoch"))
     result = parley.run(clients, rounds=28)

@@ -90,9 +90,18 @@ class SharedModelTest(SiteCase):
                 self.assertTrue(lost)
                 for state in lost:
                     state.unlink()
-                self.parley("run", "--resume", self.result, "--set", "stop.rounds=45")
-                self.assertIn("starts anew", (self.folder / self.result / "west.log").read_text())
-                self.assertAlmostEqual(self.predictions()[0].mean(), 0.18, delta=0.008)
+                before = self.predictions()[0].mean()
+                self.parley("run", "--resume", self.result, "--set", "stop.rounds=21")
+                self.assertIn("its drift again",
+                              (self.folder / self.result / "west.log").read_text())
+                self.assertAlmostEqual(self.predictions()[0].mean(), before, delta=0.006)
+
+    def test_a_regression_is_not_corrected(self):
+        steps = "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 3 } "
+        self.train(steps, "linear_regression {}")
+        self.assertNotIn("correct_drift", (self.folder / self.result / "run.textproto").read_text())
+        said = self.train(steps + "correct_drift: true", "linear_regression {}", code=2)
+        self.assertIn("requires a classifier", said)
 
     def test_a_local_run_takes_arrays_and_libsvm_files_as_sites(self):
         for name, rows in zip("abc", self.rows):

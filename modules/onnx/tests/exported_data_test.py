@@ -130,6 +130,7 @@ class ExportedDataTest(unittest.TestCase):
             self.train_at_sites("centred", [mixed, ill], steps + more, fails=True)
             self.assertIn("have one class", (self.run_folder / "site1.log").read_text())
         self.train_at_sites("centred", [mixed, ill[:20]], steps)
+        self.assertIn("correct_drift: true", (self.run_folder / "run.textproto").read_text())
 
     def test_a_site_with_unscaled_pixels_is_refused(self):
         sites = [np.column_stack([scale * self.rng.integers(1, 17, (40, 3)), np.arange(40) % 2])
