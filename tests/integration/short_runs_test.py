@@ -51,7 +51,7 @@ class ShortRunsTest(SiteCase):
                 for _ in range(200)))
         self.write("run.textproto", "model { logistic {} } stop { rounds: 30 } "
                                     "local { sgd {} step_size { initial: 20 } }")
-        self.assertIn("diverged",
+        self.assertIn("but equal class probabilities give 0.6931",
                       self.parley("run", "run.textproto", *TABLES, "--target", "y", code=1))
 
     def test_a_site_that_is_left_out_of_a_short_run_fails_it(self):
