@@ -38,7 +38,7 @@ struct Reviewed {
   uint64_t offer;
   absl::StatusOr<std::string> awaits;
   absl::Time wall_time;
-  bool runs_query = false;  // It awaits the site's query, and not a person.
+  bool runs_query = false;  // It awaits the site's data, and not a person.
 };
 // Answers Survey.
 struct Surveyed {

@@ -387,7 +387,8 @@ class SiteOversight final : public Oversight {
     const session_event::Reviewed verdict = CheckOffer(reviewed_offer_);
     // Even if held rows are approved, the next review must record them first.
     const session_event::Reviewed recording = {
-        reviewed_offer_, "checking its rows again", options_.wall_clock()};
+        reviewed_offer_, "checking its rows again", options_.wall_clock(),
+        /*runs_query=*/true};
     ApplyVerdict(Admits(verdict) && is_held_ ? recording : verdict);
   }
 

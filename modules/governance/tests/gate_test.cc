@@ -576,6 +576,9 @@ TEST_F(GuardedSessionTest, RecordsRowsThatWereApprovedBeforeARestart) {
   AcceptBeforeASimilarRun(/*surveys=*/true);
   Survey("id <= 53");
   ASSERT_FALSE(last_sent().has_surveyed());
+  // Nobody is asked to approve them again.
+  EXPECT_EQ(last_sent().leave().reason(), "checking its rows again");
+  EXPECT_EQ(last_sent().leave().cause().code(), v1::Cause::RUNNING_QUERY);
   Advance(absl::Seconds(2));
   Work();
   EXPECT_THAT(history_->Read()->sets(), SizeIs(2));
