@@ -181,6 +181,7 @@ class BridgeTrainer final : public Trainer,
                                    const v1::BridgeRequest& request) {
     message.set_run(run_);
     message.set_round(task.round);
+    message.set_min_rows(task.min_batch_rows);
     message.set_state_round(task.state_round);
     message.mutable_keep_state_rounds()->Assign(task.keep_state_rounds.begin(),
                                                 task.keep_state_rounds.end());
@@ -211,7 +212,8 @@ class BridgeTrainer final : public Trainer,
         .metrics = {result->metrics().begin(), result->metrics().end()},
         .step_size = result->step_size(),
         .state_lost = result->state_lost(),
-        .took_shift = result->took_shift()};
+        .took_shift = result->took_shift(),
+        .classifies = result->classifies()};
     // A script's loss may treat a built-in classifier as a regression.
     if (request.has_evaluate() && measures_ && result->prediction_rows() > 0 &&
         (!width_ || *width_ == result->prediction_width())) {

@@ -523,7 +523,8 @@ class RendezvousPeer final : public PeerHost {
     task.cancelled = &stopped_;
     AddClassShares(node_->common().class_shares, task.values);
     const FinalLoss scored = ScoreTrainingRows(*trainer_, task, model);
-    done->set_final_loss(scored.loss);
+    done->mutable_final_means()->insert(scored.means.begin(),
+                                        scored.means.end());
     done->set_final_rows(scored.rows);
   }
 

@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/sdk/dp_sgd.h"
+#include "client/sdk/last_model.h"
 #include "client/sdk/local_method.h"
 #include "client/sdk/row_weights.h"
 #include "client/sdk/same_rows.h"
@@ -70,13 +71,7 @@ class BuiltinTrainer final : public Trainer {
         return absl::UnimplementedError(
             "this run does not score its model on the training rows");
       }
-      PARLEY_ASSIGN_OR_RETURN(const double loss,
-                              TrainingLoss<T>(options_, task, w));
-      TrainResult result = {
-          .examples = static_cast<double>(options_.train.rows()),
-          .metrics = {{kFinalLoss, loss}}};
-      WeighRows(options_.loss_classes, task, result);
-      return result;
+      return ScoreLastModel(options_, task, w);
     }
     const Dataset<T>& data = options_.held_out;
     if (data.rows() == 0) {

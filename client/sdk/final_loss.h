@@ -4,6 +4,8 @@
 
 #include <cmath>
 #include <limits>
+#include <map>
+#include <string>
 
 #include "client/sdk/trainer.h"
 #include "common/model/shared_loss.h"
@@ -12,7 +14,7 @@
 namespace parley {
 
 struct FinalLoss {
-  double loss = 0;
+  std::map<std::string, double> means;  // They include kFinalLoss.
   double rows = 0;  // It is 0 if the trainer cannot tell the loss.
 };
 
@@ -22,11 +24,13 @@ inline FinalLoss ScoreTrainingRows(Trainer& trainer, TrainTask task,
   task.values[kFinalLoss] = 1;
   const absl::StatusOr<TrainResult> result = trainer.Evaluate(task, model);
   if (CauseOf(result.status()).code() == v1::Cause::DIVERGED) {
-    return {kInfinity, 1};
+    return {{{kFinalLoss, kInfinity}}, 1};
   }
   if (!result.ok() || !result->metrics.contains(kFinalLoss)) return {};
-  const double loss = result->metrics.at(kFinalLoss);
-  return {std::isfinite(loss) ? loss : kInfinity, result->examples};
+  if (!std::isfinite(result->metrics.at(kFinalLoss))) {
+    return {{{kFinalLoss, kInfinity}}, result->examples};
+  }
+  return {result->metrics, result->examples};
 }
 
 }  // namespace parley

@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/sdk/dead_network.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/local_options.h"
@@ -109,6 +108,7 @@ class Steps final : public LocalMethod<T> {
         ResultOfSteps<T>(local, source_.rows(), step_size, w));
     result.step_size = step_size;
     result.took_shift = context.shift != nullptr;
+    result.classifies = options_.model->target_kind() != TargetKind::kReal;
     WeighRows(options_.loss_classes, task, result);
     if (options_.pools_classes && ClassSharesIn(task.values).empty()) {
       AddClassShares(SharesToTell(class_rows_, task.min_batch_rows),
@@ -192,7 +192,8 @@ template absl::StatusOr<double> TaskStepSize(
 template <typename T>
 absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
                                     const TrainTask& task,
-                                    absl::Span<const T> w) {
+                                    absl::Span<const T> w,
+                                    PredictionSink<T>* sink) {
   const std::vector<double> weights =
       ClassWeightsIn(task, options.solver.class_weights);
   const std::vector<T> class_weights(weights.begin(), weights.end());
@@ -200,10 +201,6 @@ absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
   const int64_t piece = RowsPerEvaluation(*options.model, train.rows(), 1024);
   Workspace<T> workspace;
   EvalSums sums;
-  DeadNetworkCheck<T> check(train.All());
-  // A linear model has no more than a weight and a bias.
-  const bool is_checked = task.values.contains(kFinalLoss) &&
-                          options.model->spec().tensors().size() > 2;
   for (int64_t row = 0; row < train.rows(); row += piece) {
     if (!GoesOn(task, 0, 1)) {
       return absl::CancelledError("the task was cancelled");
@@ -212,19 +209,17 @@ absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
         train.Slice(row, std::min(row + piece, train.rows()));
     Batch<T> batch = rows.All();
     if (!class_weights.empty()) batch.class_weight = class_weights.data();
-    sums.Add(options.model->Evaluate(w, batch, workspace,
-                                     is_checked ? &check : nullptr));
+    sums.Add(options.model->Evaluate(w, batch, workspace, sink));
     PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
   }
-  PARLEY_RETURN_IF_ERROR(check.Verdict(sums.loss / sums.LossWeight()));
   return sums.loss / sums.LossWeight();
 }
 template absl::StatusOr<double> TrainingLoss(
     const BuiltinTrainerOptions<float>&, const TrainTask&,
-    absl::Span<const float>);
+    absl::Span<const float>, PredictionSink<float>*);
 template absl::StatusOr<double> TrainingLoss(
     const BuiltinTrainerOptions<double>&, const TrainTask&,
-    absl::Span<const double>);
+    absl::Span<const double>, PredictionSink<double>*);
 
 void WeighRows(const WeightedClasses& classes, const TrainTask& task,
                TrainResult& result) {

@@ -46,7 +46,8 @@ absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
 template <typename T>
 absl::StatusOr<double> TrainingLoss(const BuiltinTrainerOptions<T>& options,
                                     const TrainTask& task,
-                                    absl::Span<const T> w);
+                                    absl::Span<const T> w,
+                                    PredictionSink<T>* sink = nullptr);
 
 // Returns the step size that the task names, or else that of the options for a
 // round of so many steps. Returns InvalidArgument unless it is finite and > 0.

@@ -78,6 +78,7 @@ struct TrainResult {
   double step_size = 0;
   bool state_lost = false;  // That of TrainTask::state_round is missing.
   bool took_shift = false;
+  bool classifies = false;  // With `took_shift`: the loss is one over classes.
 };
 
 // What a trainer learns about a run before its first task.

@@ -6,9 +6,15 @@
 // parameters so that it suits Adam too. Because y lacks h, the mean of the
 // sites' h returns to 0 within a few rounds if one of them has lost its own or
 // missed a round.
+//
+// A regression's gradient has no bound, so the steps of a site that is held
+// where its errors are large can become unstable. Its loss then rises above
+// that of the shared model, and the site halves h instead.
 #include "client/tasks/drift_correction.h"
 
 #include <algorithm>
+#include <cmath>
+#include <optional>
 #include <set>
 #include <utility>
 
@@ -18,8 +24,10 @@
 #include "client/tasks/combine.h"
 #include "client/tasks/task_handler.h"
 #include "common/base/log.h"
+#include "common/base/map_lookup.h"
 #include "common/base/status_macros.h"
 #include "common/model/moments.h"
+#include "common/model/shared_loss.h"
 
 namespace parley {
 namespace {
@@ -30,10 +38,12 @@ struct Strength {
   double memory;
 };
 
-// A high gain makes convolutional and recurrent networks oscillate, and is
-// untried on deep ones. Linear models and small perceptrons stay stable.
+// A linear model stays stable with the whole correction. A network with
+// momentum or Adam then oscillates, and a convolutional, recurrent or deep one
+// does so sooner.
 Strength StrengthFor(const ParameterSpec& spec) {
-  constexpr Strength kStrong = {0.35, 0.97}, kGentle = {0.15, 0.95};
+  constexpr Strength kWhole = {0.5, 1}, kStrong = {0.35, 0.99},
+                     kGentle = {0.15, 0.95};
   constexpr int kMostMatrices = 3;
   int matrices = 0;
   for (const TensorSpec& tensor : spec.tensors()) {
@@ -41,26 +51,54 @@ Strength StrengthFor(const ParameterSpec& spec) {
     if (tensor.shape.size() > 2 || is_recurrent) return kGentle;
     if (tensor.shape.size() == 2 && !IsMoment(tensor.name)) ++matrices;
   }
+  if (matrices <= 1) return kWhole;
   return matrices <= kMostMatrices ? kStrong : kGentle;
 }
 
 // The sites' steps are equal only from this round on.
 constexpr int64_t kFirstRound = 2;
-// The state is (memory − gain)·h / gain − y, so that one vector is enough, and
-// h is 0 where nothing has moved. A last element holds the round's step size.
 constexpr char kStateName[] = "shift";
 
-double LastOf(const ParameterVector& x) {
-  return x.dtype() == DType::kFloat32 ? x.As<float>().back()
-                                      : x.As<double>().back();
-}
+// The next h is gain·(state + x), so that one vector is enough. These numbers
+// follow that vector.
+struct Trailer {
+  static constexpr int64_t kElements = 3;
 
-void SetLast(double value, ParameterVector& x) {
-  if (x.dtype() == DType::kFloat32) {
-    x.As<float>().back() = static_cast<float>(value);
-  } else {
-    x.As<double>().back() = value;
+  static Trailer Of(const ParameterVector& state) {
+    const auto read = [](auto values) {
+      const auto own = values.last(kElements);
+      return Trailer{own[0], own[1], own[2] != 0};
+    };
+    return state.dtype() == DType::kFloat32 ? read(state.As<float>())
+                                            : read(state.As<double>());
   }
+
+  void WriteTo(ParameterVector& state) const {
+    const double own[kElements] = {step_size, shared_loss, is_halved ? 1. : 0.};
+    if (state.dtype() == DType::kFloat32) {
+      std::ranges::copy(own, state.As<float>().end() - kElements);
+    } else {
+      std::ranges::copy(own, state.As<double>().end() - kElements);
+    }
+  }
+
+  double step_size = 0;
+  double shared_loss = 0;  // A moving mean of kFirstLoss.
+  bool is_halved = false;  // The next h is gain·state.
+};
+
+// Returns the trailer after a round with this result.
+Trailer After(const TrainResult& result, std::optional<Trailer> before) {
+  Trailer after = {.step_size = result.step_size};
+  const std::optional<double> loss = FindValue(result.metrics, "loss");
+  const std::optional<double> first = FindValue(result.metrics, kFirstLoss);
+  if (result.classifies || !loss || !first) return after;
+  // The loss of a single batch is too noisy.
+  after.shared_loss =
+      before ? std::lerp(before->shared_loss, *first, 0.3) : *first;
+  const double level = std::max(after.shared_loss, *first);
+  after.is_halved = *loss > level + std::abs(level) / 2;
+  return after;
 }
 
 class DriftCorrection final : public ForwardingTrainer {
@@ -83,7 +121,7 @@ class DriftCorrection final : public ForwardingTrainer {
     }
     DropOldStates(task);
     const auto state = std::make_shared<ParameterVector>(
-        parameters.dtype(), parameters.elements() + 1);
+        parameters.dtype(), parameters.elements() + Trailer::kElements);
     absl::StatusOr<bool> found = ReadState(task, *state);
     if (absl::IsNotFound(found.status()) || absl::IsDataLoss(found.status())) {
       PARLEY_RETURN_IF_ERROR(Rebuild(task, parameters, state));
@@ -113,16 +151,25 @@ class DriftCorrection final : public ForwardingTrainer {
     const auto [gain, memory] = strength_;
     ParameterVector shift =
         ParameterVector::Slice(state, 0, parameters.elements());
-    if (has_state) Combine(gain, shift, gain, parameters, shift);
+    const Trailer before = Trailer::Of(*state);
+    if (has_state) {
+      Combine(gain, shift, before.is_halved ? 0 : gain, parameters, shift);
+    }
     task.shift = &shift;
-    task.shift_step_size = LastOf(*state);
+    task.shift_step_size = before.step_size;
     PARLEY_ASSIGN_OR_RETURN(TrainResult result,
                             ForwardingTrainer::Train(task, parameters));
     is_ignored_ = !result.took_shift || parameters.bytes() != shift.bytes();
     if (is_ignored_) return result;
-    Combine((memory - gain) * task.ShareOfShift(result.step_size) / gain, shift,
-            -1, parameters, shift);
-    SetLast(result.step_size, *state);
+    const Trailer after =
+        After(result, has_state ? std::optional(before) : std::nullopt);
+    const double taken = task.ShareOfShift(result.step_size);
+    if (after.is_halved) {
+      Combine(taken / 2 / gain, shift, 0, parameters, shift);
+    } else {
+      Combine((memory - gain) * taken / gain, shift, -1, parameters, shift);
+    }
+    after.WriteTo(*state);
     return result;
   }
 

@@ -220,12 +220,6 @@ bool CanCorrectDrift(const v1::RunConfig& config) {
       config.has_diagnostics()) {
     return false;
   }
-  // A regression's gradient has no bound. A site that is held where its errors
-  // are large can therefore diverge. A PyTorch client checks its own loss.
-  if (!config.model().has_custom() &&
-      TargetKindOf(config.model()) == TargetKind::kReal) {
-    return false;
-  }
   if (config.has_gossip()) {
     return config.gossip().has_exact_average() && !config.gossip().has_outer();
   }

@@ -3,6 +3,10 @@
 #ifndef PARLEY_COMMON_MODEL_SHARED_LOSS_H_
 #define PARLEY_COMMON_MODEL_SHARED_LOSS_H_
 
+#include <algorithm>
+#include <map>
+#include <string>
+
 namespace parley {
 
 // A client's mean training loss at the model that it was sent, which
@@ -17,6 +21,29 @@ inline constexpr char kFirstLoss[] = "first_loss";
 // value of this name asks for it in place of the held-out rows' scores. A
 // client that can answer has a feature of this name.
 inline constexpr char kFinalLoss[] = "final_loss";
+
+// With kFinalLoss, a regression of one target reports the means of its targets,
+// of their squares and of its squared errors. They give the run's kFinalR2.
+inline constexpr char kTargetMean[] = "target_mean";
+inline constexpr char kTargetSquare[] = "target_square";
+inline constexpr char kSquaredError[] = "squared_error";
+inline constexpr char kFinalR2[] = "final_r2";
+
+// Returns kFinalLoss and, if they give it, kFinalR2 of all sites' `means`.
+inline std::map<std::string, double> FinalMetricsOf(
+    const std::map<std::string, double>& means) {
+  std::map<std::string, double> metrics = {{kFinalLoss, means.at(kFinalLoss)}};
+  for (const char* name : {kTargetMean, kTargetSquare, kSquaredError}) {
+    if (!means.contains(name)) return metrics;
+  }
+  const double mean = means.at(kTargetMean), square = means.at(kTargetSquare);
+  const double variance = square - mean * mean;
+  // A smaller difference may be the rounding of a secure sum.
+  if (variance > 1e-6 * std::max(square, 1.0)) {
+    metrics[kFinalR2] = 1 - means.at(kSquaredError) / variance;
+  }
+  return metrics;
+}
 
 // What each row counts in a client's weight, if class weights make that differ
 // from 1. A site's rules need it to tell the number of rows.

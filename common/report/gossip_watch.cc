@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/map_lookup.h"
+#include "common/model/shared_loss.h"
 #include "common/report/conservation.h"
 #include "common/report/noised_scores.h"
 #include "common/wire/peer_metric_names.h"
@@ -33,7 +34,8 @@ std::optional<std::string> GossipWatch::Add(const RoundReport& report) {
   cut_off_ += FindValue(report.metrics, kLostEdges).value_or(0) > 0;
   if (const double rows = FindValue(report.metrics, kPeerRows).value_or(0);
       rows > 0 && report.counted.size() >= counted_.size()) {
-    if (rows != rows_ &&
+    // With class weights, the count depends on the round's batches.
+    if (rows != rows_ && !report.metrics.contains(kRowWeight) &&
         std::ranges::is_permutation(report.counted, counted_)) {
       ++changes_;
       change_ = absl::StrFormat(

@@ -151,7 +151,9 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
       ++outliers_[refusal.client];
   }
   if (report.train_loss) train_loss_ = report.train_loss;
+  sites_weigh_classes_ |= report.metrics.contains(kRowWeight);
   final_loss_ = FindValue(report.metrics, kFinalLoss);
+  final_r2_ = FindValue(report.metrics, kFinalR2);
   first_batch_loss_ = FindValue(report.metrics, kFirstLoss);
   if (report.round == 1) {
     start_loss_ = FindValue(report.metrics, kStartLoss);
@@ -181,15 +183,20 @@ const BestRound* RunWarnings::chosen() const {
   return ranking_ && ranking_->best().round > 0 ? &ranking_->best() : nullptr;
 }
 
+std::optional<double> RunWarnings::R2() const {
+  return final_r2_ ? final_r2_ : FindValue(last_.measures, "r2");
+}
+
 std::string RunWarnings::CompareWithConstant() const {
-  if (const std::optional<double> r2 = FindValue(last_.measures, "r2")) {
+  if (const std::optional<double> r2 = R2()) {
     if (*r2 >= -kRoundingError) return "";
     return absl::StrFormat("its R² is %.3g, but predicting the mean gives 0",
                            *r2);
   }
   const std::vector<double> shares = ClassShares(last_.confusion);
   const auto classes = static_cast<double>(classes_);
-  if (weighs_classes_) {  // such a run gives up accuracy on purpose
+  // Such a run gives up accuracy on purpose.
+  if (weighs_classes_ || sites_weigh_classes_) {
     const std::optional<double> balanced =
         FindValue(last_.measures, "balanced_accuracy");
     if (!balanced || classes_ < 2 || *balanced >= 1 / classes) return "";
@@ -328,8 +335,7 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
                          (chosen() != nullptr && divergence_.HasDoubled());
   // A regression that has hardly moved has an R² just below 0, and its loss may
   // rise by chance.
-  const bool is_like_mean =
-      FindValue(last_.measures, "r2").value_or(-1) > -0.05;
+  const bool is_like_mean = R2().value_or(-1) > -0.05;
   const bool is_ruined =
       has_risen && !is_like_mean && !CompareWithConstant().empty();
   if (has_faults_) return;

@@ -62,6 +62,7 @@ class RunWarnings {
   // or an empty string.
   std::string CompareWithStart() const;
   bool HasChangedNothing() const;
+  std::optional<double> R2() const;
   // Returns the warning about a last evaluation that has the noise of
   // privacy.dp, or an empty string if it shows that the model has learned.
   std::string JudgeNoised() const;
@@ -71,6 +72,8 @@ class RunWarnings {
 
   int64_t classes_;      // 0 if there are none or they are unknown
   bool weighs_classes_;  // the training loss has class weights
+  // So does the loss of a PyTorch or exported model, as only its sites know.
+  bool sites_weigh_classes_ = false;
   bool has_cross_entropy_;
   bool has_squared_loss_;
   v1::Dp dp_;
@@ -82,7 +85,8 @@ class RunWarnings {
   bool has_faults_;        // The run is meant to show what faulty clients do.
   EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;
-  std::optional<double> final_loss_, first_batch_loss_;  // Of the latest round.
+  // These are of the latest round.
+  std::optional<double> final_loss_, final_r2_, first_batch_loss_;
   std::optional<double> start_loss_;  // Of the initial model, on all rows.
   // In a gossip run, whether no peer's steps have had an effect, if it is
   // known.

@@ -57,6 +57,7 @@ class StateRounds:
     shift: Optional[Shift] = None
     lost: bool = False
     took_shift: bool = False
+    classifies: bool = False
 
 
 @dataclass(frozen=True)
@@ -97,6 +98,8 @@ class Task:
     _rounds: StateRounds = field(default_factory=StateRounds, repr=False, compare=False)
     # Takes rows of predictions, as in bridge.proto, if an evaluation's are measured.
     _predict: Optional[Callable[[Array], None]] = field(default=None, repr=False, compare=False)
+    # The site's rules forbid the result to reveal a smaller count of rows.
+    _min_rows: int = field(default=1, repr=False, compare=False)
 
     @property
     def state(self) -> dict[str, Any]:
@@ -201,6 +204,14 @@ class Evaluation:
 
 # As kFinalLoss in common/model/shared_loss.h.
 FINAL_LOSS = "final_loss"
+_REGRESSION_MEANS = ("target_mean", "target_square", "squared_error")
+
+
+def regression_means(predictions: Array, targets: Array) -> dict[str, float]:
+    """Returns the metrics from which the coordinator gets the R² of a run's last model."""
+    targets = np.asarray(targets, float)
+    values = (targets, targets ** 2, (predictions - targets) ** 2)
+    return {name: float(np.mean(each)) for name, each in zip(_REGRESSION_MEANS, values)}
 
 Train = Callable[[Parameters, Task], Update]
 Evaluate = Callable[[Parameters, Task], Evaluation]
@@ -230,6 +241,7 @@ class Request(NamedTuple):
     keep_state_rounds: Collection[int] = ()
     predict: Optional[Callable[[Array], None]] = None
     shift: Optional[Shift] = None
+    min_rows: int = 1
 
 
 @dataclass(frozen=True)
@@ -311,7 +323,8 @@ class Workbench:
         loss = float(told.metrics["loss"])
         if not math.isfinite(loss):
             raise DivergenceError(f"the loss of the last model is {loss}; try a smaller step size")
-        return _result(told.examples, {FINAL_LOSS: loss})
+        means = {name: told.metrics[name] for name in _REGRESSION_MEANS if name in told.metrics}
+        return _result(told.examples, {FINAL_LOSS: loss} | means)
 
     def run_train(self, parameters: Parameters, request: Request,
                   correction: Parameters | None = None) -> tuple[dict[str, Any], Parameters]:
@@ -327,7 +340,7 @@ class Workbench:
             result.update(local_steps=int(update.local_steps), step_size=float(update.step_size),
                           state_lost=task._rounds.lost)
             if task._rounds.took_shift:
-                result.update(took_shift=True)
+                result.update(took_shift=True, classifies=task._rounds.classifies)
             if correction is not None and not (result["local_steps"] > 0 < result["step_size"]):
                 raise ValueError("in a run with aggregation.scaffold, train must apply "
                                  "task.correction, and report local_steps and step_size")
@@ -347,7 +360,7 @@ class Workbench:
                     request.progress, *self.part, self.rows, correction, state, secret, None,
                     self.state,
                     StateRounds(request.state_round, request.keep_state_rounds, request.shift),
-                    request.predict)
+                    request.predict, request.min_rows)
         task.check()
         return task
 

@@ -211,7 +211,7 @@ def _uncorrected_sets(config: Any, folder: pathlib.Path) -> dict[str, object]:
     """Returns the settings for clients that cannot correct their drift."""
     if config.correct_drift:
         raise ValueError("the run file sets correct_drift, which among Python clients only "
-                         "parley.torch.client applies; remove correct_drift")
+                         "those for PyTorch and scikit-learn apply; remove correct_drift")
     return _turned_off("correct_drift", folder)
 
 

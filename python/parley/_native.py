@@ -114,7 +114,7 @@ class NativeSession:
     def _work(self, call: Call, task: Any) -> None:
         bench = self._runs[task.run]
         request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress,
-                          task.state_round, task.keep_state_rounds)
+                          task.state_round, task.keep_state_rounds, min_rows=task.min_rows)
         if task.HasField("shift_step_size"):
             request = request._replace(shift=Shift({}, task.shift_step_size))
         work = _train if call.kind == "train" else _evaluate

@@ -9,6 +9,7 @@ import numpy as np
 
 from ._job import Task
 from ._moments import Moments, SharedMoments
+from ._sklearn_drift import Passes
 
 
 def is_network(model: Any) -> bool:
@@ -31,7 +32,7 @@ def forget_steps(network: Any) -> None:
 
 
 def train_network(network: Any, x: Any, y: Any, task: Task, epochs: int | None,
-                  moments: SharedMoments) -> int:
+                  moments: SharedMoments, passes: Passes) -> int:
     """Returns the number of steps. Without `epochs`, it follows the run's equal_steps."""
     size = min(200 if network.batch_size == "auto" else network.batch_size, len(y))
     batches = math.ceil(len(y) / size) if size else 1  # partial_fit reports the lack of rows.
@@ -41,12 +42,12 @@ def train_network(network: Any, x: Any, y: Any, task: Task, epochs: int | None,
         moments.warn_if_missing("Adam", task.round)
         _load_moments(network, moments, (task.round - 1) * steps)
     whole, further = divmod(steps, batches)
-    for _ in range(whole):
-        task.check()
-        network.partial_fit(x, y)
+    rows = [np.arange(len(y))] * whole
     if further:
-        some = network.random_state.permutation(len(y))[:further * size]
-        network.partial_fit(x[some], y[some])
+        rows.append(network.random_state.permutation(len(y))[:further * size])
+    has_schedule = network.solver == "sgd" and network.learning_rate != "constant"
+    step_size = network._optimizer.learning_rate if has_schedule else network.learning_rate_init
+    passes.take(x, y, rows, step_size, size)
     if uses_adam(network):
         _store_moments(network, moments)
     return steps

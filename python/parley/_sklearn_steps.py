@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
 from sklearn import linear_model, utils
 
 from ._job import Task
+from ._sklearn_drift import Passes, can_correct
 from ._sklearn_measures import measure
 
 _SGD_ESTIMATORS = (linear_model.SGDClassifier, linear_model.SGDRegressor, linear_model.Perceptron)
@@ -14,6 +16,7 @@ _SCHEDULES = ("optimal", "invscaling", "constant", "adaptive")
 # The sum of the last round's step sizes. On standardized columns, it takes a site about a tenth of
 # the way to its own optimum.
 _LAST_REACH = 0.1
+_LAST_CORRECTED_REACH = 0.5  # A site that corrects its drift stays near the shared model anyway.
 # The first round finds the sites' steps, and leans towards small sites. Fewer could not undo that.
 _FEWEST_ROUNDS = 5
 _SETTLING_ROUNDS = 10  # Until then, the mean of long steps may be worse than the start.
@@ -43,16 +46,18 @@ def prepare_round(model: Any, x: Any, task: Task, epochs: int) -> int:
     steps = int(task.values.get("local_steps", rows))
     _advance(model, x, task.round, steps, sites)
     reach = steps * _step_size(model, model.t_ + steps / 2)
-    if reach > _LAST_REACH:
+    last = _LAST_CORRECTED_REACH if config.correct_drift and can_correct(model) else _LAST_REACH
+    if reach > last:
         done = max(0, 2 * task.round / config.stop.rounds - 1)
-        reach *= (_LAST_REACH / reach) ** done
+        reach *= (last / reach) ** done
     # A small site's steps are longer than the others', but not so long that they diverge.
     longest = max(reach / steps, 0.5 / _squared_norm(x))
     model.learning_rate, model.eta0 = "constant", min(reach / rows, longest)
     return steps
 
 
-def train_linear(model: Any, x: Any, y: Any, task: Task, epochs: int) -> dict[str, float]:
+def train_linear(model: Any, x: Any, y: Any, task: Task, epochs: int,
+                 passes: Passes) -> dict[str, float]:
     """Makes the passes, and returns the metrics that show best whether the run diverges.
 
     These are the shared model's. The loss after a pass is that of the site's own optimum, and
@@ -65,9 +70,8 @@ def train_linear(model: Any, x: Any, y: Any, task: Task, epochs: int) -> dict[st
         # level to compare with, and the coordinator passes over a first loss of exactly 0.
         is_short = is_first = False
     measured = [measure(model, x, y)] if is_first or not is_short else []
-    for _ in range(epochs):
-        task.check()
-        model.partial_fit(x, y)
+    step_size = _step_size(model, model.t_) if has_step_size(model) else 1
+    passes.take(x, y, [np.arange(len(y))] * epochs, step_size)
     if is_first or is_short:
         measured.append(measure(model, x, y))
     if task.config.stop.rounds <= 1:

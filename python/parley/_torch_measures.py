@@ -46,14 +46,20 @@ class Meter:
         classes: Those of a known cross-entropy, or 0.
     """
 
-    def __init__(self, objective: Objective, accuracy: bool, predicts: bool = False) -> None:
+    def __init__(self, objective: Objective, accuracy: bool, predicts: bool = False,
+                 only_reals: bool = False, min_rows: int = 1) -> None:
+        """With `only_reals`, it judges and predicts only for a regression."""
+        self._only_reals, self._min_rows = only_reals, min_rows
         self._objective, self._device = objective, objective.device()
         self._is_plain = (not accuracy and self._device.type == "cpu"
                           and _is_plain_criterion(objective.loss))
         self.batches = self.rows = self.labelled = self.examples = self.classes = 0
-        self.has_graphs = self.classifies = self._has_class_weights = False
+        self.has_graphs = self.classifies = False
         self._total = self._weight = 0.0
-        self._extra_weight = 0.0  # What class weights add to `examples`, if the smallest is 1.
+        # If the loss is a weighted mean: each class's weight, and its number of targets.
+        self._class_weights: torch.Tensor | None = None
+        self._class_counts = torch.tensor(0)
+        self._weighted = 0.0  # The sum of the targets' weights, if each batch's smallest is 1.
         self._judges = accuracy  # False once a batch's scores were not the model's own
         self._right: int | None = 0  # None once a batch had no accuracy
         self._predictions: list[torch.Tensor] | None = [] if predicts else None  # the same
@@ -98,15 +104,20 @@ class Meter:
         That division cancels the weights at a site that has a single class. The pooled loss
         counts each site by the sum of its rows' weights instead.
         """
-        return 1 + self._extra_weight / self.examples if self._extra_weight else 1.0
+        if self._class_weights is None:
+            return 1.0
+        counts = self._class_counts.double()
+        told = _counts_to_tell(counts, self._min_rows)
+        hidden = float((told * counts.sum() / told.sum() - counts) @ self._class_weights)
+        return 1 + (self._weighted - float(counts.sum()) + hidden) / self.examples
 
     def row_weight(self) -> dict[str, float]:
         """Returns the metric by which a site's rules get the rows behind a weight."""
-        return {"row_weight": self.class_weight()} if self._has_class_weights else {}
+        return {"row_weight": self.class_weight()} if self._class_weights is not None else {}
 
     def weighting(self) -> dict[str, float]:
         """Returns the metrics from which the coordinator gets the loss of the pooled rows."""
-        if not self._has_class_weights:
+        if self._class_weights is None:
             return {}
         return {"mean_class_weight": self.class_weight(),
                 "class_weighted_loss": self.class_weight() * self._total / self._weight}
@@ -158,9 +169,7 @@ class Meter:
                 counted = labels[labels != given["ignore_index"]]
                 weight = float(given["weight"][counted.long()].sum())
                 if given["reduction"] == "mean" and weight > 0:
-                    self._has_class_weights = True
-                    unit = float(given["weight"][given["weight"] > 0].min())
-                    self._extra_weight += weight / unit - examples
+                    self._count_classes(counted, given["weight"])
         if given.get("reduction") == "sum":
             self._total += value
             self._weight += examples
@@ -169,13 +178,21 @@ class Meter:
             self._weight += weight
         self.examples += examples
 
+    def _count_classes(self, labels: torch.Tensor, weights: torch.Tensor) -> None:
+        weights = weights.detach().cpu().double()
+        counts = labels.long().bincount(minlength=len(weights)).cpu()
+        self._class_weights = weights / weights[weights > 0].min()
+        self._class_counts = self._class_counts + counts
+        self._weighted += float(counts.double() @ self._class_weights)
+
     def _judge(self, origins: Origins, function: Any, given: dict[str, Any],
                one_each: bool) -> None:
         """Adds a batch's hits and predictions. `one_each` says that each row has one target."""
         if function in _OF_REALS and origins.is_from_model(given["target"]):
             # A symmetric loss also works as mse_loss(y, output), but R² does not.
             given = given | {"input": given["target"], "target": given["input"]}
-        if not _compares_own_output(origins, function, given):
+        is_wanted = function in _OF_REALS or not self._only_reals
+        if not is_wanted or not _compares_own_output(origins, function, given):
             self._judges = False
             return
         used_labels, copies = origins.labels_behind(given["input"], given["target"])
@@ -193,6 +210,14 @@ class Meter:
 
     def _has_own_scores(self) -> bool:
         return self._judges and not (self._label_copies and self.rows >= _FEW_ROWS)
+
+
+def _counts_to_tell(counts: torch.Tensor, min_rows: int) -> torch.Tensor:
+    """Hides counts below `min_rows`, as SharesToTell in client/sdk/local_method.cc does."""
+    told = counts.masked_fill(counts < min_rows, min_rows // 2)
+    largest = counts.argmax()
+    told[largest] += counts.sum() - told.sum()
+    return told if told[largest] >= min_rows else torch.ones_like(told)
 
 
 def _is_plain_criterion(loss: Any) -> bool:

@@ -5,9 +5,9 @@ predictions use the shared mean, and keep it. A site that differs therefore rest
 and deviation while it trains, as in batch renormalization (Ioffe 2017). This offset is constant in
 a round, because training on frozen statistics diverges at step sizes that suit BatchNorm.
 
-A site with a single class differs from the others only by that offset, through which no gradient
-passes. It therefore trains its flat layers with the shared statistics. Layers after a convolution
-do not need that, because a pattern over the positions survives the centring.
+No gradient passes through that offset. Layers after a convolution learn all the same, because a
+pattern over the positions survives the centring. Flat layers do not, and so use the shared
+statistics, with a damped gradient.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import functools
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -36,6 +36,7 @@ _RANDOM_SAMPLERS = (data.RandomSampler, data.SubsetRandomSampler, data.WeightedR
 # Of a layer's mean squared offset. Alike sites stay below it, and train as in plain PyTorch.
 _LEAST_SQUARE = 0.04
 _MOST_OFFSET, _MOST_RATIO = 5, 3  # As in the paper.
+_MOST_AMPLIFICATION = 2  # Of the curvature, by a layer that uses the shared statistics.
 
 
 class Offset(NamedTuple):
@@ -58,11 +59,23 @@ def adapting_norms(model: torch.nn.Module, shared: SharedState) -> list[Any]:
         return [layer for layer in layers if layer.training and layer.track_running_stats]
 
 
+def _pools(config: Any) -> bool:
+    has_others = config.cohort.min > 1 or config.HasField("gossip")
+    return bool(aims_at_pooled(config) and has_others)
+
+
 def corrects_norms(task: Task) -> bool:
     """Returns whether a site makes up for the way in which its rows differ in this round."""
-    config = task.config
-    has_others = config.cohort.min > 1 or config.HasField("gossip")
-    return task.round >= _FIRST_ROUND and aims_at_pooled(config) and has_others
+    return task.round >= _FIRST_ROUND and _pools(task.config)
+
+
+def skips_short_batch(loader: Any, task: Task) -> bool:
+    """Returns whether the site leaves out an epoch's last batch if that is very short.
+
+    BatchNorm gives a few rows huge gradients. The pooled rows have one such batch at most, but any
+    site may have one, and a small site meets it often. Shuffling gives those rows other turns.
+    """
+    return _pools(task.config) and _is_shuffled(loader)
 
 
 def _is_shuffled(loader: Any) -> bool:
@@ -125,22 +138,53 @@ def measure_offsets(layers: list[Any], objective: Objective, shared: SharedState
     return offsets, meter
 
 
+def _differs(offsets: Offsets, rows: float) -> bool:
+    least = _LEAST_SQUARE + 2 / max(1, rows)  # The mean of a few rows is off by chance alone.
+    return any(offset.mean.square().mean() > least for offset in offsets.values())
+
+
+def layers_to_freeze(offsets: Offsets, rows: float) -> list[Any]:
+    """Returns the layers of flat features, if so many rows show that this site differs."""
+    if not _differs(offsets, rows):
+        return []
+    return [layer for layer, offset in offsets.items()
+            if isinstance(layer, torch.nn.BatchNorm1d) and not offset.has_positions]
+
+
 @contextlib.contextmanager
-def keeping_offsets(offsets: Offsets, rows: float) -> Iterator[None]:
-    """Adds the offsets to their layers' outputs, if so many rows show that this site differs."""
-    # The mean of a few rows is off by chance alone.
-    least = _LEAST_SQUARE + 2 / max(1, rows)
+def keeping_offsets(offsets: Offsets, rows: float,
+                    has_one_class: Callable[[], bool]) -> Iterator[list[Any]]:
+    """Adds the offsets to their layers' outputs, if so many rows show that this site differs.
+
+    Yields the layers that must use the shared statistics instead.
+    """
+    differs, frozen = _differs(offsets, rows), layers_to_freeze(offsets, rows)
+    flat = [layer for layer, offset in offsets.items() if not offset.has_positions]
+    if len(frozen) < len(flat) and has_one_class():
+        frozen = flat
     with contextlib.ExitStack() as hooks:
-        if any(offset.mean.square().mean() > least for offset in offsets.values()):
-            for layer, (mean, ratio, _) in offsets.items():
-                # A subclass may apply an activation too, which the offset would have to precede.
-                if type(layer).forward is not torch.nn.BatchNorm1d.forward:
-                    continue
+        for layer, (mean, ratio, _) in offsets.items():
+            if layer in frozen:
+                hooks.enter_context(layer.register_forward_pre_hook(
+                    functools.partial(_damp, _damping_of(layer))))
+            # A subclass may apply an activation too, which the offset would have to precede.
+            elif differs and type(layer).forward is torch.nn.BatchNorm1d.forward:
                 bounded = Offset(mean.clamp(-_MOST_OFFSET, _MOST_OFFSET),
                                  ratio.clamp(1 / _MOST_RATIO, _MOST_RATIO))
                 hooks.enter_context(layer.register_forward_hook(
                     functools.partial(_restore, bounded), prepend=True))
-        yield
+        yield frozen
+
+
+def _damping_of(layer: Any) -> float:
+    """Dividing by a small deviation multiplies the step size of all earlier layers."""
+    scale = 1 if layer.weight is None else layer.weight.detach().square().clamp(min=1)
+    return min(1.0, _MOST_AMPLIFICATION * float((layer.running_var / scale).mean()))
+
+
+def _damp(factor: float, _: Any, inputs: Any) -> Any:
+    """Multiplies the gradient of a layer's input by `factor`, and keeps its values."""
+    return (torch.lerp(inputs[0].detach(), inputs[0], factor), *inputs[1:])
 
 
 def _restore(offset: Offset, layer: Any, _: Any, output: torch.Tensor) -> torch.Tensor:

@@ -17,11 +17,11 @@ import torch
 from . import _proto
 from ._job import Task
 from ._moments import without_moments
-from ._torch_batches import Batches, is_stream, length_of, no_batch
+from ._torch_batches import Batches, batch_size_of, is_stream, length_of, no_batch
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_moments import has_moments
-from ._torch_objective import map_tensors
+from ._torch_objective import map_tensors, rows_of
 from ._torch_precision import FullPrecision
 from ._torch_schedule import check_unscheduled
 from ._torch_sgd import Sgd
@@ -164,6 +164,7 @@ class Plan:
         self._cursor: Cursor | None = None
         self._joined: Any = None
         self._ahead: list[Any] | None = None
+        self._short_rows = 0
         self.steps: int | None = None
         self.start: int | None = None
         local, size = task.config.local, batches.size()
@@ -202,6 +203,20 @@ class Plan:
         if self._cursor is not None:
             return self._cursor.take(self._task, self.steps or 0)
         return itertools.islice(self._by_epoch(), self.steps)
+
+    def skip_short_batch(self) -> None:
+        """Leaves out an epoch's last batch if it has one row, or under a quarter of a batch."""
+        size = batch_size_of(self._loader)
+        if size and self._size and self._size[0] > 1 and self.expected_steps() > 1:
+            rows = self._size[1] % size
+            self._short_rows = rows if rows < max(2, size / 4) else 0
+
+    def skips(self, index: int, batch: Any) -> bool:
+        """Returns whether the round's batch with this index is left out."""
+        if not self._short_rows or not self._size:
+            return False
+        is_last = ((self.start or 0) + index + 1) % self._size[0] == 0
+        return is_last and rows_of(batch) == self._short_rows
 
     def read_ahead(self) -> Iterator[Any] | None:
         """Returns copies of the round's batches if the loader may be endless, and else None."""

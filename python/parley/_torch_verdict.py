@@ -11,7 +11,7 @@ import torch
 
 from ._job import DivergenceError, Task
 from ._torch_measures import Meter
-from ._torch_norms import measure_offsets
+from ._torch_norms import layers_to_freeze, measure_offsets
 from ._torch_objective import Objective
 from ._torch_state import SharedState
 
@@ -85,7 +85,8 @@ def check_batch_norms(layers: list[Any], objective: Objective, shared: SharedSta
     """
     batches = list(itertools.islice(rows, _MOST_BATCHES))
     offsets, meter = measure_offsets(layers, objective, shared, batches)
-    if meter.classes < 2:
+    trains_as_it_predicts = keeps_offsets and layers_to_freeze(offsets, meter.rows) == list(offsets)
+    if meter.classes < 2 or trains_as_it_predicts:
         return 0
     own = Meter(objective, accuracy=False)
     with shared.in_mode(training=False), torch.no_grad():

@@ -17,10 +17,11 @@ from sklearn import base, utils
 
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
-from ._job import FINAL_LOSS, Evaluation, Task, Update
+from ._job import FINAL_LOSS, Evaluation, Task, Update, regression_means
 from ._moments import SharedMoments, without_moments
 from ._scales import MOST_ROWS, Sample
 from ._seeds import derive, numpy_seed
+from ._sklearn_drift import Passes, can_correct
 from ._sklearn_measures import measure
 from ._sklearn_network import forget_steps, is_network, train_network, uses_adam
 from ._sklearn_refusals import unsupported
@@ -31,6 +32,7 @@ from ._wire import Parameters
 LEARNT = ("coef_", "intercept_", "coefs_", "intercepts_")
 
 _DEFAULT_HELD_OUT = 0.2
+_ROWS_OF_FIRST_LOSS = 200  # This is the default size of an MLP's batch.
 
 
 class _Result(dict[str, Any]):
@@ -128,20 +130,28 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     def train(parameters: Parameters, task: Task) -> Update:
         own, model = rows(task)[0], model_of(parameters)
         if FINAL_LOSS in task.values:
-            return Update(parameters, len(own), measure(model, x[own], y[own]))
+            scores = measure(model, x[own], y[own])
+            if base.is_regressor(model) and not several:
+                scores |= regression_means(model.predict(x[own]), y[own])
+            return Update(parameters, len(own), scores)
         # scikit-learn's own estimators only shuffle, but another may add noise for privacy.
         seed = seed_of(task, public=type(model).__module__.startswith("sklearn."))
         model.random_state = np.random.RandomState(numpy_seed(derive(seed, salt)))
         own_x, own_y = x[own], y[own]
         steps = prepare_round(model, own_x, task, epochs or 1)
         moments = SharedMoments(parameters, task.config)
+        passes, task._rounds.classifies = Passes(model, task), base.is_classifier(model)
         if is_network(model):
-            steps = train_network(model, own_x, own_y, task, epochs, moments)
+            some = slice(None, None, 1 + len(own) // _ROWS_OF_FIRST_LOSS)
+            first = measure(model, own_x[some], own_y[some]) if task.config.correct_drift else {}
+            steps = train_network(model, own_x, own_y, task, epochs, moments, passes)
             metrics = measure(model, own_x, own_y)
+            metrics |= {"first_loss": first["loss"]} if "loss" in first else {}
         else:
-            metrics = train_linear(model, own_x, own_y, task, epochs or 1)
+            metrics = train_linear(model, own_x, own_y, task, epochs or 1, passes)
+        passes.remove_shift()
         return Update(read(model) | moments.tensors, examples=len(own), local_steps=steps,
-                      metrics=metrics)
+                      metrics=metrics, step_size=passes.step_size)
 
     def evaluate(parameters: Parameters, task: Task) -> Evaluation:
         own = rows(task)[1]
@@ -173,7 +183,8 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     return Adapter(train, None if held_out == 0 else evaluate, options, parameters=first,
                    start=start, check=check, layout=layout, complete=complete, device="cpu",
                    adaptive=lambda _: list(first) if uses_adam(template) else [], sample=sample,
-                   chooses_steps=not follows_equal_steps, has_final_loss=True)
+                   chooses_steps=not follows_equal_steps, has_final_loss=True,
+                   corrects_drift=follows_equal_steps and can_correct(template))
 
 
 def _start(estimator: Any, template: Any, columns: list[str] | None) -> Parameters:

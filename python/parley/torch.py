@@ -16,7 +16,8 @@ from torch.utils.data import DataLoader
 from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, refuse_unsupported,
                        require_measures, seed_of)
 from ._client import Client
-from ._job import FINAL_LOSS, Evaluation, Task, Update, aims_at_pooled, protects_rows
+from ._job import (FINAL_LOSS, Evaluation, Task, Update, aims_at_pooled, protects_rows,
+                   regression_means)
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
@@ -27,7 +28,7 @@ from ._torch_measures import Meter
 from ._torch_modes import batch_norms
 from ._torch_moments import has_moments, sharing
 from ._torch_norms import (adapting_norms, batches_for_offsets, corrects_norms, has_one_class,
-                           keeping_offsets, measure_offsets)
+                           keeping_offsets, measure_offsets, skips_short_batch)
 from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
@@ -228,6 +229,8 @@ class _Trainer:
             count = self._batches_for_offsets(task, plan.expected_steps()) if norms else 0
             if norms and judges and task.round >= SETTLING_ROUNDS:
                 far_loss = self._check_batch_norms(norms, parameters, task, count > 0)
+            if norms and skips_short_batch(self._loader, task):
+                plan.skip_short_batch()
             # One row has no variance, so it is normalized by the running statistics.
             frozen = batch_norms(self._model) if batches.has_lone_row() else []
             if count > 0:
@@ -278,10 +281,12 @@ class _Trainer:
             is_script = isinstance(self._model, torch.jit.ScriptModule)
             if not is_script and not hasattr(self._model, "_orig_mod"):
                 hooks.enter_context(self._model.register_forward_hook(check))
-            meter = self._measure(self._loader, parameters, task)
+            meter = self._measure(self._loader, parameters, task, judges=True, only_reals=True)
         check.verdict(meter)
-        return Update(parameters, meter.examples * meter.class_weight(),
-                      meter.metrics() | meter.row_weight())
+        metrics = meter.metrics() | meter.row_weight()
+        if (rows := meter.predictions()) is not None:
+            metrics |= regression_means(*rows.T)
+        return Update(parameters, meter.examples * meter.class_weight(), metrics)
 
     def _check_batch_norms(self, layers: list[Any], parameters: Parameters, task: Task,
                            keeps_offsets: bool) -> float:
@@ -308,11 +313,7 @@ class _Trainer:
         with self._batches(self._loader, task, "evaluate") as batches:
             some = itertools.islice(batches.epoch(0, 1), count)
             offsets, meter = measure_offsets(layers, self._objective, self.shared, some)
-        flat = [layer for layer, offset in offsets.items() if not offset.has_positions]
-        frozen = flat if flat and self._has_one_class(task) else []
-        for layer in frozen:
-            del offsets[layer]
-        with keeping_offsets(offsets, meter.rows):
+        with keeping_offsets(offsets, meter.rows, lambda: self._has_one_class(task)) as frozen:
             yield frozen
 
     def _own_attributes(self, task: Task, trains: bool) -> contextlib.AbstractContextManager[None]:
@@ -324,7 +325,8 @@ class _Trainer:
     def _take_steps(self, plan: Plan, stepper: Stepper,
                     task: Task) -> tuple[Meter, dict[str, float]]:
         """Also returns the metrics of the first batch, which are those of the shared model."""
-        meter, first = Meter(self._objective, accuracy=False), dict[str, float]()
+        meter = Meter(self._objective, accuracy=False, min_rows=task._min_rows)
+        first: dict[str, float] = {}
         settings = None if self._interval is None else map(
             Schedule.of(self._scheduler, task).settings, plan.scheduler_steps(self._interval))
 
@@ -332,25 +334,29 @@ class _Trainer:
             error = meter(batch)
             if meter.batches == 1:
                 first.update(meter.metrics())
-                # CanCorrectDrift in common/config/training_defaults.cc has the reasons.
-                if meter.classifies and self._epochs is None and not self.adds_noise:
+                task._rounds.classifies = meter.classifies
+                if self._epochs is None and not self.adds_noise:
                     stepper.take_shift(task, plan.expected_steps())
                 if self._objective.may_have_parameters():
                     check_loss_parameters(self._model, self._loss, error)
             return error
 
-        for batch in plan:
+        for index, batch in enumerate(plan):
             task.check()
             if settings is not None:
                 stepper.follow(next(settings))
+            if plan.skips(index, batch):
+                continue
             stepper.step(functools.partial(error_of, batch),
                          functools.partial(self._objective, batch, contextlib.nullcontext()))
         return meter, first
 
     def _measure(self, rows: Iterable[Any] | None, parameters: Parameters, task: Task,
-                 only: Iterable[Any] | None = None, judges: bool = False) -> Meter:
+                 only: Iterable[Any] | None = None, judges: bool = False,
+                 only_reals: bool = False) -> Meter:
         self.shared.load(parameters, task.config)
-        meter = Meter(self._objective, accuracy=judges, predicts=task._predict is not None)
+        meter = Meter(self._objective, judges, only_reals or task._predict is not None, only_reals,
+                      task._min_rows)
         with self.shared.in_mode(training=False), torch.no_grad(), \
                 self._batches(rows, task, "evaluate") as batches:
             for batch in only or batches.epoch(0, 1):

@@ -234,5 +234,5 @@ def test_a_run_does_not_claim_to_correct_the_drift_of_functions():
 
     clients = [parley.Client(train, parameters={"w": np.zeros(1)}) for _ in range(2)]
     assert not parley.run(clients, rounds=2).config.correct_drift
-    with pytest.raises(ValueError, match="only parley.torch.client applies"):
+    with pytest.raises(ValueError, match="only those for PyTorch and scikit-learn apply"):
         parley.run(clients, rounds=2, run="correct_drift: true\n")

@@ -78,6 +78,27 @@ def test_a_classifier_predicts_the_pooled_risk_at_unequal_sites():
     assert estimator.predict_proba(x)[:, 1].mean() == pytest.approx(y.mean(), abs=0.012)
 
 
+@pytest.mark.parametrize("estimator", [
+    linear.SGDClassifier("log_loss", learning_rate="constant", eta0=0.1),
+    networks.MLPClassifier((8,), batch_size=16, learning_rate_init=0.01)])
+def test_sites_with_one_class_each_correct_their_drift(estimator):
+    x, y = np.random.default_rng(0).normal(size=(1000, 1)), (np.arange(1000) >= 800).astype(int)
+    clients = [parley.sklearn.client(estimator, *rows, classes=[0, 1], held_out=0)
+               for rows in zip(np.split(x, [500, 800]), np.split(y, [500, 800]))]
+    errors = []
+    for run in (None, "correct_drift: false\n"):
+        model = base.clone(estimator)
+        parley.sklearn.write(model, parley.run(clients, rounds=40, run=run).parameters)
+        errors.append(abs(model.predict_proba(x)[:, 1].mean() - 0.2))
+    assert errors[0] < errors[1] / 3
+
+
+def test_a_regressor_that_is_worse_than_the_mean_says_so():
+    client = parley.sklearn.client(linear.SGDRegressor(eta0=1e-4), X, X[:, 0] + 20, held_out=0)
+    with pytest.warns(parley.RunWarning, match="worse than a constant"):
+        parley.run(client, clients=2, rounds=3)
+
+
 def test_a_perceptron_at_sites_with_one_class_is_not_taken_to_diverge():
     random = np.random.default_rng(0)
     x = random.normal(size=(1500, 10))

@@ -1,10 +1,13 @@
 """With default settings, a PyTorch model ends where the pooled rows would take it."""
 
+import copy
+import dataclasses
+
 import numpy as np
 import pytest
 
 import parley
-from tasks import call
+from tasks import call, task_of
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
 nn, data = torch.nn, torch.utils.data
@@ -64,6 +67,7 @@ def test_the_held_out_loss_has_the_class_weights_of_the_pooled_rows(run):
              for rows, label in ((192, 0), (96, 0), (64, 1))]
     clients = [client_of(model, x, y, loss=loss, test=[(x, y)]) for x, y in sites]
     result = parley.run(clients, rounds=40, run=run or None)
+    assert {warning.code for warning in result.warnings} <= {"identical_updates"}
     parley.torch.write(model, result.parameters)
     x, y = (torch.cat(part) for part in zip(*sites))
     assert result.loss == pytest.approx(loss(model(x), y).item(), rel=1e-4)
@@ -83,12 +87,59 @@ def test_sites_with_one_class_each_reach_the_pooled_risk(run, optimizer):
     assert model.bias.softmax(0)[1].item() == pytest.approx(0.2, abs=0.02)
 
 
-def test_a_regression_takes_no_correction_of_its_drift():
-    model = nn.Linear(1, 1)
-    clients = [client_of(model, x, y) for x, y in unequal_sites()]
-    default, off = (parley.run(clients, rounds=6, run=run).parameters["bias"]
-                    for run in (None, "correct_drift: false\n"))
-    assert default == off
+def sites_by_outcome():
+    """The sites are the thirds of a noisy ranking by the outcome, and a few extreme rows."""
+    x = torch.randn(1000, 4)
+    y = x[:, :1] + 0.5 * x[:, 1:2].abs() + 0.3 * torch.randn(1000, 1)
+    order = (y[:, 0] + 0.3 * torch.randn(1000)).argsort()
+    return x, y, order.split([304, 400, 272, 24])
+
+
+def excess_loss(model, x, y, sites, step, **options):
+    """The noise alone gives 0.09."""
+    clients = [client_of(model, x[rows], y[rows], step) for rows in sites]
+    trained = copy.deepcopy(model)
+    parley.torch.write(trained, parley.run(clients, rounds=40, **options).parameters)
+    return nn.functional.mse_loss(trained.eval()(x), y).item() - 0.09
+
+
+@pytest.mark.parametrize("norm", [nn.Identity, nn.BatchNorm1d])
+def test_a_networks_regression_learns_how_the_sites_outcomes_differ(norm):
+    model = nn.Sequential(nn.Linear(4, 16), norm(16), nn.ReLU(), nn.Linear(16, 1))
+    assert excess_loss(model, *sites_by_outcome(), 0.02) < 0.03
+
+
+@pytest.mark.parametrize("rows", [65, 66])
+def test_a_short_last_batch_does_not_ruin_batch_norm(rows):
+    model = nn.Sequential(nn.Linear(4, 16), nn.BatchNorm1d(16), nn.ReLU(), nn.Linear(16, 1))
+    batches = []
+    model.register_forward_pre_hook(
+        lambda layer, given: batches.append(len(given[0])) if layer.training else None)
+    client = client_of(model, torch.randn(rows, 4), torch.randn(rows, 1))
+    update = call(client, "train", "equal_steps: true cohort { min: 2 } aggregation { pooled {} }",
+                  values={"local_steps": 10})
+    assert batches == [16] * 8 and update.examples == rows
+
+
+@pytest.mark.parametrize("run", ["", "gossip {}"])
+def test_a_regression_is_compared_with_its_mean_without_an_evaluation(run):
+    model, sites = nn.Linear(1, 1), [(x, y + 20) for x, y in unequal_sites()]
+    with pytest.warns(parley.RunWarning, match="worse than a constant"):
+        result = parley.run([client_of(model, x, y, step=0.002) for x, y in sites], rounds=3,
+                            run=run or None)
+    variance = torch.cat([y for _, y in sites]).var(correction=0).item()
+    assert result.metrics[-1]["metrics.final_r2"] == pytest.approx(1 - result.loss / variance, 1e-3)
+
+
+def test_a_weight_hides_a_class_count_that_the_site_must_not_tell():
+    def weights(ill):
+        y = (torch.arange(64) < ill).long()
+        client = client_of(nn.Linear(1, 2), torch.zeros(64, 1), y,
+                           loss=nn.CrossEntropyLoss(weight=torch.tensor([1.0, 3.0])))
+        task = dataclasses.replace(task_of("aggregation { pooled {} }"), _min_rows=10)
+        return client._bench.train(client.parameters, task).examples
+
+    assert [weights(ill) for ill in (0, 2, 9, 12)] == pytest.approx([74, 74, 74, 88])
 
 
 def test_the_correction_of_drift_shrinks_with_a_scheduler():

@@ -173,7 +173,9 @@ void AddEvaluations(const PeerTable& peers, const v1::RunConfig& config,
                       found.held_out_rows());
     };
     of_average ? add(done.average()) : add(done);
-    evaluations.AddFinalLoss(done.final_loss(), done.final_rows());
+    evaluations.AddFinalLoss(
+        {done.final_means().begin(), done.final_means().end()},
+        done.final_rows());
   }
   // If a verdict has ended the run, the peers have reported on their own models
   // with the round.

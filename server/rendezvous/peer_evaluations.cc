@@ -23,16 +23,21 @@ void PeerEvaluations::Add(const std::string& peer, const Numbers& test_set,
   add(held_out, rows, held_out_);
 }
 
-void PeerEvaluations::AddFinalLoss(double loss, double rows) {
-  lacks_final_loss_ = lacks_final_loss_ || !(rows > 0);
-  final_loss_sum_ += rows * loss;
+void PeerEvaluations::AddFinalLoss(const std::map<std::string, double>& means,
+                                   double rows) {
+  lacks_final_loss_ =
+      lacks_final_loss_ || !(rows > 0) || !means.contains(kFinalLoss);
+  for (const auto& [name, mean] : means) final_sums_[name] += rows * mean;
   final_rows_ += rows;
 }
 
 void PeerEvaluations::WriteTo(const HeldOutMeasures& measures,
                               RoundReport* report) && {
   if (final_rows_ > 0 && !lacks_final_loss_) {
-    report->metrics[kFinalLoss] = final_loss_sum_ / final_rows_;
+    for (auto& [name, sum] : final_sums_) sum /= final_rows_;
+    for (const auto& [name, value] : FinalMetricsOf(final_sums_)) {
+      report->metrics[name] = value;
+    }
   }
   if (test_set_.empty() && held_out_.empty()) return;
   report->peers = MeanOf(test_set_);

@@ -4,6 +4,7 @@
 
 #include <google/protobuf/map.h>
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -23,9 +24,9 @@ class PeerEvaluations {
   void Add(const std::string& peer, const Numbers& test_set,
            const Numbers& held_out, double rows);
 
-  // Adds the loss of the final model on a peer's training rows. Without rows,
-  // the peer has not told it, and the run then has no kFinalLoss.
-  void AddFinalLoss(double loss, double rows);
+  // Adds the final model's means over a peer's training rows. Without rows, the
+  // peer has not told its loss, and the run then has no kFinalLoss.
+  void AddFinalLoss(const std::map<std::string, double>& means, double rows);
 
   // Sets the report's peers, held_out and evaluations, unless nothing was
   // added, and its kFinalLoss. `measures` covers the held-out rows of all
@@ -34,7 +35,8 @@ class PeerEvaluations {
 
  private:
   std::vector<ClientEvaluation> test_set_, held_out_;
-  double final_loss_sum_ = 0, final_rows_ = 0;
+  std::map<std::string, double> final_sums_;
+  double final_rows_ = 0;
   bool lacks_final_loss_ = false;
 };
 

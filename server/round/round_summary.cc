@@ -104,8 +104,10 @@ RoundReport Summarize(const effect::ReportRound& round,
     report.held_out =
         EvaluationOf(std::move(held_out), round.held_out_confusion);
     report.evaluations = Evaluations(round.round, v1::EVALUATE);
-  } else if (const auto loss = FinalLossOf(round.round)) {
-    report.metrics[kFinalLoss] = *loss;
+  } else if (FinalLossOf(round.round)) {
+    for (const auto& [name, value] : FinalMetricsOf(held_out)) {
+      report.metrics[name] = value;
+    }
   }
   if (round.has_loop) report.training = Evaluations(round.round, v1::TRAIN);
   report.warnings = round.warnings;

@@ -39,12 +39,15 @@ class SharedModelTest(SiteCase):
         return self.parley("run", "run.textproto", *TABLES, "--target", "y", "--dir", self.result,
                            code=code)
 
-    def predictions(self):
+    def scores(self, x):
         self.parley("model", "export", self.result, "model.npz")
         with np.load(self.folder / "model.npz") as model:
             self.assertEqual(sorted(model), ["bias", "weight"])
-            x, y = np.concatenate(self.rows).T
-            return 1 / (1 + np.exp(-x * model["weight"].item() - model["bias"].item())), y
+            return x * model["weight"].item() + model["bias"].item()
+
+    def predictions(self):
+        x, y = np.concatenate(self.rows).T
+        return 1 / (1 + np.exp(-self.scores(x))), y
 
     def test_adam_w_reaches_the_pooled_risk(self):
         for kind in KINDS:
@@ -96,12 +99,40 @@ class SharedModelTest(SiteCase):
                               (self.folder / self.result / "west.log").read_text())
                 self.assertAlmostEqual(self.predictions()[0].mean(), before, delta=0.006)
 
-    def test_a_regression_is_not_corrected(self):
-        steps = "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 3 } "
-        self.train(steps, "linear_regression {}")
-        self.assertNotIn("correct_drift", (self.folder / self.result / "run.textproto").read_text())
-        said = self.train(steps + "correct_drift: true", "linear_regression {}", code=2)
-        self.assertIn("requires a classifier", said)
+    def test_regressions_at_very_different_sites_reach_the_pooled_fit(self):
+        """Each site has its own intercept and case mix, and one round takes it to its optimum."""
+        steps = "local { sgd { batch_size: 16 } step_size { initial: 0.03 } } stop { rounds: 60 } "
+        for seed, kind in enumerate(KINDS):
+            random, sites = np.random.default_rng(seed), []
+            for table, rows in zip(TABLES, (900, 400, 60)):
+                x = random.normal(random.normal(), 1, rows)
+                y = x + random.normal(random.normal(0, 3), 0.5, rows)
+                sites.append(np.column_stack([x, y]))
+                np.savetxt(self.folder / table, sites[-1], "%.6f,%.6f", header="x,y", comments="")
+            x, y = np.concatenate(sites).T
+            best = np.mean((np.polyval(np.polyfit(x, y, 1), x) - y) ** 2)
+
+            def excess(text):
+                self.assertNotIn("diverg", self.train(steps + text, "linear_regression {}"))
+                return np.mean((self.scores(x) - y) ** 2) / best - 1
+
+            with self.subTest(kind):
+                self.assertLess(excess(kind), 0.004)
+                self.assertGreater(excess(kind + " correct_drift: false"), 0.008)
+
+    def test_a_regression_is_compared_with_its_mean_without_an_evaluation(self):
+        for table, rows in zip(TABLES, self.rows):
+            np.savetxt(self.folder / table, rows + [0, 5], "%.6f,%d", header="x,y", comments="")
+        steps = "local { gd {} step_size { initial: 0.1 } } stop { rounds: 3 } "
+        x, y = (np.concatenate(self.rows) + [0, 5]).T
+        for kind in KINDS:
+            with self.subTest(kind):
+                self.assertIn("worse than a constant", self.train(steps + kind,
+                                                                  "linear_regression {}"))
+                lines = (self.folder / self.result / "metrics.jsonl").read_text().splitlines()
+                self.assertAlmostEqual(json.loads(lines[-1])["metrics"]["final_r2"],
+                                       1 - np.mean((self.scores(x) - y) ** 2) / y.var(),
+                                       delta=0.05)
 
     def test_a_local_run_takes_arrays_and_libsvm_files_as_sites(self):
         for name, rows in zip("abc", self.rows):

@@ -308,7 +308,7 @@ class Recorder {
       task.round = report->round;
       task.client = names_[peer];
       const FinalLoss scored = ScoreTrainingRows(TrainerOf(peer), task, model);
-      evaluations.AddFinalLoss(scored.loss, scored.rows);
+      evaluations.AddFinalLoss(scored.means, scored.rows);
     }
     std::move(evaluations).WriteTo({}, report);
   }

@@ -65,11 +65,10 @@ void CheckStrategyRules(const v1::RunConfig& config, Complaints& complaints) {
                         "a gossip run without weights: ROWS");
   }
   if (config.correct_drift() && !CanCorrectDrift(config)) {
-    complaints.Conflict(
-        "correct_drift",
-        "requires a classifier, equal_steps at sites with their own data, "
-        "and an exact mean of all their models, as with "
-        "aggregation.pooled or gossip.exact_average");
+    complaints.Conflict("correct_drift",
+                        "requires equal_steps at sites with their own data, "
+                        "and an exact mean of all their models, as with "
+                        "aggregation.pooled or gossip.exact_average");
   }
   const bool weighs_peers = config.gossip().weights() == v1::Gossip::ROWS;
   if (config.gossip().leave_out_outliers() && !weighs_peers) {

@@ -20,6 +20,7 @@ const MEASURES = {
 const METRIC_TITLES = {
   first_loss: "Loss on the first batch of local training",
   final_loss: "Loss of the last model on the training rows",
+  final_r2: "R² of the last model on the training rows",
   start_loss: "Loss on the training rows before local training",
   log_loss: "Logarithm of the loss before local training",
   effective_steps: "Effective number of local steps",

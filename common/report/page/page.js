@@ -162,7 +162,7 @@ function lineSpecs(runs) {
 
 // The classes' shares and the losses of the first and the last model make no curve.
 function isReportedOnce(run, name) {
-  return /^(start_loss|final_loss|class_share\.\d+)$/.test(name) &&
+  return /^(start_loss|final_(loss|r2)|class_share\.\d+)$/.test(name) &&
     (own(run.metrics, name) ?? []).filter((value) => value !== null).length < 2;
 }
 

@@ -5,5 +5,5 @@ parley_test(session_test TSAN MACHINES
           session_faults_test.cc session_machine_device_test.cc session_machine_fixture.cc
           session_machine_link_test.cc session_machine_peer_test.cc session_machine_refusal_test.cc
           session_machine_test.cc site_apps_test.cc site_test.cc spare_vectors_test.cc task_download_test.cc
-          owed_results_test.cc session_machine_offer_test.cc site_privacy_test.cc threaded_session_test.cc
+          drift_correction_test.cc owed_results_test.cc session_machine_offer_test.cc site_privacy_test.cc threaded_session_test.cc
   LIBS parley_files parley_model parley_client_session parley_client_state parley_test_support)
