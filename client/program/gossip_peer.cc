@@ -27,6 +27,7 @@
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "client/tasks/drift_correction.h"
+#include "client/tasks/exchanged_classes.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
@@ -496,9 +497,10 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   });
   PARLEY_RETURN_IF_ERROR(made.status());
   const std::unique_ptr<Clock> clock = MakeRealClock();
-  std::unique_ptr<Trainer> trainer =
-      TrainWithin(part.site, clock.get(),
-                  WithDriftCorrection(*std::move(made), part.config));
+  std::unique_ptr<Trainer> trainer = TrainWithin(
+      part.site, clock.get(),
+      WithCheckOfClasses(WithDriftCorrection(*std::move(made), part.config),
+                         part.config));
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
   PARLEY_RETURN_IF_ERROR(trainer->Begin(
       {.spec = run.spec, .state_folder = part.folder + "/trainer"}));

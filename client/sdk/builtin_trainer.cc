@@ -66,6 +66,9 @@ class BuiltinTrainer final : public Trainer {
     const Model<T>& model = *options_.model;
     const auto w = parameters.As<T>().first(model.spec().elements());
     if (task.values.contains(kFinalLoss)) {
+      if (task.values.contains(kClassCorrelation) && method_ != nullptr) {
+        return CorrelateWithClasses(options_, task, w);
+      }
       // A site's rules allow an exact analysis only the sums that it declares.
       if (!options_.initial_loss || method_ == nullptr) {
         return absl::UnimplementedError(

@@ -33,6 +33,51 @@ struct LastModelSink final : PredictionSink<T> {
   double real_rows = 0, targets = 0, squares = 0, errors = 0;
 };
 
+template <typename T>
+struct CorrelationSink final : PredictionSink<T> {
+  void Take(const Predictions<T>& predictions) override {
+    if (predictions.width != 2) return;
+    for (int64_t row = 0; row < predictions.rows; ++row) {
+      if (std::isnan(predictions.target[row])) continue;
+      const double risk = predictions.values[2 * row + 1];
+      rows += 1;
+      risks += risk;
+      squares += risk * risk;
+      if (predictions.target[row] <= 0) continue;
+      ones += 1;
+      risks_of_ones += risk;
+    }
+  }
+
+  double Gap() const {
+    return risks_of_ones / ones - (risks - risks_of_ones) / (rows - ones);
+  }
+
+  // It is 0 if the risks are equal, as those of an untrained model may be.
+  double Correlation() const {
+    const double spread = squares - risks * risks / rows;
+    if (!(spread > 1e-12 * squares)) return 0;
+    return (risks_of_ones - risks * ones / rows) /
+           std::sqrt(spread * (ones - ones * ones / rows));
+  }
+
+  double rows = 0, risks = 0, squares = 0, ones = 0, risks_of_ones = 0;
+};
+
+// Answers a task with kClassCorrelation.
+template <typename T>
+absl::StatusOr<TrainResult> CorrelateWithClasses(
+    const BuiltinTrainerOptions<T>& options, const TrainTask& task,
+    absl::Span<const T> w) {
+  if (options.model->target_kind() == TargetKind::kReal) return TrainResult{};
+  CorrelationSink<T> sink;
+  PARLEY_RETURN_IF_ERROR(TrainingLoss<T>(options, task, w, &sink).status());
+  if (sink.ones == 0 || sink.ones == sink.rows) return TrainResult{};
+  return TrainResult{.examples = sink.rows,
+                     .metrics = {{kClassCorrelation, sink.Correlation()},
+                                 {kClassGap, sink.Gap()}}};
+}
+
 // Answers a task with kFinalLoss.
 template <typename T>
 absl::StatusOr<TrainResult> ScoreLastModel(

@@ -15,6 +15,7 @@
 #include "client/stages/stage_table.h"
 #include "client/state/local_tensors.h"
 #include "client/tasks/drift_correction.h"
+#include "client/tasks/exchanged_classes.h"
 #include "client/tasks/held_model.h"
 #include "client/tasks/loop_model.h"
 #include "common/base/printable.h"
@@ -208,7 +209,8 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
         bench->model_file->path());
   }
   PARLEY_ASSIGN_OR_RETURN(bench->trainer, factory(config, part));
-  bench->trainer = WithDriftCorrection(std::move(bench->trainer), config);
+  bench->trainer = WithCheckOfClasses(
+      WithDriftCorrection(std::move(bench->trainer), config), config);
   PARLEY_RETURN_IF_ERROR(bench->trainer->Accepts(spec));
   if (config.has_loop() && bench->trainer->AsLoop() == nullptr) {
     return absl::FailedPreconditionError(

@@ -1,6 +1,7 @@
 add_library(parley_client_tasks STATIC
   ditto.cc
   drift_correction.cc
+  exchanged_classes.cc
   held_model.cc
   loop_model.cc
   message.cc

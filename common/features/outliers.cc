@@ -72,6 +72,11 @@ bool ComparesUnits(const v1::RunConfig& config) {
          !is_off(config.aggregation()) && !is_off(config.gossip());
 }
 
+bool NeedsEverySite(const v1::RunConfig& config) {
+  return NeedsItsSites(config) ||
+         (config.local().has_lbfgs() && !config.data().has_train());
+}
+
 std::string UnitAdvice(bool gossips) {
   return absl::StrCat(
       "the site whose units are wrong can convert each column with "

@@ -53,6 +53,10 @@ std::optional<double> CommonUnitFactor(std::vector<double> ratios);
 // Returns whether the run compares the units of its sites.
 bool ComparesUnits(const v1::RunConfig& config);
 
+// Returns whether the run cannot go on if one site keeps failing. L-BFGS
+// cannot, even if it waits for sites that are away.
+bool NeedsEverySite(const v1::RunConfig& config);
+
 // Returns the advice for sites whose numbers differ by such a factor.
 std::string UnitAdvice(bool gossips);
 

@@ -22,6 +22,14 @@ inline constexpr char kFirstLoss[] = "first_loss";
 // client that can answer has a feature of this name.
 inline constexpr char kFinalLoss[] = "final_loss";
 
+// A task with kFinalLoss and a value of this name asks only for this metric:
+// the correlation of a binary classifier's risks with some training rows'
+// classes. It stays at the site. Other models, and sites with one class, give
+// none.
+inline constexpr char kClassCorrelation[] = "class_correlation";
+// It comes with this one: the second class's mean risk minus the first's.
+inline constexpr char kClassGap[] = "class_gap";
+
 // With kFinalLoss, a regression of one target reports the means of its targets,
 // of their squares and of its squared errors. They give the run's kFinalR2.
 inline constexpr char kTargetMean[] = "target_mean";

@@ -204,7 +204,16 @@ class Evaluation:
 
 # As kFinalLoss in common/model/shared_loss.h.
 FINAL_LOSS = "final_loss"
+CLASS_CORRELATION = "class_correlation"
 _REGRESSION_MEANS = ("target_mean", "target_square", "squared_error")
+
+
+def class_correlation(risks: Array, classes: Array) -> dict[str, float]:
+    """Answers the task of that name in common/model/shared_loss.h, if there are two classes."""
+    if classes.min() == classes.max() or not np.isfinite(risks).all():
+        return {}
+    return {CLASS_CORRELATION: float(np.corrcoef(risks, classes)[0, 1]) if np.ptp(risks) else 0,
+            "class_gap": float(risks[classes > 0].mean() - risks[classes == 0].mean())}
 
 
 def regression_means(predictions: Array, targets: Array) -> dict[str, float]:
@@ -318,6 +327,8 @@ class Workbench:
             raise NoRows
         with self.state.use(None) as state:
             told = self.train(parameters, self._task("evaluate", request, parameters, None, state))
+        if CLASS_CORRELATION in request.values:
+            return _result(told.examples, told.metrics)
         if "loss" not in told.metrics:
             raise NoRows
         loss = float(told.metrics["loss"])

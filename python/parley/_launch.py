@@ -44,7 +44,8 @@ class Launch:
     """
 
     def __init__(self, run: RunFile | None, sets: Mapping[str, object] | None,
-                 functions: CoordinatorFunctions, *, rounds: int | None, gossip: str | None,
+                 functions: CoordinatorFunctions, *, rounds: int | None,
+                 gossip: str | bool | None,
                  patience: int | None, best_by: BestBy | None, resume: bool) -> None:
         advance_generation()
         self.asked = Asked(run)
@@ -234,12 +235,12 @@ def _make_folder(asked: Path | None, name: str) -> pathlib.Path:
         number += 1
 
 
-def _gossip_sets(topology: str | None) -> dict[str, object]:
-    if topology is None:
-        return {}
+def _gossip_sets(topology: str | bool | None) -> dict[str, object]:
+    if topology is None or isinstance(topology, bool):
+        return {"gossip": "{}"} if topology else {}
     known = list(_proto.Topology.DESCRIPTOR.fields_by_name)
     if topology not in known:
-        raise ValueError(f"gossip is {topology!r}; it must be one of {', '.join(known)}")
+        raise ValueError(f"gossip is {topology!r}; it must be True or one of {', '.join(known)}")
     return {f"gossip.topology.{topology}": "{}"}
 
 

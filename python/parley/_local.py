@@ -34,7 +34,7 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         rounds: int | None = None, run: RunFile | None = None,
         sets: Mapping[str, object] | None = None, folder: Path | None = None,
         simulate: bool = False, retries: int = 0, progress: bool = True,
-        gossip: str | None = None, aggregate: Aggregate | None = None,
+        gossip: str | bool | None = None, aggregate: Aggregate | None = None,
         evaluate_central: EvaluateCentral | None = None, patience: int | None = None,
         best_by: BestBy | None = None, resume: bool = False,
         reproducible: bool | None = None) -> Run:
@@ -69,8 +69,9 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             Functions are always called this way once JAX, TensorFlow or CUDA has been used.
         retries: Number of consecutive failures of a client's function to tolerate.
         progress: Show a progress bar in a terminal or a notebook.
-        gossip: A topology, such as "ring". The clients then average their models with their
-            neighbours, and the result is the mean of their final models.
+        gossip: True, or a topology such as "ring". The clients then average their models with
+            their neighbours, and the result is the mean of their final models. With True, up to
+            16 clients get the scores of a federated run.
         aggregate: Function (parameters, updates, round) that returns the next model, given the
             current one, a list of parley.ClientUpdate and a parley.Round.
         evaluate_central: Function (parameters, round) that evaluates the model at the

@@ -21,7 +21,8 @@ def serve(run: RunFile | None = None, *, start: Mapping[str, Any] | Client | Non
           clients: int | None = None, rounds: int | None = None, listen: str | None = None,
           tls: Tls | None = None, insecure: bool = False, flags: Sequence[Path] = (),
           sets: Mapping[str, object] | None = None, folder: Path | None = None,
-          progress: bool = True, gossip: str | None = None, aggregate: Aggregate | None = None,
+          progress: bool = True, gossip: str | bool | None = None,
+          aggregate: Aggregate | None = None,
           evaluate_central: EvaluateCentral | None = None, patience: int | None = None,
           best_by: BestBy | None = None, resume: bool = False,
           on_listening: Callable[[str], object] | None = None) -> Run:

@@ -30,6 +30,20 @@ def sample_of(loader: Any, may_be_slow: bool) -> Sample:
     return _read_in_child(loader, rows) if may_be_slow else {}
 
 
+def columns_of(loader: Any) -> Sample:
+    """Returns all real inputs and targets of a loader of tensors, if they are tables."""
+    if type(loader) is not data.DataLoader or not is_plain_table(loader):
+        return {}
+    whole: Any = loader.dataset
+    if type(whole) is data.TensorDataset:
+        dataset, keys = whole, None
+    else:
+        dataset, keys = source_of(whole, range(len(whole)))
+    tables = [tensor if tensor.ndim <= 2 and tensor.is_cpu else None for tensor in dataset.tensors]
+    return _named([table if table is None or keys is None else table[list(keys)]
+                   for table in tables])
+
+
 def _named(batch: Any) -> Sample:
     if not isinstance(batch, (list, tuple)):
         return {}

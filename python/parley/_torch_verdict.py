@@ -14,10 +14,12 @@ from ._torch_measures import Meter
 from ._torch_norms import layers_to_freeze, measure_offsets
 from ._torch_objective import Objective
 from ._torch_state import SharedState
+from ._wire import Array
 
 SETTLING_ROUNDS = 20  # Running statistics lag behind until then.
 _MOST_BATCHES = 10
 _FEWEST_ROWS = 16
+_ROWS_OF_CORRELATION = 1000
 _POOR_BATCH_NORM = (
     "training diverged: the model is poor at this site, whose batches have other statistics than "
     "the shared ones. The sites differ too much for BatchNorm; use LayerNorm or GroupNorm instead")
@@ -73,6 +75,20 @@ class DeadNetworkCheck:
             raise DivergenceError(
                 "training diverged: the model predicts the same for all rows, because its units "
                 "have died; try a smaller step size, and check the scale of each site's data")
+
+
+def binary_predictions(objective: Objective, shared: SharedState,
+                       batches: Iterable[Any]) -> Array | None:
+    """Returns Meter.predictions for the first batches, if the loaded model has two classes."""
+    meter = Meter(objective, accuracy=True, predicts=True)
+    with shared.in_mode(training=False), torch.no_grad():
+        for batch in batches:
+            meter(batch)
+            if meter.batches == 1 and ((rows := meter.predictions()) is None or rows.shape[1] != 3):
+                return None
+            if meter.rows >= _ROWS_OF_CORRELATION:
+                break
+    return meter.predictions()
 
 
 def check_batch_norms(layers: list[Any], objective: Objective, shared: SharedState,

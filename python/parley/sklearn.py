@@ -13,11 +13,14 @@ from collections.abc import Mapping
 from typing import Any
 
 import numpy as np
+from scipy import special
 from sklearn import base, utils
 
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
-from ._job import FINAL_LOSS, Evaluation, Task, Update, regression_means
+from ._job import (CLASS_CORRELATION, FINAL_LOSS, Evaluation, Task, Update, class_correlation,
+                   regression_means)
+from ._missing_codes import find_codes, refuse_codes
 from ._moments import SharedMoments, without_moments
 from ._scales import MOST_ROWS, Sample
 from ._seeds import derive, numpy_seed
@@ -94,6 +97,11 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     if base.is_classifier(template):
         layout["classes"] = template.classes_.tolist()
 
+    arrays = {"features": x} if base.is_classifier(template) else {"features": x, "targets": y}
+    arrays = {what: values for what, values in arrays.items()
+              if isinstance(values, np.ndarray) and values.dtype.kind in "fiu"}
+    codes = find_codes(arrays)
+
     def check(config: Any) -> None:
         refuse_unsupported(config, "parley.sklearn.client", ["local", "aggregation.fed_nova"])
         if held_out is not None and config.data.held_out not in (0, held_out):
@@ -104,6 +112,7 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
             if names and key in layout and list(names) != list(map(str, layout[key])):
                 raise ValueError(f"{path} is {list(names)} in the run file, but this client has "
                                  f"the {key} {layout[key]}")
+        refuse_codes(config, codes)
         if held_out != 0:
             require_measures(config, ["loss", "accuracy"] if "classes" in layout else ["loss"])
 
@@ -129,6 +138,11 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
 
     def train(parameters: Parameters, task: Task) -> Update:
         own, model = rows(task)[0], model_of(parameters)
+        if CLASS_CORRELATION in task.values:
+            if len(getattr(model, "classes_", ())) != 2 or several:
+                return Update(parameters, len(own))
+            classes = y[own] == model.classes_[1]
+            return Update(parameters, len(own), class_correlation(_risks(model, x[own]), classes))
         if FINAL_LOSS in task.values:
             scores = measure(model, x[own], y[own])
             if base.is_regressor(model) and not several:
@@ -174,9 +188,7 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
 
     def sample(_: bool) -> Sample:
         rows = slice(None, None, 1 + len(y) // MOST_ROWS)
-        arrays = {"features": x} if base.is_classifier(template) else {"features": x, "targets": y}
-        return {what: values[rows].astype(float) for what, values in arrays.items()
-                if isinstance(values, np.ndarray) and values.dtype.kind in "fiu"}
+        return {what: values[rows].astype(float) for what, values in arrays.items()}
 
     first = start(False)
     follows_equal_steps = has_step_size(template) or (is_network(template) and epochs is None)
@@ -185,6 +197,13 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
                    adaptive=lambda _: list(first) if uses_adam(template) else [], sample=sample,
                    chooses_steps=not follows_equal_steps, has_final_loss=True,
                    corrects_drift=follows_equal_steps and can_correct(template))
+
+
+def _risks(model: Any, x: Any) -> Any:
+    """Returns a binary classifier's belief in its second class, from 0 to 1."""
+    if is_network(model):
+        return model.predict_proba(x)[:, 1]
+    return special.expit(model.decision_function(x))
 
 
 def _start(estimator: Any, template: Any, columns: list[str] | None) -> Parameters:

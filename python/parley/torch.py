@@ -16,9 +16,10 @@ from torch.utils.data import DataLoader
 from ._adapter import (CLASS_MEASURES, REAL_MEASURES, Adapter, check_epochs, refuse_unsupported,
                        require_measures, seed_of)
 from ._client import Client
-from ._job import (FINAL_LOSS, Evaluation, Task, Update, aims_at_pooled, protects_rows,
-                   regression_means)
+from ._job import (CLASS_CORRELATION, FINAL_LOSS, Evaluation, Task, Update, aims_at_pooled,
+                   class_correlation, protects_rows, regression_means)
 from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
+from ._missing_codes import find_codes, refuse_codes
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import (Batches, batch_size_of, classes_of, divide, is_stream, length_of,
@@ -33,14 +34,14 @@ from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
 from ._torch_reach import check_loss_parameters
-from ._torch_sample import sample_of
+from ._torch_sample import columns_of, sample_of
 from ._torch_schedule import Schedule, check_schedulable, check_scheduler
 from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
                            check_opacus, check_optimizer, check_scaffold, class_of, restoring)
 from ._torch_units import Units
-from ._torch_verdict import (SETTLING_ROUNDS, DeadNetworkCheck, check_batch_norms, check_last_loss,
-                             is_judged)
+from ._torch_verdict import (SETTLING_ROUNDS, DeadNetworkCheck, binary_predictions,
+                             check_batch_norms, check_last_loss, is_judged)
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
@@ -168,10 +169,15 @@ class _Trainer:
         self.adds_noise = adds_noise(loader, model, loss, optimizer)
         rereads = length_of(loader) is not None and not is_stream(loader)
         self.has_final_loss = rereads and not self.adds_noise
+        # A loss of one's own may leave out the targets that have a code.
+        takes_all = type(loss).__module__ == torch.nn.MSELoss.__module__
+        self._codes = find_codes({what: values for what, values in columns_of(loader).items()
+                                  if what == "inputs" or takes_all})
 
     def check(self, config: Any) -> None:
         refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
         check_scheduler(self._scheduler, self._interval, self._optimizer)
+        refuse_codes(config, self._codes)
         if self._scheduler is not None:
             check_schedulable(self._scheduler, config)
         if protects_rows(config):  # The loader's batch size only bounds the memory.
@@ -206,6 +212,8 @@ class _Trainer:
     def train(self, parameters: Parameters, task: Task) -> Update:
         self.move()
         moments, parameters = SharedMoments(parameters, task.config), without_moments(parameters)
+        if CLASS_CORRELATION in task.values:
+            return self._correlate(parameters, task)
         if FINAL_LOSS in task.values:
             return self._score(parameters, task)
         seed, start = seed_of(task, public=self._reproducible), dict[str, float]()
@@ -287,6 +295,15 @@ class _Trainer:
         if (rows := meter.predictions()) is not None:
             metrics |= regression_means(*rows.T)
         return Update(parameters, meter.examples * meter.class_weight(), metrics)
+
+    def _correlate(self, parameters: Parameters, task: Task) -> Update:
+        with self._own_attributes(task, trains=False), \
+                self._batches(self._loader, task, "evaluate") as batches:
+            self.shared.load(parameters, task.config)
+            rows = binary_predictions(self._objective, self.shared, batches.epoch(0, 1))
+        if rows is None:
+            return Update(parameters, 1)
+        return Update(parameters, len(rows), class_correlation(rows[:, 1], rows[:, 2]))
 
     def _check_batch_norms(self, layers: list[Any], parameters: Parameters, task: Task,
                            keeps_offsets: bool) -> float:

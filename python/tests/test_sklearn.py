@@ -93,6 +93,21 @@ def test_sites_with_one_class_each_correct_their_drift(estimator):
     assert errors[0] < errors[1] / 3
 
 
+def test_a_site_that_has_exchanged_its_classes_stops_the_run():
+    x = np.random.default_rng(0).normal(size=(3, 200, 2))
+    clients = [parley.sklearn.client(linear.SGDClassifier(), own, (own[:, 0] > 0) != (site == 2))
+               for site, own in enumerate(x)]
+    with pytest.raises(RuntimeError, match="the opposite of the classes at client-3"):
+        parley.run(clients, rounds=20)
+
+
+def test_a_code_for_missing_values_is_refused_unless_it_is_confirmed():
+    client = parley.sklearn.client(linear.SGDRegressor(), X, np.r_[9999, X[1:, 0]])
+    with pytest.raises(ValueError, match="its targets have the value 9999"):
+        call(client, "train")
+    assert call(client, "train", "aggregation { leave_out_outliers: false }").examples == 32
+
+
 def test_a_regressor_that_is_worse_than_the_mean_says_so():
     client = parley.sklearn.client(linear.SGDRegressor(eta0=1e-4), X, X[:, 0] + 20, held_out=0)
     with pytest.warns(parley.RunWarning, match="worse than a constant"):

@@ -142,6 +142,31 @@ def test_a_weight_hides_a_class_count_that_the_site_must_not_tell():
     assert [weights(ill) for ill in (0, 2, 9, 12)] == pytest.approx([74, 74, 74, 88])
 
 
+def test_a_site_that_has_exchanged_its_classes_stops_the_run():
+    model, x = nn.Linear(1, 2), torch.randn(3, 160, 1)
+    clients = [client_of(model, own, ((own[:, 0] > 0) != (site == 2)).long(), 0.3,
+                         nn.CrossEntropyLoss()) for site, own in enumerate(x)]
+    with pytest.raises(RuntimeError, match="the opposite of the classes at client-3"):
+        parley.run(clients, rounds=20, gossip=True)
+
+
+def test_a_start_that_ranks_the_rows_in_reverse_blames_no_site():
+    model, x = nn.Linear(1, 2), torch.randn(2, 160, 1)
+    model.weight.data = torch.tensor([[0.1], [-0.1]])
+    clients = [client_of(model, own, (own[:, 0] > 0).long(), 0.001, nn.CrossEntropyLoss())
+               for own in x]
+    assert len(parley.run(clients, rounds=5).metrics) == 5
+
+
+@pytest.mark.parametrize("part, place", [(0, "its inputs"), (1, "its targets")])
+def test_a_code_for_missing_values_is_refused(part, place):
+    sites = unequal_sites()
+    sites[0][part][:2] = -999
+    clients = [client_of(nn.Linear(1, 1), x, y) for x, y in sites]
+    with pytest.raises(ValueError, match=f"{place} have the value -999"):
+        parley.run(clients, rounds=2)
+
+
 def test_the_correction_of_drift_shrinks_with_a_scheduler():
     """The sites' own losses would explode if it went on while their steps have stopped."""
     model, clients = nn.Linear(1, 2), []

@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
+#include "common/features/outliers.h"
 
 namespace parley {
 namespace {
@@ -104,7 +105,7 @@ bool StallWatch::Diverged() const {
 
 bool StallWatch::NeededSiteDiverges() const {
   const Phase* const phase = flow_.running();
-  if (phase == nullptr || !NeedsItsSites(context_.options.config) ||
+  if (phase == nullptr || !NeedsEverySite(context_.options.config) ||
       phase->tasks().last_cause() != v1::Cause::DIVERGED) {
     return false;
   }

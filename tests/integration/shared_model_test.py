@@ -134,6 +134,30 @@ class SharedModelTest(SiteCase):
                                        1 - np.mean((self.scores(x) - y) ** 2) / y.var(),
                                        delta=0.05)
 
+    def test_a_site_that_has_exchanged_its_classes_stops_the_run(self):
+        for table, rows in zip(TABLES, self.rows):
+            rows[:, 1] = (rows[:, 0] > 0) != (table == "south.csv")
+            np.savetxt(self.folder / table, rows, "%.6f,%d", header="x,y", comments="")
+        steps = "local { sgd {} step_size { initial: 0.1 } } stop { rounds: 6 } "
+        for kind in (*KINDS, "data { held_out: 0.2 }"):
+            with self.subTest(kind):
+                said = " ".join(self.train(steps + kind, code=1).split())
+                self.assertIn("the opposite of the classes at south", said)
+                self.parley("predict", self.result, "west.csv", code=1)
+        said = self.parley("run", *TABLES, "--target", "y", code=1)
+        self.assertIn("exchanged them", " ".join(said.split()))
+        self.train(steps + "aggregation { leave_out_outliers: false }")
+
+    def test_two_zeros_among_thousands_of_measurements_are_no_code(self):
+        x = np.random.default_rng(0).normal(100, 15, 3000)
+        steps = "local { lbfgs {} } data { prepare { auto {} } }"
+        for zeros, code in ((2, 0), (30, 1)):
+            x[:zeros] = 0
+            for table, own in zip(TABLES, np.split(x, [2000, 2500])):
+                np.savetxt(self.folder / table, np.c_[own, np.arange(len(own)) % 2], "%.1f,%d",
+                           header="x,y", comments="")
+            self.assertEqual("zeros far" in self.train(steps, code=code), code == 1)
+
     def test_a_local_run_takes_arrays_and_libsvm_files_as_sites(self):
         for name, rows in zip("abc", self.rows):
             np.savez(self.folder / f"{name}.npz", x=rows[:, :1], y=rows[:, 1].astype(int))

@@ -56,9 +56,9 @@ void BadValues::Zeros::Add(double x) {
 
 bool BadValues::Zeros::AreApart() const {
   // If most rows have 0, it is the absence of something, such as of a garage.
-  // A single one may be a person's true value.
-  if (zeros_ < 2 || zeros_ > others_ || others_ < kFewestNumbers ||
-      some_.size() < kFewestMeasuredValues) {
+  // A very few may be persons' true values, and hardly move a model.
+  if (zeros_ < std::max<double>(2, others_ / 500.0) || zeros_ > others_ ||
+      others_ < kFewestNumbers || some_.size() < kFewestMeasuredValues) {
     return false;
   }
   const Measurement rest = Measurement::OfSums(others_, sum_, squares_);

@@ -135,6 +135,7 @@ TEST(RunStore, AUsedFolderNeedsResume) {
   longer.mutable_stop()->set_rounds(20);
   longer.mutable_cohort()->set_min(2);  // for one that does not come back
   longer.mutable_cohort()->set_too_few(v1::Cohort::SKIP);
+  longer.set_correct_drift(true);  // UpgradeStoredRun keeps such a default.
   ASSERT_OK_AND_ASSIGN(const auto store, Open(folder, true, longer));
   EXPECT_EQ(store->term(), 2);
   EXPECT_EQ(store->run_id(), run_id);
