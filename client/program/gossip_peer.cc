@@ -497,10 +497,13 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   });
   PARLEY_RETURN_IF_ERROR(made.status());
   const std::unique_ptr<Clock> clock = MakeRealClock();
-  std::unique_ptr<Trainer> trainer = TrainWithin(
-      part.site, clock.get(),
-      WithCheckOfClasses(WithDriftCorrection(*std::move(made), part.config),
-                         part.config));
+  std::unique_ptr<Trainer> trainer =
+      WithDriftCorrection(*std::move(made), part.config);
+  // A user's own trainer may not know the task of this check.
+  if (!part.config.model().has_custom()) {
+    trainer = WithCheckOfClasses(std::move(trainer), part.config);
+  }
+  trainer = TrainWithin(part.site, clock.get(), std::move(trainer));
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
   PARLEY_RETURN_IF_ERROR(trainer->Begin(
       {.spec = run.spec, .state_folder = part.folder + "/trainer"}));

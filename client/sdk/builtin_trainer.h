@@ -78,7 +78,8 @@ struct BuiltinTrainerOptions {
 // all rows at the start. exact_prox has no other, and its local_steps counts
 // the passes over the rows.
 // Evaluate: "loss", and "accuracy" where there are classes; and the blob
-// "measures", of common/measures. Or else kFinalLoss, if the task asks for it.
+// "measures", of common/measures. Or else what the task asks for, as
+// common/model/shared_loss.h describes.
 // InvalidArgument: no rows to train on, rows that do not fit the model.
 template <typename T>
 absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "client/session/disclosure_rules.h"
 #include "client/session/model_file.h"
@@ -101,6 +102,15 @@ HeldModel::DeriveStart StartDeriver(const v1::RunConfig& config,
     }
     return StartOf(config);
   };
+}
+
+// A script states that among its features.
+bool ScoresTrainingRows(const SessionDriverOptions& options) {
+  const auto has_it = [](const auto& features) {
+    return features && absl::c_linear_search(*features, kFinalLoss);
+  };
+  return options.has_final_loss || has_it(options.trainer_features) ||
+         has_it(options.only_features);
 }
 
 }  // namespace
@@ -209,8 +219,10 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
         bench->model_file->path());
   }
   PARLEY_ASSIGN_OR_RETURN(bench->trainer, factory(config, part));
-  bench->trainer = WithCheckOfClasses(
-      WithDriftCorrection(std::move(bench->trainer), config), config);
+  bench->trainer = WithDriftCorrection(std::move(bench->trainer), config);
+  if (ScoresTrainingRows(options)) {
+    bench->trainer = WithCheckOfClasses(std::move(bench->trainer), config);
+  }
   PARLEY_RETURN_IF_ERROR(bench->trainer->Accepts(spec));
   if (config.has_loop() && bench->trainer->AsLoop() == nullptr) {
     return absl::FailedPreconditionError(

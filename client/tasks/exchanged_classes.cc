@@ -19,8 +19,9 @@ namespace parley {
 namespace {
 
 constexpr int kMostSites = 16;  // Among more, one does little harm.
-constexpr double kReversed = -0.3;
-constexpr double kStandardErrors = 5;
+constexpr double kReversed = -0.15;
+// The model has learned from the site's rows too, so chance favours agreement.
+constexpr double kStandardErrors = 2.8;
 // A model that was drawn at random may rank the rows in reverse by chance.
 // So training must also have lowered kClassGap by this much.
 constexpr double kLeastDecline = 0.03;
@@ -81,7 +82,8 @@ class CheckOfClasses final : public ForwardingTrainer {
   const int64_t last_round_;
   const bool gossips_;
   bool is_binary_ = true;  // Until the trainer has shown otherwise.
-  double first_gap_ = 0;
+  // After a restart, it is unknown. An untrained model hardly has a lower one.
+  double first_gap_ = -0.12;
   absl::Status refusal_;
 };
 

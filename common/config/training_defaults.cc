@@ -5,7 +5,6 @@
 #include "common/config/default_macros.h"
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
-#include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/workload.h"
 

@@ -47,6 +47,10 @@ class Shift(NamedTuple):
     tensors: Parameters
     step_size: float
 
+    def share(self, step_size: float) -> float:
+        """The rule is TrainTask::ShareOfShift."""
+        return step_size / self.step_size if step_size < self.step_size else 1
+
 
 @dataclass
 class StateRounds:

@@ -6,6 +6,7 @@ their survey, which Python clients do not take.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 import numpy as np
@@ -38,9 +39,9 @@ def find_codes(arrays: Sample) -> str | None:
     return None
 
 
-def refuse_codes(config: Any, found: str | None) -> None:
-    """`found` is the result of find_codes."""
-    if found and is_guarded(config):
+def refuse_codes(config: Any, find: Callable[[], str | None]) -> None:
+    """`find` gives the result of find_codes."""
+    if is_guarded(config) and (found := find()):
         setting = "gossip" if config.HasField("gossip") else "aggregation"
         raise ValueError(f"this client's data seems to have a code for missing values: {found}. "
                          "Fill in or remove those values or, if the model expects them, "

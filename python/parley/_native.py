@@ -11,7 +11,8 @@ import numpy as np
 
 from ._bridge import Bridge, Call, describe
 from ._dial import Dismissed, Mismatch, Refused, Unreachable
-from ._job import FINAL_LOSS, DivergenceError, NoRows, Request, Shift, Workbench
+from ._job import (CLASS_CORRELATION, FINAL_LOSS, DivergenceError, NoRows, Request, Shift,
+                   Workbench)
 from ._patience import Patience
 from ._private import count_units, work_on_units
 from ._shared_memory import Loan, store
@@ -118,9 +119,12 @@ class NativeSession:
         if task.HasField("shift_step_size"):
             request = request._replace(shift=Shift({}, task.shift_step_size))
         work = _train if call.kind == "train" else _evaluate
-        self._attempt(call, functools.partial(work, bench, request, call.memory))
+        # The program's own check is optional, and says nothing about the user's functions.
+        self._attempt(call, functools.partial(work, bench, request, call.memory),
+                      counts=CLASS_CORRELATION not in task.values)
 
-    def _attempt(self, call: Call, work: Callable[[], Mapping[str, Any]]) -> None:
+    def _attempt(self, call: Call, work: Callable[[], Mapping[str, Any]],
+                 counts: bool = True) -> None:
         failure = None
         try:
             with self._patience.working():
@@ -135,7 +139,8 @@ class NativeSession:
             failure = error
         else:
             call.result(**ready)
-        self._patience.ended(call.kind, failure)
+        if counts:
+            self._patience.ended(call.kind, failure)
 
 
 def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:

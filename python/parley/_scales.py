@@ -19,6 +19,7 @@ _FEWEST_COLUMNS = 3
 _FACTOR_OF_MANY, _FACTOR_OF_FEW = 24, 300
 # Other rows change the size or the spread of targets, and another unit changes both.
 _FACTOR_OF_SIZE, _FACTOR_OF_SPREAD = 4, 8
+_SPREADS_APART = 8  # Of targets with an offset. That is about eleven deviations.
 # A standardized row's largest input is below the first, and hardly ever reaches the second.
 _STANDARDIZED, _UNSCALED = 4, 16
 
@@ -35,6 +36,8 @@ def is_guarded(config: Any) -> bool:
 
 def check_scales(samples: Mapping[str, Sample], setting: str) -> None:
     """Raises RuntimeError, as a failed run does, if two clients' rows must have other units."""
+    advice = ("scale the data of all clients alike or, if it is right, "
+              f"set {setting}.leave_out_outliers to false")
     sizes: dict[tuple[str, int], dict[str, float]] = {}
     for name, sample in samples.items():
         for what, rows in sample.items():
@@ -54,15 +57,28 @@ def check_scales(samples: Mapping[str, Sample], setting: str) -> None:
         else:
             is_odd = (factor == _FACTOR_OF_MANY and by_client[low] < _STANDARDIZED
                       and by_client[high] >= _UNSCALED)
+        if what == "targets" and _lie_apart(samples[low][what], samples[high][what]):
+            raise RuntimeError(
+                f"the clients seem to have different units: the targets at {high} lie far from all "
+                f"at {low}, as kelvins do from degrees Celsius; {advice}")
         if ratio > factor or is_odd:
             raise RuntimeError(
                 f"the clients seem to have different units: the {what} of a typical row are about "
-                f"{ratio:.0f} times as large at {high} as at {low}; scale the data "
-                "of all clients alike or, if it is right, "
-                f"set {setting}.leave_out_outliers to false")
+                f"{ratio:.0f} times as large at {high} as at {low}; {advice}")
+
+
+def _lie_apart(low: Any, high: Any) -> bool:
+    """Returns whether two clients' targets have alike spreads, but medians many of them apart."""
+    narrow, wide = sorted(_spread(rows) for rows in (low, high))
+    distance = abs(float(np.median(high) - np.median(low)))
+    is_single = low.size == len(low)
+    return is_single and 0 < wide < _FACTOR_OF_SIZE * narrow and distance > _SPREADS_APART * wide
+
+
+def _spread(rows: Any) -> float:
+    return float(np.ptp(np.quantile(rows, [0.25, 0.75])))
 
 
 def _spreads_differ(low: Any, high: Any) -> bool:
     """Returns whether the interquartile range of one client's targets is many times another's."""
-    narrow, wide = (float(np.ptp(np.quantile(rows, [0.25, 0.75]))) for rows in (low, high))
-    return low.size == len(low) and 0 < _FACTOR_OF_SPREAD * narrow < wide
+    return low.size == len(low) and 0 < _FACTOR_OF_SPREAD * _spread(low) < _spread(high)

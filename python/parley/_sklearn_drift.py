@@ -36,7 +36,7 @@ class Passes:
                 self._model.partial_fit(x[rows], y[rows])
             return
         self.step_size, total = step_size, sum(map(len, passes))
-        share = step_size / self._shift.step_size if step_size < self._shift.step_size else 1
+        share = self._shift.share(step_size)
         size = batch * math.ceil(total / batch / _PIECES)
         with warnings.catch_warnings():
             warnings.filterwarnings("ignore", "Got `batch_size`")  # A last piece may be short.

@@ -56,6 +56,14 @@ class Attributes:
             task.state[_KEY] = changed
             self._warn([place for place in changed if self._first.get(place) is not None])
 
+    @contextlib.contextmanager
+    def unchanged(self) -> Iterator[None]:
+        """Undoes what the block changes."""
+        try:
+            yield
+        finally:
+            self._take_changes()
+
     def _entries(self) -> Iterator[tuple[_Place, Any]]:
         for name, layer in self._layers.items():
             for key, value in vars(layer).items():

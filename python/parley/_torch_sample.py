@@ -35,13 +35,13 @@ def columns_of(loader: Any) -> Sample:
     if type(loader) is not data.DataLoader or not is_plain_table(loader):
         return {}
     whole: Any = loader.dataset
-    if type(whole) is data.TensorDataset:
-        dataset, keys = whole, None
-    else:
-        dataset, keys = source_of(whole, range(len(whole)))
-    tables = [tensor if tensor.ndim <= 2 and tensor.is_cpu else None for tensor in dataset.tensors]
-    return _named([table if table is None or keys is None else table[list(keys)]
-                   for table in tables])
+    dataset, _ = source_of(whole, [])
+    tables = [tensor if tensor.ndim <= 2 and tensor.is_cpu and tensor.is_floating_point() else None
+              for tensor in dataset.tensors[:2]]
+    if dataset is whole or all(table is None for table in tables):
+        return _named(tables)
+    keys = list(source_of(whole, range(len(whole)))[1])
+    return _named([None if table is None else table[keys] for table in tables])
 
 
 def _named(batch: Any) -> Sample:

@@ -15,7 +15,7 @@ from typing import Any, Union
 import torch
 
 from . import _proto
-from ._job import Task
+from ._job import Shift, Task
 from ._moments import without_moments
 from ._torch_batches import Batches, batch_size_of, is_stream, length_of, no_batch
 from ._torch_cursor import Cursor
@@ -211,6 +211,13 @@ class Plan:
             rows = self._size[1] % size
             self._short_rows = rows if rows < max(2, size / 4) else 0
 
+    def taken_steps(self) -> int:
+        """Returns expected_steps without the batches that are left out."""
+        steps = self.expected_steps()
+        if not self._short_rows or not self._size:
+            return steps
+        return steps - ((self.start or 0) % self._size[0] + steps) // self._size[0]
+
     def skips(self, index: int, batch: Any) -> bool:
         """Returns whether the round's batch with this index is left out."""
         if not self._short_rows or not self._size:
@@ -310,7 +317,7 @@ class Stepper:
         self._start = [p.detach().clone() for p in self._learned if self._proximal]
         self._correction = _by_parameter(model, task.correction)
         self._shift: dict[torch.Tensor, torch.Tensor] = {}
-        self._shift_step_size, self._steps = 0.0, 1
+        self._share_at, self._steps = Shift({}, 0).share, 1
         self._shifted = 0.0  # The share of the shift that the parameters have got.
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
         self._needs_closure = type(self.optimizer) is not Sgd and _needs_closure(self.optimizer)
@@ -332,15 +339,14 @@ class Stepper:
         kind, shift = _kind_of(self.optimizer), task._rounds.shift
         if shift is not None and steps > 0 and (kind is torch.optim.SGD or has_moments(kind)):
             self._shift = _by_parameter(self._model, shift.tensors)
-            self._shift_step_size, self._steps = shift.step_size, steps
+            self._share_at, self._steps = shift.share, steps
             task._rounds.took_shift = True
 
     def _add_shift(self) -> None:
-        """Also sums up the mean step size. The rule is TrainTask::ShareOfShift."""
+        """Also sums up the mean step size."""
         rate = max(float(group["lr"]) for group in self.optimizer.param_groups)
         self.step_size += rate / self._steps
-        share = rate / self._shift_step_size if rate < self._shift_step_size else 1
-        self._move(share / self._steps)
+        self._move(self._share_at(rate) / self._steps)
 
     def remove_shift(self) -> None:
         """Leaves only the optimizer's steps in the parameters. Call it within full_precision."""

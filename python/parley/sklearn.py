@@ -100,7 +100,7 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
     arrays = {"features": x} if base.is_classifier(template) else {"features": x, "targets": y}
     arrays = {what: values for what, values in arrays.items()
               if isinstance(values, np.ndarray) and values.dtype.kind in "fiu"}
-    codes = find_codes(arrays)
+    codes = functools.cache(functools.partial(find_codes, arrays))
 
     def check(config: Any) -> None:
         refuse_unsupported(config, "parley.sklearn.client", ["local", "aggregation.fed_nova"])

@@ -22,6 +22,7 @@ from ._loop.site import Site as Site, part as part, save as save  # noqa: F401
 from ._missing_codes import find_codes, refuse_codes
 from ._moments import SharedMoments, without_moments
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
+from ._torch_attributes import Attributes
 from ._torch_batches import (Batches, batch_size_of, classes_of, divide, is_stream, length_of,
                              read as read_batches)
 from ._torch_cursor import Cursor
@@ -169,15 +170,18 @@ class _Trainer:
         self.adds_noise = adds_noise(loader, model, loss, optimizer)
         rereads = length_of(loader) is not None and not is_stream(loader)
         self.has_final_loss = rereads and not self.adds_noise
+
+    @functools.cached_property
+    def _codes(self) -> str | None:
         # A loss of one's own may leave out the targets that have a code.
-        takes_all = type(loss).__module__ == torch.nn.MSELoss.__module__
-        self._codes = find_codes({what: values for what, values in columns_of(loader).items()
-                                  if what == "inputs" or takes_all})
+        takes_all = type(self._loss).__module__ == torch.nn.MSELoss.__module__
+        return find_codes({what: values for what, values in columns_of(self._loader).items()
+                           if what == "inputs" or takes_all})
 
     def check(self, config: Any) -> None:
         refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
         check_scheduler(self._scheduler, self._interval, self._optimizer)
-        refuse_codes(config, self._codes)
+        refuse_codes(config, lambda: self._codes)
         if self._scheduler is not None:
             check_schedulable(self._scheduler, config)
         if protects_rows(config):  # The loader's batch size only bounds the memory.
@@ -297,7 +301,8 @@ class _Trainer:
         return Update(parameters, meter.examples * meter.class_weight(), metrics)
 
     def _correlate(self, parameters: Parameters, task: Task) -> Update:
-        with self._own_attributes(task, trains=False), \
+        # The user has not asked for this pass, so it must leave no trace in the model.
+        with self._own_attributes(task, trains=False), Attributes(self._model).unchanged(), \
                 self._batches(self._loader, task, "evaluate") as batches:
             self.shared.load(parameters, task.config)
             rows = binary_predictions(self._objective, self.shared, batches.epoch(0, 1))
@@ -353,7 +358,7 @@ class _Trainer:
                 first.update(meter.metrics())
                 task._rounds.classifies = meter.classifies
                 if self._epochs is None and not self.adds_noise:
-                    stepper.take_shift(task, plan.expected_steps())
+                    stepper.take_shift(task, plan.taken_steps())
                 if self._objective.may_have_parameters():
                     check_loss_parameters(self._model, self._loss, error)
             return error

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 import parley
+from parley import _job
 from tasks import call, task_of
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
@@ -116,9 +117,13 @@ def test_a_short_last_batch_does_not_ruin_batch_norm(rows):
     model.register_forward_pre_hook(
         lambda layer, given: batches.append(len(given[0])) if layer.training else None)
     client = client_of(model, torch.randn(rows, 4), torch.randn(rows, 1))
-    update = call(client, "train", "equal_steps: true cohort { min: 2 } aggregation { pooled {} }",
-                  values={"local_steps": 10})
+    task = task_of("equal_steps: true cohort { min: 2 } aggregation { pooled {} }",
+                   values={"local_steps": 10})
+    task._rounds.shift = _job.Shift({"3.bias": np.zeros(1, np.float32)}, 0.02)
+    update = client._bench.train(client.parameters, task)
     assert batches == [16] * 8 and update.examples == rows
+    # The correction of the drift is spread over the steps that are taken.
+    assert update.step_size == pytest.approx(0.02)
 
 
 @pytest.mark.parametrize("run", ["", "gossip {}"])
@@ -148,6 +153,18 @@ def test_a_site_that_has_exchanged_its_classes_stops_the_run():
                          nn.CrossEntropyLoss()) for site, own in enumerate(x)]
     with pytest.raises(RuntimeError, match="the opposite of the classes at client-3"):
         parley.run(clients, rounds=20, gossip=True)
+
+
+def test_a_model_that_cannot_predict_its_training_batches_trains():
+    class Detector(nn.Linear):
+        def forward(self, x):
+            assert self.training or len(x) == 3
+            return super().forward(x)
+
+    model, test = Detector(1, 2), [(torch.randn(3, 1), torch.tensor([0, 1, 0]))]
+    clients = [client_of(model, x, (x[:, 0] > 0).long(), loss=nn.CrossEntropyLoss(), test=test)
+               for x in torch.randn(2, 32, 1)]
+    assert len(parley.run(clients, rounds=4).metrics) == 4
 
 
 def test_a_start_that_ranks_the_rows_in_reverse_blames_no_site():
@@ -194,6 +211,13 @@ def test_targets_in_another_unit_are_refused(offset, shift):
     sites = [(x, y + offset) for x, y in unequal_sites()]
     sites[2] = sites[2][0], 18 * sites[2][1] + shift
     with pytest.raises(RuntimeError, match="different units: the targets .* at client-3"):
+        parley.run([client_of(nn.Linear(1, 1), x, y) for x, y in sites], rounds=3)
+
+
+def test_targets_with_an_offset_are_refused():
+    sites = unequal_sites()
+    sites[2] = sites[2][0], sites[2][1] + 20
+    with pytest.raises(RuntimeError, match="the targets at client-3 lie far from"):
         parley.run([client_of(nn.Linear(1, 1), x, y) for x, y in sites], rounds=3)
 
 

@@ -119,7 +119,9 @@ bool StallWatch::NeededSiteDiverges() const {
 step::End StallWatch::EndOfDivergence() const {
   return {v1::FAILED,
           absl::StrCat("round ", flow_.round(),
-                       ": too many clients failed repeatedly; last error: ",
+                       NeededSiteDiverges() ? ": a site that the run needs has"
+                                            : ": too many clients",
+                       " failed repeatedly; last error: ",
                        flow_.running()->tasks().last_failure(),
                        HowToResume(context_, flow_.round())),
           v1::Cause::DIVERGED};

@@ -73,8 +73,8 @@ absl::StatusOr<ReportRun> ReadEndedRun(const v1::RunConfig& config,
 std::string WhyNoResult(const v1::RunConfig& config,
                         const v1::RunStatus& status) {
   if (status.cause().code() == v1::Cause::DIVERGED) {
-    return "training has diverged, so this model is no result; see the run's "
-           "log";
+    return "training has diverged, or a site has rejected its outcome, so this "
+           "model is no result; see the run's log";
   }
   // Either a site's rows are missing, or the first steps of a divergence have
   // reached the model.

@@ -148,6 +148,15 @@ class SharedModelTest(SiteCase):
         self.assertIn("exchanged them", " ".join(said.split()))
         self.train(steps + "aggregation { leave_out_outliers: false }")
 
+    def test_exchanged_classes_are_found_although_the_feature_is_weak(self):
+        random = np.random.default_rng(0)
+        for table, rows in zip(TABLES, self.rows):
+            rows[:, 1] = rows[:, 0] + 2 * random.logistic(size=len(rows)) > 0
+            rows[:, 1] = rows[:, 1] != (table == "south.csv")
+            np.savetxt(self.folder / table, rows, "%.6f,%d", header="x,y", comments="")
+        said = self.train("local { sgd {} step_size { initial: 0.1 } } stop { rounds: 6 }", code=1)
+        self.assertIn("the opposite of the classes at south", " ".join(said.split()))
+
     def test_two_zeros_among_thousands_of_measurements_are_no_code(self):
         x = np.random.default_rng(0).normal(100, 15, 3000)
         steps = "local { lbfgs {} } data { prepare { auto {} } }"
