@@ -43,10 +43,11 @@ class CheckOfClasses final : public ForwardingTrainer {
   }
 
  private:
-  // A check costs a forward pass, so it is made in rounds 1, 4, 16 and so on.
+  // A check costs a forward pass, so it is made in rounds 1, 2, 4, 16, 64 and
+  // so on. It is most sensitive before the model has found a compromise.
   bool IsChecked(int64_t round) const {
     const auto bits = static_cast<uint64_t>(round);
-    return round == last_round_ ||
+    return round == 2 || round == last_round_ ||
            (std::has_single_bit(bits) && std::countr_zero(bits) % 2 == 0);
   }
 
