@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -88,6 +89,7 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
           !config.local().newton().by_site() &&
           config.model().logistic().loss() != v1::Logistic::EXPONENTIAL),
       has_squared_loss_(HasSquaredLoss(config.model())),
+      is_perceptron_(config.model().has_mlp()),
       dp_(config.privacy().dp()),
       divergence_(config),
       has_faults_(config.has_faults()),
@@ -270,6 +272,31 @@ std::string RunWarnings::CompareWithStart() const {
                          *final_loss_, *start_loss_);
 }
 
+std::string RunWarnings::JudgeEvaluation() const {
+  // A shorter run may be a test, or may not have undone a poor start.
+  constexpr int64_t kFewestRounds = 5;
+  if (!last_.loss || !train_loss_ || round_ < kFewestRounds ||
+      !has_cross_entropy_ || classes_ < 2 || weighs_classes_ ||
+      dp_.has_epsilon()) {
+    return "";
+  }
+  const double guess = std::log(static_cast<double>(classes_));
+  if (std::min(*last_.loss, *train_loss_) > 2 * guess) {
+    return absl::StrFormat(
+        "its loss is %.4g, but equal class probabilities give %.4g",
+        *last_.loss, guess);
+  }
+  // Of fewer rows, the AUC may be a half by chance.
+  constexpr int64_t kFewestRows = 100;
+  const int64_t rows =
+      std::reduce(last_.confusion.begin(), last_.confusion.end());
+  if (is_perceptron_ && rows >= kFewestRows &&
+      FindValue(last_.measures, "auc") == 0.5) {
+    return "it predicts the same for all rows, because its units have died";
+  }
+  return "";
+}
+
 bool RunWarnings::HasChangedNothing() const {
   if (trains_own_models_) return false;
   // One round of a user's functions that report nothing tests the setup.
@@ -352,12 +379,13 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
     status.mutable_cause()->set_code(v1::Cause::OUTLIER);
     return;
   }
-  if (chosen() != nullptr && !is_ruined) return;
+  const std::string useless = JudgeEvaluation();
+  if (chosen() != nullptr && !is_ruined && useless.empty()) return;
   const bool is_unstable = site_rounds_ && divergence_.IsUnstable();
   if (status.state() != v1::FINISHED) {
     // It has ended for another reason, but its model is no result either.
     if (divergence_.HasDiverged() || is_ruined || is_unstable ||
-        !CompareWithStart().empty())
+        !useless.empty() || !CompareWithStart().empty())
       status.mutable_cause()->set_code(v1::Cause::DIVERGED);
     return;
   }
@@ -397,7 +425,9 @@ void RunWarnings::FailIfDiverged(v1::RunStatus& status) const {
     status.set_detail(kHasNotChanged);
     status.set_state(v1::FAILED);
     return;
-  } else if (const std::string how = CompareWithStart(); !how.empty()) {
+  } else if (const std::string how =
+                 useless.empty() ? CompareWithStart() : useless;
+             !how.empty()) {
     status.set_detail(absl::StrCat(
         "training has ended at a useless model: ", how, "; try a ",
         final_loss_ && final_loss_ < start_loss_ ? "different" : "smaller",

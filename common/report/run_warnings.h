@@ -61,6 +61,9 @@ class RunWarnings {
   // Returns how training has left the last model clearly worse than its start,
   // or an empty string.
   std::string CompareWithStart() const;
+  // Returns why the evaluation shows that the result is useless, even if it is
+  // the best round or its accuracy is fair, or an empty string.
+  std::string JudgeEvaluation() const;
   bool HasChangedNothing() const;
   std::optional<double> R2() const;
   // Returns the warning about a last evaluation that has the noise of
@@ -76,6 +79,7 @@ class RunWarnings {
   bool sites_weigh_classes_ = false;
   bool has_cross_entropy_;
   bool has_squared_loss_;
+  bool is_perceptron_;
   v1::Dp dp_;
   DivergenceWatch divergence_;
   // The measures that have not arrived yet, by the settings that name them.

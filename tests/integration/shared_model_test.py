@@ -148,14 +148,14 @@ class SharedModelTest(SiteCase):
         self.assertIn("exchanged them", " ".join(said.split()))
         self.train(steps + "aggregation { leave_out_outliers: false }")
 
-    def test_exchanged_classes_are_found_although_the_feature_is_weak(self):
+    def test_exchanged_classes_are_found_at_a_small_site_with_a_weak_feature(self):
         random = np.random.default_rng(0)
         for table, rows in zip(TABLES, self.rows):
-            rows[:, 1] = rows[:, 0] + 2 * random.logistic(size=len(rows)) > 0
-            rows[:, 1] = rows[:, 1] != (table == "south.csv")
+            rows[:, 1] = rows[:, 0] + random.logistic(size=len(rows)) > 0
+            rows[:, 1] = rows[:, 1] != (table == "west.csv")
             np.savetxt(self.folder / table, rows, "%.6f,%d", header="x,y", comments="")
         said = self.train("local { sgd {} step_size { initial: 0.1 } } stop { rounds: 6 }", code=1)
-        self.assertIn("the opposite of the classes at south", " ".join(said.split()))
+        self.assertIn("the opposite of the classes at west", " ".join(said.split()))
 
     def test_two_zeros_among_thousands_of_measurements_are_no_code(self):
         x = np.random.default_rng(0).normal(100, 15, 3000)
@@ -200,6 +200,20 @@ class SharedModelTest(SiteCase):
                 said = self.train(steps + 'start { file: "dead.npz" } ' + kind,
                                   "mlp { hidden: 2 }", code=1)
                 self.assertRegex(" ".join(said.split()), "units have died|useless model")
+        said = self.train(steps + 'start { file: "dead.npz" } data { held_out: 0.2 }',
+                          "mlp { hidden: 2 }", code=1)
+        self.assertIn("units have died", " ".join(said.split()))
+
+    def test_a_best_round_that_is_far_worse_than_a_guess_is_no_result(self):
+        """Its accuracy beats a constant's, but its risks are all near 0 or 1."""
+        random = np.random.default_rng(0)
+        for table, rows in zip(TABLES, self.rows):
+            rows[:, 1] = rows[:, 0] + random.logistic(size=len(rows)) > 0
+            np.savetxt(self.folder / table, rows, "%.6f,%d", header="x,y", comments="")
+        np.savez(self.folder / "sure.npz", weight=np.full(1, 30, "f4"), bias=np.zeros(1, "f4"))
+        said = self.train("local { sgd {} step_size { initial: 0.1 } } data { held_out: 0.2 } "
+                          'stop { rounds: 6 patience: 5 } start { file: "sure.npz" }', code=1)
+        self.assertIn("useless model", said)
 
     def test_a_model_with_moments_and_one_without_start_each_other(self):
         plain = "local { gd {} step_size { initial: 0.001 } } stop { rounds: 1 } "

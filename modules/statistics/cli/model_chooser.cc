@@ -162,8 +162,10 @@ class ModelChooser {
     config.mutable_evaluation()->set_every(kRoundsPerEvaluation);
     config.mutable_stop()->set_patience(kTreePatience);
     config.mutable_stop()->set_min_improvement(kLeastImprovement);
-    // Runs on files have no folder from which they could be resumed.
-    if (sites_.are_files()) config.mutable_checkpoints()->set_every(0);
+    // Runs on files have no folder from which they could be resumed, but a
+    // secure sum requires checkpoints.
+    if (sites_.are_files() && !config.privacy().has_secure_sum())
+      config.mutable_checkpoints()->set_every(0);
     return config;
   }
 

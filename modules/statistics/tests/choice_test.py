@@ -87,6 +87,7 @@ class ChoiceTest(SiteCase):
         self.generate(5, 2, interact)
         result = self.choose("run")
         self.assertEqual(result["model"], "trees")
+        self.assertEqual(self.choose("secure", "--secure-sum")["model"], "trees")
         scores = result["scores"]
         self.assertGreater(scores["boosted trees"]["accuracy"], 0.97)
         self.assertLess(scores["linear model"]["accuracy"], 0.9)
