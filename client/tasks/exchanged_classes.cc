@@ -94,7 +94,8 @@ std::unique_ptr<Trainer> WithCheckOfClasses(std::unique_ptr<Trainer> trainer,
                                             const v1::RunConfig& config) {
   const int sites = config.has_gossip() ? config.data().partition().parts()
                                         : config.cohort().min();
-  if (!NeedsEverySite(config)) return trainer;
+  // With wire.overlap, a site does not train from the shared model.
+  if (!NeedsEverySite(config) || config.wire().overlap()) return trainer;
   // No exact figure may decide what the coordinator of a private run sees, and
   // personal models are meant for sites that contradict each other.
   if (!ComparesUnits(config) || sites < 2 || sites > kMostSites ||

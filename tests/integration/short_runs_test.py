@@ -79,7 +79,7 @@ class ShortRunsTest(SiteCase):
         self.run_with(0.1, 5)
         log = next(self.folder.glob("runs/*/log")).read_text()
         self.assertLessEqual(log.count("west: the client failed"), 4)
-        self.assertIn("too many clients failed repeatedly", log)
+        self.assertIn("a site that the run needs has failed repeatedly", log)
 
 
 if __name__ == "__main__":
